@@ -1,7 +1,7 @@
 /** The relay's metrics for Prometheus. They name no key and no value. */
-import { Counter, Gauge, Registry, collectDefaultMetrics } from 'prom-client';
+import type { Registry } from 'prom-client';
 
-export interface Gauges {
+interface Gauges {
   readonly connected: boolean;
   readonly queueEntries: number;
   readonly queueBytes: number;
@@ -12,12 +12,54 @@ export interface Gauges {
   readonly watches: number;
 }
 
-export interface RelayMetrics {
-  readonly registry: Registry;
-  requested(route: string, status: number): void;
+export interface RelayCertificate {
+  readonly use: string;
+  readonly subject: string;
+  /** Milliseconds since 1970. */
+  readonly untilMs: number;
 }
 
-export const createRelayMetrics = (observe: () => Promise<Gauges>): RelayMetrics => {
+interface Sources {
+  readonly version: string;
+  readonly certificates: () => readonly RelayCertificate[];
+  readonly gauges: () => Promise<Gauges>;
+}
+
+interface Requests {
+  readonly route: string;
+  readonly status: number;
+  count: number;
+}
+
+export class RelayMetrics {
+  readonly #sources: Sources;
+  readonly #requests = new Map<string, Requests>();
+  /** Made for the first scrape, which most relays never get. It takes a megabyte, and wakes the process 100 times a second. */
+  #registry: Promise<Registry> | undefined;
+
+  constructor(sources: Sources) {
+    this.#sources = sources;
+  }
+
+  requested(route: string, status: number): void {
+    const labels = `${status} ${route}`;
+    const counted = this.#requests.get(labels);
+    if (counted === undefined) this.#requests.set(labels, { route, status, count: 1 });
+    else counted.count += 1;
+  }
+
+  async scrape(): Promise<{ readonly contentType: string; readonly text: string }> {
+    this.#registry ??= registryOf(this.#sources, this.#requests);
+    const registry = await this.#registry;
+    return { contentType: registry.contentType, text: await registry.metrics() };
+  }
+}
+
+const registryOf = async (
+  { version, certificates, gauges }: Sources,
+  counted: ReadonlyMap<string, Requests>,
+): Promise<Registry> => {
+  const { Counter, Gauge, Registry, collectDefaultMetrics } = await import('prom-client');
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
   const registers = [registry];
@@ -26,13 +68,17 @@ export const createRelayMetrics = (observe: () => Promise<Gauges>): RelayMetrics
     help: 'Requests of local programs, by route and HTTP status (499: the program hung up).',
     labelNames: ['route', 'status'],
     registers,
+    collect: (): void => {
+      requests.reset();
+      for (const { route, status, count } of counted.values()) requests.inc({ route, status }, count);
+    },
   });
   const gauge = (name: string, help: string, read: (gauges: Gauges) => number): void => {
-    const made: Gauge = new Gauge({
+    const made = new Gauge({
       name: `futurestore_relay_${name}`,
       help,
       registers,
-      collect: async (): Promise<void> => made.set(read(await observe())),
+      collect: async (): Promise<void> => made.set(read(await gauges())),
     });
   };
   gauge('connected', '1 while the servers answer, else 0.', ({ connected }) => (connected ? 1 : 0));
@@ -48,43 +94,24 @@ export const createRelayMetrics = (observe: () => Promise<Gauges>): RelayMetrics
   gauge(
     'followed_keys',
     'Keys that are followed for prefetch and available.',
-    (gauges) => gauges.followedKeys,
+    ({ followedKeys }) => followedKeys,
   );
   gauge('watches', 'Open watches of local programs.', ({ watches }) => watches);
-  return {
-    registry,
-    requested: (route, status) => requests.inc({ route, status }),
-  };
-};
-
-export interface RelayCertificate {
-  readonly use: string;
-  readonly subject: string;
-  /** Milliseconds since 1970. */
-  readonly untilMs: number;
-}
-
-/** The version of the relay, and the ends of its certificates. */
-export const registerAbout = (
-  registry: Registry,
-  version: string,
-  certificates: () => readonly RelayCertificate[] = () => [],
-): void => {
-  const registers = [registry];
   new Gauge({
     name: 'futurestore_relay_build_info',
     help: 'Always 1; the label says which version runs.',
     labelNames: ['version'],
     registers,
   }).set({ version }, 1);
-  const ends: Gauge = new Gauge({
+  const ends = new Gauge({
     name: 'futurestore_relay_certificate_expiration_timestamp_seconds',
     help: "When a certificate of the relay's profile ends, in seconds since 1970.",
     labelNames: ['use', 'subject'],
     registers,
-    collect: () => {
+    collect: (): void => {
       ends.reset();
       for (const { use, subject, untilMs } of certificates()) ends.set({ use, subject }, untilMs / 1000);
     },
   });
+  return registry;
 };

@@ -12,8 +12,8 @@ import { Lifelines } from './lifelines.ts';
 import type { QueueWrites } from './lifelines.ts';
 import { relayLimits } from './limits.ts';
 import type { RelayLimits } from './limits.ts';
-import { createRelayMetrics, registerAbout } from './metrics.ts';
-import type { RelayCertificate, RelayMetrics } from './metrics.ts';
+import { RelayMetrics } from './metrics.ts';
+import type { RelayCertificate } from './metrics.ts';
 import { Orders } from './orders/orders.ts';
 import type { NodeOptions } from './orders/orders.ts';
 import { Promises } from './promises.ts';
@@ -84,7 +84,6 @@ interface Running {
   sender?: Sender;
   lifelines?: Lifelines;
   orders?: Orders;
-  metrics?: RelayMetrics;
   readonly servers: LocalServer[];
   readonly stopping: AbortController;
 }
@@ -133,27 +132,30 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   });
   void lifelines.watchEarlier(uplink, running.stopping.signal);
   const watches = { most: limits.watchesMax, taken: 0 };
-  running.metrics = createRelayMetrics(async () => {
-    await uplink.check();
-    return {
-      connected: uplink.connected !== undefined,
-      queueEntries: queue.size,
-      queueBytes: queue.bytes,
-      queueOldestMs: queue.oldestMs ?? 0,
-      cacheEntries: cache.entries,
-      cacheBytes: cache.bytes,
-      followedKeys: follower.size,
-      watches: watches.taken,
-    };
+  const metrics = new RelayMetrics({
+    version: options.version,
+    certificates: options.certificates ?? (() => []),
+    gauges: async () => {
+      await uplink.check();
+      return {
+        connected: uplink.connected !== undefined,
+        queueEntries: queue.size,
+        queueBytes: queue.bytes,
+        queueOldestMs: queue.oldestMs ?? 0,
+        cacheEntries: cache.entries,
+        cacheBytes: cache.bytes,
+        followedKeys: follower.size,
+        watches: watches.taken,
+      };
+    },
   });
-  registerAbout(running.metrics.registry, options.version, options.certificates);
   const served: Interface = {
     uplink,
     reads: new Reads(uplink, cache, follower),
     follower,
     queue,
     bodies: new Bodies(limits),
-    registry: running.metrics.registry,
+    metrics,
     formatFuture: options.formatFuture,
     watches,
     lifelines,
@@ -163,7 +165,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
       return statusOf({ uplink, queue, cache, follower, version: options.version });
     },
   };
-  await listen(running, served, options, limits, running.metrics);
+  await listen(running, served, options, limits);
   if (options.node === undefined) return;
   // After the socket is there, because programs that carry out orders use it.
   const { version, socket, sessionGraceMs, node } = options;
@@ -187,7 +189,6 @@ const listen = async (
   served: Interface,
   { socket, readOnlySocket, group, logger }: RelayOptions,
   limits: RelayLimits,
-  metrics: RelayMetrics,
 ): Promise<void> => {
   const groups = group === undefined ? {} : { group };
   const sockets = [
@@ -195,7 +196,7 @@ const listen = async (
     ...(readOnlySocket === undefined ? [] : [{ path: readOnlySocket, readOnly: true }]),
   ];
   for (const one of sockets) {
-    const server = new LocalServer(served, { ...one, ...groups }, limits, logger, metrics);
+    const server = new LocalServer(served, { ...one, ...groups }, limits, logger);
     await server.listen();
     running.servers.push(server);
   }
@@ -236,7 +237,7 @@ const statusOf = ({
 
 /** The session at the servers and the queue are kept for the next process. */
 const stopParts = async (running: Running): Promise<void> => {
-  const { state, uplink, follower, sender, lifelines, orders, metrics, servers, stopping } = running;
+  const { state, uplink, follower, sender, lifelines, orders, servers, stopping } = running;
   stopping.abort();
   await orders?.stop();
   // Before the connections of programs are closed, which would look as if all of them had died.
@@ -246,6 +247,5 @@ const stopParts = async (running: Running): Promise<void> => {
   const sent = sender?.stop();
   await uplink?.stop(stopGraceMs);
   await Promise.all([sent, withdrawn]);
-  metrics?.registry.clear();
   await state.close();
 };

@@ -215,6 +215,18 @@ describe('a local program', () => {
     });
     expect((await relay.ask('/metrics')).body).toMatch(/^futurestore_relay_connected 1$/m);
   });
+
+  test('finds its requests in the metrics, also those before the first scrape', async () => {
+    const counted = async (): Promise<unknown> =>
+      /^futurestore_relay_requests_total\{route="\/v1\/cluster",status="200"\} (\d+)$/m.exec(
+        String((await relay.ask('/metrics')).body),
+      )?.[1];
+    await relay.ask('/v1/cluster');
+    await relay.ask('/v1/cluster');
+    expect(await counted()).toBe('2');
+    await relay.ask('/v1/cluster');
+    expect(await counted()).toBe('3');
+  });
 });
 
 describe('a watch', () => {

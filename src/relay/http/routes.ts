@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Registry } from 'prom-client';
 import { claimKey } from '../../client/index.ts';
 import type { ClusterStatus, Future, Operation, OperationResult } from '../../protocol/index.ts';
 import { FuturestoreError, limits } from '../../protocol/index.ts';
@@ -12,6 +11,7 @@ import type { Follower } from '../follower.ts';
 import type { Lifelines } from '../lifelines.ts';
 import { isAlive } from '../orders/processes.ts';
 import type { ProcessId } from '../orders/processes.ts';
+import type { RelayMetrics } from '../metrics.ts';
 import type { Reads } from '../reads.ts';
 import { after } from '../timeouts.ts';
 import type { Uplink } from '../uplink.ts';
@@ -50,7 +50,7 @@ export interface Interface {
   readonly follower: Follower;
   readonly queue: WriteQueue;
   readonly bodies: Bodies;
-  readonly registry: Registry;
+  readonly metrics: RelayMetrics;
   readonly formatFuture: FormatFuture;
   readonly watches: Places;
   readonly lifelines: Lifelines;
@@ -444,7 +444,8 @@ const cluster = async (relay: Interface, call: Call): Promise<void> => {
 };
 
 const metrics = async (relay: Interface, call: Call): Promise<void> => {
-  answerWith(call.response, 200, relay.registry.contentType, await relay.registry.metrics());
+  const { contentType, text } = await relay.metrics.scrape();
+  answerWith(call.response, 200, contentType, text);
 };
 
 const openApi = async (_relay: Interface, call: Call): Promise<void> => {

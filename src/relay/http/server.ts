@@ -19,10 +19,6 @@ export interface SocketOptions {
   readonly group?: string;
 }
 
-export interface LocalMetrics {
-  requested(route: string, status: number): void;
-}
-
 /** For a request's header, and for the whole request. Local programs are faster unless they are broken. */
 const headersMs = 5_000;
 const requestMs = 15_000;
@@ -34,7 +30,6 @@ export class LocalServer {
   readonly #relay: Interface;
   readonly #options: SocketOptions;
   readonly #logger: RelayLogger;
-  readonly #metrics: LocalMetrics;
   readonly #server: Server;
   #listening = false;
 
@@ -43,12 +38,10 @@ export class LocalServer {
     options: SocketOptions,
     bounds: { readonly headerBytesMax: number; readonly connectionsMax: number },
     logger: RelayLogger,
-    metrics: LocalMetrics,
   ) {
     this.#relay = relay;
     this.#options = options;
     this.#logger = logger;
-    this.#metrics = metrics;
     this.#server = createServer(
       {
         maxHeaderSize: bounds.headerBytesMax,
@@ -119,7 +112,7 @@ export class LocalServer {
     } catch (error) {
       if (!gone.signal.aborted) this.#failed(response, error);
     }
-    this.#metrics.requested(name, gone.signal.aborted ? 499 : response.statusCode);
+    this.#relay.metrics.requested(name, gone.signal.aborted ? 499 : response.statusCode);
     this.#finish(request, response);
   }
 
