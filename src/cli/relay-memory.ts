@@ -1,10 +1,11 @@
 /**
- * Keeps a relay small, because one runs on every node and has little to do. Without this, it would need 109 MB instead of 59 after some
+ * Keeps a relay small, because one runs on every node and has little to do. Without this, it would need twice the memory after some
  * thousand requests. These take no longer, because V8 hardly ever has the time to optimise code that is used so rarely.
  */
 import process from 'node:process';
 import { setFlagsFromString } from 'node:v8';
 import { collectGarbage } from './collect-garbage.ts';
+import { releaseProgramPages } from './program-pages.ts';
 
 const set = (...flags: readonly string[]): void => {
   for (const flag of flags) setFlagsFromString(flag);
@@ -13,6 +14,8 @@ const set = (...flags: readonly string[]): void => {
 const lookEveryMs = 5_000;
 /** The processor time in between. A relay that has nothing to do needs far less. */
 const restingMsMax = 50;
+/** Work that always stays below that leaves garbage too: some megabytes in this much processor time. */
+const lightWorkMsMax = 1000;
 /** V8 gives back some pages with each of them. */
 const collectionsAtRest = 3;
 
@@ -25,11 +28,15 @@ const processorMs = (): number => {
 export const collectAtRest = (collect: () => void, usedMs = processorMs): void => {
   let collectionsLeft = collectionsAtRest;
   let beforeMs = usedMs();
+  let collectedAtMs = beforeMs;
   setInterval(() => {
-    if (usedMs() - beforeMs > restingMsMax) collectionsLeft = collectionsAtRest;
-    else if (collectionsLeft > 0) {
+    const nowMs = usedMs();
+    const isResting = nowMs - beforeMs <= restingMsMax;
+    if (!isResting || nowMs - collectedAtMs > lightWorkMsMax) collectionsLeft = collectionsAtRest;
+    if (isResting && collectionsLeft > 0) {
       collectionsLeft -= 1;
       collect();
+      collectedAtMs = usedMs();
     }
     beforeMs = usedMs();
   }, lookEveryMs).unref();
@@ -37,13 +44,14 @@ export const collectAtRest = (collect: () => void, usedMs = processorMs): void =
 
 /** To be called before the relay's modules are loaded. */
 export const staySmall = (): void => {
-  // No optimised code, and no more room for new objects than at the start. What is garbage by the end of the start is collected at
+  // No machine code, and no more room for new objects than at the start. What is garbage by the end of the start is collected at
   // once, before the heap grows.
-  set('--no-opt', '--no-maglev', '--semi-space-growth-factor=1', '--gc-global');
+  set('--no-opt', '--no-maglev', '--no-sparkplug', '--semi-space-growth-factor=1', '--gc-global');
   collectAtRest(() => {
-    // Functions that ran only once are compiled again if they are needed.
-    set('--no-gc-global', '--stress-flush-code');
+    // Functions that ran only once are compiled again if they are needed. Objects are moved together, which frees half-used pages.
+    set('--no-gc-global', '--stress-flush-code', '--compact-on-every-full-gc');
     collectGarbage(true);
-    set('--no-stress-flush-code');
+    set('--no-stress-flush-code', '--no-compact-on-every-full-gc');
+    releaseProgramPages();
   });
 };

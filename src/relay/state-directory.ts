@@ -8,8 +8,8 @@ import { FuturestoreError } from '../protocol/index.ts';
 
 type Database = Level;
 
-/** LevelDB would take 4 MB for new data and 8 MB for what it has read. A relay has little of both. */
-const databaseMemory = { writeBufferSize: 1024 * 1024, cacheSize: 1024 * 1024 };
+/** LevelDB would take 4 MB for new data and 8 MB for what it has read. A relay writes little, and reads mostly at its start. */
+const databaseMemory = { writeBufferSize: 128 * 1024, cacheSize: 128 * 1024 };
 
 const codeOf = (error: unknown): unknown =>
   error instanceof Error && 'code' in error ? error.code : undefined;

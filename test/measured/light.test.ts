@@ -1,78 +1,81 @@
 /** What people and nodes notice of Futurestore's size. These numbers do not depend on how busy the machine is. */
-import { spawn, type ChildProcess } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
-import { Agent, request } from 'node:http';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { command, ProcessCluster, run } from '../support/process-cluster.ts';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { MeasuredRelay } from '../support/measured-relay.ts';
+import { ProcessCluster, run, sleep } from '../support/process-cluster.ts';
 
 let cluster: ProcessCluster;
-let relay: ChildProcess | undefined;
 
 beforeAll(async () => {
   cluster = await ProcessCluster.start({ servers: 1 });
-  await run(['cert', 'web1', '--dir', cluster.path()]);
 });
-afterAll(async () => {
-  relay?.kill();
-  await cluster.close();
-});
+afterAll(() => cluster.close());
 
-const answered = (
-  socketPath: string,
-  agent: Agent,
-  method: string,
-  path: string,
-  body?: object,
-): Promise<number> =>
-  new Promise((resolve, reject) => {
-    const asked = request({ socketPath, agent, method, path }, (response) => {
-      response.resume().once('end', () => resolve(response.statusCode ?? 0));
-    });
-    asked.once('error', reject).end(body === undefined ? undefined : JSON.stringify(body));
-  });
-
-test.runIf(process.platform === 'linux')(
-  'a relay stays small, also after thousands of requests',
-  async () => {
-    const socket = cluster.path('relay.sock');
-    const places = ['--profile', cluster.path('agents', 'web1.yaml'), '--state', cluster.path('state')];
-    relay = spawn(process.execPath, [command, 'relay', '--socket', socket, ...places], { stdio: 'ignore' });
-    const agent = new Agent({ keepAlive: true });
-    await expect.poll(() => answered(socket, agent, 'GET', '/v1/status').catch(() => 0)).toBe(200);
-    for (let number = 0; number < 3000; number += 1) {
-      const key = `nodes/web1/out/${number % 50}`;
-      const status =
-        number % 5 === 0
-          ? await answered(socket, agent, 'POST', '/v1/resolve', { key, value: `${number}`, supersede: true })
-          : await answered(socket, agent, 'GET', `/v1/futures/nodes/web1/out/0`);
-      expect(status).toBe(200);
-    }
-    agent.destroy();
-    const memory = (): number => {
-      const status = readFileSync(`/proc/${relay?.pid ?? 0}/status`, 'utf8');
-      return Number(/^VmRSS:\s+(\d+) kB/m.exec(status)?.[1]) / 1024;
-    };
-    // V8 gives memory back some seconds after the last request.
-    await expect.poll(memory).toBeLessThan(64);
-  },
-);
-
-test('get loads few files', async () => {
-  await (await cluster.connect()).resolve('a/key', 'value');
-  const directory = cluster.path('loaded');
+/** `use` gets a directory for NODE_V8_COVERAGE, where Node.js writes which scripts it has run. */
+const filesLoaded = async (name: string, use: (directory: string) => Promise<void>): Promise<number> => {
+  const directory = cluster.path(`loaded-by-${name}`);
   mkdirSync(directory);
-  const got = await run(['get', 'a/key', '--profile', cluster.path('admin.yaml')], {
-    env: { NODE_V8_COVERAGE: directory },
-  });
-  expect(got).toMatchObject({ code: 0, stdout: 'value' });
-  // Node.js writes there which scripts it has run.
-  const loaded = readdirSync(directory).flatMap((name) => {
-    const { result } = JSON.parse(readFileSync(join(directory, name), 'utf8')) as {
+  await use(directory);
+  const urls = readdirSync(directory).flatMap((file) => {
+    const { result } = JSON.parse(readFileSync(join(directory, file), 'utf8')) as {
       readonly result: readonly { readonly url: string }[];
     };
     return result.map(({ url }) => url).filter((url) => url.startsWith('file:'));
   });
-  expect(loaded.length).toBeGreaterThan(3);
-  expect(loaded.length).toBeLessThanOrEqual(12);
+  expect(urls.length).toBeGreaterThan(3);
+  return new Set(urls).size;
+};
+
+test('a server loads few files', async () => {
+  const loaded = await filesLoaded('server', async (directory) => {
+    await cluster.signal(1, 'SIGTERM');
+    cluster.startServer(1, { prefix: ['env', `NODE_V8_COVERAGE=${directory}`] });
+    await cluster.ready();
+    await cluster.signal(1, 'SIGTERM');
+  });
+  cluster.startServer(1);
+  await cluster.ready();
+  expect(loaded).toBeLessThanOrEqual(100);
+});
+
+test('get loads few files', async () => {
+  await (await cluster.connect()).resolve('a/key', 'value');
+  const loaded = await filesLoaded('get', async (directory) => {
+    const got = await run(['get', 'a/key', '--profile', cluster.path('admin.yaml')], {
+      env: { NODE_V8_COVERAGE: directory },
+    });
+    expect(got).toMatchObject({ code: 0, stdout: 'value' });
+  });
+  expect(loaded).toBeLessThanOrEqual(12);
+});
+
+describe('a relay at rest, after orders and thousands of requests', () => {
+  const nodeVersion = Number.parseInt(process.versions.node, 10);
+  let relay: MeasuredRelay;
+
+  beforeAll(async () => {
+    relay = await MeasuredRelay.start(cluster);
+    await relay.work(6, 100);
+  });
+  afterAll(() => relay.close());
+
+  // V8 gives memory back some seconds after the last request. How much of its program a process has depends on the kernel, too.
+  test('has little memory of its own', async () => {
+    await expect.poll(() => relay.memory().own).toBeLessThan(nodeVersion === 20 ? 15 : 23);
+  });
+
+  test.runIf(nodeVersion >= 26)('takes less than 60 MB with the Node.js of the packages', async () => {
+    await expect.poll(() => relay.memory().resident).toBeLessThan(60);
+    expect(relay.errors).toBe('');
+  });
+
+  test('is hardly ever woken up', async () => {
+    const inTwoSeconds = async (): Promise<number> => {
+      const before = relay.wakeUps();
+      await sleep(2000);
+      return relay.wakeUps() - before;
+    };
+    await expect.poll(inTwoSeconds).toBeLessThan(10);
+  });
 });

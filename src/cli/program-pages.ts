@@ -1,0 +1,54 @@
+/**
+ * Gives back the parts of Node.js's program that are in memory only because the start has used them: 20 of 49 MB. The kernel reads a part
+ * from the file again when it is needed. It leaves alone what other processes use, and a program that this user may not change.
+ */
+import { readFileSync } from 'node:fs';
+import process from 'node:process';
+
+/** As much of `node:ffi` as is used here. Node.js has it from version 26 on, and the types are those of version 20. */
+interface Ffi {
+  dlopen(
+    library: null,
+    signatures: object,
+  ): {
+    readonly lib: { close(): void };
+    readonly functions: { readonly madvise: (start: bigint, bytes: bigint, advice: number) => number };
+  };
+}
+
+/** MADV_PAGEOUT of Linux 5.4. It changes no content, and older kernels only refuse it. */
+const pageOut = 21;
+
+/** A relay's work needs less. So the pages of that work are not given back, and read again, in each run of Puppet. */
+const workingKibMax = 36 * 1024;
+
+/** Without the warning that the module is experimental, which would be a line in the log that is no JSON. */
+const loadFfi = (): Ffi | undefined => {
+  const warn = process.emitWarning.bind(process);
+  process.emitWarning = (): void => undefined;
+  try {
+    return process.getBuiltinModule('node:ffi') as Ffi | undefined;
+  } finally {
+    process.emitWarning = warn;
+  }
+};
+
+const own = (file: string): string => readFileSync(`/proc/self/${file}`, 'utf8');
+
+/** Does nothing where Node.js can't call the C library. */
+export const releaseProgramPages = (): void => {
+  try {
+    if (Number(/^RssFile:\s+(\d+)/m.exec(own('status'))?.[1]) < workingKibMax) return;
+    const library = loadFfi()?.dlopen(null, {
+      madvise: { arguments: ['pointer', 'uint64', 'int32'], return: 'int32' },
+    });
+    if (library === undefined) return;
+    for (const [, from, to, file] of own('maps').matchAll(/^(\w+)-(\w+) r-.p \S+ \S+ \d+ +(.+)$/gm)) {
+      const start = BigInt(`0x${from}`);
+      if (file === process.execPath) library.functions.madvise(start, BigInt(`0x${to}`) - start, pageOut);
+    }
+    library.lib.close();
+  } catch {
+    // The module may change in later versions of Node.js. The process then only keeps its pages.
+  }
+};
