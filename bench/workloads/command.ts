@@ -1,19 +1,22 @@
-/** Measures what people and nodes notice without any load: a call of the command, and a relay that has nothing to do. */
-import { spawn, spawnSync } from 'node:child_process';
+/** Measures what people notice without any load: a call of the command, and the start of a server. */
+import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
-import { command, eventually, run, sleep } from '../../test/support/process-cluster.ts';
-import { residentBytes } from '../machine.ts';
-import { endProgram, pidOf, versionOf } from '../systems/programs.ts';
+import { MeasuredRelay } from '../../test/support/measured-relay.ts';
+import { command, eventually, ProcessCluster } from '../../test/support/process-cluster.ts';
+import { versionOf } from '../systems/programs.ts';
 import type { RunningConsul } from '../systems/consul.ts';
 import type { RunningEtcd } from '../systems/etcd.ts';
 import { clientOf, type RunningFuturestore } from '../systems/futurestore.ts';
 import type { Conditions, Measured, SystemsWorkload } from '../workload.ts';
 
-const key = 'bench/command';
+const key = 'nodes/web1/out/command';
 const runsInARow = 10;
+
+/** With this variable, Node.js 20 reads all public authorities before any program begins, which more than doubles its start. */
+const extraAuthorities = 'NODE_EXTRA_CA_CERTS';
 
 /** The processor time of all ended children, in ticks of 10 ms. */
 const childrenMs = (): number => {
@@ -33,7 +36,7 @@ const callMs = (
     const before = childrenMs();
     for (let call = 0; call < runsInARow; call += 1) {
       const { status, stderr } = spawnSync(program, args, {
-        env: { ...process.env, ...variables },
+        env: { ...process.env, [extraAuthorities]: undefined, ...variables },
         encoding: 'utf8',
       });
       if (status !== 0) throw new Error(`${program} ${args.join(' ')} failed: ${stderr}`);
@@ -43,45 +46,48 @@ const callMs = (
   return Math.min(...rows);
 };
 
-/** By then a relay has given back what its work needed. */
-const restMs = 30_000;
-
-const withRelay = async (
-  { profile }: RunningFuturestore,
-  use: (socket: string) => Promise<Measured>,
-): Promise<Measured> => {
-  const directory = mkdtempSync(join(tmpdir(), 'futurestore-bench-relay-'));
-  const socket = join(directory, 'relay.sock');
-  const places = ['--socket', socket, '--state', join(directory, 'state')];
-  const relay = spawn(process.execPath, [command, 'relay', '--profile', profile, ...places], {
-    stdio: 'ignore',
-  });
-  try {
-    const asks = { env: { FUTURESTORE_SOCKET: socket } };
-    await eventually('the relay answers', async () => (await run(['get', key], asks)).code === 0);
-    const measured = await use(socket);
-    await sleep(restMs);
-    return { 'relay at rest': residentBytes([pidOf(relay)]) / 2 ** 20, ...measured };
-  } finally {
-    await endProgram(relay, 'SIGTERM');
-    rmSync(directory, { recursive: true, force: true });
+/** From the start of its process until it answers, the least of five. */
+const emptyServerMs = async (node: string): Promise<number> => {
+  const times: number[] = [];
+  for (let start = 0; start < 5; start += 1) {
+    const cluster = await ProcessCluster.create({ servers: 1, node });
+    try {
+      const beganMs = performance.now();
+      cluster.startServer(1, { prefix: ['env', '-u', extraAuthorities] });
+      await eventually(
+        'the server answers',
+        async () => (await cluster.adminGet(1, '/readyz')) !== undefined,
+      );
+      times.push(performance.now() - beganMs);
+    } finally {
+      await cluster.close();
+    }
   }
+  return Math.min(...times);
 };
 
 const futurestore = async (system: RunningFuturestore, conditions: Conditions): Promise<Measured> => {
   const client = clientOf(system, 0);
   await client.resolve(key, 'value', { supersede: true });
   await client.close();
-  const node = process.execPath;
-  return withRelay(system, (socket) =>
-    Promise.resolve({
+  const { node } = system.cluster;
+  const relay = await MeasuredRelay.start(system.cluster);
+  const direct = { FUTURESTORE_PROFILE: system.profile };
+  try {
+    return {
       'Node.js alone': callMs(conditions, node, ['--eval', '0']),
       'the version': callMs(conditions, node, [command, '--version']),
       completion: callMs(conditions, node, [command, 'complete-words', '--', 'ge']),
-      get: callMs(conditions, node, [command, 'get', key, '--profile', system.profile]),
-      'get through a relay': callMs(conditions, node, [command, 'get', key], { FUTURESTORE_SOCKET: socket }),
-    }),
-  );
+      get: callMs(conditions, node, [command, 'get', key], direct),
+      'get through a relay': callMs(conditions, node, [command, 'get', key], {
+        FUTURESTORE_SOCKET: relay.socket,
+      }),
+      'a write': callMs(conditions, node, [command, 'resolve', key, 'value', '--supersede'], direct),
+      'the start of an empty server': await emptyServerMs(node),
+    };
+  } finally {
+    await relay.close();
+  }
 };
 
 const etcd = async (system: RunningEtcd, conditions: Conditions): Promise<Measured> => {
@@ -92,8 +98,8 @@ const etcd = async (system: RunningEtcd, conditions: Conditions): Promise<Measur
   const places = [`--endpoints=${system.endpoints.join(',')}`, ...(system.ca ? [`--cacert=${ca}`] : [])];
   const api = { ETCDCTL_API: '3' };
   try {
-    callMs({ ...conditions, quick: true }, 'etcdctl', [...places, 'put', key, 'value'], api);
     return await Promise.resolve({
+      'a write': callMs(conditions, 'etcdctl', [...places, 'put', key, 'value'], api),
       'the version': callMs(conditions, 'etcdctl', ['version'], api),
       get: callMs(conditions, 'etcdctl', [...places, 'get', key], api),
     });
@@ -102,24 +108,24 @@ const etcd = async (system: RunningEtcd, conditions: Conditions): Promise<Measur
   }
 };
 
-const consul = ({ places }: RunningConsul, conditions: Conditions): Promise<Measured> => {
-  callMs({ ...conditions, quick: true }, 'consul', ['kv', 'put', ...places, key, 'value']);
-  return Promise.resolve({
+const consul = ({ places }: RunningConsul, conditions: Conditions): Promise<Measured> =>
+  Promise.resolve({
+    'a write': callMs(conditions, 'consul', ['kv', 'put', ...places, key, 'value']),
     'the version': callMs(conditions, 'consul', ['version']),
     get: callMs(conditions, 'consul', ['kv', 'get', ...places, key]),
   });
-};
 
 export const commandWorkload: SystemsWorkload = {
   name: 'command',
-  about: 'processor time of one call of futurestore, etcdctl and consul, and the memory of a relay',
+  about: 'processor time of one call of futurestore, etcdctl and consul, and the time until a server answers',
   figures: [
     { name: 'Node.js alone', unit: 'ms', better: 'less' },
-    { name: 'the version', unit: 'ms', better: 'less' },
-    { name: 'completion', unit: 'ms', better: 'less' },
+    { name: 'the version', unit: 'ms', better: 'less', limit: 95 },
+    { name: 'completion', unit: 'ms', better: 'less', limit: 95 },
     { name: 'get', unit: 'ms', better: 'less', limit: 130 },
     { name: 'get through a relay', unit: 'ms', better: 'less' },
-    { name: 'relay at rest', unit: 'MB', better: 'less', limit: 55 },
+    { name: 'a write', unit: 'ms', better: 'less' },
+    { name: 'the start of an empty server', unit: 'ms', better: 'less', limit: 250 },
   ],
   futurestore,
   etcd,

@@ -10,6 +10,7 @@ import { growthWorkload, serversWorkload } from './growth.ts';
 import { idleWorkload } from './idle.ts';
 import { matcherWorkload } from './matcher.ts';
 import { readWorkloads } from './read.ts';
+import { relayWorkload } from './relay.ts';
 import { replaceWorkload } from './replace.ts';
 import { scopedWorkload } from './scoped.ts';
 import { settleWorkloads } from './settle.ts';
@@ -20,6 +21,7 @@ export const workloads: readonly Workload[] = [
   awaitWorkload,
   idleWorkload,
   commandWorkload,
+  relayWorkload,
   fanOutWorkload,
   scopedWorkload,
   connectStormWorkload,
