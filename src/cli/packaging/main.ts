@@ -17,7 +17,7 @@ import { rpmOf } from './rpm.ts';
 import type { PackagedFile } from './tar.ts';
 import { tar } from './tar.ts';
 
-/** A relay takes less memory on this one than on Node.js 24. */
+/** From version 26 on, a relay can give back a part of the program's memory. */
 const nodeVersion = '26.15.1';
 
 const architectures = [
@@ -94,6 +94,8 @@ const puppetModule = async (
   ];
 };
 
+const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
+
 const main = async (): Promise<void> => {
   if (values.help === true) {
     process.stdout.write(usage);
@@ -106,16 +108,21 @@ const main = async (): Promise<void> => {
   mkdirSync(output, { recursive: true });
   const write = ([name, content]: readonly [string, Uint8Array]): void => {
     writeFileSync(join(output, name), content);
-    process.stdout.write(`${relative('.', join(output, name))}  ${(content.length / 1e6).toFixed(1)} MB\n`);
+    process.stdout.write(`${relative('.', join(output, name))}  ${megabytes(content.length)}\n`);
   };
   // Whoever sets it gets the same packages again.
   const modifiedSeconds = Number(process.env['SOURCE_DATE_EPOCH'] ?? Math.floor(Date.now() / 1000));
   for (const archive of await puppetModule(modifiedSeconds)) write(archive);
   for (const { npm, deb, rpm } of architectures.filter((one) => wanted.includes(one.deb))) {
-    const parts = packageParts(ownRoot, await nodeBinary(nodeVersion, npm));
+    const node = await nodeBinary(nodeVersion, npm);
+    const parts = packageParts(ownRoot, node);
     const version = packageVersion().replace('-', '~');
     write([`futurestore_${version}_${deb}.deb`, await debOf(parts, deb, modifiedSeconds, sign)]);
     write([`futurestore-${version}-1.${rpm}.rpm`, await rpmOf(parts, rpm, modifiedSeconds, sign)]);
+    const installed = parts.files.reduce((sum, { content }) => sum + (content?.length ?? 0), 0);
+    process.stdout.write(
+      `  installed: ${megabytes(installed)}, of which Node.js is ${megabytes(node.program.length)}\n`,
+    );
   }
 };
 
