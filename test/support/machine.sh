@@ -46,6 +46,9 @@ for unit in systemd-sysctl.service systemd-modules-load.service systemd-remount-
   sys-kernel-config.mount sys-fs-fuse-connections.mount dev-hugepages.mount dev-mqueue.mount; do
   ln -sf /dev/null "$units/$unit"
 done
+# On some virtual machines, Facter would look for a cloud's metadata service.
+mkdir -p "$root/etc/facter"
+echo 'facts: { blocklist: [EC2, az_metadata, gce, cloud] }' >"$root/etc/facter/facter.conf"
 echo "$name" >"$root/etc/hostname"
 hostname "$name"
 exec env -i container=lxc PATH=/usr/sbin:/usr/bin:/sbin:/bin chroot "$root" /lib/systemd/systemd --log-target=journal
