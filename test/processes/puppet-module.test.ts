@@ -315,6 +315,17 @@ describe.skipIf(!puppetVersion)(`the Puppet module, with Puppet ${puppetVersion}
     expect(c.code, c.output).toBe(6);
     expect(content('c', 'seven-needs')).toBeUndefined();
     expect(content('c', 'seven-else')).toBe('x');
+
+    // A new node has no relay, and a run in noop brings none.
+    const first = await agents.apply(
+      'a',
+      `${manifest('a')}
+       ${file('a', 'seven-get', "Deferred('futurestore::get', ['nodes/a/out/pub/nobody'])")}
+       ${file('a', 'seven-claim', "Deferred('futurestore::claim', ['nodes/a/out/pub/nobody'])")}`,
+      { args: ['--noop'], env: { FUTURESTORE_SOCKET: work('a', 'no.sock') } },
+    ).ended;
+    expect(first.code, first.output).toBe(0);
+    expect(first.output).not.toContain('Error');
   });
 
   test('a compiled catalog and the gate resource wait without lazy Deferreds; rejections, secrets and TTLs are published', async () => {

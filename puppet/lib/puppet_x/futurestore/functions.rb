@@ -34,7 +34,7 @@ module PuppetX
           only(options, 'futurestore::claim', %w[ttl])
           relay = Run.relay
           if noop?
-            future = relay.future(key)
+            future = relay.future(key) if relay.present?
             return future && future['state'] == 'resolved' ? Values.to_puppet(future) : "(not known in noop: #{key})"
           end
           relay.patiently { relay.claim(key, options['ttl'] && Durations.ms(options['ttl'], 'ttl')) }
@@ -46,6 +46,9 @@ module PuppetX
           deferred_only(scope, 'futurestore::get')
           only(options, 'futurestore::get', %w[default])
           relay = Run.relay
+          # A node's first run in noop has not brought the relay.
+          return options.fetch('default') { "(not known in noop: #{key})" } if noop? && !relay.present?
+
           future = relay.patiently { relay.future(key) }
           return value('get', future) if future && future['state'] == 'resolved'
           return options['default'] if options.key?('default')

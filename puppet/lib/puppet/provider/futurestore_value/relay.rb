@@ -72,6 +72,9 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
 
   # @return [Hash, Symbol, nil] the future; nil: there is none; :unknown: no server answers
   def present
+    # A node's first run in noop has not brought the relay.
+    return :unknown if resource.noop? && !relay.present?
+
     relay.patiently { relay.status['connected'] ? relay.future(resource[:key]) : :unknown }
   rescue PuppetX::Futurestore::RelayUnreachable
     raise

@@ -9,6 +9,8 @@ Puppet::Type.type(:futurestore_wait).provide(:relay) do
   def state
     need = resource.need
     return :pending if %i[timed_out stopped failed].include?(need.state)
+    # A node's first run in noop has not brought the relay.
+    return :pending if resource.noop? && !relay.present?
 
     relay.patiently { need.there?(relay) } ? :available : :pending
   rescue PuppetX::Futurestore::RelayUnreachable
