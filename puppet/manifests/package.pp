@@ -28,6 +28,17 @@ class futurestore::package {
       -> package { 'futurestore': ensure => $file['version'], source => $archive }
       ~> exec { "/bin/rm ${archive}": refreshonly => true }
     } else {
+      # Without a repository, all that the package manager says is that it knows no such package.
+      unless $facts.get('futurestore.installed') {
+        notify { 'futurestore has no package file':
+          message => @("END"/L),
+            The module futurestore has no package for ${facts['os']['family']} ${facts['os']['architecture']}, so it must come from \
+            a package repository. If you have none, copy the packages of `npm run package` into the module's folder `files` \
+            on the Puppet server.
+            |-END
+          before  => Package['futurestore'],
+        }
+      }
       package { 'futurestore': ensure => installed }
     }
 

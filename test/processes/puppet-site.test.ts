@@ -2,7 +2,7 @@
  * A site with a Puppet server adopts Futurestore as docs/puppet-server.md says it: real machines with systemd, Debian's packages of Puppet,
  * and our own package. All begins with one line in site.pp and one in Hiera.
  */
-import { appendFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageParts } from '../../src/cli/packaging/contents.ts';
@@ -104,6 +104,24 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
   afterAll(async () => {
     await machines?.close();
   });
+
+  // On arm64, all other tests need the package for arm64.
+  test.runIf(architecture === 'amd64')(
+    'a node for which the module has no package says where it belongs',
+    async () => {
+      const files = join(environment, 'modules', 'futurestore', 'files');
+      const other = archive.replace('amd64', 'arm64');
+      renameSync(join(files, archive), join(files, other));
+      const asked = join(environment, 'manifests', 'other.pp');
+      // This is what Facter says on Debian's arm64.
+      writeFileSync(asked, "notify { String(futurestore::package_file('Debian', 'aarch64')): }\n");
+      const { output } = await on('puppet').run('puppet agent --test --color=false --noop');
+      renameSync(join(files, other), join(files, archive));
+      rmSync(asked);
+      expect(output).toMatch(/has no package for Debian amd64.*copy the packages/);
+      expect(output).toContain(other);
+    },
+  );
 
   test('the nodes that Hiera names become a cluster, and the Puppet server is its administrator', async () => {
     const runs = await Promise.all(servers.map(runPuppet));
