@@ -4,8 +4,8 @@ class futurestore::package {
   include futurestore
 
   if $futurestore::ensure == 'absent' {
-    # The node leaves patterns such as `web*` at once.
-    exec { "/usr/bin/futurestore delete nodes/${trusted['certname']}/relay":
+    # The node leaves patterns such as `web*` at once. The package goes also if the servers are gone or refuse the node.
+    exec { "/usr/bin/futurestore delete --timeout 5s nodes/${trusted['certname']}/relay || true":
       environment => ['FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock'],
       onlyif      => '/usr/bin/test -S /run/futurestore-relay/relay.sock -a -x /usr/bin/futurestore',
     }

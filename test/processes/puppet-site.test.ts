@@ -211,4 +211,14 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     expect(await on('puppet').ask('futurestore list "nodes/*/relay"')).not.toContain('app1.site');
     expect((await runPuppet('app1.site')).code).toBe(0);
   });
+
+  test('the last server can be taken out, although there is no cluster any more', async () => {
+    await Promise.all(
+      ['puppet', 'fs1.site'].map((name) => on(name).ask('systemctl kill --signal STOP futurestore-server')),
+    );
+    writeFileSync(join(environment, 'data', 'fs2.site.yaml'), 'futurestore::ensure: absent\n');
+    const { code, output } = await runPuppet('fs2.site');
+    expect(code, output).toBe(2);
+    expect(await on('fs2.site').ask('ls /var/lib')).not.toContain('futurestore');
+  });
 });
