@@ -3,8 +3,8 @@
 # The same run of Puppet can already await values of other nodes, and publish its own.
 #
 # @param servers
-#   The certnames of the nodes that are servers. They must be names under which all nodes reach them. After a server was added or
-#   replaced, a hash of certnames and the numbers that `futurestore member list` shows.
+#   The certnames of the nodes that are servers. They must be names under which all nodes reach them. After a server was added,
+#   removed or replaced, a hash of certnames and the numbers that `futurestore member list` shows.
 # @param cluster
 #   A name for the cluster. A cluster that begins anew on empty disks needs a new one.
 # @param administrators

@@ -15,10 +15,20 @@ class futurestore::server (
       fail("${certname} is no server of Futurestore: name it in Hiera in futurestore::servers")
     }
 
+    # A server does not start with the data of another number. So a list that was shortened or sorted would stop one after the other.
+    $cluster = sha256("futurestore ${futurestore::cluster}")[0, 32]
+    $number = $facts.dig('futurestore', 'numbers', $cluster)
+    if $futurestore::servers =~ Array and $number and $number != $members[$certname] {
+      fail(@("END"/L))
+        ${certname} is server ${number} of Futurestore, but has place ${members[$certname]} in futurestore::servers. Write the numbers \
+        of `futurestore member list` there, as in { ${certname}: ${number}, ... }
+        |-END
+    }
+
     $puppet = $futurestore::puppet
     $configuration = {
       'cluster'       => {
-        'id'      => sha256("futurestore ${futurestore::cluster}")[0, 32],
+        'id'      => $cluster,
         'members' => $members.map |$member, $id| {
           { 'id' => $id, 'name' => $member, 'peers' => "${member}:7431", 'agents' => "wss://${member}:7421" }
         },

@@ -149,6 +149,15 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     expect(await on('app1.site').ask('ls /var/cache')).not.toContain('futurestore');
   });
 
+  test('a list of servers that would give one another number is refused, and the server goes on', async () => {
+    const settings = join(environment, 'data', 'fs1.site.yaml');
+    writeFileSync(settings, `futurestore::servers: [${servers.slice(1).join(', ')}]\n`);
+    const { output } = await runPuppet('fs1.site');
+    rmSync(settings);
+    expect(output).toContain('fs1.site is server 2 of Futurestore, but has place 1');
+    expect(await on('fs1.site').ask('systemctl is-active futurestore-server')).toBe('active');
+  });
+
   test('a run that waits goes on while the package is installed anew', async () => {
     appendFileSync(
       join(environment, 'manifests', 'site.pp'),

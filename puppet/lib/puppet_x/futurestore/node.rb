@@ -7,11 +7,15 @@ module PuppetX
     # What the module's classes have to know of a node.
     module Node
       MANIFEST = '/usr/lib/futurestore/package.json'
+      # A server leaves a file here as soon as it has data. The name has its number and the id of its cluster.
+      MARKS = '/var/lib/futurestore-server-marks'
+      MARK = /\Aserver-(?<number>\d+)-of-(?<cluster>\h+)-has-data\z/.freeze
       FILES = { 'certificate' => :hostcert, 'key' => :hostprivkey, 'authority' => :localcacert }.freeze
 
-      # @return [Hash] `installed`: the version of the package; `puppet`: where the agent has its certificate
+      # @return [Hash] `installed`: the version of the package; `puppet`: where the agent has its certificate; `numbers`: the number of
+      #   this node's server, by the id of its cluster
       def self.facts
-        { 'installed' => installed, 'puppet' => puppet }.compact
+        { 'installed' => installed, 'puppet' => puppet, 'numbers' => numbers }.compact
       end
 
       def self.installed
@@ -20,6 +24,15 @@ module PuppetX
         nil
       end
       private_class_method :installed
+
+      def self.numbers
+        marks = Dir.children(MARKS).map { |name| MARK.match(name) }.compact
+        # A server that has replaced another one on this machine has the higher number.
+        marks.map { |mark| [mark[:cluster], mark[:number].to_i] }.sort.to_h
+      rescue SystemCallError
+        nil
+      end
+      private_class_method :numbers
 
       def self.puppet
         FILES.transform_values { |name| Puppet[name] } if Puppet.settings.app_defaults_initialized?
