@@ -4,8 +4,8 @@ class futurestore::package {
   include futurestore
 
   if $futurestore::ensure == 'absent' {
-    # The node leaves patterns such as `web*` at once.
-    exec { "/usr/bin/futurestore delete nodes/${trusted['certname']}/relay":
+    # The node leaves patterns such as `web*` at once. The package goes also if the servers are gone or refuse the node.
+    exec { "/usr/bin/futurestore delete --timeout 5s nodes/${trusted['certname']}/relay || true":
       environment => ['FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock'],
       onlyif      => '/usr/bin/test -S /run/futurestore-relay/relay.sock -a -x /usr/bin/futurestore',
     }
@@ -28,6 +28,17 @@ class futurestore::package {
       -> package { 'futurestore': ensure => $file['version'], source => $archive }
       ~> exec { "/bin/rm ${archive}": refreshonly => true }
     } else {
+      # Without a repository, all that the package manager says is that it knows no such package.
+      unless $facts.get('futurestore.installed') {
+        notify { 'futurestore has no package file':
+          message => @("END"/L),
+            The module futurestore has no package for ${facts['os']['family']} ${facts['os']['architecture']}, so it must come from \
+            a package repository. If you have none, copy the packages of `npm run package` into the module's folder `files` \
+            on the Puppet server.
+            |-END
+          before  => Package['futurestore'],
+        }
+      }
       package { 'futurestore': ensure => installed }
     }
 

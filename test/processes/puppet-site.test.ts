@@ -2,7 +2,7 @@
  * A site with a Puppet server adopts Futurestore as docs/puppet-server.md says it: real machines with systemd, Debian's packages of Puppet,
  * and our own package. All begins with one line in site.pp and one in Hiera.
  */
-import { appendFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageParts } from '../../src/cli/packaging/contents.ts';
@@ -105,6 +105,24 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     await machines?.close();
   });
 
+  // On arm64, all other tests need the package for arm64.
+  test.runIf(architecture === 'amd64')(
+    'a node for which the module has no package says where it belongs',
+    async () => {
+      const files = join(environment, 'modules', 'futurestore', 'files');
+      const other = archive.replace('amd64', 'arm64');
+      renameSync(join(files, archive), join(files, other));
+      const asked = join(environment, 'manifests', 'other.pp');
+      // This is what Facter says on Debian's arm64.
+      writeFileSync(asked, "notify { String(futurestore::package_file('Debian', 'aarch64')): }\n");
+      const { output } = await on('puppet').run('puppet agent --test --color=false --noop');
+      renameSync(join(files, other), join(files, archive));
+      rmSync(asked);
+      expect(output).toMatch(/has no package for Debian amd64.*copy the packages/);
+      expect(output).toContain(other);
+    },
+  );
+
   test('the nodes that Hiera names become a cluster, and the Puppet server is its administrator', async () => {
     const runs = await Promise.all(servers.map(runPuppet));
     for (const { code, output } of runs) expect(code, output).toBe(2);
@@ -129,6 +147,15 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     const runs = await Promise.all(['fs1.site', 'app1.site'].map(runPuppet));
     for (const { code, output } of runs) expect(code, output).toBe(0);
     expect(await on('app1.site').ask('ls /var/cache')).not.toContain('futurestore');
+  });
+
+  test('a list of servers that would give one another number is refused, and the server goes on', async () => {
+    const settings = join(environment, 'data', 'fs1.site.yaml');
+    writeFileSync(settings, `futurestore::servers: [${servers.slice(1).join(', ')}]\n`);
+    const { output } = await runPuppet('fs1.site');
+    rmSync(settings);
+    expect(output).toContain('fs1.site is server 2 of Futurestore, but has place 1');
+    expect(await on('fs1.site').ask('systemctl is-active futurestore-server')).toBe('active');
   });
 
   test('a run that waits goes on while the package is installed anew', async () => {
@@ -192,5 +219,15 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     expect(await on('app1.site').ask('getent passwd futurestore || true')).toBe('');
     expect(await on('puppet').ask('futurestore list "nodes/*/relay"')).not.toContain('app1.site');
     expect((await runPuppet('app1.site')).code).toBe(0);
+  });
+
+  test('the last server can be taken out, although there is no cluster any more', async () => {
+    await Promise.all(
+      ['puppet', 'fs1.site'].map((name) => on(name).ask('systemctl kill --signal STOP futurestore-server')),
+    );
+    writeFileSync(join(environment, 'data', 'fs2.site.yaml'), 'futurestore::ensure: absent\n');
+    const { code, output } = await runPuppet('fs2.site');
+    expect(code, output).toBe(2);
+    expect(await on('fs2.site').ask('ls /var/lib')).not.toContain('futurestore');
   });
 });
