@@ -109,6 +109,17 @@ const inAscii = (code) =>
 
 const nodeModule = (name) => `globalThis.process.getBuiltinModule("${name}")`;
 
+/** A script begins its work when it is loaded. `import()` of a room's door loads each file that has a part of the room, also a script. */
+const refuseImportedScripts = (chunks) => {
+  for (const { fileName, imports } of chunks) {
+    const script = scripts.find((name) => imports.includes(`${name}.js`));
+    if (script !== undefined)
+      throw new Error(
+        `dist/${fileName} would run ${script}: import the room's door statically, not with import()`,
+      );
+  }
+};
+
 const bundlePrograms = async () => {
   const entries = [...library, ...scripts];
   const bundle = await rolldown({
@@ -140,6 +151,7 @@ const bundlePrograms = async () => {
     chunkFileNames: 'chunks/[name]-[hash].js',
   });
   await bundle.close();
+  refuseImportedScripts(output);
   for (const { fileName, code } of output) {
     const file = join(built, fileName);
     mkdirSync(dirname(file), { recursive: true });

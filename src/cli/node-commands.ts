@@ -5,7 +5,7 @@ import { clientCommand, nodesHelp, timeoutOf, withVerbs, writeJson } from './com
 import type { CommandEnvironment, VerbClient } from './environment.ts';
 import { UsageError } from './exit-codes.ts';
 import type { CardedState } from './node-states.ts';
-import { byTrouble } from '../orchestration/waits/index.ts';
+import { byTrouble, isOwnRecord } from '../orchestration/waits/index.ts';
 import { roughly, Table, visible } from './output.ts';
 
 interface NodesOptions extends ClientOptions {
@@ -37,7 +37,6 @@ const forget = async (
 ): Promise<void> => {
   const { listAll } = await import('./wait-facts.ts');
   const { deleteOperation } = await import('../client/index.ts');
-  const { isOwnRecord } = await import('../orchestration/waits/index.ts');
   const present = states.filter(({ connection }) => connection.kind === 'connected');
   if (present.length > 0)
     throw new UsageError(

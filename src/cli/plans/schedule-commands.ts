@@ -1,5 +1,7 @@
 /** The command schedule: plans that begin by themselves. */
 import type { Command } from 'commander';
+import { stepText } from '../../orchestration/plans/index.ts';
+import { nameOf } from '../../orchestration/waits/index.ts';
 import { clientCommand, optionalDuration, timeoutOf, withVerbs, writeJson } from '../command-options.ts';
 import type { ClientOptions } from '../command-options.ts';
 import type { CommandEnvironment, VerbClient } from '../environment.ts';
@@ -187,8 +189,6 @@ interface RunOptions extends ClientOptions {
 /** Like `plan run`, with the rights of whoever gives the command. */
 const runNow = async (environment: CommandEnvironment, name: string, options: RunOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { stepText } = await import('../../orchestration/plans/index.ts');
-  const { nameOf } = await import('../../orchestration/waits/index.ts');
   const { beginRun } = await import('./begin-run.ts');
   const { confirm } = await import('./confirm.ts');
   const { knownNodes } = await import('./known-nodes.ts');
