@@ -114,7 +114,9 @@ const playWith = (play: Play, failing: ReadonlySet<Part>): PlayedRun => {
   let moment: Moment = play.beginning;
   for (;;) {
     const { state, progress, failures } = play.movesAt(moment);
-    const isFailing = (event: Event): boolean => 'part' in event && failing.has(event.part);
+    // A part can fail only after it has started.
+    const isFailing = (event: Event): boolean =>
+      event.kind !== 'starts' && 'part' in event && failing.has(event.part);
     const next =
       failures.find(({ event }) => isFailing(event)) ?? progress.find(({ event }) => !isFailing(event));
     if (next === undefined) {

@@ -49,12 +49,13 @@ test('the check finds what can happen, and nothing else', { timeout: 100_000 + 2
   fc.assert(
     fc.property(planWithCatalogs, ([plan, known]) => {
       const { canGetStuck, carriedOut } = everyRun(plan, known);
-      const { isSound, trouble, neverRun } = soundnessOfPlan(plan, known, options);
+      const { isSound, trouble, neverRun, ifFails } = soundnessOfPlan(plan, known, options);
       expect(trouble !== undefined).toBe(canGetStuck);
       if (canGetStuck) found.stuck += 1;
       else {
         const never = plan.steps.map(({ name }) => name).filter((name) => !carriedOut.has(name));
         expect(neverRun).toEqual(never);
+        expect(ifFails.filter(({ effect }) => effect.includes('stuck'))).toEqual([]);
         expect(isSound).toBe(never.length === 0);
         found[never.length > 0 ? 'neverRun' : 'sound'] += 1;
       }

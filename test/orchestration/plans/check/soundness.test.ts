@@ -41,6 +41,17 @@ test('a release says what each failure leads to', () => {
   });
 });
 
+test('a step that has to wait for its busy node can fail too', () => {
+  const shared = plan(step('web', ['web1']), step('database', ['db1']), step('motd', ['web1']));
+  const known = knownValues({
+    web: { web1: { waits: ['url'] } },
+    database: { db1: { publishes: ['url'] } },
+  });
+  const { isSound, ifFails } = soundnessOfPlan(shared, known, options);
+  expect(isSound).toBe(true);
+  expect(ifFails).toContainEqual({ step: 'motd', effect: 'the plan has failed' });
+});
+
 describe('a plan that gets stuck says who waits for what', () => {
   test('where a value comes only in a later step', () => {
     const known = knownValues({
