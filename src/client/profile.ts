@@ -159,7 +159,8 @@ function readBytes(file: string): Uint8Array | string {
     return readFileSync(file);
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
-    return code === 'ENOENT' ? `there is no such file: ${file}` : `${file} cannot be read (${code})`;
+    if (code === 'ENOENT') return `there is no such file: ${file}`;
+    return `${file} cannot be read (${code})${code === 'EACCES' ? ': run this as root, or as its owner' : ''}`;
   }
 }
 

@@ -208,7 +208,9 @@ describe('member add', () => {
     });
     expect(elsewhere).toMatchObject({
       code: 2,
-      stderr: expect.stringMatching(/cannot read .*nowhere\/ca\/servers\.pem/),
+      stderr: expect.stringMatching(
+        /cannot read .*nowhere\/ca\/servers\.pem.*--peers and --agents if Puppet/,
+      ),
     });
     const foreign = await runCommand(['member', 'add', 'a'], { ...here, client: clientWith([three]) });
     expect(foreign).toMatchObject({ code: 2, stderr: expect.stringContaining('belongs to the cluster') });

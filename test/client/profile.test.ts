@@ -37,6 +37,19 @@ const problemOf = (text: string): FuturestoreError => {
 };
 
 describe('a profile', () => {
+  test('that this user may not read says who may', () => {
+    const file = join(directory, 'closed.yaml');
+    writeFileSync(file, '', { mode: 0o000 });
+    const user = process.geteuid?.() ?? 0;
+    // Root may read everything.
+    process.seteuid?.(user === 0 ? 65_534 : user);
+    try {
+      expect(() => loadProfile(file)).toThrow('cannot be read (EACCES): run this as root, or as its owner');
+    } finally {
+      process.seteuid?.(user);
+    }
+  });
+
   test('names the servers and the PEM files beside it', () => {
     expect(loadProfile(profile(stringify(good)))).toEqual({
       endpoints: good.endpoints,

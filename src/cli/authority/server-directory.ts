@@ -77,6 +77,11 @@ const isDirectoryOf = async (directory: string, clusterId: string): Promise<bool
 /** The authority for servers. Throws CONFIGURATION_INVALID if the directory has none, or belongs to another cluster. */
 export const readServersAuthority = async (directory: string, clusterId: string): Promise<Credentials> => {
   const file = join(directory, 'ca', 'servers.pem');
+  if (!existsSync(file))
+    throw new FuturestoreError(
+      'CONFIGURATION_INVALID',
+      `cannot read ${file}: give the directory that futurestore init made with --dir, or give --peers and --agents if Puppet makes the server's files`,
+    );
   const certificate = await readClusterFile(file);
   const privateKey = await readClusterFile(join(directory, 'ca', 'servers.key'));
   const made = /CN=Futurestore ([0-9a-f]{8}) servers CA/.exec(new X509Certificate(certificate).subject)?.[1];
