@@ -11,14 +11,19 @@ class futurestore::package {
     }
     -> package { 'futurestore': ensure => purged }
     # Only Debian's packages remove these themselves.
-    -> file { ['/etc/futurestore', '/var/lib/futurestore-relay', '/var/lib/futurestore-server', '/var/lib/futurestore-server-marks']:
-      ensure => absent,
-      force  => true,
-      backup => false,
+    -> file { [
+        '/etc/futurestore', '/etc/default/futurestore.rpmsave', '/etc/default/futurestore.rpmnew',
+        '/etc/systemd/system/futurestore-relay.service.d',
+        '/var/lib/futurestore-relay', '/var/lib/futurestore-server', '/var/lib/futurestore-server-marks',
+      ]:
+        ensure => absent,
+        force  => true,
+        backup => false,
     }
+    -> user { 'futurestore': ensure => absent }
   } else {
     $file = futurestore::package_file($facts['os']['family'], $facts['os']['architecture'])
-    if $file and $file['version'] != $facts.get('futurestore.installed') {
+    if $file and $file['version'].regsubst('~', '-') != $facts.get('futurestore.installed') {
       # The archive is not kept on the node.
       $archive = "/var/cache/${file['name']}"
       file { $archive:

@@ -75,7 +75,8 @@ else
     [ $# -gt 0 ] || set -- -a
     rpm -q --qf '%{NAME} %{VERSION}-%{RELEASE}\n' "$@" | grep -v ' is not installed$'
   }
-  refresh() { "$dnf" -q makecache; }
+  # By default, dnf may use lists that are two days old, and go on without a source that can't be read.
+  refresh() { "$dnf" -q --refresh --setopt='*.skip_if_unavailable=False' makecache; }
   only() { if [ "$updates" = security ]; then echo --security; fi; }
   update() { "$dnf" -y $(only) upgrade $names; }
   # The exit code 100 says that there are updates.

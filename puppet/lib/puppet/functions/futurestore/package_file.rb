@@ -1,6 +1,6 @@
 # frozen_string_literal: true
 
-require 'puppet/util/package'
+require 'puppet/util/package/version/debian'
 
 # The newest package for a node in the module's folder `files`, as `npm run package` names it.
 Puppet::Functions.create_function(:'futurestore::package_file', Puppet::Functions::InternalFunction) do
@@ -15,9 +15,11 @@ Puppet::Functions.create_function(:'futurestore::package_file', Puppet::Function
     files = scope.environment.module('futurestore')&.path.to_s + '/files'
     # Facter has Debian's word for amd64, but the kernel's for arm64.
     architecture = 'arm64' if family == 'Debian' && architecture == 'aarch64'
-    name = family == 'Debian' ? /\Afuturestore_(?<version>.+)_#{architecture}\.deb\z/ : /\Afuturestore-(?<version>.+)-1\.#{architecture}\.rpm\z/
+    version = /(?<version>\d[\da-zA-Z.+~-]*)/
+    name = family == 'Debian' ? /\Afuturestore_#{version}_#{architecture}\.deb\z/ : /\Afuturestore-#{version}-1\.#{architecture}\.rpm\z/
     found = Dir.exist?(files) ? Dir.children(files).map { |one| name.match(one) }.compact : []
-    newest = found.max { |one, other| Puppet::Util::Package.versioncmp(one[:version], other[:version]) }
+    # Both kinds of packages write 1.0.0-rc.1 as 1.0.0~rc.1, which comes before 1.0.0.
+    newest = found.max_by { |one| Puppet::Util::Package::Version::Debian.parse(one[:version]) }
     newest && { 'name' => newest.to_s, 'version' => newest[:version] }
   end
 end

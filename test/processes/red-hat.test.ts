@@ -1,0 +1,186 @@
+/**
+ * What is different on Red Hat's systems, with the real rpm, dnf and Puppet: our package, and the task that updates packages. The machine
+ * is a Debian that calls itself Rocky Linux, and has no apt.
+ */
+import { spawnSync } from 'node:child_process';
+import { cpSync, readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { packageParts } from '../../src/cli/packaging/contents.ts';
+import { rpmOf } from '../../src/cli/packaging/rpm.ts';
+import { rebootCommand } from '../../src/relay/orders/reboot.ts';
+import { notNeeded } from '../../src/relay/orders/task.ts';
+import { Machines, missingForMachines, type Machine } from '../support/machines.ts';
+
+const missing =
+  ['puppet', 'dnf', 'rpmbuild', 'createrepo_c'].find(
+    (program) => spawnSync('which', [program]).status !== 0,
+  ) ?? missingForMachines();
+if (missing !== undefined) console.warn(`SKIPPED: no machine with dnf, because this one lacks ${missing}`);
+
+const architecture = process.arch === 'arm64' ? 'aarch64' : 'x86_64';
+const module = '/etc/puppet/code/modules/futurestore';
+
+describe.skipIf(missing !== undefined)('a machine with dnf', () => {
+  let machines: Machines;
+  let machine: Machine;
+
+  /** Puts empty packages into the machine's repository. `more`: further lines of their description. */
+  const offer = async (version: string, packages: Readonly<Record<string, string>>): Promise<void> => {
+    for (const [name, more] of Object.entries(packages))
+      machine.write(
+        `/root/specs/${name}.spec`,
+        `Name: ${name}\nVersion: ${version}\nRelease: 1.el9\nSummary: -\nLicense: MIT\nBuildArch: noarch\n${more}\n%description\n%files\n`,
+      );
+    await machine.ask(
+      'rpmbuild --quiet -bb --define "_rpmdir /srv/repository" specs/* && rm specs/* && createrepo_c --quiet /srv/repository',
+    );
+  };
+
+  beforeAll(async () => {
+    machines = await Machines.start(['rocky.site']);
+    machine = await machines.add('rocky.site');
+    await machine.ask(
+      'rm -f /usr/bin/{apt,apt-get,dpkg} /etc/{debian_version,os-release} /usr/bin/lsb_release',
+    );
+    machine.write('/etc/os-release', 'NAME="Rocky Linux"\nID=rocky\nID_LIKE="rhel"\nVERSION_ID="9.4"\n');
+    for (const file of ['redhat-release', 'rocky-release'])
+      machine.write(`/etc/${file}`, 'Rocky Linux release 9.4 (Blue Onyx)\n');
+    machine.write('/etc/dnf/vars/releasever', '9\n');
+    // Red Hat's systems don't have this plugin.
+    machine.write('/etc/dnf/plugins/local.conf', '[main]\nenabled=0\n');
+    // Debian's rpm has its database in the home directory.
+    machine.write('/etc/rpm/macros.database', '%_dbpath /var/lib/rpm\n');
+    machine.write(
+      '/etc/yum.repos.d/site.repo',
+      '[site]\nname=site\nbaseurl=http://127.0.0.1/repository\ngpgcheck=0\n',
+    );
+    await offer('1', {
+      'shadow-utils': '',
+      system: 'Provides: /bin/sh libc.so.6(GLIBC_2.28)(64bit) libstdc++.so.6(GLIBCXX_3.4.21)(64bit)',
+      libatomic: 'Provides: libatomic.so.1()(64bit)',
+    });
+    // dnf keeps the lists of a web server for two days, and those of a directory not at all.
+    await machine.ask(`systemd-run python3 -m http.server --bind 127.0.0.1 --directory /srv 80 &&
+      until curl -fso /dev/null 127.0.0.1; do sleep 0.1; done && dnf -y install system shadow-utils`);
+    cpSync(resolve('puppet'), machine.path(module), { recursive: true });
+  });
+  afterAll(() => machines?.close());
+
+  describe('gets the package from the module', () => {
+    /** The machine's own Node.js is in it, as a script, because the real one would only take long to pack. */
+    const provide = async (version: string): Promise<void> => {
+      const node = { program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`), license: '' };
+      const parts = packageParts(resolve('.'), node);
+      const files = parts.files.map((file) => {
+        if (file.path !== 'usr/lib/futurestore/package.json') return file;
+        const manifest = JSON.parse(readFileSync('package.json', 'utf8')) as object;
+        return { ...file, content: Buffer.from(JSON.stringify({ ...manifest, version })) };
+      });
+      machine.write(
+        `${module}/files/futurestore-${version.replace('-', '~')}-1.${architecture}.rpm`,
+        await rpmOf({ ...parts, version, files }, architecture, 0),
+      );
+    };
+    /** `code`: 0 if there is nothing to do, and 2 after changes. */
+    const apply = async (code: number, ensure = 'present'): Promise<void> => {
+      const manifest = `class { futurestore: servers => ['fs1.site'], ensure => ${ensure} }`;
+      const { output, ...ran } = await machine.run(
+        `puppet apply --certname rocky.site --color=false --detailed-exitcodes -e "${manifest}"`,
+      );
+      expect(ran.code, output).toBe(code);
+    };
+    const relay = (): Promise<string> =>
+      machine.ask('curl -s --unix-socket /run/futurestore-relay/relay.sock http://relay/v1/status');
+
+    test('with the library that it needs, and another run changes nothing', async () => {
+      await machine.ask(`rm -rf /var/lib/puppet/ssl && mkdir -p /var/lib/puppet/ssl/{certs,private_keys} && cd /var/lib/puppet/ssl &&
+        openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=rocky.site -keyout private_keys/rocky.site.pem -out certs/rocky.site.pem &&
+        cp certs/rocky.site.pem certs/ca.pem`);
+      await provide('1.0.0-rc.1');
+      await apply(2);
+      expect(await machine.ask('rpm -q libatomic')).toBe('libatomic-1-1.el9.noarch');
+      expect(await relay()).toContain('"version":"1.0.0-rc.1"');
+      await apply(0);
+    });
+
+    test('a newer one restarts the relay', async () => {
+      await provide('1.0.0');
+      await apply(2);
+      expect(await relay()).toContain('"version":"1.0.0"');
+      expect(await machine.ask('systemctl is-enabled futurestore-relay')).toBe('enabled');
+    });
+
+    test('and it goes without a trace', async () => {
+      await apply(2, 'absent');
+      const left = machine.written('futurestore');
+      expect(left.filter((file) => !/^\/(etc\/puppet|var\/cache\/puppet)\//.test(file))).toEqual([]);
+      expect(await machine.ask('getent passwd futurestore || true')).toBe('');
+      await apply(0, 'absent');
+    });
+  });
+
+  describe('is patched', () => {
+    const patch = async (parameters: Readonly<Record<string, string>>): Promise<unknown> => {
+      const { code, output } = await machine.run(`sh ${module}/tasks/patch.sh`, parameters);
+      expect(code, output).toBe(0);
+      return JSON.parse(output);
+    };
+    const needsRestart = async (): Promise<boolean> => {
+      const work = { kind: 'reboot', ifRequired: true, backWithinMs: 0 } as const;
+      const [, script = ''] = rebootCommand(work, { noop: true, purpose: '' }, 'systemctl').arguments;
+      return (await machine.run('sh -c "$SCRIPT"', { SCRIPT: script })).code !== notNeeded;
+    };
+
+    beforeAll(async () => {
+      const packages = { openssl: '', nginx: '', zlib: '' };
+      await offer('1', packages);
+      await machine.ask(`dnf -y --refresh install ${Object.keys(packages).join(' ')}`);
+      await offer('2', packages);
+      machine.write(
+        '/root/updateinfo.xml',
+        `<updates><update type="security"><id>SA-1</id><pkglist><collection>
+          <package name="openssl" epoch="0" version="2" release="1.el9" arch="noarch"><filename>openssl.rpm</filename></package>
+        </collection></pkglist></update></updates>`,
+      );
+      await machine.ask('modifyrepo_c updateinfo.xml /srv/repository/repodata');
+    });
+
+    test('with noop the task names all updates, also those that have just come', async () => {
+      expect(await patch({ PT__noop: 'true' })).toEqual({
+        _changed: true,
+        _output: ['nginx', 'openssl', 'zlib']
+          .map((name) => `would update ${name}.noarch -> 2-1.el9\n`)
+          .join(''),
+      });
+    });
+
+    test('only updates for security, or only some packages', async () => {
+      expect(await patch({ PT_updates: 'security' })).toEqual({
+        _changed: true,
+        _output: 'openssl 1-1.el9 -> 2-1.el9\n',
+      });
+      expect(await patch({ PT_packages: '["zlib","absent"]' })).toEqual({
+        _changed: true,
+        _output: 'zlib 1-1.el9 -> 2-1.el9\n',
+      });
+    });
+
+    test('a new C library needs a restart of the machine', async () => {
+      expect(await needsRestart()).toBe(false);
+      await offer('2', { glibc: '' });
+      await machine.ask('dnf -y --refresh install glibc');
+      expect(await needsRestart()).toBe(true);
+    });
+
+    test('a source that cannot be read is a failure', async () => {
+      machine.write(
+        '/etc/yum.repos.d/gone.repo',
+        '[gone]\nname=gone\nbaseurl=http://127.0.0.1/gone\ngpgcheck=0\nskip_if_unavailable=1\n',
+      );
+      const { code, output } = await machine.run(`sh ${module}/tasks/patch.sh`);
+      expect(code, output).not.toBe(0);
+      expect(output).toContain('gone');
+    });
+  });
+});
