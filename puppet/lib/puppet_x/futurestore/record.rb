@@ -35,7 +35,8 @@ module PuppetX
         used = @used.map { |key, generation| { 'key' => key, 'generation' => generation } }
         text = JSON.generate(outcome.merge('used' => used))
         relay.write('resolve', { 'key' => key }.merge(Values.to_request(text, Values::JSON_TYPE)))
-        forget_older(relay)
+        # Without servers, the list would only keep the run from ending. The next run deletes them.
+        forget_older(relay) if relay.connected?
       rescue Failure => e
         invisible('among the runs of this node', e)
       end
