@@ -122,7 +122,6 @@ export class PlanNodes {
     const places = ['conf', 'var'].map((part) => `--${part}dir '${this.#agents.path(node, part)}'`).join(' ');
     const script = ['#!/bin/sh', ...lines, `exec puppet "$@" ${places} --certname ${node}`, ''].join('\n');
     writeFileSync(file, script, { mode: 0o755 });
-    writeFileSync(this.#agents.path(node, 'conf', 'puppet.conf'), '[main]\npreprocess_deferred = false\n');
     return file;
   }
 

@@ -66,7 +66,6 @@ describe.skipIf(!puppetVersion)(`orders for Puppet ${puppetVersion}`, () => {
     const places = `--confdir ${agents.path('web1', 'conf')} --vardir ${agents.path('web1', 'var')} --certname web1`;
     writeFileSync(file('puppet'), `#!/bin/sh\ncommand="$1"\nshift\nexec puppet "$command" ${places} "$@"\n`);
     chmodSync(file('puppet'), 0o755);
-    writeFileSync(agents.path('web1', 'conf', 'puppet.conf'), '[main]\npreprocess_deferred = false\n');
     const { privateKey, publicKey } = makeOperatorKey();
     writeFileSync(cluster.path('ops.key'), privateKey);
     writeFileSync(cluster.path('agents', 'ops.pub'), publicKey);
