@@ -1,4 +1,5 @@
 /** A new cluster that lets the nodes of a Puppet server in. */
+import { execFileSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -46,6 +47,33 @@ test("--puppet-ca makes rules that work, and takes the CA's own revocation list"
   expect(await may('web1', 'get', 'nodes/db1/orders/run/1')).toBe(false);
   // It compiles the catalogs of orders.
   expect(await may('puppet.example.com', 'get', 'nodes/db1/orders/run/1')).toBe(true);
+});
+
+const page = (name: string): string => readFileSync(resolve('docs', name), 'utf8');
+
+test.each([
+  ['futurestore-0.1.0.tgz', 'server-1/server.yaml'],
+  ['futurestore_0.1.0_amd64.deb', 'server.yaml'],
+])('with %s, the docs bring a server all its files, and keep its list fresh', async (program, settings) => {
+  const own = at(`with-${program}`);
+  const host = join(own, 'etc-futurestore');
+  mkdirSync(host, { recursive: true });
+  writeFileSync(join(own, program), '');
+  await runCommand(['init', join(own, 'cluster'), '--puppet-ca', at('ca_crt.pem')]);
+  const loop = page('deployment.md')
+    .split('```')
+    .find((block) => block.includes(`tar -c ${program}`));
+  const [pack, move = ''] = [/tar -c .*\|/, /mv server-.*/].map((line) => line.exec(loop ?? '')?.[0]);
+  execFileSync('sh', ['-ec', `n=1; ${pack} tar -x -C ${host}; cd ${host}; ${move}`], { cwd: own });
+  expect(await runCommand(['check-config', join(host, settings)])).toMatchObject({ code: 0, stderr: '' });
+  expect(existsSync(join(host, 'ca', 'servers.key'))).toBe(false);
+
+  const hourly = /^cd \/etc\/futurestore(\S*) && curl .*--cacert (\S+) .*\n.* mv \S+ (\S+)$/m;
+  const [, place = '', authority = '', list = ''] = hourly.exec(page('identity.md')) ?? [];
+  expect(readPolicyDocument(join(host, 'policy.yaml')).realms['puppet']?.tls).toMatchObject({
+    issuer: readFileSync(join(host, place, authority), 'utf8'),
+    crl: join(host, place, list),
+  });
 });
 
 test('the module for Puppet has the same rules', () => {
