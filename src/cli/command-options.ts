@@ -6,7 +6,7 @@ import { FuturestoreError, parseDuration, printableJson } from '../protocol/inde
 import type { ErrorCode } from '../protocol/index.ts';
 import { badOption } from './exit-codes.ts';
 import { shellWord, visible } from './output.ts';
-import { locateProfile } from './profile-location.ts';
+import { locateProfile, withSocketAdvice } from './profile-location.ts';
 import { profileVariable, socketVariable } from './profile-places.ts';
 
 export interface ClientOptions {
@@ -108,7 +108,9 @@ export const withClient = async (
   administrators?: string,
 ): Promise<void> => {
   const profile = locateProfile(options.profile, environment, administrators);
-  const client = await environment.connect(profile, options.tokenFile);
+  const client = await environment.connect(profile, options.tokenFile).catch((error: unknown) => {
+    throw withSocketAdvice(error, profile);
+  });
   try {
     await use(client);
   } finally {
@@ -127,7 +129,10 @@ const relaySocket = async (
   const named = environment.variables[socketVariable];
   if (options.profile === undefined && named !== undefined && named !== '')
     return resolve(environment.workingDirectory, named);
-  return environment.relayOf(locateProfile(options.profile, environment));
+  const profile = locateProfile(options.profile, environment);
+  return environment.relayOf(profile).catch((error: unknown) => {
+    throw withSocketAdvice(error, profile);
+  });
 };
 
 /** For commands about futures: uses the relay of this machine if one is configured, else connects like `withClient`. */

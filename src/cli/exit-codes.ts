@@ -122,7 +122,8 @@ export const rejectionText = (key: string, { code, message }: Rejection): string
   `${key} was rejected with ${code}${message === '' ? '' : `: ${message}`}`;
 
 /**
- * The line for standard error and the exit code. `advises`: it is a client command, for which the advice is written.
+ * The line for standard error and the exit code. `advises`: it is a client command, for which the advice is written. An error
+ * with `hasAdvice` says itself what to do.
  */
 export const describeError = (
   error: unknown,
@@ -132,8 +133,6 @@ export const describeError = (
   if (!(error instanceof Error)) return { line: oneLine(String(error)), exit: exitCodes.other };
   if (!hasCode(error)) return { line: oneLine(error.message), exit: exitCodes.other };
   const { exit, advice } = endings[error.code];
-  return {
-    line: oneLine(advice === undefined || !advises ? error.message : `${error.message} (${advice})`),
-    exit,
-  };
+  const isComplete = advice === undefined || !advises || 'hasAdvice' in error;
+  return { line: oneLine(isComplete ? error.message : `${error.message} (${advice})`), exit };
 };

@@ -4,6 +4,7 @@ import type { CommandEnvironment } from './environment.ts';
 import { UsageError } from './exit-codes.ts';
 import {
   administratorsProfile,
+  machineProfile,
   namedProfile,
   profileVariable,
   socketVariable,
@@ -39,5 +40,14 @@ export const locateProfile = (
   if (found !== undefined) return found;
   throw new UsageError(
     `no profile: name one with --profile FILE or ${profileVariable}, or start a cluster here with futurestore dev (there is no ${administrators})`,
+  );
+};
+
+/** Only root may read the key of the machine's relay. So other users are told how to reach the relay itself. */
+export const withSocketAdvice = (error: unknown, profile: string): unknown => {
+  if (profile !== machineProfile || !(error instanceof Error)) return error;
+  if (!('code' in error) || error.code !== 'CONFIGURATION_INVALID') return error;
+  return new UsageError(
+    `${error.message} (this is the relay's own profile. Members of the relay's group can read and write futures without it: set ${socketVariable}=/run/futurestore-relay/relay.sock)`,
   );
 };

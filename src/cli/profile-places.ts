@@ -7,7 +7,7 @@ import type { CommandEnvironment } from './environment.ts';
 export const defaultDirectory = '.futurestore';
 export const profileVariable = 'FUTURESTORE_PROFILE';
 /** The profile of this machine's relay, as the packages and the module for Puppet have it. */
-const machineProfile = '/etc/futurestore/relay.yaml';
+export const machineProfile = '/etc/futurestore/relay.yaml';
 /** Names the relay's socket for commands about futures. */
 export const socketVariable = 'FUTURESTORE_SOCKET';
 

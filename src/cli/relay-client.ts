@@ -105,14 +105,19 @@ const errorOf = ({ code, message, details = {} }: JsonError): FuturestoreError =
   return new FuturestoreError(isErrorCode(code) ? code : 'INTERNAL', message);
 };
 
+/** The usual advice for its code is about profiles and servers, which are not to blame. */
+class SocketError extends FuturestoreError {
+  readonly hasAdvice = true;
+}
+
 const unreachable = (socket: string, error: NodeJS.ErrnoException): FuturestoreError => {
   const why = error.code ?? error.message;
   if (error.code === 'EACCES' || error.code === 'EPERM') {
     const text = `this user may not use the relay at ${socket} (${why}): join the socket's group (see --group in futurestore relay --help)`;
-    return new FuturestoreError('PERMISSION_DENIED', text, { cause: error });
+    return new SocketError('PERMISSION_DENIED', text, { cause: error });
   }
   const text = `the relay at ${socket} cannot be reached (${why}): check that it runs, or give --profile to connect without it`;
-  return new FuturestoreError('UNAVAILABLE', text, { cause: error });
+  return new SocketError('UNAVAILABLE', text, { cause: error });
 };
 
 const bodyOf = ({ preconditions, ...operation }: Operation): Readonly<Record<string, unknown>> => {

@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { describeError, endings, exitCodes, oneLine } from '../../src/cli/exit-codes.ts';
+import { withSocketAdvice } from '../../src/cli/profile-location.ts';
+import { RelayClient } from '../../src/cli/relay-client.ts';
 import type { ErrorCode } from '../../src/protocol/index.ts';
 import { errorDefinitions, FuturestoreError } from '../../src/protocol/index.ts';
 import { runCommand } from './support/command.ts';
@@ -87,6 +89,26 @@ describe('exit codes', () => {
       },
     });
     expect(server).toMatchObject({ code: exitCodes.unavailable, stderr: 'futurestore: nobody answers\n' });
+  });
+
+  test("a relay's socket that can't be opened is not blamed on the servers or the profile", async () => {
+    const error = await new RelayClient('/nowhere/relay.sock')
+      .get('a/b', {})
+      .catch((thrown: unknown) => thrown);
+    expect(describeError(error)).toEqual({
+      line: 'the relay at /nowhere/relay.sock cannot be reached (ENOENT): check that it runs, or give --profile to connect without it',
+      exit: exitCodes.unavailable,
+    });
+  });
+
+  test("a user who may not read the relay's key is told of its socket", () => {
+    const unreadable = new FuturestoreError('CONFIGURATION_INVALID', 'key: web1.pem cannot be read (EACCES)');
+    const { line, exit } = describeError(withSocketAdvice(unreadable, '/etc/futurestore/relay.yaml'));
+    expect(line).toMatch(
+      /^key: web1.pem cannot be read .*FUTURESTORE_SOCKET=\/run\/futurestore-relay\/relay.sock/,
+    );
+    expect(exit).toBe(exitCodes.usage);
+    expect(withSocketAdvice(unreadable, '/home/alice/admin.yaml')).toBe(unreadable);
   });
 
   test('an error is one line without control characters, whatever a server sent', () => {
