@@ -118,8 +118,9 @@ const soundText = ({ soundness, catalogs: { known, all } }: PlanFindings): strin
   if (neverRun.length > 0) return `Never carried out, whatever happens: ${neverRun.join(', ')}`;
   if (isSound === true) {
     const ends = 'the plan comes to its end, however its steps end';
+    const catalogs = all === 1 ? 'its one catalog' : `all ${all} catalogs`;
     if (known === all)
-      return `Sound: ${ends}.${all === 0 ? '' : `\nChecked: the order of its steps, and all ${all} catalogs.`}`;
+      return `Sound: ${ends}.${all === 0 ? '' : `\nChecked: the order of its steps, and ${catalogs}.`}`;
     const checked =
       known === 0 ? 'only the order' : `the order of its steps, and ${known} of ${all} catalogs`;
     return `In this order, ${ends}, unless a node waits for a value that comes too late.\nChecked: ${checked}. --catalogs or --modulepath gives the ${known === 0 ? '' : 'other '}catalogs.`;

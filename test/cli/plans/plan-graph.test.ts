@@ -81,6 +81,9 @@ If a step fails:
     expect(await checked('web2')).toContain(
       '\nSound: the plan comes to its end, however its steps end.\nChecked: the order of its steps, and all 3 catalogs.\n',
     );
+    writeFileSync(join(directory.path, 'one.yaml'), 'steps: [{ name: database, apply: db, targets: db1 }]');
+    const { stdout } = await plan(new FakeCluster(nodes), 'check', 'one.yaml', '--catalogs', 'some');
+    expect(stdout).toContain('\nChecked: the order of its steps, and its one catalog.\n');
   });
 
   test('lets the Puppet server compile, and applies nothing', async () => {
