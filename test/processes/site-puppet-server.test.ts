@@ -208,4 +208,12 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', () => {
       `${db} gets no class for the order ${order}: it is not being carried out`,
     );
   });
+
+  test('without servers, Hiera does not take what a release has set from the cache, which may be older', async () => {
+    await cluster.kill(1);
+    await agents.connected('puppet', false);
+    const { code, output } = await agents.runServed(web, { args: ['--no-usecacheonfailure'] }).ended;
+    expect(output).toContain(`Hiera cannot read nodes/${web}/out/release: the servers do not answer`);
+    expect(code).toBe(1);
+  });
 });

@@ -108,10 +108,14 @@ module PuppetX
         nil
       end
 
+      # @param cached [Boolean] whether the relay's cache will do while no server answers. The future may have been replaced since
       # @return [Hash, nil] the future; nil: there is no such key
       # @raise [Failure] `unanswered?` where the servers do not answer
-      def future(key)
-        get_json("/v1/futures/#{escape(key)}?timeout_ms=#{ASK_MS}", ASK_MS)['future']
+      def future(key, cached: true)
+        answer = get_json("/v1/futures/#{escape(key)}?timeout_ms=#{ASK_MS}", ASK_MS)
+        raise Failure.new('the servers do not answer', code: 'UNAVAILABLE') if answer['from'] == 'cache' && !cached
+
+        answer['future']
       rescue Failure => e
         return nil if e.code == 'NOT_FOUND'
         raise Failure.new("the servers do not answer: #{e.message}", code: 'UNAVAILABLE') if e.code == 'TIMED_OUT'

@@ -24,7 +24,7 @@ Puppet::Functions.create_function(:'futurestore::hiera') do
   def hiera(options, _context)
     require_relative '../../../puppet_x/futurestore/relay' unless defined?(PuppetX::Futurestore::Relay)
     require_relative '../../../puppet_x/futurestore/values' unless defined?(PuppetX::Futurestore::Values)
-    future = PuppetX::Futurestore::Relay.at(options['socket']).future(options['uri'])
+    future = PuppetX::Futurestore::Relay.at(options['socket']).future(options['uri'], cached: false)
     return {} unless future && future['state'] == 'resolved'
 
     data = PuppetX::Futurestore::Values.to_puppet(future)
