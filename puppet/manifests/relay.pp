@@ -47,9 +47,10 @@ class futurestore::relay (
     $is_puppet_server = $trusted['authenticated'] == 'remote' and $trusted['certname'] == $settings::certname
     $options = [$group, $is_puppet_server] ? {
       [undef, false] => '',
-      [undef, true]  => '--group puppet',
-      default        => "--group ${group}",
+      [undef, true]  => ' --group puppet',
+      default        => " --group ${group}",
     }
+    $command = "/usr/bin/futurestore relay --profile /etc/futurestore/relay.yaml${options}"
 
     # Only root may write what decides what the relay does.
     file {
@@ -61,8 +62,10 @@ class futurestore::relay (
         notify  => Service['futurestore-relay'];
       '/etc/futurestore/relay.yaml':
         content => futurestore::yaml($profile + $section + $told);
-      '/etc/default/futurestore':
-        content => "# Puppet writes this file.\nRELAY_OPTIONS=${options}\nSERVER_CONFIG=/etc/futurestore/server.yaml\n";
+      # /etc/default/futurestore stays the administrator's, who may have set up a server by hand.
+      '/etc/systemd/system/futurestore-relay.service.d/options.conf':
+        content => "# Puppet writes this file.\n[Service]\nExecStart=\nExecStart=${command}\n",
+        notify  => Exec['/bin/systemctl daemon-reload # futurestore-relay'];
       '/etc/systemd/system/futurestore-relay.service.d':
         ensure => directory,
         mode   => '0755';

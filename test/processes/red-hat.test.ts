@@ -104,9 +104,12 @@ describe.skipIf(missing !== undefined)('a machine with dnf', () => {
       await apply(0);
     });
 
-    test('a newer one restarts the relay', async () => {
+    test("a newer one restarts the relay, and the administrator's settings stay", async () => {
+      const own = 'SERVER_CONFIG=/etc/by-hand.yaml';
+      machine.write('/etc/default/futurestore', own);
       await provide('1.0.0');
       await apply(2);
+      expect(await machine.ask('cat /etc/default/futurestore')).toBe(own);
       expect(await relay()).toContain('"version":"1.0.0"');
       expect(await machine.ask('systemctl is-enabled futurestore-relay')).toBe('enabled');
     });
