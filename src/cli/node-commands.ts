@@ -119,6 +119,10 @@ const writeNodes = (environment: CommandEnvironment, states: readonly CardedStat
       state.status === 'away' ? visible(state.runs[0]?.detail ?? '') : visible(state.detail),
     ]),
   );
+  if (states.length === 0)
+    environment.stderr.write(
+      "No node is known, or you may not see any: an administrator's profile shows all.\n",
+    );
 };
 
 const connectionText = ({ connection, lastSeenMs }: CardedState, nowMs: number): string => {

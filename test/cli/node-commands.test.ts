@@ -62,6 +62,11 @@ db1   connected    changed 5h ago
     expect([code, stderr]).toEqual([2, expect.stringContaining('there is no node dbx')]);
   });
 
+  test('says why the table may be empty', async () => {
+    const { stderr } = await runCommand(['nodes'], { client: clusterOf([]) });
+    expect(stderr).toContain('you may not see any');
+  });
+
   test('--forget deletes what a lost node has said about itself, and nothing of one that is there', async () => {
     const deleted: string[] = [];
     const published = ['out/url', 'relay/certificate'].map((rest) =>
