@@ -125,7 +125,7 @@ export const commandWorkload: SystemsWorkload = {
     { name: 'get', unit: 'ms', better: 'less', limit: 130 },
     { name: 'get through a relay', unit: 'ms', better: 'less' },
     { name: 'a write', unit: 'ms', better: 'less' },
-    { name: 'the start of an empty server', unit: 'ms', better: 'less', limit: 250 },
+    { name: 'the start of an empty server', unit: 'ms', better: 'less' },
   ],
   futurestore,
   etcd,

@@ -105,12 +105,15 @@ const server = async (environment: CommandEnvironment, options: ServerOptions): 
   }
   if (options.config === undefined)
     throw new UsageError('give the server its configuration with --config FILE (futurestore init makes one)');
+  const { GatewayThreads } = await import('./gateway-threads.ts');
+  const threads = new GatewayThreads();
   const { serve } = await import('./serve.ts');
   await serve(resolve(environment.workingDirectory, options.config), environment.interruption(), {
     join: options.join === true,
     dataIn: options.dataIn === undefined ? undefined : resolve(environment.workingDirectory, options.dataIn),
     onHangup: (listener) => environment.onHangup(listener),
     notifySocket: environment.variables['NOTIFY_SOCKET'],
+    threads,
   });
 };
 

@@ -1,17 +1,15 @@
 /** Runs one server process: reads its files, starts this member of the cluster and the orchestrator, and stops them. */
 import process from 'node:process';
-import { extname } from 'node:path';
-import { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
 import type { Supervisor } from '../orchestration/orchestrator/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import { bindingNameProblems } from '../protocol/scopes/index.ts';
 import { fileReader, lookEveryMs, startMember } from '../store/index.ts';
-import type { GatewayThreadData, RunningMember } from '../store/index.ts';
+import type { RunningMember } from '../store/index.ts';
 import { CertificateReload } from './certificate-reload.ts';
 import { formatHostAndPort } from './configuration/scalars.ts';
 import type { ServerConfiguration } from './configuration/server-configuration.ts';
-import type { ThreadStart } from './gateway-thread.ts';
+import { GatewayThreads } from './gateway-threads.ts';
 import { leaveMarks, refuseIfDataIsMissing } from './data-marks.ts';
 import { letHelperThreadsYield } from './helper-threads.ts';
 import { createLogger, removedText } from './logger.ts';
@@ -46,12 +44,6 @@ const logOptionsOf = ({ logLevel, self }: ServerConfiguration): LogOptions => ({
   server: self.name,
 });
 
-/** The thread has a log of its own. */
-const startGatewayThread = (gateway: GatewayThreadData, log: LogOptions): Worker => {
-  const workerData: ThreadStart = { gateway, log };
-  return new Worker(new URL(`./gateway-thread${extname(import.meta.url)}`, import.meta.url), { workerData });
-};
-
 /** Returns the function that ends it. */
 const startReloading = (
   { gateway, transport }: RunningMember,
@@ -81,6 +73,8 @@ export interface ServeOptions {
   readonly onHangup?: (listener: () => void) => void;
   /** The value of NOTIFY_SOCKET, if systemd waits until the server is ready. */
   readonly notifySocket?: string | undefined;
+  /** From a caller that has started them before it loaded this module. */
+  readonly threads?: GatewayThreads;
 }
 
 const whenAborted = (signal: AbortSignal): Promise<void> =>
@@ -100,7 +94,7 @@ const whenAborted = (signal: AbortSignal): Promise<void> =>
 export const serve = async (
   file: string,
   interruption: AbortSignal,
-  { join = false, dataIn, onHangup, notifySocket }: ServeOptions = {},
+  { join = false, dataIn, onHangup, notifySocket, threads = new GatewayThreads() }: ServeOptions = {},
 ): Promise<void> => {
   letHeapGrow();
   keepObjectsYoung();
@@ -147,7 +141,7 @@ export const serve = async (
       logger,
       warnings: () => warnings.texts,
       credentials: () => warnings.credentials,
-      startGatewayThread: (gateway) => startGatewayThread(gateway, logOptionsOf(configuration)),
+      startGatewayThread: (gateway) => threads.start({ gateway, log: logOptionsOf(configuration) }),
       onData: () => leaveMarks(configuration),
       onLoaded: async () => {
         await allIsLoaded();
@@ -157,6 +151,7 @@ export const serve = async (
       onFatal,
     });
     member = running;
+    threads.endUnused();
     warnings.watch(running);
     orchestrator = orchestrateInThreads({
       member: running,
