@@ -105,8 +105,8 @@ const server = async (environment: CommandEnvironment, options: ServerOptions): 
   }
   if (options.config === undefined)
     throw new UsageError('give the server its configuration with --config FILE (futurestore init makes one)');
-  const { GatewayThreads } = await import('./gateway-threads.ts');
-  const threads = new GatewayThreads();
+  const { PrestartedThreads } = await import('./prestarted-threads.ts');
+  const threads = new PrestartedThreads();
   const { serve } = await import('./serve.ts');
   await serve(resolve(environment.workingDirectory, options.config), environment.interruption(), {
     join: options.join === true,

@@ -9,7 +9,7 @@ import type { RunningMember } from '../store/index.ts';
 import { CertificateReload } from './certificate-reload.ts';
 import { formatHostAndPort } from './configuration/scalars.ts';
 import type { ServerConfiguration } from './configuration/server-configuration.ts';
-import { GatewayThreads } from './gateway-threads.ts';
+import { PrestartedThreads } from './prestarted-threads.ts';
 import { leaveMarks, refuseIfDataIsMissing } from './data-marks.ts';
 import { letHelperThreadsYield } from './helper-threads.ts';
 import { createLogger, removedText } from './logger.ts';
@@ -74,7 +74,7 @@ export interface ServeOptions {
   /** The value of NOTIFY_SOCKET, if systemd waits until the server is ready. */
   readonly notifySocket?: string | undefined;
   /** From a caller that has started them before it loaded this module. */
-  readonly threads?: GatewayThreads;
+  readonly threads?: PrestartedThreads;
 }
 
 const whenAborted = (signal: AbortSignal): Promise<void> =>
@@ -94,7 +94,7 @@ const whenAborted = (signal: AbortSignal): Promise<void> =>
 export const serve = async (
   file: string,
   interruption: AbortSignal,
-  { join = false, dataIn, onHangup, notifySocket, threads = new GatewayThreads() }: ServeOptions = {},
+  { join = false, dataIn, onHangup, notifySocket, threads = new PrestartedThreads() }: ServeOptions = {},
 ): Promise<void> => {
   letHeapGrow();
   keepObjectsYoung();

@@ -7,7 +7,7 @@ import type { ThreadStart } from './gateway-thread.ts';
 const newThread = (): Worker =>
   new Worker(new URL(`./gateway-thread${extname(import.meta.url)}`, import.meta.url));
 
-export class GatewayThreads {
+export class PrestartedThreads {
   readonly #unused = new Set<Worker>();
 
   /** Starts as many as a server has by default, because its settings have not been read yet. */
