@@ -65,6 +65,10 @@ describe('a relay at rest, after orders and thousands of requests', () => {
     await expect.poll(() => relay.memory().own).toBeLessThan(nodeVersion === 20 ? 15 : 23);
   });
 
+  test.runIf(nodeVersion === 20)('takes less than 64 MB with all of its program', async () => {
+    await expect.poll(() => relay.memory().resident).toBeLessThan(64);
+  });
+
   test.runIf(nodeVersion >= 26)('takes less than 60 MB with the Node.js of the packages', async () => {
     await expect.poll(() => relay.memory().resident).toBeLessThan(60);
     expect(relay.errors).toBe('');
