@@ -19,7 +19,7 @@ interface Ffi {
 /** MADV_PAGEOUT of Linux 5.4. It changes no content, and older kernels only refuse it. */
 const pageOut = 21;
 
-/** A relay's work needs less. So the pages of that work are not given back, and read again, in each run of Puppet. */
+/** A relay's work needs less than this. Without the limit, each run of Puppet would read its pages from the disk again. */
 const workingKibMax = 36 * 1024;
 
 /** Without the warning that the module is experimental, which would be a line in the log that is no JSON. */
