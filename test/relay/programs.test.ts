@@ -105,8 +105,12 @@ describe('a command', () => {
 
   test('ends with its children when its time is over, and says what it has printed', async () => {
     await relay();
-    const order = await node.give(command('echo begun; sleep 60'), { timeoutMs: 300 });
-    expect(await node.result(order)).toMatchObject({ outcome: 'timed_out', output: { text: 'begun\n' } });
+    const printed = join(site.directory, 'printed');
+    const work = command(`echo begun; touch ${printed}; sleep 600`);
+    expect(await node.resultWhenLate(work, () => existsSync(printed))).toMatchObject({
+      outcome: 'timed_out',
+      output: { text: 'begun\n' },
+    });
   });
 
   test('ends though it leaves something running that prints all the time', async () => {

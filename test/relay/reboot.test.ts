@@ -29,12 +29,11 @@ afterEach(async () => {
 const asked = (): string =>
   existsSync(join(site.directory, 'asked')) ? readFileSync(join(site.directory, 'asked'), 'utf8') : '';
 
-/** `systemctl` notes what it is asked, and ends with this code. */
+/** `systemctl` notes its process and what it is asked, and ends with this code. */
 const options = (code = 0): Partial<RelayOptions> => {
   const systemctl = join(site.directory, 'systemctl');
-  writeFileSync(systemctl, `#!/bin/sh\necho "$*" >> ${site.directory}/asked\necho no >&2\nexit ${code}\n`, {
-    mode: 0o755,
-  });
+  const notes = `echo $$ > ${site.directory}/pid\necho "$*" >> ${site.directory}/asked`;
+  writeFileSync(systemctl, `#!/bin/sh\n${notes}\necho no >&2\nexit ${code}\n`, { mode: 0o755 });
   return node.with({ settings: { ...node.settings, take: ['reboot'], systemctl } });
 };
 
@@ -132,9 +131,12 @@ describe('a node that is to restart', () => {
       cause: 'it ended with exit code 1: no',
     });
     await site.replaceRelay(options());
-    expect(await node.result(await node.give(reboot, { timeoutMs: 100 }))).toMatchObject({
+    const hasAgreed = (): boolean =>
+      asked().endsWith('again\n') &&
+      !existsSync(`/proc/${readFileSync(join(site.directory, 'pid'), 'utf8').trim()}`);
+    expect(await node.resultWhenLate({ ...reboot, message: 'again' }, hasAgreed)).toMatchObject({
       outcome: 'timed_out',
-      cause: 'it was ended after 0.1 s: the machine has not gone down',
+      cause: 'it was ended after 77 s: the machine has not gone down',
     });
   });
 

@@ -1,6 +1,7 @@
 /** For tests of orders: a Puppet that does what its manifest says in a comment, and a relay that carries out orders in this process. */
 import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { vi } from 'vitest';
 import {
   readOrderResult,
   writeOrder,
@@ -145,6 +146,20 @@ export class Node {
     const read = readOrderResult(value);
     if (!read.ok) throw new Error(read.problem);
     return read.value;
+  }
+
+  /**
+   * The result of an order of 77 s whose time is over as soon as `isFarEnough` holds. On a busy machine, no short time is
+   * sure to be long enough for a shell to begin.
+   */
+  async resultWhenLate(work: Work, isFarEnough: () => boolean): Promise<OrderResult> {
+    const timeoutMs = 77_000;
+    const timers = vi.spyOn(globalThis, 'setTimeout');
+    const order = await this.give(work, { timeoutMs });
+    await eventually('the order is far enough', isFarEnough);
+    for (const [over, ms] of timers.mock.calls) if (ms === timeoutMs) over();
+    timers.mockRestore();
+    return this.result(order);
   }
 
   /** The arguments of each run of Puppet. */
