@@ -122,7 +122,7 @@ describe('maintenance of a server that runs', () => {
     expect((await command('transfer-leader', String(drained))).code).toBe(7);
     // It votes and has all data, but only the other two serve agents.
     const last = cluster.ids.find((id) => id !== drained);
-    await json('drain', String(last), '--grace', '1s');
+    await json('drain', String(last), '--grace', '1s', '--wait');
     const remaining = cluster.ids.find((id) => id !== drained && id !== last);
     expect(await command('drain', String(remaining))).toMatchObject({
       code: 7,

@@ -105,6 +105,16 @@ describe('agents that are moved to other servers', () => {
     expect(rig.gateway.connections).toBe(6);
   });
 
+  test('do not include the client that waits for the answer to its rebalance', async () => {
+    const agent = await rig.greeted(newer);
+    const credentials = await issue(rig.world.puppet, { subject: 'CN=admin' });
+    const admin = await rig.greeted({ ...newer, credentials });
+    admin.request({ kind: 'rebalance' });
+    await rig.port.until(({ requests }) => requests.some(({ kind }) => kind === 'rebalance'));
+    expect(await rig.gateway.sendAway([{ endpoint: '', agents: 2 }], 4000)).toBe(1);
+    await untilTold(agent);
+  });
+
   test('count towards a second request within their grace period', async () => {
     const agents = await Promise.all(Array.from({ length: 6 }, () => rig.greeted(newer)));
     const moves = [{ endpoint: 'wss://one:7421', agents: 3 }];
@@ -129,7 +139,12 @@ describe('agents that are moved to other servers', () => {
   );
 
   test('are clients that understand an endpoint first, and the newest of them', () => {
-    const agent = (name: string, level: number, sentAway = false) => ({ name, level, sentAway });
+    const agent = (name: string, level: number, sentAway = false) => ({
+      name,
+      level,
+      sentAway,
+      asksToRebalance: false,
+    });
     const there = [agent('a', 2), agent('b', 1), agent('c', 2), agent('d', 2, true), agent('e', 1)];
     const order = (count: number, leaving: number) =>
       chooseMoves(there, leaving, [{ endpoint: 'x', agents: count }]).map(

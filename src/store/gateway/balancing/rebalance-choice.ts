@@ -7,6 +7,8 @@ interface Candidate {
   readonly level: number;
   /** The agent has been asked to leave before. */
   readonly sentAway: boolean;
+  /** It is about to end anyway. If it moved before its answer, it would ask again, and too many agents would move. */
+  readonly asksToRebalance: boolean;
 }
 
 export interface ChosenMove<T> {
@@ -28,7 +30,7 @@ export const chooseMoves = <T extends Candidate>(
   const endpoints = moves.flatMap(({ endpoint, agents }) =>
     Array<string>(Math.min(agents, connections.length)).fill(endpoint),
   );
-  const free = connections.filter(({ sentAway }) => !sentAway).reverse();
+  const free = connections.filter(({ sentAway, asksToRebalance }) => !sentAway && !asksToRebalance).reverse();
   const inOrder = [
     ...free.filter(({ level }) => level >= drainingSince),
     ...free.filter(({ level }) => level < drainingSince),

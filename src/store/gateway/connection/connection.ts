@@ -350,6 +350,10 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     return this.#sentAway;
   }
 
+  get asksToRebalance(): boolean {
+    return this.#requests.asksToRebalance;
+  }
+
   /** It has been asked to leave, and has time left. */
   isLeaving(nowMs: number): boolean {
     return nowMs < this.#leavesByMs;

@@ -77,6 +77,8 @@ export class Requests {
   /** Undefined until the agent is identified. */
   #scope: Scope | undefined;
   #limits: ScopeLimits | undefined;
+  /** The id of its request to rebalance, until the answer has been sent. */
+  #rebalance: number | undefined;
 
   constructor({ connection, setup, owner, authentication, audit, outbox, memory }: RequestsParts) {
     this.#connection = connection;
@@ -102,6 +104,10 @@ export class Requests {
   /** The session to detach when the connection ends. */
   get sessionToDetach(): string | undefined {
     return this.#session.toDetach;
+  }
+
+  get asksToRebalance(): boolean {
+    return this.#rebalance !== undefined;
   }
 
   get sessionStanding(): SessionStanding {
@@ -194,6 +200,7 @@ export class Requests {
   /** The id can be used again. */
   answerSent(request: number): void {
     this.#inFlight.over(request);
+    if (request === this.#rebalance) this.#rebalance = undefined;
   }
 
   /** The socket holds next to nothing, so the pages that were sent do not count any more. */
@@ -310,6 +317,7 @@ export class Requests {
       return this.refuse(base.request, revokesItself, 'acl.change');
     this.#audit.asked(base.request, body);
     this.#inFlight.begin(base.request, flights.plain);
+    if (body.kind === 'rebalance') this.#rebalance = base.request;
     return hasEffect(body, 'change') ? { ...base, ...body, by: this.#subject } : { ...base, ...body };
   }
 
