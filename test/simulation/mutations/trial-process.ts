@@ -47,7 +47,7 @@ const processorMs = (pid: number | undefined): number => {
 };
 
 export const runTrial = ({ script, directory, first, seeds, seedMsMax }: TrialOptions): Promise<Seeds> => {
-  const child = spawn(process.execPath, ['--enable-source-maps', script, `${first}`, `${seeds}`], {
+  const child = spawn(process.execPath, [script, `${first}`, `${seeds}`], {
     cwd: directory,
     stdio: ['ignore', 'pipe', 'pipe'],
   });

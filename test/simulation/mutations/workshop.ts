@@ -1,9 +1,8 @@
 /** Where a mutated copy of the code is built and tried, apart from the real build. */
-import { execFile } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
+import { transformSync } from 'rolldown/utils';
 import type { Mutation } from './mutation.ts';
 import { runTrial, type Seeds } from './trial-process.ts';
 
@@ -18,76 +17,70 @@ export interface Trial extends Seeds {
   readonly unsound: readonly number[];
 }
 
-/** A directory with a copy of the code, used for one mutation after the other. */
+/** A directory with a copy of the built simulation, used for one mutation after the other. */
 export class Workshop {
   readonly #directory: string;
   readonly #built: string;
   readonly #root: string;
+  /** By seed: whether it passes without a mutation. Most mutations are found by the same few seeds. */
+  readonly #soundSeeds = new Map<number, boolean>();
 
-  /** `root` is the repository, with its dependencies, generated code and build. */
+  /** `root` is the repository, with its dependencies and the built simulation. */
   constructor(root: string) {
     this.#root = root;
     this.#directory = mkdtempSync(join(tmpdir(), 'futurestore-mutate-'));
     this.#built = join(this.#directory, 'dist');
-    for (const name of ['package.json', 'tsconfig.json'])
-      cpSync(join(root, name), join(this.#directory, name));
-    for (const name of ['src', join('test', 'simulation')])
+    for (const name of ['package.json', join('dist', 'simulation')])
       cpSync(join(root, name), join(this.#directory, name), { recursive: true });
-    const modules = dirname(
-      dirname(createRequire(join(root, 'package.json')).resolve('typescript/package.json')),
-    );
-    symlinkSync(modules, join(this.#directory, 'node_modules'));
-    // JavaScript already, so the compiler does not write it.
-    const generated = join('src', 'protocol', 'generated');
-    cpSync(join(root, generated), join(this.#built, 'simulation', generated), { recursive: true });
+    symlinkSync(join(root, 'node_modules'), join(this.#directory, 'node_modules'));
   }
 
-  /** Builds the code with the mutation and runs seeds until one fails that does not fail without it. */
+  /** Runs seeds with the mutation until one fails that does not fail without it. */
   async try(mutation: Mutation, firstSeed: number, seeds: number): Promise<Trial> {
     const restore = this.#mutate(mutation);
     try {
-      await this.#build();
+      const unsound: number[] = [];
+      let done = 0;
+      while (done < seeds) {
+        const { failure, seeds: begun } = await this.#run(this.#built, firstSeed + done, seeds - done);
+        done += begun;
+        if (failure === undefined) break;
+        if (await this.#isSound(failure.seed)) return { seeds: done, failure, unsound };
+        unsound.push(failure.seed);
+      }
+      return { seeds: done, failure: undefined, unsound };
     } finally {
       restore();
     }
-    const unsound: number[] = [];
-    let done = 0;
-    while (done < seeds) {
-      const trial = await this.#run(this.#built, firstSeed + done, seeds - done);
-      done += trial.seeds;
-      if (trial.failure === undefined) break;
-      const { seed } = trial.failure;
-      const sound = await this.#run(join(this.#root, 'dist'), seed, 1);
-      if (sound.failure === undefined) return { seeds: done, failure: trial.failure, unsound };
-      unsound.push(seed);
-    }
-    return { seeds: done, failure: undefined, unsound };
   }
 
   close(): void {
     rmSync(this.#directory, { recursive: true, force: true });
   }
 
-  /** Returns a function that restores the file. */
-  #mutate({ name, file, find, replace }: Mutation): () => void {
-    const path = join(this.#directory, 'src', file);
-    const text = readFileSync(path, 'utf8');
-    const at = text.indexOf(find);
-    if (at === -1) throw new Error(`${name}: "${find}" is not in ${file} any more`);
-    writeFileSync(path, text.slice(0, at) + replace + text.slice(at + find.length));
-    return () => writeFileSync(path, text);
+  async #isSound(seed: number): Promise<boolean> {
+    const isSound =
+      this.#soundSeeds.get(seed) ??
+      (await this.#run(join(this.#root, 'dist'), seed, 1)).failure === undefined;
+    this.#soundSeeds.set(seed, isSound);
+    return isSound;
   }
 
-  #build(): Promise<void> {
-    const compiler = join(this.#directory, 'node_modules', 'typescript', 'bin', 'tsc');
-    // A mutation may break the types, which does not matter here.
-    const flags = ['-p', join(this.#directory, 'test', 'simulation', 'tsconfig.json'), '--noCheck'];
-    return new Promise((resolve, reject) => {
-      execFile(process.execPath, [compiler, ...flags], { cwd: this.#directory }, (error, stdout) => {
-        if (error === null) resolve();
-        else reject(new Error(`the mutated code cannot be built: ${stdout}`, { cause: error }));
-      });
+  /** Builds only the mutated file, and checks no types. Returns a function that restores the file. */
+  #mutate({ name, file, find, replace }: Mutation): () => void {
+    const text = readFileSync(join(this.#root, 'src', file), 'utf8');
+    const at = text.indexOf(find);
+    if (at === -1) throw new Error(`${name}: "${find}" is not in ${file} any more`);
+    const { code, errors } = transformSync(file, text.slice(0, at) + replace + text.slice(at + find.length), {
+      target: 'es2023',
+      typescript: { rewriteImportExtensions: 'rewrite' },
     });
+    if (errors.length > 0)
+      throw new Error(`${name}: the mutated code cannot be built: ${errors[0]?.message}`);
+    const path = join(this.#built, 'simulation', 'src', file.replace(/\.ts$/, '.js'));
+    const sound = readFileSync(path);
+    writeFileSync(path, code);
+    return () => writeFileSync(path, sound);
   }
 
   #run(built: string, first: number, seeds: number): Promise<Seeds> {
