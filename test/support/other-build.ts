@@ -11,6 +11,9 @@ const execute = promisify(execFile);
 /** The commit of the first release. Servers, clients and data of it must work with every later build. */
 export const firstRelease = '5647859';
 
+/** The first one with plans and orders. The same holds for it. */
+export const firstWithPlans = 'a5f0a10';
+
 export interface OtherBuild {
   readonly commit: string;
   /** As in process-cluster.ts. */

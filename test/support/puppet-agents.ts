@@ -100,13 +100,13 @@ export class PuppetAgents {
     return this.path(name, 'relay.sock');
   }
 
-  /** With a certificate, directories, and a relay that is connected. `profile`: more lines for the relay's profile. */
-  async add(name: string, settings = '', profile = ''): Promise<void> {
-    const made = await run(['cert', name, '--dir', this.#cluster.path()]);
+  /** With a certificate, directories, and a relay that is connected. `profile`: more lines for the relay's profile. `program`: another build's command. */
+  async add(name: string, settings = '', profile = '', program = command): Promise<void> {
+    const made = await run(['cert', name, '--dir', this.#cluster.path()], { command: program });
     if (made.code !== 0) throw new Error(`no certificate for ${name}: ${made.stderr}`);
     appendFileSync(this.#cluster.path('agents', `${name}.yaml`), profile);
     this.#prepare(name, settings);
-    this.startRelay(name);
+    this.startRelay(name, undefined, [], program);
     await this.connected(name);
   }
 
@@ -181,6 +181,7 @@ export class PuppetAgents {
     name: string,
     profile = this.#cluster.path('agents', `${name}.yaml`),
     options: readonly string[] = [],
+    program = command,
   ): void {
     const log = openSync(this.path(name, 'relay.log'), 'a');
     const args = [
@@ -193,7 +194,7 @@ export class PuppetAgents {
       ...options,
     ];
     const env = { ...process.env, ...this.#environmentOf(name) };
-    const child = spawn(process.execPath, [command, 'relay', ...args], { stdio: ['ignore', log, log], env });
+    const child = spawn(process.execPath, [program, 'relay', ...args], { stdio: ['ignore', log, log], env });
     closeSync(log);
     this.#relays.set(name, child);
   }

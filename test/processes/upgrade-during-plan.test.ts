@@ -1,0 +1,117 @@
+/** A site of the first version with plans is upgraded while a plan runs. A script stands in for Puppet. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { textOf } from '../../src/client/index.ts';
+import { buildOf, firstWithPlans } from '../support/other-build.ts';
+import type { OtherBuild } from '../support/other-build.ts';
+import { command, eventually, ProcessCluster, run } from '../support/process-cluster.ts';
+import { PuppetAgents } from '../support/puppet-agents.ts';
+
+const nodes = ['db1', 'web1', 'web2'];
+
+const plans = {
+  earlier: "steps: [{ name: prepare, apply: 'profile::prepare', targets: db1 }]",
+  both: "steps: [{ name: all, apply: 'profile::all', targets: [db1, 'web*'] }]",
+  release: `
+steps:
+  - { name: database, apply: 'profile::database', targets: db1 }
+  - { name: web, apply: 'profile::shop', targets: 'web*', concurrency: 1 }
+  - { name: ask, approve: 'Go on?' }
+  - { name: smoke, apply: 'profile::smoke', targets: [db1, web2] }
+`,
+};
+
+let found: OtherBuild | string = 'not looked for';
+let cluster: ProcessCluster;
+let agents: PuppetAgents;
+
+beforeAll(async () => {
+  found = await buildOf(firstWithPlans);
+  if (typeof found === 'string') console.warn(`SKIPPED: no upgrade during a plan is tested: ${found}`);
+}, 1_200_000);
+
+afterAll(async () => {
+  await agents?.close();
+  await cluster?.close();
+  if (typeof found !== 'string') found.close();
+});
+
+/** Each run notes its node, and waits while the file `hold-NODE` has a text. */
+const puppet = (node: string): string => `#!/bin/sh
+cd '${cluster.path()}'
+if [ "$1" = config ]; then echo "$PWD/${node}.lock"; exit; fi
+echo ${node} >> begun
+while [ -s hold-${node} ]; do sleep 0.1; done
+exit 2
+`;
+
+const hold = (node: string, isHeld: boolean): void =>
+  writeFileSync(cluster.path(`hold-${node}`), isHeld ? 'held' : '');
+
+const begun = (): readonly string[] =>
+  existsSync(cluster.path('begun')) ? readFileSync(cluster.path('begun'), 'utf8').trim().split('\n') : [];
+
+const plan = (program: string, ...args: string[]) =>
+  run(['plan', ...args, '--profile', cluster.path('admin.yaml')], { command: program });
+
+const startSite = async (old: string): Promise<void> => {
+  cluster = await ProcessCluster.create({ command: old });
+  for (const id of cluster.ids) cluster.startServer(id, { command: old });
+  await cluster.ready();
+  agents = new PuppetAgents(cluster);
+  for (const node of nodes) {
+    const program = cluster.path(`puppet-${node}`);
+    writeFileSync(program, puppet(node), { mode: 0o755 });
+    await agents.add(node, '', `orders: { take: [apply], puppet: '${program}' }\n`, old);
+  }
+  const client = await cluster.connect();
+  await eventually('all relays have said what they take', async () => {
+    const { futures } = await client.list('nodes/*/relay', { values: true });
+    return futures.filter((card) => textOf(card).includes('"takes":["apply"]')).length === nodes.length;
+  });
+  for (const [name, text] of Object.entries(plans)) writeFileSync(cluster.path(`${name}.yaml`), text);
+};
+
+const upgradeServer = async (id: number): Promise<void> => {
+  await cluster.signal(id, 'SIGTERM');
+  cluster.startServer(id);
+  await cluster.ready();
+};
+
+// Promise: mixed-versions
+test('the plan ends well, each node works once for each step, and earlier runs can be read', async ({
+  skip,
+}) => {
+  if (typeof found === 'string') return skip(found);
+  const old = found.command;
+  await startSite(old);
+  expect(await plan(old, 'run', cluster.path('earlier.yaml'))).toMatchObject({ code: 0 });
+
+  hold('db1', true);
+  hold('web1', true);
+  const released = plan(old, 'run', cluster.path('release.yaml'));
+  await expect.poll(begun).toEqual(['db1', 'db1']);
+  await upgradeServer(1);
+  // The new relay finds the order that the old one has begun.
+  await agents.stopRelay('db1', 'SIGTERM');
+  agents.startRelay('db1');
+  await agents.connected('db1');
+  hold('db1', false);
+  await expect.poll(begun).toEqual(['db1', 'db1', 'web1']);
+  await upgradeServer(2);
+  await upgradeServer(3);
+  hold('web1', false);
+
+  await eventually('the plan asks', async () =>
+    /^ask +asks you/m.test((await plan(command, 'status', 'release')).stdout),
+  );
+  expect(await plan(command, 'approve', 'release', 'ask')).toMatchObject({ code: 0, stderr: '' });
+  const { code, stdout } = await released;
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/^smoke +changed +2 of 2$/m)]);
+  expect(begun().toSorted()).toEqual(['db1', 'db1', 'db1', 'web1', 'web2', 'web2']);
+  expect((await plan(command, 'status', 'earlier')).stdout).toMatch(/^prepare +changed +1 of 1$/m);
+
+  // Old and new relays take a plan of the new command, with the policies of the old version.
+  expect(await plan(command, 'run', cluster.path('both.yaml'))).toMatchObject({ code: 0 });
+  expect(begun().slice(6).toSorted()).toEqual(nodes);
+});
