@@ -5,7 +5,7 @@ import { Load } from '../chaos/load.ts';
 import { checkHistory } from '../chaos/checks.ts';
 import { buildOf, firstRelease } from '../support/other-build.ts';
 import type { OtherBuild } from '../support/other-build.ts';
-import { eventually, ProcessCluster } from '../support/process-cluster.ts';
+import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 
 /** The build to upgrade from: the first release, unless the environment names another commit. */
 const revision = process.env['FUTURESTORE_UPGRADE_FROM'] ?? firstRelease;
@@ -83,13 +83,13 @@ class MixedCluster {
     );
   }
 
-  /** Restarts leaders until this server leads. */
   async makeLeader(id: number): Promise<void> {
-    for (;;) {
-      const leader = await this.processes.someLeader();
-      if (leader === id) return;
-      await this.restart(leader);
-    }
+    await eventually(`server ${id} leads`, async () => {
+      if ((await this.processes.someLeader()) === id) return true;
+      await run(['transfer-leader', String(id), '--profile', this.processes.path('admin.yaml')]);
+      return false;
+    });
+    await this.goesOn();
   }
 
   /** Keeps a server away until it needs a snapshot, which the present leader sends. */
