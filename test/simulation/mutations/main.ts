@@ -14,7 +14,7 @@ const shortSeeds = 40;
 
 interface Options {
   readonly seeds?: number;
-  readonly first: number;
+  readonly first?: number;
   readonly jobs: number;
   readonly only?: string;
   readonly short: boolean;
@@ -51,7 +51,7 @@ const tryAll = async (chosen: readonly Mutation[], options: Options, seeds: numb
     try {
       for (let mutation = waiting.shift(); mutation !== undefined; mutation = waiting.shift()) {
         const startedMs = performance.now();
-        const trial = await workshop.try(mutation, options.first, seeds);
+        const trial = await workshop.try(mutation, options.first ?? mutation.likelySeed ?? 1, seeds);
         const outcome = { ...trial, mutation, seconds: (performance.now() - startedMs) / 1000 };
         outcomes.push(outcome);
         print(rowOf(outcome));
@@ -72,7 +72,7 @@ const main = async (options: Options): Promise<void> => {
     ({ name, quick }) => (names?.includes(name) ?? true) && (!options.short || quick === true),
   );
   if (chosen.length === 0) throw new Error(`there is no mutation ${options.only}`);
-  print(`${chosen.length} mutations, at most ${seeds} seeds from ${options.first} on for each`);
+  print(`${chosen.length} mutations, at most ${seeds} seeds for each`);
   print(
     `${'mutation'.padEnd(34)} ${'found after'.padStart(13)} ${'took'.padStart(8)}  ${'by'.padEnd(26)} rule`,
   );
@@ -97,7 +97,7 @@ const program = new Command('mutate')
     'at most this many seeds per mutation (default: 500, with --short 40)',
     wholeNumber,
   )
-  .option('--first <number>', 'the first seed', wholeNumber, 1)
+  .option('--first <number>', 'the first seed (default: one that has found the mutation, or 1)', wholeNumber)
   .option('--jobs <number>', 'how many mutations to try at once', wholeNumber, 2)
   .option('--only <names>', 'only these mutations, separated by commas')
   .option('--short', 'only mutations that are found quickly', false)

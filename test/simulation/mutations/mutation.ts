@@ -9,4 +9,6 @@ export interface Mutation {
   readonly replace: string;
   /** Found within a few seeds, so --short tries it too. */
   readonly quick?: true;
+  /** A seed that has found it, where the first few do not. Trials begin there, which only saves time. */
+  readonly likelySeed?: number;
 }

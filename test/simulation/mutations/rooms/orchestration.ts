@@ -16,6 +16,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     find: 'for (const named of namedKeys(read.record)) this.#lookUp(named);',
     replace: 'for (const named of [...namedKeys(read.record)].slice(0, 1)) this.#lookUp(named);',
     quick: true,
+    likelySeed: 6,
   },
   {
     name: 'orchestrated-by-the-first-leader',
@@ -60,6 +61,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     find: 'before === undefined ? { ifAbsent: true }',
     replace: 'before === undefined ? {}',
     quick: true,
+    likelySeed: 7,
   },
   {
     name: 'window-that-never-closes',
@@ -105,5 +107,6 @@ export const orchestrationMutations: readonly Mutation[] = [
     find: "if (present?.state === 'resolved') {",
     replace: "if (present?.state === 'expired') {",
     quick: true,
+    likelySeed: 16,
   },
 ];

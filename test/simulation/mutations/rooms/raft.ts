@@ -32,6 +32,7 @@ export const raftMutations: readonly Mutation[] = [
     find: 'const free = core.vote === message.from || (core.vote === undefined && core.leader === undefined);',
     replace: 'const free = core.leader === undefined;',
     quick: true,
+    likelySeed: 7,
   },
   {
     name: 'vote-for-a-shorter-log',
@@ -114,6 +115,7 @@ export const raftMutations: readonly Mutation[] = [
     find: 'this.#context = Math.floor(random() * 2 ** 48);',
     replace: 'this.#context = Math.floor(random() * 0);',
     quick: true,
+    likelySeed: 30,
   },
   {
     name: 'handing-over-for-ever',
@@ -122,6 +124,7 @@ export const raftMutations: readonly Mutation[] = [
     find: 'if (leadership.transfer.elapsedTicks >= core.settings.electionTicks) leadership.transfer = undefined;',
     replace: '',
     quick: true,
+    likelySeed: 18,
   },
   {
     name: 'confirm-with-an-old-round',
@@ -137,6 +140,7 @@ export const raftMutations: readonly Mutation[] = [
     find: "else if (message.term < core.term && message.kind !== 'pre_vote_response')",
     replace: "else if (message.term < core.term && message.kind === 'vote_request')",
     quick: true,
+    likelySeed: 8,
   },
   {
     name: 'truncate-a-matching-suffix',

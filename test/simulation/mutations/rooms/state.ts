@@ -78,6 +78,7 @@ export const stateMutations: readonly Mutation[] = [
     find: 'const answers = session.answers?.inOrder ?? [];',
     replace: 'const answers = session.answers?.inOrder.slice(0, 0) ?? [];',
     quick: true,
+    likelySeed: 8,
   },
   {
     name: 'ties-not-in-the-snapshot',
@@ -108,6 +109,7 @@ export const stateMutations: readonly Mutation[] = [
     find: 'this.#charge(before, -1);',
     replace: 'if (after.future !== undefined) this.#charge(before, -1);',
     quick: true,
+    likelySeed: 23,
   },
   {
     name: 'one-key-too-many',
