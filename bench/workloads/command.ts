@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 import { MeasuredRelay } from '../../test/support/measured-relay.ts';
+import { buildOf, firstWithPlans } from '../../test/support/other-build.ts';
 import { command, eventually, ProcessCluster } from '../../test/support/process-cluster.ts';
 import { versionOf } from '../systems/programs.ts';
 import type { RunningConsul } from '../systems/consul.ts';
@@ -46,24 +47,36 @@ const callMs = (
   return Math.min(...rows);
 };
 
-/** From the start of its process until it answers, the least of five. */
-const emptyServerMs = async (node: string): Promise<number> => {
-  const times: number[] = [];
-  for (let start = 0; start < 5; start += 1) {
-    const cluster = await ProcessCluster.create({ servers: 1, node });
-    try {
-      const beganMs = performance.now();
-      cluster.startServer(1, { prefix: ['env', '-u', extraAuthorities] });
-      await eventually(
-        'the server answers',
-        async () => (await cluster.adminGet(1, '/readyz')) !== undefined,
-      );
-      times.push(performance.now() - beganMs);
-    } finally {
-      await cluster.close();
-    }
+/** From the start of its process until it answers. */
+const emptyServerMs = async (node: string, program: string): Promise<number> => {
+  const cluster = await ProcessCluster.create({ servers: 1, node, command: program });
+  try {
+    const beganMs = performance.now();
+    cluster.startServer(1, { command: program, prefix: ['env', '-u', extraAuthorities] });
+    await eventually('the server answers', async () => (await cluster.adminGet(1, '/readyz')) !== undefined);
+    return performance.now() - beganMs;
+  } finally {
+    await cluster.close();
   }
-  return Math.min(...times);
+};
+
+const start = 'the start of an empty server';
+const unbundledStart = `the same with ${firstWithPlans}, which has no bundle`;
+
+/** The least of five, in turns with the earlier version if git has it. */
+const serverStarts = async (node: string, { quick }: Conditions): Promise<Measured> => {
+  const earlier = quick ? 'left out' : await buildOf(firstWithPlans);
+  const programs = new Map([[start, command]]);
+  if (typeof earlier !== 'string') programs.set(unbundledStart, earlier.command);
+  const least: Record<string, number> = {};
+  try {
+    for (let round = 0; round < 5; round += 1)
+      for (const [figure, program] of programs)
+        least[figure] = Math.min(least[figure] ?? Infinity, await emptyServerMs(node, program));
+    return least;
+  } finally {
+    if (typeof earlier !== 'string') earlier.close();
+  }
 };
 
 const futurestore = async (system: RunningFuturestore, conditions: Conditions): Promise<Measured> => {
@@ -83,7 +96,7 @@ const futurestore = async (system: RunningFuturestore, conditions: Conditions): 
         FUTURESTORE_SOCKET: relay.socket,
       }),
       'a write': callMs(conditions, node, [command, 'resolve', key, 'value', '--supersede'], direct),
-      'the start of an empty server': await emptyServerMs(node),
+      ...(await serverStarts(node, conditions)),
     };
   } finally {
     await relay.close();
@@ -125,7 +138,8 @@ export const commandWorkload: SystemsWorkload = {
     { name: 'get', unit: 'ms', better: 'less', limit: 130 },
     { name: 'get through a relay', unit: 'ms', better: 'less' },
     { name: 'a write', unit: 'ms', better: 'less' },
-    { name: 'the start of an empty server', unit: 'ms', better: 'less' },
+    { name: start, unit: 'ms', better: 'less', limit: 250 },
+    { name: unbundledStart, unit: 'ms', better: 'less' },
   ],
   futurestore,
   etcd,

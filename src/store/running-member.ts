@@ -4,14 +4,8 @@ import { formatHostAndPort, type HostAndPort } from '../protocol/index.ts';
 import type { Policies } from '../protocol/scopes/index.ts';
 import { createAdminServer, createMetrics } from './monitoring/index.ts';
 import type { AdminServer, Metrics, ObservedHost } from './monitoring/index.ts';
-import { createGateway, createGatewayThreads, revocationListThread } from './gateway/index.ts';
-import type {
-  AgentGateway,
-  CertificateAndKey,
-  GatewayOptions,
-  GatewayThreadData,
-  LocalGateway,
-} from './gateway/index.ts';
+import { createGatewayThreads, revocationListThread } from './gateway/index.ts';
+import type { AgentGateway, CertificateAndKey, GatewayThreadData } from './gateway/index.ts';
 import { connectionRoom } from './open-files.ts';
 import { createTlsTransport } from './peers/index.ts';
 import type { PeerCertificates, TlsTransport } from './peers/index.ts';
@@ -150,7 +144,7 @@ class MemberParts {
     const server = await this.#startServer(storage);
     this.#server = server;
     await this.#options.onLoaded?.();
-    const gateway = this.#makeGateway(server);
+    const gateway = await this.#makeGateway(server);
     this.#gateway = gateway;
     await gateway.listen();
     await this.#startAdmin(server);
@@ -223,7 +217,7 @@ class MemberParts {
     });
   }
 
-  #makeGateway(server: Server): AgentGateway {
+  async #makeGateway(server: Server): Promise<AgentGateway> {
     const { settings, files, logger, onFatal, startGatewayThread } = this.#options;
     const { connectionMaxAgeMs, listen, origins, proxies, advertise } = settings.agents;
     const limits = {
@@ -235,8 +229,10 @@ class MemberParts {
     };
     const door = { listen, origins, proxies, advertise, ...files.agents };
     const common = { policies: files.policies, limits, logger, metrics: this.#metrics };
-    if (settings.gatewayThreads === 0)
+    if (settings.gatewayThreads === 0) {
+      const { localGateway } = await import('./local-gateway.ts');
       return localGateway(server, { ...door, ...common, revocationListThread });
+    }
     return createGatewayThreads({
       ...common,
       threads: settings.gatewayThreads,
@@ -279,16 +275,4 @@ class MemberParts {
 const started = <T>(part: T | undefined): T => {
   if (part === undefined) throw new Error('this part of the server has not been started yet');
   return part;
-};
-
-const localGateway = (server: Server, options: Omit<GatewayOptions, 'port'>): LocalGateway => {
-  // Server and gateway need each other. The server gets this object, which forwards to the gateway that is made next.
-  const forward: Gateway = {
-    deliver: (events) => gateway.deliver(events),
-    get connections() {
-      return gateway.connections;
-    },
-  };
-  const gateway: LocalGateway = createGateway({ ...options, port: server.attachGateway(forward) });
-  return gateway;
 };

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
 import { readPolicyDocument, readServerConfiguration, readServerFiles } from '../../src/cli/server-files.ts';
+import { credentialsIn } from '../../src/cli/authority/credentials.ts';
 import { ServerWarnings } from '../../src/cli/server-warnings.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
 import { makeAuthority, makeRevocationList } from '../store/gateway/certificates.ts';
@@ -86,6 +87,14 @@ describe('the certificates of a server', () => {
     expect(warnings.texts.join('\n')).toMatch(
       /a revocation list of the realm corporate \(.*corporate\.crl\) ends at .*: have it renewed by Corporate CA/,
     );
+  });
+
+  test.each([
+    ['O=Shop, CN=Bäckerei CA, C=DE', 'Bäckerei CA'],
+    ['O=Shop, OU=Operations', 'Shop, Operations'],
+  ])('name the revocation list of %s', async (subject, name) => {
+    const [list] = credentialsIn(await makeRevocationList(await makeAuthority(subject)));
+    expect(list?.facts).toMatchObject({ name, issuer: name });
   });
 
   test("say that a Puppet agent's copy of its authority's list is never refreshed", async () => {

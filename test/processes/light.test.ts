@@ -8,23 +8,30 @@ import { ProcessCluster, run, sleep } from '../support/process-cluster.ts';
 let cluster: ProcessCluster;
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start({ servers: 1 });
+  cluster = await ProcessCluster.start({ servers: 1, settings: { gateway: { workers: 1 } } });
 });
 afterAll(() => cluster.close());
 
+interface Loaded {
+  readonly count: number;
+  readonly byMainThread: readonly string[];
+}
+
 /** `use` gets a directory for NODE_V8_COVERAGE, where Node.js writes which scripts it has run. */
-const filesLoaded = async (name: string, use: (directory: string) => Promise<void>): Promise<number> => {
+const filesLoaded = async (name: string, use: (directory: string) => Promise<void>): Promise<Loaded> => {
   const directory = cluster.path(`loaded-by-${name}`);
   mkdirSync(directory);
   await use(directory);
-  const urls = readdirSync(directory).flatMap((file) => {
+  const urlsIn = (file: string): readonly string[] => {
     const { result } = JSON.parse(readFileSync(join(directory, file), 'utf8')) as {
       readonly result: readonly { readonly url: string }[];
     };
     return result.map(({ url }) => url).filter((url) => url.startsWith('file:'));
-  });
-  expect(urls.length).toBeGreaterThan(3);
-  return new Set(urls).size;
+  };
+  const files = readdirSync(directory);
+  const byMainThread = files.filter((file) => file.endsWith('-0.json')).flatMap(urlsIn);
+  expect(byMainThread.length).toBeGreaterThan(3);
+  return { count: new Set(files.flatMap(urlsIn)).size, byMainThread };
 };
 
 test('a server loads few files', async () => {
@@ -36,7 +43,9 @@ test('a server loads few files', async () => {
   });
   cluster.startServer(1);
   await cluster.ready();
-  expect(loaded).toBeLessThanOrEqual(100);
+  expect(loaded.count).toBeLessThanOrEqual(100);
+  // The library for certificates is the largest file, and only for the threads that agents connect to.
+  expect(loaded.byMainThread.filter((url) => url.includes('/x509'))).toEqual([]);
 });
 
 test('get loads few files', async () => {
@@ -47,7 +56,7 @@ test('get loads few files', async () => {
     });
     expect(got).toMatchObject({ code: 0, stdout: 'value' });
   });
-  expect(loaded).toBeLessThanOrEqual(12);
+  expect(loaded.count).toBeLessThanOrEqual(12);
 });
 
 describe('a relay at rest, after orders and thousands of requests', () => {

@@ -5,13 +5,11 @@ import { revocationListHead } from './revocation-list-head.ts';
 
 const listFacts = (pem: string): CredentialFacts => {
   const { issuer, fromMs, untilMs } = revocationListHead(pem);
-  const name = issuer.getField('CN')[0] ?? issuer.toString();
   // Without a date of the next list, nobody can say that this one is outdated. Servers refuse it.
   return {
     role: 'revocation list',
-    name,
-
-    issuer: name,
+    name: issuer,
+    issuer,
     serial: undefined,
     fromMs,
     untilMs: untilMs ?? fromMs,

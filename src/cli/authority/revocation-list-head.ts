@@ -2,20 +2,27 @@
  * Reads only the beginning of a revocation list: its authority and its dates. Reading all entries of a long list takes
  * seconds, in which a server could not answer.
  */
-import 'reflect-metadata';
-import * as x509 from '@peculiar/x509';
-import { derElementAt } from '../../protocol/index.ts';
+import { derElementAt, derElementsIn } from '../../protocol/index.ts';
 import type { DerElement } from '../../protocol/index.ts';
 
 interface RevocationListHead {
-  readonly issuer: x509.Name;
+  /** The authority's common name, or else all parts of its name. */
+  readonly issuer: string;
   /** Milliseconds since 1970. */
   readonly fromMs: number;
   /** Undefined: the list does not say when the next one comes. */
   readonly untilMs: number | undefined;
 }
 
-const tags = { integer: 0x02, sequence: 0x30, utcTime: 0x17, generalizedTime: 0x18 } as const;
+const tags = {
+  integer: 0x02,
+  sequence: 0x30,
+  utcTime: 0x17,
+  generalizedTime: 0x18,
+  bmpString: 0x1e,
+} as const;
+/** The object identifier 2.5.4.3. */
+const commonName = '550403';
 
 /** UTCTime has two digits for the year, from 1950 to 2049. */
 const timeIn = (bytes: Buffer, { tag, content, end }: DerElement): number | undefined => {
@@ -27,6 +34,22 @@ const timeIn = (bytes: Buffer, { tag, content, end }: DerElement): number | unde
     digits.replace(/^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(?:\.\d+)?Z$/, '$1-$2-$3T$4:$5:$6Z'),
   );
   return Number.isNaN(ms) ? undefined : ms;
+};
+
+/** Only for messages. The library for certificates would add a fifth to the start of a server. */
+const nameIn = (bytes: Buffer, name: DerElement): string => {
+  const parts = [...derElementsIn(bytes, name)]
+    .flatMap((set) => [...derElementsIn(bytes, set)])
+    .map((attribute) => {
+      const type = derElementAt(bytes, attribute.content);
+      const { tag, content, end } = derElementAt(bytes, type.end);
+      const value = Buffer.from(bytes.subarray(content, end));
+      return {
+        type: bytes.toString('hex', type.content, type.end),
+        text: tag === tags.bmpString ? value.swap16().toString('utf16le') : value.toString(),
+      };
+    });
+  return parts.find(({ type }) => type === commonName)?.text ?? parts.map(({ text }) => text).join(', ');
 };
 
 /** Throws if the text (PEM) does not begin like a list. */
@@ -42,7 +65,7 @@ export const revocationListHead = (pem: string): RevocationListHead => {
     throw new TypeError('this is no revocation list');
   const isLast = thisUpdate.end >= list.end;
   return {
-    issuer: new x509.Name(Uint8Array.from(bytes.subarray(issuer.begin, issuer.end))),
+    issuer: nameIn(bytes, issuer),
     fromMs,
     untilMs: isLast ? undefined : timeIn(bytes, derElementAt(bytes, thisUpdate.end)),
   };

@@ -184,3 +184,6 @@ export const setupOf = (options: GatewayCoreOptions): GatewaySetup => {
     refusalLog: new RefusalLog({ clock, limits, logger, metrics }),
   };
 };
+
+/** The compiled program for the option of this name. It does not exist if this file runs from its source. */
+export const revocationListThread = new URL('./identity/revocation-list-thread.js', import.meta.url);

@@ -16,9 +16,6 @@ export type ListsRead =
 /** Some hundred certificates. Reading them is quicker than starting a thread. */
 const charactersHereMax = 8 * 1024;
 
-/** The compiled program of the thread. It does not exist if this file runs from its source. */
-export const revocationListThread = new URL('./revocation-list-thread.js', import.meta.url);
-
 /** Without `thread`, all lists are read in the calling thread. */
 export const revocationListReader = (thread: URL | undefined): ReadRevocationLists => {
   if (thread === undefined) return parseRevocationLists;
