@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseDocument } from 'yaml';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { ProcessCluster, run } from '../support/process-cluster.ts';
+import { ProcessCluster, run, type CommandResult } from '../support/process-cluster.ts';
 import { PuppetAgents } from '../support/puppet-agents.ts';
 import { missingForPuppetServer, sitePuppetServer } from '../support/site-puppet-server.ts';
 
@@ -57,8 +57,14 @@ describe.skipIf(missing !== undefined)('with a real Puppet server', () => {
     await cluster?.close();
   });
 
-  const task = (...line: readonly string[]) =>
-    run(['task', ...line, '--profile', cluster.path('admin.yaml')], { cwd: cluster.path() });
+  /** Other tests use the same Puppet server, which answers one request at a time. That can take longer than a node waits. */
+  const task = async (...line: readonly string[]): Promise<CommandResult> => {
+    for (;;) {
+      const args = ['task', ...line, '--profile', cluster.path('admin.yaml')];
+      const result = await run(args, { cwd: cluster.path() });
+      if (!/no answer within 30 ?s/.test(result.stdout + result.stderr)) return result;
+    }
+  };
 
   test('a node runs its tasks, and no others', async () => {
     const { code, stdout, stderr } = await task('run', 'shop::greet', 'name=all', '--nodes', node);

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { declareOperation, deleteOperation } from '../../client/index.ts';
 import { knownTaskOf, readTaskAnswer, taskQuestionKey } from '../../orchestration/plans/index.ts';
 import type { KnownNode, KnownTask, TaskAnswer } from '../../orchestration/plans/index.ts';
+import { formatDuration } from '../../protocol/index.ts';
 import type { VerbClient } from '../environment.ts';
 import { hasErrorCode } from '../member-changes.ts';
 import { visible } from '../output.ts';
@@ -21,7 +22,8 @@ export const askTasks = async (
     return read.ok ? read.value : { problem: read.problem };
   } catch (error) {
     if (!hasErrorCode(error, 'FUTURE_REJECTED') && !hasErrorCode(error, 'TIMED_OUT')) throw error;
-    return { problem: `${visible(node)} does not answer` };
+    const why = `${visible(node)} is away, or its Puppet server is busy`;
+    return { problem: `no answer within ${formatDuration(timeoutMs)}: ${why}; try again` };
   } finally {
     await client.batch([deleteOperation(key)], { timeoutMs }).catch(() => undefined);
   }

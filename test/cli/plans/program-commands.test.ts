@@ -3,8 +3,10 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { askTasks } from '../../../src/cli/plans/asked-tasks.ts';
 import { readPlanRun } from '../../../src/orchestration/plans/index.ts';
 import type { OrderResult } from '../../../src/orchestration/plans/index.ts';
+import { FuturestoreError } from '../../../src/protocol/index.ts';
 import { makeOperatorKey } from '../../../src/relay/index.ts';
 import { runCommand, temporaryDirectory } from '../support/command.ts';
 import { cardOf, catalogKey, FakeCluster } from './support.ts';
@@ -176,6 +178,16 @@ describe('task', () => {
     const { code, stderr } = await runCommand(line, { ...inModules(), client: cluster.client });
     expect([code, stderr]).toEqual([2, expect.stringMatching(problem)]);
     expect(cluster.matching('plans/**')).toEqual([]);
+  });
+
+  test('a node that does not say in time which tasks it has is not the only suspect', async () => {
+    const client = {
+      batch: () => Promise.resolve({ results: [] }),
+      await: () => Promise.reject(new FuturestoreError('TIMED_OUT', 'not in time')),
+    };
+    expect(await askTasks(client as never, 'web1', 'package', 30_000)).toEqual({
+      problem: 'no answer within 30s: web1 is away, or its Puppet server is busy; try again',
+    });
   });
 
   test('show lists the tasks, and describes one', async () => {
