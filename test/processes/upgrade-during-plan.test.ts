@@ -82,7 +82,10 @@ const upgradeServer = async (id: number): Promise<void> => {
 test('the plan ends well, each node works once for each step, and earlier runs can be read', async ({
   skip,
 }) => {
-  if (typeof found === 'string') return skip(found);
+  if (typeof found === 'string') {
+    skip(found);
+    return;
+  }
   const old = found.command;
   await startSite(old);
   expect(await plan(old, 'run', cluster.path('earlier.yaml'))).toMatchObject({ code: 0 });
