@@ -91,4 +91,12 @@ describe('a relay at rest, after orders and thousands of requests', () => {
     };
     await expect.poll(inTwoSeconds).toBeLessThan(10);
   });
+
+  // Last, because it takes memory and wakes the relay up.
+  test('loads what its metrics need when they are asked for', async () => {
+    const metrics = await relay.metrics();
+    expect(metrics).toMatch(/^futurestore_relay_connected 1$/m);
+    expect(metrics).toMatch(/^futurestore_relay_requests_total\{.*\} \d{3}$/m);
+    expect(metrics).toMatch(/^process_resident_memory_bytes \d+$/m);
+  });
 });

@@ -94,6 +94,10 @@ export class MeasuredRelay {
     return this.#status('voluntary_ctxt_switches');
   }
 
+  metrics(): Promise<string> {
+    return this.#ask('/metrics');
+  }
+
   async close(): Promise<void> {
     if (this.#process.kill()) await once(this.#process, 'exit');
     rmSync(this.#directory, { recursive: true, force: true });
@@ -104,11 +108,13 @@ export class MeasuredRelay {
     return Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(status)?.[1]);
   }
 
-  #ask(path: string, body?: object): Promise<void> {
+  #ask(path: string, body?: object): Promise<string> {
     return new Promise((resolve, reject) => {
       const asked = request({ socketPath: this.socket, method: body ? 'POST' : 'GET', path }, (response) => {
-        response.resume().once('end', () => {
-          if (response.statusCode === 200) resolve();
+        let text = '';
+        response.on('data', (data: Buffer) => (text += data.toString()));
+        response.once('end', () => {
+          if (response.statusCode === 200) resolve(text);
           else reject(new Error(`the relay has answered ${path} with ${response.statusCode ?? 0}`));
         });
       });
