@@ -129,7 +129,7 @@ const stopServices = (example: Example, agents: PuppetAgents): void => {
 
 const outcomes = async (example: Example, client: Client): Promise<string> => {
   const keys = example.agents.map(({ name }) => `nodes/${name}/run`);
-  const runs = await client.await(keys, { timeoutMs: 10_000 });
+  const runs = await client.await(keys, { timeoutMs: 60_000 });
   const texts = runs.map((run, at) => {
     const { status } = jsonOf(run) as { readonly status: string };
     return `${example.agents[at]?.name ?? ''} ${status}`;

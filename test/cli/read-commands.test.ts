@@ -413,7 +413,7 @@ describe('watch', () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     try {
       const running = runCommand(['watch', '**', '--timeout', '3s'], { client: { ...watching([]), state } });
-      await vi.waitFor(() => expect(vi.getTimerCount()).toBe(1));
+      await vi.waitFor(() => expect(vi.getTimerCount()).toBe(1), 50_000);
       vi.advanceTimersByTime(3000);
       const outcome = await running;
       expect(outcome).toMatchObject({ code, stdout: '' });

@@ -1,9 +1,9 @@
 /** A plan over real servers and relays. A script stands in for Puppet, so that the test decides when a node is done. */
 import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { textOf } from '../../src/client/index.ts';
-import { ProcessCluster, run } from '../support/process-cluster.ts';
+import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 import { PuppetAgents } from '../support/puppet-agents.ts';
 
 let cluster: ProcessCluster;
@@ -47,13 +47,10 @@ beforeAll(async () => {
   );
   const client = await cluster.connect();
   // The first relays of these nodes took no orders, and said so.
-  await vi.waitFor(
-    async () => {
-      const { futures } = await client.list('nodes/*/relay', { values: true });
-      expect(futures.filter((card) => textOf(card).includes('"takes":["apply"]'))).toHaveLength(2);
-    },
-    { timeout: 10_000 },
-  );
+  await eventually('both relays take orders', async () => {
+    const { futures } = await client.list('nodes/*/relay', { values: true });
+    return futures.filter((card) => textOf(card).includes('"takes":["apply"]')).length === 2;
+  });
   await client.close();
 });
 
@@ -86,16 +83,18 @@ test('two schedules meet on a node while the leader is killed: each of them runs
   const ordersForWeb = async (): Promise<number> =>
     (await client.list('nodes/web1/orders/*/web.1')).futures.length;
   const ordersBefore = await ordersForWeb();
-  const atMs = Math.ceil(Date.now() / 1000) * 1000 + 6000;
+  // The time must still be ahead when both commands have started, also on a busy machine.
+  const atMs = Math.ceil(Date.now() / 1000) * 1000 + 15_000;
   const at = new Date(atMs).toISOString().replace('.000', '');
-  for (const name of ['one', 'other']) {
+  const add = async (name: string): Promise<void> => {
     writeFileSync(
       cluster.path(`${name}.yaml`),
       `steps: [{ name: web, apply: 'profile::${name}', targets: web1 }]`,
     );
     const added = await run(['schedule', 'add', name, cluster.path(`${name}.yaml`), '--at', at, ...profile]);
     expect([added.code, added.stderr]).toEqual([0, '']);
-  }
+  };
+  await Promise.all(['one', 'other'].map(add));
   const leader = await cluster.someLeader();
   await sleep(atMs - Date.now());
   await cluster.kill(leader);
@@ -103,8 +102,8 @@ test('two schedules meet on a node while the leader is killed: each of them runs
     (await client.list('plans/*/runs/*/result', { values: true })).futures.flatMap((result) =>
       result.key.startsWith('plans/o') && result.state === 'resolved' ? [textOf(result)] : [],
     );
-  await expect.poll(() => existsSync(cluster.path('begun')), { timeout: 20_000 }).toBe(true);
-  await expect.poll(ordersForWeb, { timeout: 20_000 }).toBe(ordersBefore + 2);
+  await expect.poll(() => existsSync(cluster.path('begun'))).toBe(true);
+  await expect.poll(ordersForWeb).toBe(ordersBefore + 2);
   // The node works for one of them, and people see that the other one waits for its turn there.
   expect(runsOfPuppet()).toHaveLength(1);
   const standing = await Promise.all(
@@ -112,7 +111,7 @@ test('two schedules meet on a node while the leader is killed: each of them runs
   );
   expect(standing.filter(({ stdout }) => stdout.includes('the node has not begun'))).toHaveLength(1);
   writeFileSync(cluster.path('go-on'), '');
-  await expect.poll(async () => (await resultsOf()).length, { timeout: 20_000 }).toBe(2);
+  await expect.poll(async () => (await resultsOf()).length).toBe(2);
   expect((await resultsOf()).every((result) => result.includes('"outcome":"ok"'))).toBe(true);
   expect(runsOfPuppet()).toHaveLength(2);
   await client.close();

@@ -83,12 +83,12 @@ describe.skipIf(!puppetVersion)('a relay', () => {
     const node = new Node(site);
     // The first one also names what is no single value, and what is not there.
     const first = await site.relay(node.with({ facts: [...names, 'os', 'nothing'] }));
-    await expect.poll(() => cards.at(-1)?.facts, { timeout: 30_000 }).toEqual(facts);
+    await expect.poll(() => cards.at(-1)?.facts).toEqual(facts);
     await first.close();
     const before = cards.length;
 
     const second = await site.relay(node.with({ facts: names }));
-    await expect.poll(() => cards.length, { timeout: 30_000 }).toBe(before + 1);
+    await expect.poll(() => cards.length).toBe(before + 1);
     expect(cards.at(-1)?.facts).toEqual(facts);
     await second.close();
     expect(cards).toHaveLength(before + 1);

@@ -32,9 +32,7 @@ const cancelled = { json: { outcome: 'cancelled', runs: [] } };
 
 /** The node has announced that it begins. */
 const taken = (order: string): Promise<void> =>
-  expect
-    .poll(async () => (await site.connect().get(orderResultKey(order)))?.state, { timeout: 20_000 })
-    .toBe('pending');
+  expect.poll(async () => (await site.connect().get(orderResultKey(order)))?.state).toBe('pending');
 
 describe('a node', () => {
   test('applies a class that an order names, and says how it went', async () => {
