@@ -91,7 +91,8 @@ describe('the certificates of a server', () => {
 
   test.each([
     ['O=Shop, CN=Bäckerei CA, C=DE', 'Bäckerei CA'],
-    ['O=Shop, OU=Operations', 'Shop, Operations'],
+    ['O=Shop, OU=Operations', 'O=Shop, OU=Operations'],
+    ['DC=shop, C=DE, ST=Bavaria, L=Hof, E=ca@shop', 'DC=shop, C=DE, ST=Bavaria, L=Hof, E=ca@shop'],
   ])('name the revocation list of %s', async (subject, name) => {
     const [list] = credentialsIn(await makeRevocationList(await makeAuthority(subject)));
     expect(list?.facts).toMatchObject({ name, issuer: name });

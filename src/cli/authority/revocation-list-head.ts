@@ -21,8 +21,17 @@ const tags = {
   generalizedTime: 0x18,
   bmpString: 0x1e,
 } as const;
-/** The object identifier 2.5.4.3. */
-const commonName = '550403';
+/** The usual parts of a name, by the bytes of their object identifiers. */
+const partNames: Readonly<Record<string, string>> = {
+  '550403': 'CN',
+  '550406': 'C',
+  '550407': 'L',
+  '550408': 'ST',
+  '55040a': 'O',
+  '55040b': 'OU',
+  '0992268993f22c640119': 'DC',
+  '2a864886f70d010901': 'E',
+};
 
 /** UTCTime has two digits for the year, from 1950 to 2049. */
 const timeIn = (bytes: Buffer, { tag, content, end }: DerElement): number | undefined => {
@@ -36,7 +45,7 @@ const timeIn = (bytes: Buffer, { tag, content, end }: DerElement): number | unde
   return Number.isNaN(ms) ? undefined : ms;
 };
 
-/** Only for messages. The library for certificates would add a fifth to the start of a server. */
+/** For messages and a label of the metrics. The library for certificates would slow down the start of a server. */
 const nameIn = (bytes: Buffer, name: DerElement): string => {
   const parts = [...derElementsIn(bytes, name)]
     .flatMap((set) => [...derElementsIn(bytes, set)])
@@ -44,12 +53,16 @@ const nameIn = (bytes: Buffer, name: DerElement): string => {
       const type = derElementAt(bytes, attribute.content);
       const { tag, content, end } = derElementAt(bytes, type.end);
       const value = Buffer.from(bytes.subarray(content, end));
+      const identifier = bytes.toString('hex', type.content, type.end);
       return {
-        type: bytes.toString('hex', type.content, type.end),
+        type: partNames[identifier] ?? identifier,
         text: tag === tags.bmpString ? value.swap16().toString('utf16le') : value.toString(),
       };
     });
-  return parts.find(({ type }) => type === commonName)?.text ?? parts.map(({ text }) => text).join(', ');
+  return (
+    parts.find(({ type }) => type === 'CN')?.text ??
+    parts.map(({ type, text }) => `${type}=${text}`).join(', ')
+  );
 };
 
 /** Throws if the text (PEM) does not begin like a list. */
