@@ -59,10 +59,10 @@ describe.skipIf(missing !== undefined)('with a real Puppet server', () => {
 
   /** Other tests use the same Puppet server, which answers one request at a time. That can take longer than a node waits. */
   const task = async (...line: readonly string[]): Promise<CommandResult> => {
-    for (;;) {
+    for (let tries = 1; ; tries += 1) {
       const args = ['task', ...line, '--profile', cluster.path('admin.yaml')];
       const result = await run(args, { cwd: cluster.path() });
-      if (!/no answer within 30 ?s/.test(result.stdout + result.stderr)) return result;
+      if (tries === 3 || !/no answer within 30 ?s/.test(result.stdout + result.stderr)) return result;
     }
   };
 

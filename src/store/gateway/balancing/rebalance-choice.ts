@@ -7,7 +7,7 @@ interface Candidate {
   readonly level: number;
   /** The agent has been asked to leave before. */
   readonly sentAway: boolean;
-  /** It is about to end anyway. If it moved before its answer, it would ask again, and too many agents would move. */
+  /** If such a client moved before its answer, it would ask again, and too many agents would move. */
   readonly asksToRebalance: boolean;
 }
 
