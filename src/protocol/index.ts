@@ -20,7 +20,13 @@ export { copyBytes, lastingBytes, takeMemoryFrom } from './bytes.ts';
 export { Counts } from './counts.ts';
 export { TransientMap } from './transient-map.ts';
 export { Deadlines } from './deadlines.ts';
-export { derElementAt, derElementsIn, type DerElement } from './der.ts';
+export {
+  certificateParts,
+  extensionText,
+  type CertificateExtension,
+  type CertificateParts,
+} from './certificate-parts.ts';
+export { derElementAt, derElementsIn, derTags, objectIdentifierIn, type DerElement } from './der.ts';
 export * from './durations.ts';
 export * from './errors.ts';
 export * from './frames.ts';

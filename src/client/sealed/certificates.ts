@@ -2,7 +2,13 @@
 import { X509Certificate } from 'node:crypto';
 // Node 20: after toLegacyObject, a first import of node:tls would get a module without createSecureContext.
 import 'node:tls';
-import { derElementAt, derElementsIn } from '../../protocol/index.ts';
+import {
+  certificateParts,
+  derElementAt,
+  derElementsIn,
+  derTags,
+  extensionText,
+} from '../../protocol/index.ts';
 import type { DerElement } from '../../protocol/index.ts';
 
 /** The producer's own copies. */
@@ -32,57 +38,12 @@ export const namesIn = (certificate: X509Certificate): readonly string[] => {
   ];
 };
 
-const tags = { version: 0xa0, extensions: 0xa3, octets: 0x04, sequence: 0x30 } as const;
-/** UTF8String, PrintableString and IA5String. */
-const textTags: ReadonlySet<number> = new Set([0x0c, 0x13, 0x16]);
-
 const wholeOf = (bytes: Buffer, { begin, end }: DerElement): string => bytes.toString('latin1', begin, end);
 
-interface Parts {
-  /** Number and authority, as they stand in revocation lists. */
-  readonly serial: string;
-  readonly issuer: string;
-  readonly extensions: DerElement | undefined;
-}
-
-const partsOf = ({ raw }: X509Certificate): Parts => {
-  const parts = [...derElementsIn(raw, derElementAt(raw, derElementAt(raw, 0).content))];
-  const [serial, , issuer] = parts.filter(({ tag }) => tag !== tags.version);
-  if (serial === undefined || issuer === undefined) throw new TypeError('this is no certificate');
-  return {
-    serial: wholeOf(raw, serial),
-    issuer: wholeOf(raw, issuer),
-    extensions: parts.find(({ tag }) => tag === tags.extensions),
-  };
-};
-
-/** Numbers from 128 on take several bytes, of which all but the last begin with a 1. */
-const oidBytes = (oid: string): Buffer => {
-  const [first = 0, second = 0, ...rest] = oid.split('.').map(Number);
-  const bytes = [40 * first + second, ...rest].flatMap((number) => {
-    const digits = [number % 128];
-    for (let left = Math.floor(number / 128); left > 0; left = Math.floor(left / 128))
-      digits.unshift(128 + (left % 128));
-    return digits;
-  });
-  return Buffer.from(bytes);
-};
-
 /** The text of an extension; undefined if there is none, or if it is no text. */
-export const extensionIn = (certificate: X509Certificate, oid: string): string | undefined => {
-  const { raw } = certificate;
-  const { extensions } = partsOf(certificate);
-  if (extensions === undefined) return undefined;
-  const wanted = oidBytes(oid);
-  for (const extension of derElementsIn(raw, derElementAt(raw, extensions.content))) {
-    const parts = [...derElementsIn(raw, extension)];
-    const [id] = parts;
-    const value = parts.find(({ tag }) => tag === tags.octets);
-    if (id === undefined || value === undefined || !raw.subarray(id.content, id.end).equals(wanted)) continue;
-    const text = derElementAt(raw, value.content);
-    return textTags.has(text.tag) ? raw.toString('utf8', text.content, text.end) : undefined;
-  }
-  return undefined;
+export const extensionIn = ({ raw }: X509Certificate, oid: string): string | undefined => {
+  const extension = certificateParts(raw).extensions.find((one) => one.oid === oid);
+  return extension && extensionText(extension);
 };
 
 /** The numbers of revoked certificates, by authority. */
@@ -94,12 +55,12 @@ const revokedIn = (lists: readonly string[]): Revoked => {
     const bytes = Buffer.from(base64, 'base64');
     const parts = [...derElementsIn(bytes, derElementAt(bytes, derElementAt(bytes, 0).content))];
     // A version may come first. Behind the algorithm and the authority are one or two dates, and then the entries, if there are any.
-    const [, issuer, ...rest] = parts.slice(parts.findIndex(({ tag }) => tag === tags.sequence));
+    const [, issuer, ...rest] = parts.slice(parts.findIndex(({ tag }) => tag === derTags.sequence));
     if (issuer === undefined) continue;
     const name = wholeOf(bytes, issuer);
     const serials = revoked.get(name) ?? new Set<string>();
     revoked.set(name, serials);
-    const entries = rest.find(({ tag }) => tag === tags.sequence);
+    const entries = rest.find(({ tag }) => tag === derTags.sequence);
     if (entries === undefined) continue;
     for (const entry of derElementsIn(bytes, entries))
       serials.add(wholeOf(bytes, derElementAt(bytes, entry.content)));
@@ -156,6 +117,8 @@ export const certificateProblem = (
     [signer, "was signed by a CA whose certificate has expired: renew this producer's copy"],
   ] as const)
     if (nowMs < Date.parse(one.validFrom) || nowMs > Date.parse(one.validTo)) return what;
-  const { issuer, serial } = partsOf(certificate);
-  return known.revoked.get(issuer)?.has(serial) === true ? 'is revoked' : undefined;
+  const { issuer, serial } = certificateParts(certificate.raw);
+  return known.revoked.get(issuer.toString('latin1'))?.has(serial.toString('latin1')) === true
+    ? 'is revoked'
+    : undefined;
 };

@@ -1,7 +1,8 @@
 import 'reflect-metadata';
-import { X509Certificate } from 'node:crypto';
+import { webcrypto, X509Certificate } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
 import { beforeAll, describe, expect, test } from 'vitest';
+import { authorityProblem, readCertificate } from '../../../src/store/gateway/identity/certificates.ts';
 import { Realms } from '../../../src/store/gateway/identity/identity.ts';
 import type { Identity, IdentityVerdict } from '../../../src/store/gateway/identity/identity.ts';
 import type { FileReader } from '../../../src/store/gateway/watched-files.ts';
@@ -151,6 +152,55 @@ describe('an identity', () => {
     expect(problemOf(await judge(puppet, { subject, hash: 'SHA-1' }))).toContain('SHA-1');
     expect(problemOf(await judge(puppet, { subject, rsaBits: 1024 }))).toContain('1024 bits');
     expect(await judge(puppet, { subject, hash: 'SHA-384', rsaBits: 2048 })).toMatchObject({ ok: true });
+  });
+
+  const rsa = { modulusLength: 2048, publicExponent: new Uint8Array([1, 0, 1]) };
+  const hashes = ['SHA-1', 'SHA-256', 'SHA-384', 'SHA-512'];
+  test.each<{ readonly name: string; readonly hash?: string }>([
+    ...hashes.flatMap((hash) => [
+      { name: 'RSASSA-PKCS1-v1_5', hash, ...rsa },
+      { name: 'RSA-PSS', hash, saltLength: 20, ...rsa },
+      { name: 'ECDSA', hash, namedCurve: 'P-384' },
+    ]),
+    { name: 'Ed25519' },
+  ])('may be signed by $name with $hash, unless that is SHA-1', async (algorithm) => {
+    const keys = (await webcrypto.subtle.generateKey(algorithm, false, [
+      'sign',
+      'verify',
+    ])) as webcrypto.CryptoKeyPair;
+    const { rawData } = await x509.X509CertificateGenerator.createSelfSigned({
+      name: 'CN=web1',
+      keys,
+      signingAlgorithm: algorithm,
+    });
+    const verdict = readCertificate(new X509Certificate(Buffer.from(rawData)), 'cn');
+    expect(verdict.ok ? 'accepted' : verdict.problem).toMatch(
+      algorithm.hash === 'SHA-1' ? /issued with SHA-256/ : /^accepted/,
+    );
+  });
+
+  test('is refused if the certificate has a form that only OpenSSL reads, in which extensions could be overlooked', async () => {
+    // The signed part loses its length. Two bytes of zeros mark its end instead, so the whole stays as long.
+    const { raw } = new X509Certificate(
+      (await makeAuthority('CN=An authority with a name that is long enough')).pem,
+    );
+    const end = 8 + raw.readUInt16BE(6);
+    const start = raw.toString('hex', 4, 6);
+    const loose = new X509Certificate(
+      Buffer.concat([
+        raw.subarray(0, 5),
+        Buffer.from([0x80]),
+        raw.subarray(8, end),
+        Buffer.alloc(2),
+        raw.subarray(end),
+      ]),
+    );
+    expect(start).toBe('3082');
+    expect(readCertificate(loose, 'cn')).toEqual({
+      ok: false,
+      problem: expect.stringContaining('not in DER'),
+    });
+    expect(authorityProblem(loose)).toContain('not in DER');
   });
 
   test('is refused if the certificate has an unknown critical extension', async () => {

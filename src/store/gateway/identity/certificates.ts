@@ -1,9 +1,15 @@
 /** Reads a client's certificate, whose signature has been verified, into plain data. */
-import 'reflect-metadata';
 import type { X509Certificate } from 'node:crypto';
 // Node 20: after toLegacyObject, a first import of node:tls would get a module without createSecureContext.
 import 'node:tls';
-import * as x509 from '@peculiar/x509';
+import {
+  certificateParts,
+  derElementAt,
+  derElementsIn,
+  extensionText,
+  objectIdentifierIn,
+} from '../../../protocol/index.ts';
+import type { CertificateExtension, CertificateParts, DerElement } from '../../../protocol/index.ts';
 import { isSegment, parseSerial } from '../../../protocol/scopes/index.ts';
 import type { TlsIdentity } from '../../../protocol/scopes/index.ts';
 
@@ -55,17 +61,30 @@ export const serialOf = (hex: string): string => parseSerial(hex) ?? hex;
  * realm takes names from.
  */
 export const readCertificate = (leaf: X509Certificate, identity: TlsIdentity): CertificateVerdict => {
-  const { extensions, signatureAlgorithm } = new x509.X509Certificate(leaf.raw);
+  try {
+    return verdictOn(leaf, identity);
+  } catch {
+    return {
+      ok: false,
+      problem: 'the certificate is not in DER, the strict form of X.509: have it issued again',
+    };
+  }
+};
+
+/** Longer texts could not be a segment of a key. */
+const textBytesMax = 127;
+
+const verdictOn = (leaf: X509Certificate, identity: TlsIdentity): CertificateVerdict => {
+  const parts = certificateParts(leaf.raw);
+  const { extensions } = parts;
   const name = identity === 'cn' ? commonNameOf(leaf) : dnsNameOf(extensions);
   if (!name.ok) return name;
-  const problem =
-    strengthProblem(leaf, signatureAlgorithm as unknown as SignatureAlgorithm) ??
-    usageProblem(leaf, extensions);
+  const problem = strengthProblem(leaf, parts) ?? usageProblem(leaf, extensions);
   if (problem !== undefined) return { ok: false, problem };
   const texts = new Map<string, string>();
-  for (const { type, value } of extensions) {
-    const text = extensionText(new Uint8Array(value));
-    if (text !== undefined) texts.set(type, text);
+  for (const extension of extensions) {
+    const text = extensionText(extension);
+    if (text !== undefined && Buffer.byteLength(text) <= textBytesMax) texts.set(extension.oid, text);
   }
   const facts: CertificateFacts = {
     name: name.name,
@@ -79,41 +98,76 @@ export const readCertificate = (leaf: X509Certificate, identity: TlsIdentity): C
 };
 
 /** With SHA-1 and older hashes, somebody could make another certificate with the same signature. */
-const soundHashes: ReadonlySet<string> = new Set(['SHA-256', 'SHA-384', 'SHA-512']);
-/** The library calls Ed448 by its old name. */
-const hashless: ReadonlySet<string> = new Set(['Ed25519', 'EdDSA']);
+const soundSignatures: ReadonlySet<string> = new Set([
+  // RSA and ECDSA, each with SHA-256, SHA-384 and SHA-512.
+  '1.2.840.113549.1.1.11',
+  '1.2.840.113549.1.1.12',
+  '1.2.840.113549.1.1.13',
+  '1.2.840.10045.4.3.2',
+  '1.2.840.10045.4.3.3',
+  '1.2.840.10045.4.3.4',
+  // Ed25519 and Ed448.
+  '1.3.101.112',
+  '1.3.101.113',
+]);
+const rsaPss = '1.2.840.113549.1.1.10';
+/** SHA-256, SHA-384 and SHA-512. */
+const soundHashes: ReadonlySet<string | undefined> = new Set([
+  '2.16.840.1.101.3.4.2.1',
+  '2.16.840.1.101.3.4.2.2',
+  '2.16.840.1.101.3.4.2.3',
+]);
+const weakSignatures: Readonly<Record<string, string>> = {
+  '1.2.840.113549.1.1.4': 'RSA and MD5',
+  '1.2.840.113549.1.1.5': 'RSA and SHA-1',
+  '1.2.840.10045.4.1': 'ECDSA and SHA-1',
+  [rsaPss]: 'RSA-PSS and a weak or unknown hash',
+};
 const rsaBitsMin = 2048;
 
-/** The library's own type refers to the browser's types, and claims that there is always a hash. */
-interface SignatureAlgorithm {
-  readonly name: string;
-  readonly hash?: { readonly name: string };
-}
-
-const strengthProblem = (leaf: X509Certificate, { name, hash }: SignatureAlgorithm): string | undefined => {
-  if (!hashless.has(name) && !soundHashes.has(hash?.name ?? ''))
-    return `the certificate is signed with ${name} and ${hash?.name ?? 'an unknown hash'}: have it issued with SHA-256`;
+const strengthProblem = (
+  leaf: X509Certificate,
+  { signature, signatureHash }: CertificateParts,
+): string | undefined => {
+  if (!(signature === rsaPss ? soundHashes.has(signatureHash) : soundSignatures.has(signature))) {
+    const what = weakSignatures[signature] ?? `the unknown algorithm ${signature}`;
+    return `the certificate is signed with ${what}: have it issued with SHA-256`;
+  }
   const bits = leaf.publicKey.asymmetricKeyDetails?.modulusLength;
   return bits !== undefined && bits < rsaBitsMin
     ? `the certificate's RSA key has ${bits} bits: make one with at least ${rsaBitsMin}`
     : undefined;
 };
 
-const usageProblem = (leaf: X509Certificate, extensions: readonly x509.Extension[]): string | undefined => {
+/** Of an extension whose value is a list. */
+const itemsIn = ({ value }: CertificateExtension): readonly DerElement[] => [
+  ...derElementsIn(value, derElementAt(value, 0)),
+];
+
+/** The first of the bits of key usage. The byte before them counts the unused ones. */
+const allowsSignatures = ({ value }: CertificateExtension): boolean =>
+  (value[derElementAt(value, 0).content + 1] ?? 0) >= 0x80;
+
+const usageProblem = (
+  leaf: X509Certificate,
+  extensions: readonly CertificateExtension[],
+): string | undefined => {
   const seen = new Set<string>();
-  for (const { type, critical } of extensions) {
-    if (seen.has(type)) return `the certificate has the extension ${type} twice: issue one that has it once`;
-    seen.add(type);
-    if (critical && !heeded.has(type))
-      return `the certificate has the critical extension ${type}, which is not known here: issue one without it`;
+  for (const { oid, critical } of extensions) {
+    if (seen.has(oid)) return `the certificate has the extension ${oid} twice: issue one that has it once`;
+    seen.add(oid);
+    if (critical && !heeded.has(oid))
+      return `the certificate has the critical extension ${oid}, which is not known here: issue one without it`;
   }
   if (leaf.ca) return 'the certificate belongs to an authority: issue one for the agent itself';
-  const usages = extensions.find((extension) => extension instanceof x509.KeyUsagesExtension);
-  if (usages !== undefined && (usages.usages & x509.KeyUsageFlags.digitalSignature) === 0)
+  const usages = extensions.find(({ oid }) => oid === keyUsages);
+  if (usages !== undefined && !allowsSignatures(usages))
     return 'the certificate is not for signatures (key usage), which TLS needs: issue one that is';
-  const purposes = extensions.find((extension) => extension instanceof x509.ExtendedKeyUsageExtension);
+  const purposes = extensions.find(({ oid }) => oid === extendedUsages);
   if (purposes === undefined) return undefined;
-  const forClients = purposes.usages.some((usage) => usage === clientAuthentication || usage === anyUsage);
+  const forClients = itemsIn(purposes)
+    .map((item) => objectIdentifierIn(purposes.value, item))
+    .some((usage) => usage === clientAuthentication || usage === anyUsage);
   return forClients
     ? undefined
     : 'the certificate is not for clients (extended key usage): issue one for client authentication';
@@ -122,9 +176,14 @@ const usageProblem = (leaf: X509Certificate, extensions: readonly x509.Extension
 /** Why an authority's certificate cannot be pinned; undefined if it can. */
 export const authorityProblem = (certificate: X509Certificate): string | undefined => {
   if (!certificate.ca) return "does not belong to an authority: give the authority's own certificate";
-  const { extensions } = new x509.X509Certificate(certificate.raw);
-  const constrained = extensions.some(({ type }) => type === nameConstraints);
-  return constrained ? 'has name constraints, which are not checked here: pin one without them' : undefined;
+  try {
+    const constrained = certificateParts(certificate.raw).extensions.some(
+      ({ oid }) => oid === nameConstraints,
+    );
+    return constrained ? 'has name constraints, which are not checked here: pin one without them' : undefined;
+  } catch {
+    return 'is not in DER, the strict form of X.509: have it issued again';
+  }
 };
 
 type NameVerdict =
@@ -136,12 +195,17 @@ type NameVerdict =
  */
 const dnsNamePattern = /^[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*$/;
 
-const dnsNameOf = (extensions: readonly x509.Extension[]): NameVerdict => {
+/** Among the kinds of alternative names. */
+const dnsNameTag = 0x82;
+
+const dnsNameOf = (extensions: readonly CertificateExtension[]): NameVerdict => {
   const names = extensions
-    .filter((extension) => extension instanceof x509.SubjectAlternativeNameExtension)
-    .flatMap((extension) => extension.names.items)
-    .filter(({ type }) => type === 'dns')
-    .map(({ value }) => value);
+    .filter(({ oid }) => oid === subjectAlternativeName)
+    .flatMap((extension) =>
+      itemsIn(extension)
+        .filter(({ tag }) => tag === dnsNameTag)
+        .map(({ content, end }) => extension.value.toString('latin1', content, end)),
+    );
   const [name] = names;
   if (name === undefined) {
     const problem =
@@ -189,24 +253,4 @@ export const segmentProblem = (
   const shown = JSON.stringify(name.slice(0, 40));
   const problem = `the ${what} ${shown} is no segment of a key: it must be 1 to 128 of A-Z a-z 0-9 . _ ~ @ : = -, and not . or ..`;
   return { ok: false, problem };
-};
-
-/** UTF8String, PrintableString and IA5String: Puppet and OpenSSL write texts with these types. */
-const textTags: ReadonlySet<number> = new Set([0x0c, 0x13, 0x16]);
-const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-
-/**
- * The text in a certificate extension, or undefined if the value is anything but a single DER string. Puppet has
- * written extensions in this way since version 4. Strings above 127 bytes have another form of length; they are not
- * read, because they would be too long for a key's segment.
- */
-const extensionText = (value: Uint8Array): string | undefined => {
-  const [tag, length] = value;
-  if (tag === undefined || length === undefined || !textTags.has(tag)) return undefined;
-  if (length > 127 || value.length !== 2 + length) return undefined;
-  try {
-    return strictUtf8.decode(value.subarray(2));
-  } catch {
-    return undefined;
-  }
 };

@@ -3,8 +3,8 @@
  * in a thread of its own.
  */
 import { Worker } from 'node:worker_threads';
-import { parseRevocationLists } from './revocation-lists.ts';
-import type { ListReading, RevocationList } from './revocation-lists.ts';
+import type { ListReading } from './revocation-list-parser.ts';
+import type { RevocationList } from './revocation-lists.ts';
 
 /** Rejects with an Error that says what is wrong with the lists. */
 export type ReadRevocationLists = (reading: ListReading) => Promise<ReadonlyMap<string, RevocationList>>;
@@ -16,11 +16,15 @@ export type ListsRead =
 /** Some hundred certificates. Reading them is quicker than starting a thread. */
 const charactersHereMax = 8 * 1024;
 
+/** The library for certificates is large, and only realms with a list need it. */
+const readHere: ReadRevocationLists = async (reading) =>
+  (await import('./revocation-list-parser.ts')).parseRevocationLists(reading);
+
 /** Without `thread`, all lists are read in the calling thread. */
 export const revocationListReader = (thread: URL | undefined): ReadRevocationLists => {
-  if (thread === undefined) return parseRevocationLists;
+  if (thread === undefined) return readHere;
   return (reading) =>
-    reading.text.length <= charactersHereMax ? parseRevocationLists(reading) : readBy(thread, reading);
+    reading.text.length <= charactersHereMax ? readHere(reading) : readBy(thread, reading);
 };
 
 const readBy = (thread: URL, reading: ListReading): Promise<ReadonlyMap<string, RevocationList>> =>

@@ -1,7 +1,7 @@
 /** A thread that reads one file of revocation lists and ends: see revocation-list-reader.ts. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { parseRevocationLists } from './revocation-lists.ts';
-import type { ListReading } from './revocation-lists.ts';
+import { parseRevocationLists } from './revocation-list-parser.ts';
+import type { ListReading } from './revocation-list-parser.ts';
 import type { ListsRead } from './revocation-list-reader.ts';
 
 const tell = (read: ListsRead): void => parentPort?.postMessage(read, []);
