@@ -2,9 +2,9 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import type { PackageParts } from '../../src/cli/packaging/contents.ts';
+import { packageParts, type PackageParts } from '../../src/cli/packaging/contents.ts';
 import { debOf } from '../../src/cli/packaging/deb.ts';
 import { withoutSymbols } from '../../src/cli/packaging/node-binary.ts';
 import { rpmOf } from '../../src/cli/packaging/rpm.ts';
@@ -69,6 +69,15 @@ describe.skipIf(!hasDpkg)("a package for Debian's systems", () => {
     const root = join(directory, 'deb');
     ask('dpkg-deb', '--extract', file, root);
     expectInstalled(root);
+  });
+
+  test("without a Node.js of its own needs the system's, and takes less than 10 MB", async () => {
+    const file = written('small.deb', await debOf(packageParts(resolve('.')), 'amd64', 0));
+    expect(ask('dpkg-deb', '--field', file, 'Depends')).toContain(', nodejs (>= 20.19),');
+    expect(Number(ask('dpkg-deb', '--field', file, 'Installed-Size')) * 1024).toBeLessThan(10e6);
+    const root = join(directory, 'small');
+    ask('dpkg-deb', '--extract', file, root);
+    expect(readFileSync(join(root, 'usr/bin/futurestore'), 'utf8')).toContain('exec /usr/bin/node ');
   });
 });
 

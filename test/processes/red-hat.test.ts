@@ -3,10 +3,11 @@
  * is a Debian that calls itself Rocky Linux, and has no apt.
  */
 import { spawnSync } from 'node:child_process';
-import { cpSync, readFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageParts } from '../../src/cli/packaging/contents.ts';
+import type { NodeBinary } from '../../src/cli/packaging/node-binary.ts';
 import { rpmOf } from '../../src/cli/packaging/rpm.ts';
 import { rebootCommand } from '../../src/relay/orders/reboot.ts';
 import { notNeeded } from '../../src/relay/orders/task.ts';
@@ -68,9 +69,9 @@ describe.skipIf(missing !== undefined)('a machine with dnf', () => {
   afterAll(() => machines?.close());
 
   describe('gets the package from the module', () => {
-    /** The machine's own Node.js is in it, as a script, because the real one would only take long to pack. */
-    const provide = async (version: string): Promise<void> => {
-      const node = { program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`), license: '' };
+    /** The machine's own Node.js as a script, because the real one would only take long to pack. */
+    const nodeScript = { program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`), license: '' };
+    const provide = async (version: string, node?: NodeBinary): Promise<void> => {
       const parts = packageParts(resolve('.'), node);
       const files = parts.files.map((file) => {
         if (file.path !== 'usr/lib/futurestore/package.json') return file;
@@ -97,20 +98,29 @@ describe.skipIf(missing !== undefined)('a machine with dnf', () => {
       await machine.ask(`rm -rf /var/lib/puppet/ssl && mkdir -p /var/lib/puppet/ssl/{certs,private_keys} && cd /var/lib/puppet/ssl &&
         openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=rocky.site -keyout private_keys/rocky.site.pem -out certs/rocky.site.pem &&
         cp certs/rocky.site.pem certs/ca.pem`);
-      await provide('1.0.0-rc.1');
+      await provide('1.0.0-rc.1', nodeScript);
       await apply(2);
       expect(await machine.ask('rpm -q libatomic')).toBe('libatomic-1-1.el9.noarch');
       expect(await relay()).toContain('"version":"1.0.0-rc.1"');
       await apply(0);
     });
 
-    test("a newer one restarts the relay, and the administrator's settings stay", async () => {
+    test("a newer one restarts the relay, the administrator's settings stay, and it may use the system's Node.js", async () => {
+      await offer('1', {
+        old: 'Provides: nodejs(engine) = 20.18.3',
+        nodejs: 'Provides: nodejs(engine) = 20.19.0',
+      });
+      await machine.ask(
+        `dnf -y --refresh install old && { [ -e /usr/bin/node ] || ln -s ${process.execPath} /usr/bin; }`,
+      );
       const own = 'SERVER_CONFIG=/etc/by-hand.yaml';
       machine.write('/etc/default/futurestore', own);
       await provide('1.0.0');
       await apply(2);
       expect(await machine.ask('cat /etc/default/futurestore')).toBe(own);
       expect(await relay()).toContain('"version":"1.0.0"');
+      expect(await machine.ask('rpm -q nodejs')).toBe('nodejs-1-1.el9.noarch');
+      expect(existsSync(machine.path('/usr/lib/futurestore/node'))).toBe(false);
       expect(await machine.ask('systemctl is-enabled futurestore-relay')).toBe('enabled');
     });
 

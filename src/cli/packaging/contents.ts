@@ -1,4 +1,4 @@
-/** What a package installs: the program, its own Node.js, the command, and the units of systemd. */
+/** What a package installs: the program, its own Node.js if it has one, the command, and the units of systemd. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 import { ownFiles } from '../relay-update/own-package.ts';
@@ -11,6 +11,8 @@ export interface PackageParts {
   readonly license: string;
   readonly summary: string;
   readonly description: string;
+  /** If the package has no Node.js of its own: the oldest version of the system's that it runs with. */
+  readonly systemNode?: string;
   /** Each directory before what is in it. */
   readonly files: readonly PackagedFile[];
   /** For /bin/sh, each ends with a new line. */
@@ -85,7 +87,7 @@ const isOfClone = (path: string): boolean => /^dist\/(agents|bench|chaos|example
 const licensePattern = /^(licen[cs]e|copying|notice)(\.|$)/i;
 
 /** The licences of all that the package contains. */
-const licenses = (root: string, program: Iterable<string>, node: NodeBinary): Uint8Array => {
+const licenses = (root: string, program: Iterable<string>, node: NodeBinary | undefined): Uint8Array => {
   const directories = [...program]
     .filter((path) => posix.basename(path) === 'package.json')
     .map((path) => dirname(path));
@@ -97,7 +99,8 @@ const licenses = (root: string, program: Iterable<string>, node: NodeBinary): Ui
       .map((name) => `${directory}/${name}\n\n${readFileSync(join(place, name), 'utf8')}`);
   });
   const bundled = readFileSync(join(root, 'dist', 'third-party-licences.txt'), 'utf8');
-  return Buffer.from([...texts, bundled, `Node.js\n\n${node.license}`].join(`\n${'-'.repeat(80)}\n\n`));
+  const ofNode = node === undefined ? [] : [`Node.js\n\n${node.license}`];
+  return Buffer.from([...texts, bundled, ...ofNode].join(`\n${'-'.repeat(80)}\n\n`));
 };
 
 /** With all directories above them. */
@@ -109,12 +112,15 @@ const withDirectories = (files: readonly PackagedFile[]): readonly PackagedFile[
   return [...all.values()].sort((one, other) => (one.path < other.path ? -1 : 1));
 };
 
-/** `root`: the directory with the program's package.json. */
-export const packageParts = (root: string, node: NodeBinary): PackageParts => {
-  const { version, license, description } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+/** `root`: the directory with the program's package.json. Without `node`, the package needs the system's Node.js. */
+export const packageParts = (root: string, node?: NodeBinary): PackageParts => {
+  const { version, license, description, engines } = JSON.parse(
+    readFileSync(join(root, 'package.json'), 'utf8'),
+  ) as {
     readonly version: string;
     readonly license: string;
     readonly description: string;
+    readonly engines: { readonly node: string };
   };
   const file = (path: string, content: string | Uint8Array, mode = 0o644): PackagedFile => ({
     path,
@@ -122,7 +128,8 @@ export const packageParts = (root: string, node: NodeBinary): PackageParts => {
     mode,
   });
   const program = [...ownFiles(root)].filter(([path]) => !isForOthers(path) && !isOfClone(path));
-  const start = `#!/bin/sh\nexec /${home}/node /${home}/dist/cli/futurestore.js "$@"\n`;
+  const nodePath = node === undefined ? '/usr/bin/node' : `/${home}/node`;
+  const start = `#!/bin/sh\nexec ${nodePath} /${home}/dist/cli/futurestore.js "$@"\n`;
   const options = {
     ', which takes orders': '',
     ' --profile /etc/futurestore/relay.yaml': ' --profile /etc/futurestore/relay.yaml $RELAY_OPTIONS',
@@ -134,9 +141,10 @@ export const packageParts = (root: string, node: NodeBinary): PackageParts => {
     license,
     summary: 'Replicated store of futures for configuration management',
     description: `${description}.\nIt has the relay that runs on each node, the server, and the command.`,
+    ...(node === undefined && { systemNode: engines.node.replace('>=', '') }),
     files: withDirectories([
       file(command.slice(1), start, 0o755),
-      file(`${home}/node`, node.program, 0o755),
+      ...(node === undefined ? [] : [file(nodePath.slice(1), node.program, 0o755)]),
       ...program.map(([path, content]) => file(`${home}/${path}`, content)),
       file(
         `${unitDirectory}/futurestore-server.service`,

@@ -18,7 +18,7 @@ const member = (name: string, content: Uint8Array, modifiedSeconds: number): Uin
   ]);
 
 const controlOf = (
-  { name, version, summary, description, files }: PackageParts,
+  { name, version, summary, description, files, systemNode }: PackageParts,
   architecture: string,
 ): string =>
   `Package: ${name}
@@ -26,7 +26,7 @@ Version: ${version.replace('-', '~')}
 Architecture: ${architecture}
 Maintainer: Futurestore
 Installed-Size: ${Math.ceil(files.reduce((sum, { content }) => sum + Math.ceil((content?.length ?? 4096) / 1024), 0))}
-Depends: libc6 (>= 2.28), libstdc++6 (>= 8), libatomic1, passwd
+Depends: libc6 (>= 2.28), libstdc++6 (>= 8), ${systemNode === undefined ? 'libatomic1' : `nodejs (>= ${systemNode})`}, passwd
 Section: admin
 Priority: optional
 Description: ${summary}

@@ -29,6 +29,7 @@ const { values } = parseArgs({
   options: {
     key: { type: 'string' },
     architecture: { type: 'string', multiple: true },
+    'without-node': { type: 'boolean' },
     output: { type: 'string', default: join('dist', 'packages') },
     help: { type: 'boolean' },
   },
@@ -37,6 +38,7 @@ const { values } = parseArgs({
 const usage = `npm run package -- [options]
   --key ID               sign the packages with this key of gpg
   --architecture NAME    ${architectures.map(({ deb }) => deb).join(' or ')}, may be given again (default: both)
+  --without-node         the packages use the Node.js of the system, and bring none
   --output DIR           (default: dist/packages)
 `;
 
@@ -114,15 +116,14 @@ const main = async (): Promise<void> => {
   const modifiedSeconds = Number(process.env['SOURCE_DATE_EPOCH'] ?? Math.floor(Date.now() / 1000));
   for (const archive of await puppetModule(modifiedSeconds)) write(archive);
   for (const { npm, deb, rpm } of architectures.filter((one) => wanted.includes(one.deb))) {
-    const node = await nodeBinary(nodeVersion, npm);
+    const node = values['without-node'] === true ? undefined : await nodeBinary(nodeVersion, npm);
     const parts = packageParts(ownRoot, node);
     const version = packageVersion().replace('-', '~');
     write([`futurestore_${version}_${deb}.deb`, await debOf(parts, deb, modifiedSeconds, sign)]);
     write([`futurestore-${version}-1.${rpm}.rpm`, await rpmOf(parts, rpm, modifiedSeconds, sign)]);
     const installed = parts.files.reduce((sum, { content }) => sum + (content?.length ?? 0), 0);
-    process.stdout.write(
-      `  installed: ${megabytes(installed)}, of which Node.js is ${megabytes(node.program.length)}\n`,
-    );
+    const ofNode = node === undefined ? '' : `, of which Node.js is ${megabytes(node.program.length)}`;
+    process.stdout.write(`  installed: ${megabytes(installed)}${ofNode}\n`);
   }
 };
 

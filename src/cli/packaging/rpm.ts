@@ -96,12 +96,14 @@ const cpio = (files: readonly PackagedFile[], modifiedSeconds: number): Uint8Arr
 
 const sha256 = (data: Uint8Array): string => createHash('sha256').update(data).digest('hex');
 
-/** What rpm checks before it installs. The numbers say `=`, `<=`, and who needs it. */
-const needs: readonly (readonly [name: string, flags: number, version: string])[] = [
+type Need = readonly [name: string, flags: number, version: string];
+
+/** What rpm checks before it installs. The numbers say `<=` or `>=`, and who needs it. */
+const needsOf = ({ systemNode }: PackageParts): readonly Need[] => [
   ['/bin/sh', 0x1f00, ''],
-  ['libatomic.so.1()(64bit)', 0x4000, ''],
   ['libc.so.6(GLIBC_2.28)(64bit)', 0x4000, ''],
   ['libstdc++.so.6(GLIBCXX_3.4.21)(64bit)', 0x4000, ''],
+  systemNode === undefined ? ['libatomic.so.1()(64bit)', 0x4000, ''] : ['nodejs(engine)', 0xc, systemNode],
   ['rpmlib(CompressedFileNames)', 0x100000a, '3.0.4-1'],
   ['rpmlib(FileDigests)', 0x100000a, '4.6.0-1'],
   ['rpmlib(PayloadFilesHavePrefix)', 0x100000a, '4.0-1'],
@@ -189,6 +191,7 @@ export const rpmOf = async (
 ): Promise<Uint8Array> => {
   const { name, version, summary, description, license } = parts;
   const release = '1';
+  const needs = needsOf(parts);
   const plainVersion = version.replace('-', '~');
   const files = parts.files.filter(({ path }) => !systemDirectories.has(path));
   const archive = cpio(files, modifiedSeconds);
