@@ -12,13 +12,11 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-interface Loaded {
-  readonly count: number;
-  readonly byMainThread: readonly string[];
-}
-
 /** `use` gets a directory for NODE_V8_COVERAGE, where Node.js writes which scripts it has run. */
-const filesLoaded = async (name: string, use: (directory: string) => Promise<void>): Promise<Loaded> => {
+const filesLoaded = async (
+  name: string,
+  use: (directory: string) => Promise<void>,
+): Promise<readonly string[]> => {
   const directory = cluster.path(`loaded-by-${name}`);
   mkdirSync(directory);
   await use(directory);
@@ -28,10 +26,9 @@ const filesLoaded = async (name: string, use: (directory: string) => Promise<voi
     };
     return result.map(({ url }) => url).filter((url) => url.startsWith('file:'));
   };
-  const files = readdirSync(directory);
-  const byMainThread = files.filter((file) => file.endsWith('-0.json')).flatMap(urlsIn);
-  expect(byMainThread.length).toBeGreaterThan(3);
-  return { count: new Set(files.flatMap(urlsIn)).size, byMainThread };
+  const urls = [...new Set(readdirSync(directory).flatMap(urlsIn))];
+  expect(urls.length).toBeGreaterThan(3);
+  return urls;
 };
 
 test('a server loads few files', async () => {
@@ -43,9 +40,10 @@ test('a server loads few files', async () => {
   });
   cluster.startServer(1);
   await cluster.ready();
-  expect(loaded.count).toBeLessThanOrEqual(100);
-  // The library for certificates is the largest file, and only for the threads that agents connect to.
-  expect(loaded.byMainThread.filter((url) => url.includes('/x509'))).toEqual([]);
+  expect(loaded.length).toBeLessThanOrEqual(100);
+  expect(loaded).toContainEqual(expect.stringContaining('/gateway-thread.js'));
+  // The library for certificates is the largest file, and only for revocation lists.
+  expect(loaded.filter((url) => url.includes('/x509'))).toEqual([]);
 });
 
 test('get loads few files', async () => {
@@ -56,7 +54,7 @@ test('get loads few files', async () => {
     });
     expect(got).toMatchObject({ code: 0, stdout: 'value' });
   });
-  expect(loaded.count).toBeLessThanOrEqual(12);
+  expect(loaded.length).toBeLessThanOrEqual(12);
 });
 
 describe('a relay at rest, after orders and thousands of requests', () => {

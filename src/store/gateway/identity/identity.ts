@@ -75,7 +75,7 @@ interface Realm {
 type Table = ReadonlyMap<string, Realm>;
 
 /**
- * How many verified certificates are remembered, which takes about 10 MB. Verifying one costs 2 ms, and when a server
+ * How many verified certificates are remembered, which takes about 10 MB. Verifying a signature takes time, and when a server
  * dies, all of its agents come at once. Only certificates that a pinned authority has signed are remembered.
  */
 const provedMax = 20_000;
