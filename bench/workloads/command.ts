@@ -62,6 +62,7 @@ const emptyServerMs = async (node: string, program: string): Promise<number> => 
 
 const start = 'the start of an empty server';
 const unbundledStart = `the same with ${firstWithPlans}, which has no bundle`;
+const startRatio = 'the one by the other';
 
 /** The least of five, in turns with the earlier version if git has it. */
 const serverStarts = async (node: string, { quick }: Conditions): Promise<Measured> => {
@@ -73,7 +74,8 @@ const serverStarts = async (node: string, { quick }: Conditions): Promise<Measur
     for (let round = 0; round < 5; round += 1)
       for (const [figure, program] of programs)
         least[figure] = Math.min(least[figure] ?? Infinity, await emptyServerMs(node, program));
-    return least;
+    const [now, before] = [least[start], least[unbundledStart]];
+    return now === undefined || before === undefined ? least : { ...least, [startRatio]: now / before };
   } finally {
     if (typeof earlier !== 'string') earlier.close();
   }
@@ -138,8 +140,9 @@ export const commandWorkload: SystemsWorkload = {
     { name: 'get', unit: 'ms', better: 'less', limit: 130 },
     { name: 'get through a relay', unit: 'ms', better: 'less' },
     { name: 'a write', unit: 'ms', better: 'less' },
-    { name: start, unit: 'ms', better: 'less', limit: 250 },
+    { name: start, unit: 'ms', better: 'less' },
     { name: unbundledStart, unit: 'ms', better: 'less' },
+    { name: startRatio, unit: '×', better: 'less', limit: 0.5 },
   ],
   futurestore,
   etcd,
