@@ -1,6 +1,6 @@
 /**
  * The parts of a certificate that Node.js does not show. Only for certificates that it has parsed. The library for certificates
- * takes 2 ms for each, which is a third of an agent's first connection.
+ * takes 2 ms for each, nearly as long as a TLS handshake.
  */
 import { derElementAt, derElementsIn, derTags, objectIdentifierIn } from './der.ts';
 import type { DerElement } from './der.ts';
