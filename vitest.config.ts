@@ -28,6 +28,7 @@ export default defineConfig({
           ...hung.rooms,
           expect,
           name: 'rooms',
+          setupFiles: ['test/support/seeded-properties.ts'],
           // The files of a worker share its modules: loading these again for each file took as long as the tests.
           isolate: false,
           restoreMocks: true,
