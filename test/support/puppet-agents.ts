@@ -21,7 +21,7 @@ import type { SitePuppetServer } from './site-puppet-server.ts';
 process.env['RUBYLIB'] = [resolvePath('test', 'support', 'ruby'), process.env['RUBYLIB']]
   .filter((path) => path !== undefined)
   .join(':');
-process.env['RUBYOPT'] = `${process.env['RUBYOPT'] ?? ''} -rwithout_metadata_services`;
+process.env['RUBYOPT'] = `${process.env['RUBYOPT'] ?? ''} -rwith_compiled_code -rwithout_metadata_services`;
 
 /** Undefined: there is none on this machine. */
 export const puppetVersion = spawnSync('puppet', ['--version'], { encoding: 'utf8' }).stdout?.trim();
