@@ -48,6 +48,16 @@ describe('the parts of a certificate', () => {
       );
     },
   );
+
+  test('are not read if the value of an extension comes in pieces, which OpenSSL allows', async () => {
+    const piece = '0403616263';
+    const own = new x509.Extension('1.2.3', false, Buffer.from(piece, 'hex'));
+    const { raw } = new X509Certificate(
+      (await issue(authority, { subject: 'CN=web1', extensions: [own] })).cert,
+    );
+    const inPieces = Buffer.from(raw.toString('hex').replace(`0405${piece}`, `2405${piece}`), 'hex');
+    expect(() => certificateParts(inPieces)).toThrow('an extension has no value');
+  });
 });
 
 describe('DER', () => {

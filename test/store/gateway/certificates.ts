@@ -52,12 +52,13 @@ interface AuthorityRequest {
   /** Hours from now. */
   readonly notAfter?: number;
   readonly isAuthority?: boolean;
+  readonly extensions?: readonly x509.Extension[];
 }
 
 export const makeAuthority = async (
   subject: string,
   parent?: Authority,
-  { notAfter = 24, isAuthority = true }: AuthorityRequest = {},
+  { notAfter = 24, isAuthority = true, extensions = [] }: AuthorityRequest = {},
 ): Promise<Authority> => {
   const keys = await pair();
   const certificate = await x509.X509CertificateGenerator.create({
@@ -74,6 +75,7 @@ export const makeAuthority = async (
       // TLS needs it to tell two authorities with the same name apart.
       await x509.SubjectKeyIdentifierExtension.create(keys.publicKey, false, webcrypto),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
+      ...extensions,
     ],
   });
   return { certificate, pem: `${certificate.toString('pem')}\n`, key: keys.privateKey };

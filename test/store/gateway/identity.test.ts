@@ -306,13 +306,14 @@ describe('variables', () => {
     expect(principal.variables).toEqual({ role: 'web', auth: 'deployer', custom: 'blue' });
   });
 
-  test('are not read from values that are no plain text', async () => {
+  test('are not read from values that are no plain, short text', async () => {
     const by = withVariables({ role: 'extension:pp_role' });
     const oid = '1.3.6.1.4.1.34380.1.1.13';
     const trailing = new x509.Extension(oid, false, Buffer.from([0x0c, 1, 0x61, 0x62]));
     const number = new x509.Extension(oid, false, Buffer.from([0x02, 1, 0x61]));
     const broken = new x509.Extension(oid, false, Buffer.from([0x0c, 1, 0xff]));
-    for (const extension of [trailing, number, broken]) {
+    const long = new x509.Extension(oid, false, Buffer.from(`0c8180${'61'.repeat(128)}`, 'hex'));
+    for (const extension of [trailing, number, broken, long]) {
       const verdict = await judge(puppet, { subject: 'CN=web1', extensions: [extension] }, by);
       expect(identityOf(verdict).principal.variables).toBeUndefined();
     }
@@ -322,6 +323,12 @@ describe('variables', () => {
 });
 
 describe('realms', () => {
+  test('cannot pin an authority with name constraints, which nobody would check', async () => {
+    const onlyBelowA = new x509.Extension('2.5.29.30', true, Buffer.from('3007a0053003820161', 'hex'));
+    const { pem } = await makeAuthority('CN=Constrained', undefined, { extensions: [onlyBelowA] });
+    expect(() => realmsOf({ dc: pem })).toThrow('has name constraints');
+  });
+
   test('cannot share an issuer', () => {
     expect(() => realmsOf({ a: puppet.pem, b: `# comment\n${puppet.pem}` })).toThrow(/realms a and b/);
   });
