@@ -1,6 +1,6 @@
 /** Gives the property tests the same random input in each run, unless they name a seed themselves. `SEED=7 npm test` tries other input. */
-import fc from 'fast-check';
+import { configureGlobal } from 'fast-check';
 
 const { SEED = '1' } = process.env;
 if (!/^-?\d+$/.test(SEED)) throw new Error(`SEED is ${JSON.stringify(SEED)}: give a whole number`);
-fc.configureGlobal({ seed: Number(SEED) });
+configureGlobal({ seed: Number(SEED) });
