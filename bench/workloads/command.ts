@@ -62,7 +62,7 @@ const emptyServerMs = async (node: string, program: string): Promise<number> => 
 
 const start = 'the start of an empty server';
 const unbundledStart = `the same with ${firstWithPlans}, which has no bundle`;
-const startRatio = 'the one by the other';
+const startRatio = 'the ratio of the two';
 
 /** The least of five, in turns with the earlier version if git has it. */
 const serverStarts = async (node: string, { quick }: Conditions): Promise<Measured> => {
@@ -140,7 +140,7 @@ export const commandWorkload: SystemsWorkload = {
     { name: 'get', unit: 'ms', better: 'less', limit: 130 },
     { name: 'get through a relay', unit: 'ms', better: 'less' },
     { name: 'a write', unit: 'ms', better: 'less' },
-    { name: start, unit: 'ms', better: 'less' },
+    { name: start, unit: 'ms', better: 'less', limit: 250 },
     { name: unbundledStart, unit: 'ms', better: 'less' },
     { name: startRatio, unit: '×', better: 'less', limit: 0.5 },
   ],
