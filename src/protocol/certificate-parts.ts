@@ -47,7 +47,7 @@ const hashIn = (raw: Buffer, parameters: DerElement | undefined): string | undef
   return objectIdentifierIn(raw, firstIn(raw, firstIn(raw, hash)));
 };
 
-/** Throws if the certificate is not in DER. OpenSSL also takes looser forms. */
+/** Throws for the loose forms that OpenSSL also takes, in which a part could be overlooked. */
 export const certificateParts = (raw: Buffer): CertificateParts => {
   const parts = [...derElementsIn(raw, firstIn(raw, derElementAt(raw, 0)))];
   const [serial, algorithm, issuer] = parts.filter(({ tag }) => tag !== optionalParts.version);
@@ -69,6 +69,7 @@ export const certificateParts = (raw: Buffer): CertificateParts => {
 
 /** UTF8String, PrintableString and IA5String: Puppet and OpenSSL write texts with these types. */
 const textTags: ReadonlySet<number> = new Set([0x0c, 0x13, 0x16]);
+const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
  * The text in an extension, or undefined if its value is anything but a single string. Puppet has written extensions in this way
@@ -78,7 +79,6 @@ export const extensionText = ({ value }: CertificateExtension): string | undefin
   if (!textTags.has(value[0] ?? 0)) return undefined;
   try {
     const { content, end } = derElementAt(value, 0);
-    const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
     return end === value.length ? strictUtf8.decode(value.subarray(content)) : undefined;
   } catch {
     return undefined;

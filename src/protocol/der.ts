@@ -41,9 +41,14 @@ export function* derElementsIn(bytes: Buffer, { content, end }: DerElement): Gen
   }
 }
 
-/** In the form with dots. Throws if the element is something else. */
+/** The time to read one grows with the square of its length. Real ones have at most some dozen bytes. */
+const objectIdentifierBytesMax = 256;
+
+/** In the form with dots. Throws if the element is something else, or too long. */
 export const objectIdentifierIn = (bytes: Buffer, { tag, content, end }: DerElement): string => {
   if (tag !== derTags.objectIdentifier) throw new TypeError('an object identifier is missing');
+  if (end - content > objectIdentifierBytesMax)
+    throw new RangeError(`an object identifier has ${end - content} bytes`);
   const numbers: bigint[] = [];
   let number = 0n;
   // Each byte has seven bits of a number. The eighth says that more follow.

@@ -75,7 +75,12 @@ describe('DER', () => {
     expect(() => elementsIn(hex.replaceAll(' ', ''))).toThrow(problem);
   });
 
-  test('has object identifiers with numbers of any size', () => {
+  test('has no object identifiers so long that reading them would hold up the process', () => {
+    const bytes = Buffer.from(`0682ffff${'81'.repeat(0xfffe)}01`, 'hex');
+    expect(() => objectIdentifierIn(bytes, derElementAt(bytes, 0))).toThrow('65535 bytes');
+  });
+
+  test('has object identifiers with numbers above 64 bits', () => {
     // The example of X.667, in which a UUID is one number.
     const bytes = Buffer.from('06146983f09da7ebcfdee0c7a1a7b2c0948cc8f9d776', 'hex');
     expect(objectIdentifierIn(bytes, derElementAt(bytes, 0))).toBe(

@@ -147,6 +147,12 @@ describe('an identity', () => {
     expect(problemOf(judgeLeaf(authority.pem, realms))).toContain('belongs to an authority');
   });
 
+  test('is refused if only bytes behind its key usage would allow signatures', async () => {
+    const usage = new x509.Extension('2.5.29.15', true, Buffer.from('03010080', 'hex'));
+    const { cert } = await issue(puppet, { subject: 'CN=web1', extensions: [usage] });
+    expect(readCertificate(new X509Certificate(cert), 'cn')).toMatchObject({ ok: false });
+  });
+
   test('is refused if the signature or the key is weak', async () => {
     const subject = 'CN=web1';
     expect(problemOf(await judge(puppet, { subject, hash: 'SHA-1' }))).toContain('SHA-1');
@@ -268,6 +274,16 @@ describe('an identity by DNS name', () => {
   ] as const)('is not taken from %s', async (_what, names, problem) => {
     const extensions = names.length === 0 ? [] : [named(...names)];
     expect(problemOf(await judgeNamed('CN=web1', ...extensions))).toContain(problem);
+  });
+
+  test('is refused if a second DNS name comes in pieces', async () => {
+    const names = new x509.Extension(
+      '2.5.29.17',
+      false,
+      Buffer.from('3008 820161 a203040162'.replaceAll(' ', ''), 'hex'),
+    );
+    const { cert } = await issue(puppet, { subject: 'CN=web1', extensions: [names] });
+    expect(readCertificate(new X509Certificate(cert), 'dns')).toMatchObject({ ok: false });
   });
 
   test('makes an agent connect again if it was identified by its common name', async () => {

@@ -71,7 +71,7 @@ export const readCertificate = (leaf: X509Certificate, identity: TlsIdentity): C
   }
 };
 
-/** Longer texts could not be a segment of a key. */
+/** Texts become segments of keys, so long ones are of no use. */
 const textBytesMax = 127;
 
 const verdictOn = (leaf: X509Certificate, identity: TlsIdentity): CertificateVerdict => {
@@ -145,8 +145,11 @@ const itemsIn = ({ value }: CertificateExtension): readonly DerElement[] => [
 ];
 
 /** The first of the bits of key usage. The byte before them counts the unused ones. */
-const allowsSignatures = ({ value }: CertificateExtension): boolean =>
-  (value[derElementAt(value, 0).content + 1] ?? 0) >= 0x80;
+const allowsSignatures = ({ value }: CertificateExtension): boolean => {
+  const { content, end } = derElementAt(value, 0);
+  const [, first = 0] = value.subarray(content, end);
+  return first >= 0x80;
+};
 
 const usageProblem = (
   leaf: X509Certificate,
@@ -197,13 +200,15 @@ const dnsNamePattern = /^[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]
 
 /** Among the kinds of alternative names. */
 const dnsNameTag = 0x82;
+/** The same in pieces, which DER forbids. Such a name counts, and never has the form of a DNS name. */
+const dnsNameInPiecesTag = 0xa2;
 
 const dnsNameOf = (extensions: readonly CertificateExtension[]): NameVerdict => {
   const names = extensions
     .filter(({ oid }) => oid === subjectAlternativeName)
     .flatMap((extension) =>
       itemsIn(extension)
-        .filter(({ tag }) => tag === dnsNameTag)
+        .filter(({ tag }) => tag === dnsNameTag || tag === dnsNameInPiecesTag)
         .map(({ content, end }) => extension.value.toString('latin1', content, end)),
     );
   const [name] = names;
