@@ -9,7 +9,8 @@ import {
   derElementsIn,
   objectIdentifierIn,
 } from '../../src/protocol/index.ts';
-import { issue, makeAuthority } from '../store/gateway/certificates.ts';
+import { certificateProblem, extensionIn } from '../../src/client/sealed/certificates.ts';
+import { issue, makeAuthority, puppetExtension } from '../store/gateway/certificates.ts';
 
 const authority = await makeAuthority('CN=CA');
 
@@ -58,6 +59,18 @@ describe('the parts of a certificate', () => {
     const inPieces = Buffer.from(raw.toString('hex').replace(`0405${piece}`, `2405${piece}`), 'hex');
     expect(() => certificateParts(inPieces)).toThrow('an extension has no value');
   });
+});
+
+// Any node can publish such a certificate, and producers of sealed values look at all of them.
+test('a certificate whose parts cannot be read is no reader, and stops no producer', async () => {
+  const unreadable = new x509.Extension(`1.2${'.1'.repeat(300)}`, false, Buffer.alloc(1));
+  const own = [puppetExtension('1.2.3', 'db'), unreadable];
+  const certificate = new X509Certificate(
+    (await issue(authority, { subject: 'CN=web1', extensions: own })).cert,
+  );
+  expect(extensionIn(certificate, '1.2.3')).toBeUndefined();
+  const trust = { authorities: [authority.pem], lists: [] };
+  expect(certificateProblem(certificate, 'web1', trust, Date.now())).toContain('cannot be read');
 });
 
 describe('DER', () => {

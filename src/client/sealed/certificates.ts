@@ -9,7 +9,7 @@ import {
   derTags,
   extensionText,
 } from '../../protocol/index.ts';
-import type { DerElement } from '../../protocol/index.ts';
+import type { CertificateParts, DerElement } from '../../protocol/index.ts';
 
 /** The producer's own copies. */
 export interface Trust {
@@ -40,9 +40,18 @@ export const namesIn = (certificate: X509Certificate): readonly string[] => {
 
 const wholeOf = (bytes: Buffer, { begin, end }: DerElement): string => bytes.toString('latin1', begin, end);
 
+/** Undefined if they cannot be read. Any node can publish such a certificate, which must not stop values for the others. */
+const partsOf = ({ raw }: X509Certificate): CertificateParts | undefined => {
+  try {
+    return certificateParts(raw);
+  } catch {
+    return undefined;
+  }
+};
+
 /** The text of an extension; undefined if there is none, or if it is no text. */
-export const extensionIn = ({ raw }: X509Certificate, oid: string): string | undefined => {
-  const extension = certificateParts(raw).extensions.find((one) => one.oid === oid);
+export const extensionIn = (certificate: X509Certificate, oid: string): string | undefined => {
+  const extension = partsOf(certificate)?.extensions.find((one) => one.oid === oid);
   return extension && extensionText(extension);
 };
 
@@ -117,7 +126,9 @@ export const certificateProblem = (
     [signer, "was signed by a CA whose certificate has expired: renew this producer's copy"],
   ] as const)
     if (nowMs < Date.parse(one.validFrom) || nowMs > Date.parse(one.validTo)) return what;
-  const { issuer, serial } = certificateParts(certificate.raw);
+  const parts = partsOf(certificate);
+  if (parts === undefined) return 'has a form that cannot be read: have it issued again';
+  const { issuer, serial } = parts;
   return known.revoked.get(issuer.toString('latin1'))?.has(serial.toString('latin1')) === true
     ? 'is revoked'
     : undefined;
