@@ -1,11 +1,10 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 
 interface Standing {
   readonly draining: boolean;
   readonly agents: number;
-  readonly leader: number | null;
 }
 
 interface Share {
@@ -84,15 +83,21 @@ interface Status {
   }[];
 }
 
-const leader = async (): Promise<number> => {
+const leader = async (): Promise<number | undefined> => {
   const { members } = await json<Status>('status');
-  return members.find(({ role }) => role === 'leader')?.id ?? 0;
+  return members.find(({ role }) => role === 'leader')?.id;
 };
 
 describe('maintenance of a server that runs', () => {
+  // Otherwise one failure leaves a server drained, and the later tests wait for it until their time is over.
+  afterEach(async ({ task }) => {
+    if (task.result?.state !== 'fail') return;
+    for (const id of cluster.ids) await command('drain', String(id), '--end');
+  });
+
   // Promise: stops-without-losses
   test('drain moves the agents and the leadership of a server elsewhere, and no wait is lost', async () => {
-    const drained = await leader();
+    const drained = await cluster.someLeader();
     const before = agentsAt(drained);
     // Those that threads serve are counted once a second.
     await eventually(
@@ -102,8 +107,9 @@ describe('maintenance of a server that runs', () => {
     const standing = await json<Standing>('drain', String(drained), '--grace', '2s');
     expect(standing).toMatchObject({ draining: true });
     expect(standing.agents).toBeGreaterThanOrEqual(agentsWhenDrained(cluster.log(drained)));
-    expect(standing.leader).not.toBe(drained);
-    expect(standing.leader).toBe(await leader());
+    // The answer comes after an election timeout at the latest, and a busy machine may need longer to hand over. That the
+    // answer names the new leader otherwise is tested in virtual time (store/server/drain.test.ts).
+    await eventually('another server leads', async () => ![undefined, drained].includes(await leader()));
     expect(await cluster.adminGet(drained, '/readyz')).toEqual({
       status: 503,
       text: 'the server is drained: it takes no agents\n',
