@@ -16,6 +16,8 @@ export interface CertificateParts {
   /** As DER, as they also stand in revocation lists. */
   readonly serial: Buffer;
   readonly issuer: Buffer;
+  /** Without its algorithm. */
+  readonly publicKey: Buffer;
   /** The OID of the signature's algorithm. */
   readonly signature: string;
   /** The OID of the hash, if the algorithm's parameters name one, as those of RSA-PSS do. */
@@ -50,14 +52,19 @@ const hashIn = (raw: Buffer, parameters: DerElement | undefined): string | undef
 /** Throws for the loose forms that OpenSSL also takes, in which a part could be overlooked. */
 export const certificateParts = (raw: Buffer): CertificateParts => {
   const parts = [...derElementsIn(raw, firstIn(raw, derElementAt(raw, 0)))];
-  const [serial, algorithm, issuer] = parts.filter(({ tag }) => tag !== optionalParts.version);
+  const [serial, algorithm, issuer, _dates, _subject, keyInfo] = parts.filter(
+    ({ tag }) => tag !== optionalParts.version,
+  );
   const [signature, parameters] = algorithm === undefined ? [] : derElementsIn(raw, algorithm);
-  if (serial === undefined || signature === undefined || issuer === undefined)
+  const [, key] = keyInfo === undefined ? [] : derElementsIn(raw, keyInfo);
+  if (serial === undefined || signature === undefined || issuer === undefined || key === undefined)
     throw new TypeError('this is no certificate');
   const extensions = parts.find(({ tag }) => tag === optionalParts.extensions);
   return {
     serial: raw.subarray(serial.begin, serial.end),
     issuer: raw.subarray(issuer.begin, issuer.end),
+    // The first byte counts unused bits.
+    publicKey: raw.subarray(key.content + 1, key.end),
     signature: objectIdentifierIn(raw, signature),
     signatureHash: hashIn(raw, parameters),
     extensions:

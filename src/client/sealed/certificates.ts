@@ -4,12 +4,13 @@ import { X509Certificate } from 'node:crypto';
 import 'node:tls';
 import {
   certificateParts,
-  derElementAt,
-  derElementsIn,
-  derTags,
+  clientCertificateProblem,
+  dnsNamesIn,
   extensionText,
+  FuturestoreError,
 } from '../../protocol/index.ts';
-import type { CertificateParts, DerElement } from '../../protocol/index.ts';
+import { algorithmFor } from './envelopes.ts';
+import { Revoked } from './revoked.ts';
 
 /** The producer's own copies. */
 export interface Trust {
@@ -20,7 +21,6 @@ export interface Trust {
 }
 
 const certificatePattern = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
-const listPattern = /-----BEGIN X509 CRL-----([^-]+)-----END X509 CRL-----/g;
 
 export const certificatesIn = (pem: string): readonly X509Certificate[] =>
   (pem.match(certificatePattern) ?? []).map((block) => new X509Certificate(block));
@@ -28,53 +28,33 @@ export const certificatesIn = (pem: string): readonly X509Certificate[] =>
 export const hasSigned = (authority: X509Certificate, certificate: X509Certificate): boolean =>
   authority.ca && certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
 
-/** The common name, and the DNS names. The realm of the policies takes the name of the node from one of them. */
-export const namesIn = (certificate: X509Certificate): readonly string[] => {
-  const common: unknown = certificate.toLegacyObject().subject?.CN;
-  const others = (certificate.subjectAltName ?? '').split(', ');
-  return [
-    ...(typeof common === 'string' ? [common] : []),
-    ...others.filter((name) => name.startsWith('DNS:')).map((name) => name.slice('DNS:'.length)),
-  ];
-};
-
-const wholeOf = (bytes: Buffer, { begin, end }: DerElement): string => bytes.toString('latin1', begin, end);
-
-/** Undefined if they cannot be read. Any node can publish such a certificate, which must not stop values for the others. */
-const partsOf = ({ raw }: X509Certificate): CertificateParts | undefined => {
+/** Undefined if it throws. Any node can publish a certificate that cannot be read, which must not stop values for the others. */
+const readable = <T>(read: () => T): T | undefined => {
   try {
-    return certificateParts(raw);
+    return read();
   } catch {
     return undefined;
   }
 };
 
-/** The text of an extension; undefined if there is none, or if it is no text. */
-export const extensionIn = (certificate: X509Certificate, oid: string): string | undefined => {
-  const extension = partsOf(certificate)?.extensions.find((one) => one.oid === oid);
-  return extension && extensionText(extension);
+/**
+ * The names that a realm of the policies could take for the node's: the common name, and the DNS name if there is only one. Several are
+ * aliases, such as Puppet's `dns_alt_names`, and one of them may be the name of another node.
+ */
+export const namesIn = (certificate: X509Certificate): readonly string[] => {
+  const common: unknown = certificate.toLegacyObject().subject?.CN;
+  const others = readable(() => dnsNamesIn(certificateParts(certificate.raw).extensions)) ?? [];
+  return [
+    ...new Set([...(typeof common === 'string' ? [common] : []), ...(others.length === 1 ? others : [])]),
+  ];
 };
 
-/** The numbers of revoked certificates, by authority. */
-type Revoked = ReadonlyMap<string, ReadonlySet<string>>;
-
-const revokedIn = (lists: readonly string[]): Revoked => {
-  const revoked = new Map<string, Set<string>>();
-  for (const [, base64 = ''] of lists.flatMap((pem) => [...pem.matchAll(listPattern)])) {
-    const bytes = Buffer.from(base64, 'base64');
-    const parts = [...derElementsIn(bytes, derElementAt(bytes, derElementAt(bytes, 0).content))];
-    // A version may come first. Behind the algorithm and the authority are one or two dates, and then the entries, if there are any.
-    const [, issuer, ...rest] = parts.slice(parts.findIndex(({ tag }) => tag === derTags.sequence));
-    if (issuer === undefined) continue;
-    const name = wholeOf(bytes, issuer);
-    const serials = revoked.get(name) ?? new Set<string>();
-    revoked.set(name, serials);
-    const entries = rest.find(({ tag }) => tag === derTags.sequence);
-    if (entries === undefined) continue;
-    for (const entry of derElementsIn(bytes, entries))
-      serials.add(wholeOf(bytes, derElementAt(bytes, entry.content)));
-  }
-  return revoked;
+/** The text of an extension; undefined if there is none, or if it is no text. */
+export const extensionIn = (certificate: X509Certificate, oid: string): string | undefined => {
+  const extension = readable(() => certificateParts(certificate.raw))?.extensions.find(
+    (one) => one.oid === oid,
+  );
+  return extension && extensionText(extension);
 };
 
 interface Understood {
@@ -88,11 +68,22 @@ interface Understood {
 /** The files are read for each write, and are mostly the same. */
 let last: Understood | undefined;
 
+const damaged = (what: string): never => {
+  throw new FuturestoreError(
+    'CONFIGURATION_INVALID',
+    `nothing was sealed: this producer's copy of ${what} is damaged: copy it again (the profile's readers_ca, or else the files of the CA that signed its certificate)`,
+  );
+};
+
 const understood = ({ authorities, lists }: Trust): Understood => {
   const key = [...authorities, ...lists].join('\n');
   if (last?.key !== key) {
-    const certificates = authorities.flatMap(certificatesIn);
-    last = { key, authorities: certificates, revoked: revokedIn(lists), signers: new WeakMap() };
+    last = {
+      key,
+      authorities: readable(() => authorities.flatMap(certificatesIn)) ?? damaged("its readers' CA"),
+      revoked: readable(() => new Revoked(lists)) ?? damaged('a revocation list'),
+      signers: new WeakMap(),
+    };
   }
   return last;
 };
@@ -107,7 +98,40 @@ const signerOf = (
   return signer;
 };
 
-/** Why this is not the certificate of a reader with this name; undefined if it is. Completes "the certificate of NAME …". */
+/** False, too, if a date cannot be read. */
+const isValidAt = ({ validFrom, validTo }: X509Certificate, nowMs: number): boolean =>
+  nowMs >= Date.parse(validFrom) && nowMs <= Date.parse(validTo);
+
+const problemOf = (
+  certificate: X509Certificate,
+  name: string,
+  known: Understood,
+  nowMs: number,
+): string | undefined => {
+  // First, so that nothing else is read of what anybody could have made.
+  const signer = signerOf(certificate, known);
+  if (signer === undefined)
+    return "was not signed by a CA that this producer knows: if it is a CA of your nodes, name its file in the profile's readers_ca";
+  const names = namesIn(certificate);
+  if (!names.includes(name))
+    return `is for ${names.join(', ') || 'nobody'}: a server or somebody else has put it there`;
+  if (!isValidAt(certificate, nowMs)) return 'has expired, or is not valid yet';
+  if (!isValidAt(signer, nowMs))
+    return "was signed by a CA whose certificate has expired: renew this producer's copy";
+  const parts = certificateParts(certificate.raw);
+  if (known.revoked.has(parts)) return 'is revoked';
+  return (
+    clientCertificateProblem(certificate, parts) ??
+    (algorithmFor(certificate.publicKey) === undefined
+      ? 'has a key that can only sign: give the node one with an RSA key, or with one of the curves P-256, P-384 and P-521'
+      : undefined)
+  );
+};
+
+/**
+ * Why this is not the certificate of a reader with this name; undefined if it is. Completes "the certificate of NAME …". Throws only if
+ * the producer's own files are damaged.
+ */
 export const certificateProblem = (
   certificate: X509Certificate,
   name: string,
@@ -115,21 +139,9 @@ export const certificateProblem = (
   nowMs: number,
 ): string | undefined => {
   const known = understood(trust);
-  if (!namesIn(certificate).includes(name))
-    return `is for ${namesIn(certificate).join(', ') || 'nobody'}: a server or somebody else has put it there`;
-  const signer = signerOf(certificate, known);
-  if (signer === undefined)
-    return "was not signed by a CA that this producer knows: if it is a CA of your nodes, name its file in the profile's readers_ca";
-  if (certificate.ca) return 'belongs to an authority';
-  for (const [one, what] of [
-    [certificate, 'has expired, or is not valid yet'],
-    [signer, "was signed by a CA whose certificate has expired: renew this producer's copy"],
-  ] as const)
-    if (nowMs < Date.parse(one.validFrom) || nowMs > Date.parse(one.validTo)) return what;
-  const parts = partsOf(certificate);
-  if (parts === undefined) return 'has a form that cannot be read: have it issued again';
-  const { issuer, serial } = parts;
-  return known.revoked.get(issuer.toString('latin1'))?.has(serial.toString('latin1')) === true
-    ? 'is revoked'
-    : undefined;
+  try {
+    return problemOf(certificate, name, known, nowMs);
+  } catch {
+    return 'has a form that cannot be read: have it issued again';
+  }
 };

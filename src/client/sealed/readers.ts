@@ -5,7 +5,7 @@ import type { Future } from '../../protocol/index.ts';
 import { isSegment, parseVariableSource } from '../../protocol/scopes/index.ts';
 import { certificateProblem, extensionIn } from './certificates.ts';
 import type { Trust } from './certificates.ts';
-import { algorithmFor, readersText } from './envelopes.ts';
+import { readersText } from './envelopes.ts';
 import type { Reader } from './envelopes.ts';
 
 /** Where the relay of a node says which certificate it has. */
@@ -74,10 +74,7 @@ const certificateIn = ({ key, state, value }: Future): Found | undefined => {
 };
 
 const problemOf = ({ name, certificate }: Found, trust: Trust): string | undefined =>
-  certificateProblem(certificate, name, trust, Date.now()) ??
-  (algorithmFor(certificate.publicKey) === undefined
-    ? 'has a key that can only sign: give the node one with an RSA key, or with one of the curves P-256, P-384 and P-521'
-    : undefined);
+  certificateProblem(certificate, name, trust, Date.now());
 
 const readerOf = ({ name, certificate }: Found): Reader => ({ name, key: certificate.publicKey });
 

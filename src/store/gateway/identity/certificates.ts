@@ -4,12 +4,11 @@ import type { X509Certificate } from 'node:crypto';
 import 'node:tls';
 import {
   certificateParts,
-  derElementAt,
-  derElementsIn,
+  clientCertificateProblem,
+  dnsNamesIn,
   extensionText,
-  objectIdentifierIn,
 } from '../../../protocol/index.ts';
-import type { CertificateExtension, CertificateParts, DerElement } from '../../../protocol/index.ts';
+import type { CertificateExtension } from '../../../protocol/index.ts';
 import { isSegment, parseSerial } from '../../../protocol/scopes/index.ts';
 import type { TlsIdentity } from '../../../protocol/scopes/index.ts';
 
@@ -32,26 +31,7 @@ export type CertificateVerdict =
   /** For the client, and for the log. */
   | { readonly ok: false; readonly problem: string };
 
-const clientAuthentication = '1.3.6.1.5.5.7.3.2';
-const anyUsage = '2.5.29.37.0';
-const keyUsages = '2.5.29.15';
-const subjectAlternativeName = '2.5.29.17';
-const basicConstraints = '2.5.29.19';
 const nameConstraints = '2.5.29.30';
-const certificatePolicies = '2.5.29.32';
-const extendedUsages = '2.5.29.37';
-
-/**
- * The extensions that are checked here. RFC 5280, 4.2, says to refuse a certificate with any other critical
- * extension.
- */
-const heeded: ReadonlySet<string> = new Set([
-  keyUsages,
-  subjectAlternativeName,
-  basicConstraints,
-  certificatePolicies,
-  extendedUsages,
-]);
 
 /** In the form that revocations use. */
 export const serialOf = (hex: string): string => parseSerial(hex) ?? hex;
@@ -66,7 +46,8 @@ export const readCertificate = (leaf: X509Certificate, identity: TlsIdentity): C
   } catch {
     return {
       ok: false,
-      problem: 'the certificate is not in DER, the strict form of X.509: have it issued again',
+      problem:
+        'the certificate is not in DER, the strict form of X.509, or its key cannot be read: have it issued again',
     };
   }
 };
@@ -79,8 +60,8 @@ const verdictOn = (leaf: X509Certificate, identity: TlsIdentity): CertificateVer
   const { extensions } = parts;
   const name = identity === 'cn' ? commonNameOf(leaf) : dnsNameOf(extensions);
   if (!name.ok) return name;
-  const problem = strengthProblem(leaf, parts) ?? usageProblem(leaf, extensions);
-  if (problem !== undefined) return { ok: false, problem };
+  const problem = clientCertificateProblem(leaf, parts);
+  if (problem !== undefined) return { ok: false, problem: `the certificate ${problem}` };
   const texts = new Map<string, string>();
   for (const extension of extensions) {
     const text = extensionText(extension);
@@ -95,85 +76,6 @@ const verdictOn = (leaf: X509Certificate, identity: TlsIdentity): CertificateVer
     extensions: texts,
   };
   return { ok: true, facts };
-};
-
-/** With SHA-1 and older hashes, somebody could make another certificate with the same signature. */
-const soundSignatures: ReadonlySet<string> = new Set([
-  // RSA and ECDSA, each with SHA-256, SHA-384 and SHA-512.
-  '1.2.840.113549.1.1.11',
-  '1.2.840.113549.1.1.12',
-  '1.2.840.113549.1.1.13',
-  '1.2.840.10045.4.3.2',
-  '1.2.840.10045.4.3.3',
-  '1.2.840.10045.4.3.4',
-  // Ed25519 and Ed448.
-  '1.3.101.112',
-  '1.3.101.113',
-]);
-const rsaPss = '1.2.840.113549.1.1.10';
-/** SHA-256, SHA-384 and SHA-512. */
-const soundHashes: ReadonlySet<string | undefined> = new Set([
-  '2.16.840.1.101.3.4.2.1',
-  '2.16.840.1.101.3.4.2.2',
-  '2.16.840.1.101.3.4.2.3',
-]);
-const weakSignatures: Readonly<Record<string, string>> = {
-  '1.2.840.113549.1.1.4': 'RSA and MD5',
-  '1.2.840.113549.1.1.5': 'RSA and SHA-1',
-  '1.2.840.10045.4.1': 'ECDSA and SHA-1',
-  [rsaPss]: 'RSA-PSS and a weak or unknown hash',
-};
-const rsaBitsMin = 2048;
-
-const strengthProblem = (
-  leaf: X509Certificate,
-  { signature, signatureHash }: CertificateParts,
-): string | undefined => {
-  if (!(signature === rsaPss ? soundHashes.has(signatureHash) : soundSignatures.has(signature))) {
-    const what = weakSignatures[signature] ?? `the unknown algorithm ${signature}`;
-    return `the certificate is signed with ${what}: have it issued with SHA-256`;
-  }
-  const bits = leaf.publicKey.asymmetricKeyDetails?.modulusLength;
-  return bits !== undefined && bits < rsaBitsMin
-    ? `the certificate's RSA key has ${bits} bits: make one with at least ${rsaBitsMin}`
-    : undefined;
-};
-
-/** Of an extension whose value is a list. */
-const itemsIn = ({ value }: CertificateExtension): readonly DerElement[] => [
-  ...derElementsIn(value, derElementAt(value, 0)),
-];
-
-/** The first of the bits of key usage. The byte before them counts the unused ones. */
-const allowsSignatures = ({ value }: CertificateExtension): boolean => {
-  const { content, end } = derElementAt(value, 0);
-  const [, first = 0] = value.subarray(content, end);
-  return first >= 0x80;
-};
-
-const usageProblem = (
-  leaf: X509Certificate,
-  extensions: readonly CertificateExtension[],
-): string | undefined => {
-  const seen = new Set<string>();
-  for (const { oid, critical } of extensions) {
-    if (seen.has(oid)) return `the certificate has the extension ${oid} twice: issue one that has it once`;
-    seen.add(oid);
-    if (critical && !heeded.has(oid))
-      return `the certificate has the critical extension ${oid}, which is not known here: issue one without it`;
-  }
-  if (leaf.ca) return 'the certificate belongs to an authority: issue one for the agent itself';
-  const usages = extensions.find(({ oid }) => oid === keyUsages);
-  if (usages !== undefined && !allowsSignatures(usages))
-    return 'the certificate is not for signatures (key usage), which TLS needs: issue one that is';
-  const purposes = extensions.find(({ oid }) => oid === extendedUsages);
-  if (purposes === undefined) return undefined;
-  const forClients = itemsIn(purposes)
-    .map((item) => objectIdentifierIn(purposes.value, item))
-    .some((usage) => usage === clientAuthentication || usage === anyUsage);
-  return forClients
-    ? undefined
-    : 'the certificate is not for clients (extended key usage): issue one for client authentication';
 };
 
 /** Why an authority's certificate cannot be pinned; undefined if it can. */
@@ -198,19 +100,8 @@ type NameVerdict =
  */
 const dnsNamePattern = /^[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*$/;
 
-/** Among the kinds of alternative names. */
-const dnsNameTag = 0x82;
-/** The same in pieces, which DER forbids. Such a name counts, and never has the form of a DNS name. */
-const dnsNameInPiecesTag = 0xa2;
-
 const dnsNameOf = (extensions: readonly CertificateExtension[]): NameVerdict => {
-  const names = extensions
-    .filter(({ oid }) => oid === subjectAlternativeName)
-    .flatMap((extension) =>
-      itemsIn(extension)
-        .filter(({ tag }) => tag === dnsNameTag || tag === dnsNameInPiecesTag)
-        .map(({ content, end }) => extension.value.toString('latin1', content, end)),
-    );
+  const names = dnsNamesIn(extensions);
   const [name] = names;
   if (name === undefined) {
     const problem =
