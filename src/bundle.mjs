@@ -36,6 +36,8 @@ const groups = [
     test: /\/src\/(protocol\/(?!.*(messages|codec|-frames|-mapping|plain-|strict-|protobuf|yaml|networks))([^/]+|scopes\/patterns)|client\/errors)\.ts$/,
   },
   { name: 'profile', test: /\/src\/client\/profile\.ts$/ },
+  // Servers need these, but not the client.
+  { name: 'messages', test: /\/src\/protocol\/(protobuf-codec|waiting\/(record|turns))\.ts$/ },
   // What seals values is loaded only with a sealed value.
   { name: 'client', test: /\/src\/client\/(?!seal)/ },
   { name: 'command', test: /\/src\/cli\/(program|command-options|output|member-changes)\.ts$/ },

@@ -118,9 +118,15 @@ export const readPolicyDocument = (file: string): PolicyDocument => {
   return { ...document, realms: Object.fromEntries(realms) };
 };
 
+/** A server reads the file several times at its start, and then every minute. */
+let lastParsed: { readonly text: string; readonly document: PolicyDocument } | undefined;
+
 /** The document as it is in the file, with the paths of other files. */
-export const parsedPolicies = (file: string): PolicyDocument =>
-  parsePolicyFile(readText(file, 'the policy'), file);
+export const parsedPolicies = (file: string): PolicyDocument => {
+  const text = readText(file, 'the policy');
+  if (lastParsed?.text !== text) lastParsed = { text, document: parsePolicyFile(text, file) };
+  return lastParsed.document;
+};
 
 const isPem = (text: string): boolean => text.includes('-----BEGIN ');
 const isJson = (text: string): boolean => text.trimStart().startsWith('{');

@@ -143,9 +143,10 @@ class MemberParts {
     this.#storage = storage;
     const server = await this.#startServer(storage);
     this.#server = server;
-    await this.#options.onLoaded?.();
     const gateway = await this.#makeGateway(server);
     this.#gateway = gateway;
+    // Meanwhile the gateway's threads get ready.
+    await this.#options.onLoaded?.();
     await gateway.listen();
     await this.#startAdmin(server);
     return {
