@@ -284,9 +284,9 @@ export class Client {
     return (await this.#seals()).sealPackage(content, nodes, this.#sealPort(options));
   }
 
-  /** What `sealPackage` has made. Undefined if it is not for this client. */
-  async openPackage(bytes: Uint8Array): Promise<Uint8Array | undefined> {
-    return (await this.#seals()).openPackage(bytes);
+  /** What `sealPackage` has made. Undefined if it is not for this client. Throws if its content is longer than `bytesMax`. */
+  async openPackage(bytes: Uint8Array, bytesMax = Infinity): Promise<Uint8Array | undefined> {
+    return (await this.#seals()).openPackage(bytes, bytesMax);
   }
 
   /** Whether `resolveSealed` would change nothing, because the key has this value, sealed for these readers. */

@@ -2,6 +2,8 @@ import { X509Certificate } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { bytesOf, jsonOf, textOf } from '../../src/client/index.ts';
 import type { Client } from '../../src/client/index.ts';
+import { sealsWith } from '../../src/client/seal-files.ts';
+import type { GeneralJwe } from '../../src/client/sealed/envelopes.ts';
 import { certificateKey } from '../../src/client/sealed/index.ts';
 import { sealedContentType } from '../../src/protocol/index.ts';
 import type { Future } from '../../src/protocol/index.ts';
@@ -161,6 +163,28 @@ describe('a sealed value', () => {
     expect((await web1.get(other))?.sealed?.problem).toContain('damaged');
   });
 
+  test.each<[string, (jwe: GeneralJwe) => object]>([
+    ['a recipient that is null', (jwe) => ({ recipients: [null, ...jwe.recipients] })],
+    [
+      'a generation that is no number',
+      () => ({ protected: btoa('{"key":"a","generation":{"toString":0},"for":[],"cty":""}') }),
+    ],
+    // Each would cost an operation with the private key, and thousands fit into a value.
+    [
+      'a wrong recipient for the same reader before the right one',
+      ({ recipients }) => ({ recipients: [{ ...recipients[0], encrypted_key: 'AAAA' }, ...recipients] }),
+    ],
+  ])('with %s is told as a problem, and throws nothing', async (_, change) => {
+    const certificate = await site.certificateOf('web1');
+    await db1.resolve(certificateKey('web1'), certificate.cert, { supersede: true });
+    const key = newKey();
+    await db1.resolve(key, secret, { sealedFor: ['web1'] });
+    const jwe = JSON.parse(Buffer.from((await stored(key)).value ?? []).toString()) as GeneralJwe;
+    const value = Buffer.from(JSON.stringify({ ...jwe, ...change(jwe) }));
+    const future = await sealsWith({ ca: '', ...certificate }).open({ ...(await stored(key)), value });
+    expect(future.sealed?.problem).toMatch(/is damaged|somebody has changed/);
+  });
+
   test('fits a key that is pending, rejected, expired or was deleted', async () => {
     const web1 = await node('web1');
     const key = newKey();
@@ -279,10 +303,12 @@ describe('a reader counts only by a certificate', () => {
 
   test('a value that is too long with its readers is refused, with the reason', async () => {
     await node('web1');
-    await expect(db1.resolve(newKey(), 'a'.repeat(900_000), { sealedFor: ['web1'] })).rejects.toMatchObject({
+    const key = newKey();
+    await expect(db1.resolve(key, 'a'.repeat(900_000), { sealedFor: ['web1'] })).rejects.toMatchObject({
       code: 'VALUE_TOO_LARGE',
       message: expect.stringContaining('when it is sealed (readers: 1)') as string,
     });
+    expect(await db1.get(key)).toBeUndefined();
   });
 
   test('a batch refuses it, so that nothing is written in the clear', async () => {

@@ -124,6 +124,9 @@ export const readEnvelope = (bytes: Uint8Array): Envelope | undefined => {
     const label = JSON.parse(Buffer.from(jwe.protected ?? '', 'base64url').toString()) as Label;
     const isWhole =
       Array.isArray(jwe.recipients) &&
+      jwe.recipients.every((one: unknown) => typeof one === 'object' && one !== null) &&
+      typeof label.key === 'string' &&
+      Number.isSafeInteger(label.generation) &&
       Array.isArray(label.for) &&
       label.for.every((name) => typeof name === 'string') &&
       typeof label.cty === 'string';
@@ -142,15 +145,16 @@ export interface OwnKey {
 export const isFor = ({ recipients }: GeneralJwe, { id }: OwnKey): boolean =>
   recipients.some(({ header }) => header?.kid === id);
 
-/** Throws if somebody has changed it. */
+/** Throws if somebody has changed it, or if it is too long when it is unpacked. */
 export const decrypt = async (
   { recipients, ...rest }: GeneralJwe,
   { id, key }: OwnKey,
   maxDecompressedLength?: number,
 ): Promise<Uint8Array> => {
-  const { generalDecrypt } = await import('jose');
-  const own = recipients.filter(({ header }) => header?.kid === id);
-  const { plaintext } = await generalDecrypt({ ...rest, recipients: own }, key, {
+  const { flattenedDecrypt } = await import('jose');
+  // Only the first: each one that is tried costs an operation with the private key.
+  const own = recipients.find(({ header }) => header?.kid === id);
+  const { plaintext } = await flattenedDecrypt({ ...own, ...rest }, key, {
     keyManagementAlgorithms: [algorithmFor(key) ?? ''],
     contentEncryptionAlgorithms: [contentAlgorithm],
     ...(maxDecompressedLength !== undefined && { maxDecompressedLength }),

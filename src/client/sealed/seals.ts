@@ -107,16 +107,16 @@ export class Seals {
         const found = await port.get(key);
         if (misplaced !== undefined && found?.revision !== misplaced.revision)
           return { ...misplaced, sealedFor };
+        // Before the key is announced, so that a value that is too long leaves nothing behind.
+        const first = found === undefined ? await this.#seal(operation, 1, readers) : undefined;
         const present = found ?? (await announce(operation, port));
         const isSame = this.#isSame(present, operation, readers);
         const generation =
           isSame || present.state === 'pending' ? present.generation : present.generation + 1;
+        const ready = isSame ? present.value : generation === 1 ? first : undefined;
         const result = await port.write({
           ...operation,
-          value:
-            isSame && present.value !== undefined
-              ? present.value
-              : await this.#seal(operation, generation, readers),
+          value: ready ?? (await this.#seal(operation, generation, readers)),
           contentType: sealedContentType,
           sensitive: true,
           supersede: operation.supersede || misplaced !== undefined,
@@ -148,11 +148,10 @@ export class Seals {
   }
 
   /** Undefined if it is not for this client. */
-  async openPackage(bytes: Uint8Array): Promise<Uint8Array | undefined> {
+  async openPackage(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array | undefined> {
     const jwe = JSON.parse(Buffer.from(bytes).toString()) as GeneralJwe;
     const own = this.#own();
-    // An operator has signed it, so it may be as long as it likes.
-    return own !== undefined && isFor(jwe, own) ? decrypt(jwe, own, Infinity) : undefined;
+    return own !== undefined && isFor(jwe, own) ? decrypt(jwe, own, bytesMax) : undefined;
   }
 
   /** Whether `resolve` would change nothing. */
