@@ -44,7 +44,7 @@ export * from './records/choices.ts';
 export * from './records/orders.ts';
 export * from './records/plans.ts';
 export * from './records/schedules.ts';
-export { readParameter, type Read } from './records/json-fields.ts';
+export { readParameter, readPrinted, type Read } from './records/json-fields.ts';
 export { planNet } from './drawing/plan-net.ts';
 export type { PlanNet } from './drawing/net-builder.ts';
 export { readCatalog } from './check/catalog-values.ts';

@@ -23,6 +23,11 @@ export class WholeFloat {
   toString(): string {
     return `${this.number}.0`;
   }
+
+  /** Where `jsonText` is not used, it is at least still a number. */
+  toJSON(): number {
+    return this.number;
+  }
 }
 
 /** For `parseJson`: keeps whole numbers that are written with a point or an exponent. */

@@ -159,6 +159,21 @@ export function dataOf(place: string, json: Json): ParameterValue {
   return json instanceof Map ? recordOf(dataOf)(place, json) : listOf(dataOf)(place, json);
 }
 
+/** Less than `readJson` takes, so that there is room for a record around it. */
+const printedDepthMax = 60;
+
+/** JSON that a program has printed; undefined if it is none. A number that would be rounded becomes a text with all its digits. */
+export const readPrinted = (text: string): ParameterValue | undefined => {
+  const wholeFloat = wholeFloatsIn(text);
+  const number = (value: number, start: number, end: number): WholeFloat | string | undefined =>
+    Number.isFinite(value) ? wholeFloat(value, start, end) : text.slice(start, end);
+  try {
+    return dataOf('it', parseJson(text, { depthMax: printedDepthMax, valuesMax: text.length }, number));
+  } catch {
+    return undefined;
+  }
+};
+
 /** The value of a parameter, as somebody has typed it. `what` names it in problems. */
 export const readParameter = (text: string, what: string): Read<ParameterValue> =>
   readJson(text, what, limits.valueBytesMax, dataOf);
