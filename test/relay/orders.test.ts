@@ -2,12 +2,12 @@ import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { textOf, type Client } from '../../src/client/index.ts';
 import { certificateKey } from '../../src/client/sealed/index.ts';
 import { orderResultKey, packagePartKey, readNodeCard } from '../../src/orchestration/plans/index.ts';
 import type { Order, Work } from '../../src/orchestration/plans/index.ts';
-import { FuturestoreError, type Operation } from '../../src/protocol/index.ts';
+import { FuturestoreError, sealedContentType, type Operation } from '../../src/protocol/index.ts';
 import { encryptCatalog, makeOperatorKey, signWork } from '../../src/relay/index.ts';
 import { Bell } from '../../src/relay/bell.ts';
 import { NodeCatalogs } from '../../src/relay/orders/encrypted-catalogs.ts';
@@ -164,6 +164,28 @@ describe('a node', () => {
     expect(await node.result(next)).toMatchObject({ outcome: 'changed' });
   });
 
+  test('is not held up for ever by a Puppet that does not tell its settings', async () => {
+    node.hesitate();
+    await site.relay(node.options);
+    const first = await node.give(classOf('changes'));
+    await taken(first);
+    await site.connect().resolve(orderResultKey(first), cancelled);
+    const second = await node.give(classOf('waits'), { timeoutMs: 200 });
+    expect(await node.result(second)).toMatchObject({ outcome: 'timed_out' });
+    node.tell();
+    expect(node.runs).toEqual([]);
+  });
+
+  test('is not held up by a damaged sealed value among its orders', async () => {
+    await site.relay(node.options);
+    const label = { key: 'a', generation: 1, for: [], cty: '' };
+    const value = { protected: btoa(JSON.stringify(label)), recipients: [null] };
+    await site
+      .connect()
+      .resolve('nodes/web1/orders/a/b/result', JSON.stringify(value), { contentType: sealedContentType });
+    expect(await node.result(await node.give(classOf('changes')))).toMatchObject({ outcome: 'changed' });
+  });
+
   test('ends an order that was deleted', async () => {
     await site.relay(node.options);
     const order = await node.give(classOf('waits'));
@@ -292,6 +314,34 @@ describe('a relay that is replaced', () => {
     await site.relay(options);
     expect(await node.result(order)).toMatchObject({ outcome: 'changed' });
   });
+
+  test.each([
+    ['is still wanted', 1],
+    ['was cancelled', 0],
+    ['is too late', 0],
+  ])(
+    'begins what the earlier one was about to start only if it is still wanted: it %s',
+    async (how, runs) => {
+      const starts: string[] = [];
+      const runners = {
+        ...node.runners,
+        start: (directory: string) => starts.push(directory),
+        isRunning: () => true,
+      };
+      const relay = await site.relay(node.with({ runners }));
+      const order = await node.give(classOf('changes'), {
+        beginByMs: (await site.connect().clock()) + 120_000,
+      });
+      await expect.poll(() => starts.length).toBe(1);
+      await relay.close();
+      if (how === 'was cancelled') await site.connect().resolve(orderResultKey(order), cancelled);
+      if (how === 'is too late') site.passes(121_000);
+      const started = vi.spyOn(node.runners, 'start');
+      await site.relay(node.options);
+      await node.result(await node.give(classOf('fails')));
+      expect(started).toHaveBeenCalledTimes(runs + 1);
+    },
+  );
 
   test('refuses what the earlier one has taken if its profile does not allow it any more', async () => {
     node.hesitate();

@@ -1,6 +1,6 @@
 /** Commands and scripts by order, and what they print. */
 import { createHash } from 'node:crypto';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -103,6 +103,21 @@ describe('a command', () => {
     expect(await node.result(await node.give(command('uptime')))).toMatchObject({ outcome: 'changed' });
   });
 
+  test('that is refused holds up no later one, however long it is', async () => {
+    await relay({ commands: ['true'] });
+    const long = await node.give(command('"'.repeat(400_000)));
+    expect(await node.result(await node.give(command('true')))).toMatchObject({ outcome: 'changed' });
+    expect((await node.result(long)).cause).toMatch(
+      /^web1 does not run .* … .* it is not among the commands/,
+    );
+  });
+
+  test('has a result with noop, however long it is', async () => {
+    await relay();
+    const order = await node.give(command('a'.repeat(100_000)), { noop: true });
+    expect((await node.result(order)).cause?.length).toBeLessThan(20_000);
+  });
+
   test('ends with its children when its time is over, and says what it has printed', async () => {
     await relay();
     const printed = join(site.directory, 'printed');
@@ -143,6 +158,18 @@ describe('the output', () => {
     await node.result(order);
     expect(await part(order, 3)).toMatchObject({ at: 3, text: 'st\nlast\n', isLast: true });
     expect(await part(order.replace('step', 'none'), 0)).toMatchObject({ isGone: true });
+  });
+
+  test('is gone after three days, also if no other order comes', async () => {
+    const first = await relay();
+    const order = await node.give(command('echo old'));
+    await node.result(order);
+    await first.close();
+    const kept = join(site.directory, 'state', 'outputs');
+    const then = new Date(Date.now() - 73 * 3_600_000);
+    for (const name of readdirSync(kept)) utimesSync(join(kept, name), then, then);
+    await relay();
+    expect(await part(order, 0)).toMatchObject({ isGone: true, text: '' });
   });
 
   test('of Puppet is kept as well', async () => {

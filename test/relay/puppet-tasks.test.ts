@@ -3,8 +3,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { OrderResult, ParameterValue, TaskWork } from '../../src/orchestration/plans/index.ts';
-import { taskWorkOf } from '../../src/orchestration/plans/index.ts';
-import { TaskLibrary } from '../../src/relay/index.ts';
+import { programText, taskWorkOf, WholeFloat, writeOrder } from '../../src/orchestration/plans/index.ts';
+import { makeOperatorKey, signWork, sumOf, TaskLibrary } from '../../src/relay/index.ts';
 import { Node } from './support/orders.ts';
 import { Site } from './support/site.ts';
 
@@ -108,6 +108,20 @@ describe('a task', () => {
     expect(JSON.stringify(result)).not.toContain('only-for-me');
   });
 
+  test('can say numbers that JavaScript would round, and 4.0', async () => {
+    const said =
+      '{"ns":1766000000123456789,"s":0.30000000000000004,"load":4.0,"_error":"bad","_sensitive":"only-for-me"}';
+    const result = await ran({ 'shop/tasks/init.sh': `echo '${said}'` });
+    expect(result).toMatchObject({ outcome: 'failed', cause: 'bad' });
+    expect(result.data).toStrictEqual({
+      ns: '1766000000123456789',
+      s: '0.30000000000000004',
+      load: new WholeFloat(4),
+      _error: 'bad',
+    });
+    expect(JSON.stringify(result)).not.toContain('only-for-me');
+  });
+
   test.each([
     [true, { data: { _noop: true } }],
     [false, { cause: 'would run the task shop' }],
@@ -159,4 +173,47 @@ describe('a task', () => {
     );
     expect(await causeOf(taskWorkOf(shop, { mode: 'b' }))).toBeUndefined();
   });
+});
+
+describe('a task that brings its files', () => {
+  const bringing = async (script: string): Promise<TaskWork> => ({
+    kind: 'task',
+    name: 'shop',
+    parameters: {},
+    programs: [{ file: 'shop/tasks/init.sh', needs: [], input: 'both', files: [] }],
+    sums: { 'shop/tasks/init.sh': sumOf(Buffer.from(script)) },
+    sent: await node.send({ 'shop/tasks/init.sh': script }),
+  });
+
+  test('needs a signature where scripts need one', async () => {
+    const { privateKey, publicKey } = makeOperatorKey();
+    const modulepath = write({ 'shop/tasks/init.sh': 'echo own' });
+    const wanted = { take: ['script', 'task'], signed: ['script'], keys: { ops: publicKey } } as const;
+    await site.relay(node.with({ settings: { ...node.settings, ...wanted, modulepath } }));
+    const work = await bringing('echo new');
+    expect((await node.result(await node.give(work))).cause).toMatch(/^the order names another version/);
+    const text = { kind: 'program', nodes: ['web1'], untilMs: Date.now() + 3_600_000, id: 's1' } as const;
+    const signed = signWork({ ...text, content: programText(work) }, 'ops', privateKey);
+    expect((await node.result(await node.give({ ...work, signed }))).output?.text).toBe('new\n');
+    expect((await node.result(await node.give(await bringing('echo own')))).output?.text).toBe('own\n');
+  });
+
+  test('fails if they are little in the store, and too much when they are unpacked', async () => {
+    await site.relay(node.with({ settings: { ...node.settings, take: ['script', 'task'] } }));
+    const result = await node.result(await node.give(await bringing('#'.repeat(13 * 1024 * 1024))));
+    expect(result).toMatchObject({
+      outcome: 'failed',
+      cause: expect.stringMatching(/exceeded the configured limit/) as string,
+    });
+  });
+
+  test.each(['shop/../../x', 'shop/\n/../../../x', 'shop/\r/../../../x', 'shop/\u2028/../../../x'])(
+    'has none outside its modules: %j',
+    async (name) => {
+      const work = { ...(await bringing('true')), sums: { [name]: sumOf(Buffer.from('')) } };
+      expect(() => writeOrder({ work, noop: false, beginByMs: 0, timeoutMs: 1, purpose: '' })).toThrow(
+        'must be a file of a module',
+      );
+    },
+  );
 });

@@ -1,7 +1,7 @@
 /** Scripts and tasks of this machine as work for nodes. Their files are in the store once, and only these nodes can read them. */
 import { readFile } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
-import { jsonText } from '../../orchestration/plans/index.ts';
+import { jsonText, sentBytesMax } from '../../orchestration/plans/index.ts';
 import type {
   CatalogKey,
   KnownNode,
@@ -92,7 +92,12 @@ export const sendLuggage = async <Work extends ScriptWork | TaskWork>(
     ),
     ...(hasSecrets && { parameters: secrets }),
   };
-  const packed = packageOf(await encryptFor(client, jsonText(sent), keys, { timeoutMs, warn }));
+  const text = jsonText(sent);
+  if (Buffer.byteLength(text) > sentBytesMax)
+    throw new UsageError(
+      `the files and sensitive parameters of ${work.name} have more than ${amountOfBytes(sentBytesMax)}: let the nodes fetch them from somewhere else`,
+    );
+  const packed = packageOf(await encryptFor(client, text, keys, { timeoutMs, warn }));
   await publish(client, packed, timeoutMs);
   return { ...work, sent: packed.place };
 };

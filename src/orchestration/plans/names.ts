@@ -19,4 +19,4 @@ export const isFileName = matcher(/^(?!\.{1,2}$)[^/\0]{1,200}$/);
 export const isTaskName = matcher(/^[a-z][a-z0-9_]*(?:::[a-z][a-z0-9_]*)?$/);
 export const isTaskParameter = matcher(/^[a-z][a-z0-9_]*$/);
 /** Its path from the module on. None leads out of the module. */
-export const isModuleFile = matcher(/^(?!.*(?:^|\/)\.{1,2}(?:\/|$))[a-z][a-z0-9_]*(?:\/[^/\0]+)+$/);
+export const isModuleFile = matcher(/^(?!.*(?:^|\/)\.{1,2}(?:\/|$))[a-z][a-z0-9_]*(?:\/[^/\0]+)+$/s);

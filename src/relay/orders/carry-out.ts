@@ -16,7 +16,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
-import { readCatalog } from '../../orchestration/plans/index.ts';
+import { jsonText, readCatalog } from '../../orchestration/plans/index.ts';
 import type { CatalogValues, OrderResult } from '../../orchestration/plans/index.ts';
 import { limits } from '../../protocol/index.ts';
 import { after } from '../timeouts.ts';
@@ -27,7 +27,7 @@ import { endTree, processId } from './processes.ts';
 import { anotherRun, disabled, puppetOutcome } from './puppet-outcome.ts';
 import type { Ending } from './puppet-outcome.ts';
 import { versionOf } from './puppet-settings.ts';
-import { notNeeded, readFileIfThere, taskFiles } from './task.ts';
+import { notNeeded, readFileIfThere, taskFiles, withShortCause } from './task.ts';
 import type { Command, Task } from './task.ts';
 import { TaskOutput } from './task-output.ts';
 
@@ -65,7 +65,7 @@ export const carryOut = async (directory: string, cancelled: AbortSignal): Promi
     };
   }
   const draft = join(directory, `${taskFiles.ended}.new`);
-  writeFileSync(draft, JSON.stringify(result), { flush: true });
+  writeFileSync(draft, jsonText(withShortCause(result)), { flush: true });
   renameSync(draft, join(directory, taskFiles.ended));
 };
 

@@ -5,7 +5,7 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import type { GeneralJWE } from 'jose';
 import { decrypt, encrypt, isFor } from '../../client/sealed/index.ts';
-import { packagePartKey } from '../../orchestration/plans/index.ts';
+import { packagePartKey, sentBytesMax } from '../../orchestration/plans/index.ts';
 import type { CatalogKey, OrderResult, StoredPackage } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { StateDirectory } from '../state-directory.ts';
@@ -30,7 +30,7 @@ export const encryptCatalog = async (
 };
 
 interface PackageClient extends PackageStore {
-  openPackage(bytes: Uint8Array): Promise<Uint8Array | undefined>;
+  openPackage(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array | undefined>;
 }
 
 const keyName = 'catalog-key';
@@ -74,26 +74,29 @@ export class NodeCatalogs {
           continue;
         }
         const name = part.kind === 'catalog' ? 'the catalog' : part.name;
+        // An operator has signed each catalog, so it may be as long as it likes.
+        const bytesMax = part.kind === 'catalog' ? Infinity : sentBytesMax;
         const encrypted = await fetchPackage(this.#uplink.client, content, name, {
           signal,
           isWanted,
+          // Encrypted, it is longer by a third, and by a part for each node.
+          bytesMax: 2 * bytesMax,
         });
         if (encrypted === undefined) return false;
-        texts.set(part, Buffer.from(await this.#decrypt(encrypted, name)).toString());
+        texts.set(part, Buffer.from(await this.#decrypt(encrypted, name, bytesMax)).toString());
       }
       return isWanted();
     });
   }
 
   /** `name` is for messages. */
-  async #decrypt(encrypted: Uint8Array, name: string): Promise<Uint8Array> {
-    const opened = await this.#uplink.client.openPackage(encrypted);
+  async #decrypt(encrypted: Uint8Array, name: string, bytesMax: number): Promise<Uint8Array> {
+    const opened = await this.#uplink.client.openPackage(encrypted, bytesMax);
     if (opened !== undefined) return opened;
     const jwe = JSON.parse(Buffer.from(encrypted).toString()) as GeneralJWE;
     const { kid = '', ...jwk } = await this.#privateKey();
     const own = { id: kid, key: createPrivateKey({ key: jwk, format: 'jwk' }) };
-    // An operator has signed it, so it may be as long as it likes.
-    if (isFor(jwe, own)) return decrypt(jwe, own, Infinity);
+    if (isFor(jwe, own)) return decrypt(jwe, own, bytesMax);
     throw new FuturestoreError(
       'NO_VALUE',
       `${name} is encrypted for another relay, or for an earlier key or state directory of this one: give the order again`,

@@ -28,6 +28,8 @@ export interface Allowed {
   readonly contents: ReadonlyMap<Packed, string | StoredPackage>;
   /** The signatures that the order uses up, with the time until which they are valid. */
   readonly signatures: ReadonlyMap<string, number>;
+  /** A task may bring its files. They are new code, so the order must be one with which a script would be taken. */
+  readonly takesFiles?: boolean;
 }
 
 export interface CheckedBy extends Pick<SignatureCheck, 'node' | 'ownNames' | 'nowMs' | 'isUsed'> {
@@ -89,20 +91,21 @@ const unsigned = {
 
 const allowedProgram = (
   work: ProgramWork,
-  { signed: kinds = [], keys }: OrderSettings,
+  { take, signed: kinds = [], keys }: OrderSettings,
   by: SignedBy,
 ): Allowed | string => {
+  const takesScripts = take.includes('script');
   const sent = work.kind === 'command' ? undefined : work.sent;
   const contents = new Map(work.kind === 'command' || sent === undefined ? [] : [[work, sent]]);
   if (work.signed === undefined)
     return kinds.includes(work.kind)
       ? `${by.node} takes a ${work.kind} only with an operator's signature: give the order with --key`
-      : { ...unsigned, work, contents };
+      : { ...unsigned, work, contents, takesFiles: takesScripts && !kinds.includes('script') };
   const checked = checkSigned(work.signed, { ...by, kinds: ['program'], keys });
   if (typeof checked === 'string') return `${by.node} does not run the ${work.kind}: ${checked}`;
   if (checked.content !== programText(work))
     return `${by.node} does not run the ${work.kind}: the signature is for another one`;
-  return { work, contents, signatures: new Map([[checked.id, checked.untilMs]]) };
+  return { work, contents, signatures: new Map([[checked.id, checked.untilMs]]), takesFiles: takesScripts };
 };
 
 const allowedUpdate = (signed: SignedText, { keys }: OrderSettings, by: SignedBy): Allowed | string => {

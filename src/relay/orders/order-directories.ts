@@ -2,9 +2,11 @@
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import process from 'node:process';
 import { readOrderResult } from '../../orchestration/plans/index.ts';
 import type { OrderResult } from '../../orchestration/plans/index.ts';
 import type { PreparedTask } from './order-tasks.ts';
+import { processId } from './processes.ts';
 import { readFileIfThere, taskFiles } from './task.ts';
 
 export class OrderDirectories {
@@ -26,6 +28,20 @@ export class OrderDirectories {
       writeFileSync(file, content, { mode: 0o700 });
     }
     return directory;
+  }
+
+  isBegun(directory: string): boolean {
+    return readFileIfThere(directory, taskFiles.begun) !== undefined;
+  }
+
+  /** Sees to it that no process begins the order, not even one that is starting just now. False if one has begun it. */
+  prevent(directory: string): boolean {
+    try {
+      writeFileSync(join(directory, taskFiles.begun), JSON.stringify(processId(process.pid)), { flag: 'wx' });
+      return true;
+    } catch {
+      return !this.isBegun(directory);
+    }
   }
 
   /** Undefined while the order is being carried out. */

@@ -43,7 +43,7 @@ const refuseOther = (work: TaskWork, secrets: TaskWork['parameters'], own: Known
   if (!isSame)
     throw new FuturestoreError(
       'NOT_FOUND',
-      `the order names another version of the task ${work.name} than this node has, and its relay takes no scripts`,
+      `the order names another version of the task ${work.name} than this node has, and its relay takes no scripts, or only signed ones`,
     );
   const { problems } = taskValues(facts, { ...work.parameters, ...secrets }, true);
   if (problems.length > 0) throw new FuturestoreError('INVALID_ARGUMENT', problems.join('; '));

@@ -55,6 +55,10 @@ export class OrderRecords {
     return this.#orders.get(key)?.record;
   }
 
+  beginByMs(key: string): number {
+    return this.#orders.get(key)?.beginByMs ?? 0;
+  }
+
   /** Those that are not done, in the order of their keys. */
   get open(): readonly (readonly [key: string, record: OrderRecord])[] {
     return [...this.#orders].flatMap(([key, { record }]) =>
@@ -63,7 +67,7 @@ export class OrderRecords {
   }
 
   /** `beginByMs` is needed for a new record only. On disk after `synced`. */
-  set(key: string, record: OrderRecord, beginByMs = this.#orders.get(key)?.beginByMs ?? 0): void {
+  set(key: string, record: OrderRecord, beginByMs = this.beginByMs(key)): void {
     const stored = { record, beginByMs };
     this.#orders.set(key, stored);
     this.#state.put(orderPrefix + key, stored);

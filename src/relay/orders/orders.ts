@@ -7,7 +7,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isProgram, readOrder, workKinds } from '../../orchestration/plans/index.ts';
+import { isProgram, jsonText, readOrder, workKinds } from '../../orchestration/plans/index.ts';
 import type { NodeCard, Order, OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
 import { formatDuration, FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
@@ -31,12 +31,13 @@ import { PuppetConfiguration } from './puppet-settings.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
 import { NodeTasks, TaskQuestions } from './node-tasks.ts';
 import { Outputs } from './outputs.ts';
-import { prepare } from './packages.ts';
+import { cancelled, prepare } from './packages.ts';
 import { Results } from './results.ts';
 import type { Runners } from './runner-processes.ts';
 import { SeenOrders } from './seen-orders.ts';
 import type { SeenOrder } from './seen-orders.ts';
 import type { OrderSettings } from './settings.ts';
+import { withShortCause } from './task.ts';
 import { Updates } from './updates.ts';
 import type { Versions } from './updates.ts';
 
@@ -82,8 +83,9 @@ type Group = Map<string, number>;
 const lookAgainMs = 100;
 const retryMs = 5_000;
 const answerWithinMs = 5_000;
-
-const cancelled = { outcome: 'cancelled' } as const;
+/** Puppet needs a second to tell its settings. */
+const settingsWithinMs = 60_000;
+const tidyUpMs = 3_600_000;
 
 export class Orders {
   readonly #options: OrdersOptions;
@@ -146,7 +148,14 @@ export class Orders {
       this.#again(() => keepConnection(uplink, (declare) => this.#results.write(declare), signal)),
       this.#again(() => this.#follow()),
       this.#again(() => this.#work()),
+      this.#strangers === undefined && this.#again(() => this.#tidyUp()),
     ]);
+  }
+
+  /** Also a node that gets no more orders forgets what the last ones have printed. */
+  async #tidyUp(): Promise<void> {
+    this.#outputs.removeOld();
+    await sleep(tidyUpMs, undefined, { signal: this.#stopping.signal });
   }
 
   async #tellCard(): Promise<void> {
@@ -285,7 +294,7 @@ export class Orders {
     if (strangers === undefined) this.#directories.removeOthers(new Set(groups.keys()));
     for (const { group, begun } of groups.values())
       // What is said there, of processes and directories, could be anybody's word.
-      if (strangers === undefined) await this.#carryOut(group, begun);
+      if (strangers === undefined) await this.#goOn(group, begun);
       else await this.#ended(group, { outcome: 'lost', cause: notOwn(strangers), runs: [] });
     await this.#connected();
     for (const [key, record] of this.#records.open) {
@@ -299,6 +308,33 @@ export class Orders {
       if (record.phase === 'claimed') await this.#takeAgain(key);
     }
     await told;
+  }
+
+  /** The earlier process may have ended just before it started the work. Then the order may have been cancelled or missed since. */
+  async #goOn(group: Group, begun: Begun): Promise<void> {
+    const { directory, bootId } = begun;
+    if (bootId === this.#options.bootId && !this.#directories.isBegun(directory)) {
+      const ended = await this.#whyNotBegin(group);
+      if (ended !== undefined && this.#directories.prevent(directory)) {
+        await this.#ended(group, ended);
+        this.#directories.remove(directory);
+        return;
+      }
+    }
+    await this.#carryOut(group, begun);
+  }
+
+  async #whyNotBegin(group: Group): Promise<OrderResult | undefined> {
+    const { signal } = this.#stopping;
+    await until([this.#changed], () => this.#seen.isCurrent || undefined, signal);
+    const clusterMs = await this.#options.uplink.client.clock({ signal });
+    if (!this.#isWanted(group)) return cancelled;
+    if ([...group.keys()].some((key) => this.#records.beginByMs(key) >= clusterMs)) return undefined;
+    return {
+      outcome: 'timed_out',
+      cause: `the relay of ${this.#node} was away until it was too late to begin`,
+      runs: [],
+    };
   }
 
   /** Its result may have been declared already, so it doesn't look open. */
@@ -345,10 +381,12 @@ export class Orders {
    */
   async #isQuiet(key: string, { beginByMs }: Order, clusterMs: number): Promise<boolean> {
     const { signal } = this.#stopping;
-    const site = await this.#puppet.settings(signal);
-    if (site === undefined) return true;
     // Soon enough for the answer to arrive before others say that the node has not begun.
     const endMs = performance.now() + beginByMs - clusterMs - answerWithinMs;
+    const site = await this.#puppet.settings(
+      AbortSignal.any([signal, AbortSignal.timeout(settingsWithinMs)]),
+    );
+    if (site === undefined) return true;
     while (isLocked(site.agent_catalog_run_lockfile)) {
       if (!this.#seen.isWanted(key)) return true;
       if (performance.now() > endMs) {
@@ -360,7 +398,8 @@ export class Orders {
     return true;
   }
 
-  async #refuse(key: string, outcome: OrderResult['outcome'], cause: string): Promise<void> {
+  async #refuse(key: string, outcome: OrderResult['outcome'], why: string): Promise<void> {
+    const { cause } = withShortCause({ cause: why });
     this.#options.logger.warn({ order: key, cause }, 'an order is not carried out');
     await this.#results.refuse(key, outcome, cause);
     this.#records.set(key, { phase: 'done' });
@@ -397,21 +436,24 @@ export class Orders {
   async #begin(group: Group, order: Order, allowed: Allowed): Promise<void> {
     const { socket, bootId, logger } = this.#options;
     const settings = this.#settings;
-    const { work, update, contents, signatures } = allowed;
+    const { work, update, contents, signatures, takesFiles = false } = allowed;
     const usesPuppet = work !== undefined && ['apply', 'agent', 'task', 'reboot'].includes(work.kind);
-    const site = usesPuppet ? await this.#puppet.settings(this.#stopping.signal) : undefined;
-    // Then the next process begins the order.
-    this.#stopping.signal.throwIfAborted();
-    if (!this.#isWanted(group)) {
-      await this.#ended(group, { outcome: 'cancelled', cause: 'it was cancelled before it began', runs: [] });
-      return;
-    }
-    logger.info({ orders: [...group.keys()], purpose: order.purpose }, 'an order begins');
     const limits = {
       stopping: this.#stopping.signal,
       timeoutMs: order.timeoutMs,
       isWanted: () => this.#isWanted(group),
     };
+    let site: PuppetSettings | undefined;
+    const notBegun = await prepare(limits, async (signal) => {
+      if (usesPuppet) site = await this.#puppet.settings(signal);
+      signal.throwIfAborted();
+      return limits.isWanted();
+    });
+    if (notBegun !== undefined) {
+      await this.#ended(group, notBegun);
+      return;
+    }
+    logger.info({ orders: [...group.keys()], purpose: order.purpose }, 'an order begins');
     const texts = new Map<Packed, string>();
     let files = noFiles;
     let ended =
@@ -423,7 +465,7 @@ export class Orders {
         const modulepath = modulePath(settings, site);
         const sources = {
           text: texts.get(work),
-          takesFiles: settings?.take.includes('script') === true,
+          takesFiles,
           modulepath,
           tasks: new NodeTasks(modulepath, site),
         };
@@ -534,7 +576,8 @@ export class Orders {
     return { outcome: 'changed', cause: `restarted, and back after ${away}`, runs: [] };
   }
 
-  async #ended(group: Group, result: OrderResult): Promise<void> {
+  async #ended(group: Group, whole: OrderResult): Promise<void> {
+    const result = withShortCause(whole);
     const { outcome, cause } = result;
     this.#options.logger.info({ orders: [...group.keys()], outcome, cause }, 'an order has ended');
     this.#note(group, (revision) => ({ phase: 'ended', revision, result }));
@@ -565,8 +608,7 @@ const modulePath = (
   (settings?.modulepath ?? site?.modulepath ?? '').split(':').filter((directory) => directory !== '');
 
 const isSame = (one: Order, other: Order): boolean =>
-  JSON.stringify([one.work, one.noop, one.timeoutMs]) ===
-  JSON.stringify([other.work, other.noop, other.timeoutMs]);
+  jsonText([one.work, one.noop, one.timeoutMs]) === jsonText([other.work, other.noop, other.timeoutMs]);
 
 const lossOf = (isSameBoot: boolean, log: string): string => {
   if (!isSameBoot) return 'the machine was restarted while the order was being carried out';

@@ -63,7 +63,7 @@ export class Outputs {
         linkSync(join(directory, outputName, name), join(kept, name));
       this.#running.delete(order);
     }
-    this.#removeOld();
+    this.removeOld();
     this.#answer();
   }
 
@@ -102,7 +102,7 @@ export class Outputs {
     if (this.#asked.size > 0) this.#timer = setTimeout(() => this.#answer(), lookAgainMs);
   }
 
-  #removeOld(): void {
+  removeOld(): void {
     const { days, bytesMax, ordersMax } = keptOutputs;
     const kept = filesIn(this.#parent)
       .map((name) => {

@@ -19,38 +19,56 @@ export interface Limits {
   readonly isWanted: () => boolean;
 }
 
+const lookAgainMs = 100;
+
+export const cancelled: OrderResult = {
+  outcome: 'cancelled',
+  cause: 'it was cancelled before it began',
+  runs: [],
+};
+
 /**
  * Undefined: the order can begin. Otherwise it has ended like this. `work` returns false if it has seen that the order is not wanted any
  * more.
  */
 export const prepare = async (
-  { stopping, timeoutMs }: Limits,
+  { stopping, timeoutMs, isWanted }: Limits,
   work: (signal: AbortSignal) => Promise<boolean>,
 ): Promise<OrderResult | undefined> => {
   const late = new AbortController();
   const inTime = after(timeoutMs, () => late.abort());
+  const unwanted = new AbortController();
+  const looking = setInterval(() => isWanted() || unwanted.abort(), lookAgainMs);
   try {
-    if (await work(AbortSignal.any([stopping, late.signal]))) return undefined;
-    return { outcome: 'cancelled', cause: 'it was ended before it was done', runs: [] };
+    return (await work(AbortSignal.any([stopping, late.signal, unwanted.signal]))) ? undefined : cancelled;
   } catch (error) {
     // Then the next process begins again.
     stopping.throwIfAborted();
+    if (unwanted.signal.aborted) return cancelled;
     if (late.signal.aborted)
       return { outcome: 'timed_out', cause: `it was ended after ${timeoutMs / 1000} s`, runs: [] };
     return { outcome: 'failed', cause: error instanceof Error ? error.message : String(error), runs: [] };
   } finally {
     inTime();
+    clearInterval(looking);
   }
 };
+
+interface Fetching extends Pick<Limits, 'isWanted'> {
+  readonly signal: AbortSignal;
+  /** Default: no limit, for what an operator has signed. */
+  readonly bytesMax?: number;
+}
 
 /** `name` is for messages. Undefined if somebody has cancelled the order meanwhile. */
 export const fetchPackage = async (
   store: PackageStore,
   { digest, parts }: StoredPackage,
   name: string,
-  { signal, isWanted }: Pick<Limits, 'isWanted'> & { readonly signal: AbortSignal },
+  { signal, isWanted, bytesMax = Infinity }: Fetching,
 ): Promise<Uint8Array | undefined> => {
   const found: Uint8Array[] = [];
+  let size = 0;
   for (let part = 0; part < parts; part += 1) {
     if (!isWanted()) return undefined;
     const key = packagePartKey(digest, part);
@@ -59,6 +77,12 @@ export const fetchPackage = async (
       throw new FuturestoreError(
         'NOT_FOUND',
         `${name} is no longer in the store (${key}): give the order again`,
+      );
+    size += future.value.length;
+    if (size > bytesMax)
+      throw new FuturestoreError(
+        'VALUE_TOO_LARGE',
+        `what was sent for ${name} has more than ${bytesMax} bytes`,
       );
     found.push(future.value);
   }

@@ -63,3 +63,13 @@ export const readFileIfThere = (...path: readonly string[]): string | undefined 
     throw error;
   }
 };
+
+const causeLengthMax = 16 * 1024;
+
+/** A cause can quote the order. A result that is longer than a value could never be written, and would hold up all later orders. */
+export const withShortCause = <Result extends { readonly cause?: string }>(result: Result): Result => {
+  const { cause = '' } = result;
+  if (cause.length <= causeLengthMax) return result;
+  const half = causeLengthMax / 2;
+  return { ...result, cause: `${cause.slice(0, half)} … ${cause.slice(-half)}` };
+};

@@ -1,4 +1,5 @@
 /** For tests of orders: a Puppet that does what its manifest says in a comment, and a relay that carries out orders in this process. */
+import { createHash, X509Certificate } from 'node:crypto';
 import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { vi } from 'vitest';
@@ -7,9 +8,11 @@ import {
   writeOrder,
   orderKey,
   orderResultKey,
+  packagePartKey,
 } from '../../../src/orchestration/plans/index.ts';
-import type { Order, OrderResult, Work } from '../../../src/orchestration/plans/index.ts';
+import type { Order, OrderResult, StoredPackage, Work } from '../../../src/orchestration/plans/index.ts';
 import type { Client } from '../../../src/client/index.ts';
+import { encrypt } from '../../../src/client/sealed/index.ts';
 import type { NodeOptions, OrderSettings, RelayOptions, Versions } from '../../../src/relay/index.ts';
 import { carryOut } from '../../../src/relay/orders/carry-out.ts';
 import { readFileIfThere } from '../../../src/relay/orders/task.ts';
@@ -139,6 +142,17 @@ export class Node {
     });
     await this.#client.resolve(key, value, { ifAbsent: true });
     return key;
+  }
+
+  /** Puts the files of a script or a task into the store, encrypted for the node. */
+  async send(files: Readonly<Record<string, string>>): Promise<StoredPackage> {
+    const encoded = Object.entries(files).map(([name, text]) => [name, btoa(text)] as const);
+    const content = Buffer.from(JSON.stringify({ files: Object.fromEntries(encoded) }));
+    const reader = { name: 'web1', key: new X509Certificate(this.#site.agent.cert).publicKey };
+    const bytes = Buffer.from(JSON.stringify(await encrypt(content, [reader], {}, true)));
+    const digest = createHash('sha256').update(bytes).digest('hex');
+    await this.#client.resolve(packagePartKey(digest, 0), bytes);
+    return { digest, parts: 1 };
   }
 
   async result(order: string): Promise<OrderResult> {

@@ -98,6 +98,9 @@ export const readPackageFacts = (text: string): Read<PackageFacts> =>
 export const readStoredPackage = (text: string): Read<StoredPackage> =>
   readJson(text, 'the place of the catalog', limits.valueBytesMax, storedPackageOf);
 
+/** Of the files and the sensitive parameters of a script or a task, as JSON. Nobody need have signed them. */
+export const sentBytesMax = 16 * 1024 * 1024;
+
 /** When it is decrypted. */
 export const readSent = (text: string): Read<Sent> => readJson(text, 'what was sent', Infinity, sentOf);
 
