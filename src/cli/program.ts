@@ -67,7 +67,7 @@ export const commandGroups: readonly CommandGroup[] = [
     load: async () => {
       const { addCompletionCommands } = await import('./completion/command.ts');
       return (program, environment) =>
-        addCompletionCommands(program, environment, () => programFor(undefined, environment));
+        addCompletionCommands(program, environment, () => programFor([], environment));
     },
   },
 ];
@@ -112,15 +112,20 @@ const asUsageError = (error: CommanderError, command: Command): Error => {
   return new UsageError(`${message} (see ${path} --help)`);
 };
 
-/** The program with the command of this name. With all of them if there is none, for help and advice. */
-const programFor = async (name: string | undefined, environment: CommandEnvironment): Promise<Command> => {
+/** The program with the command that this line names. With all of them if there is none, for help and advice. */
+const programFor = async (
+  [name, ...rest]: readonly string[],
+  environment: CommandEnvironment,
+): Promise<Command> => {
   const group = commandGroups.find(({ names }) => names.includes(name ?? ''));
   const groups =
     group === undefined && name !== '--version' ? commandGroups : group === undefined ? [] : [group];
   const program = new Command('futurestore');
+  // Commander takes it anywhere. But `plan run release --version 2.4` is a slip, and must not succeed without doing anything.
+  if (group === undefined || rest.length <= 1)
+    program.version(packageVersion(), '--version', 'print the version');
   program
     .description('A replicated store of futures: keys that will get a value.')
-    .version(packageVersion(), '--version', 'print the version')
     .helpOption('-h, --help', 'print this help')
     .configureOutput({
       writeOut: (text) => environment.stdout.write(text),
@@ -148,7 +153,7 @@ export const run = async (
   let isClient = false;
   let takesSecret = false;
   try {
-    const whole = await programFor(commandLine[0], environment);
+    const whole = await programFor(commandLine, environment);
     const program = whole.hook('preAction', (_, command) => {
       isClient = command.options.some(({ long }) => long === '--profile');
       takesSecret = command.options.some(({ long }) => long === '--sensitive');

@@ -193,9 +193,24 @@ describe('usage', () => {
     },
   );
 
-  test('--version prints the version of the package', async () => {
-    const outcome = await runCommand(['--version']);
-    expect(outcome).toMatchObject({ code: 0, stderr: '' });
-    expect(outcome.stdout).toMatch(/^[0-9]+\.[0-9]+\.[0-9]+\n$/);
+  test.each([
+    'plan run release --version 2.4',
+    'run web1 --version',
+    'script run a.sh --nodes web1 --version',
+  ])('%s is a slip, and does not succeed without doing anything', async (line) => {
+    expect(await runCommand(line.split(' '))).toMatchObject({
+      code: 2,
+      stdout: '',
+      stderr: expect.stringContaining("unknown option '--version'") as string,
+    });
   });
+
+  test.each([[['--version']], [['server', '--version']]])(
+    '%j prints the version of the package',
+    async (line) => {
+      const outcome = await runCommand(line);
+      expect(outcome).toMatchObject({ code: 0, stderr: '' });
+      expect(outcome.stdout).toMatch(/^[0-9]+\.[0-9]+\.[0-9]+\n$/);
+    },
+  );
 });
