@@ -26,6 +26,7 @@ export type { RelayLogger } from './uplink.ts';
 export type { NodeOptions } from './orders/orders.ts';
 export type { Versions } from './orders/updates.ts';
 export { encryptCatalog } from './orders/encrypted-catalogs.ts';
+export { puppetErrorsIn } from './orders/puppet-outcome.ts';
 export { manifestOf } from './orders/puppet-literals.ts';
 export { readFactNames } from './orders/node-facts.ts';
 export { ownCertificate, ownNames } from './orders/own-names.ts';

@@ -40,6 +40,17 @@ const yamlOf = (...report: Parameters<typeof reportOf>): string =>
 const pending = { status: 'noop', message: "current_value 'absent', should be 'file' (noop)" } as const;
 const circle = { status: 'failure', message: 'these wait for each other: a, b' } as const;
 
+test('an error has the reasons that Puppet lists below it', () => {
+  const output = `Error: Evaluation Error: Error while evaluating a Resource Statement, Class[Shop]:
+  has no parameter named 'verison'
+  expects a value for parameter 'version' (line: 1, column: 1) on node web1
+Notice: done
+`;
+  expect(outcomeOf({ exitCode: 1, output }).cause).toBe(
+    "Evaluation Error: Error while evaluating a Resource Statement, Class[Shop]: has no parameter named 'verison'; expects a value for parameter 'version' (line: 1, column: 1) on node web1",
+  );
+});
+
 test('the report tells more than the exit code', () => {
   const of = (fields: object, output = '', events: readonly Event[] = []) =>
     outcomeOf({ report: yamlOf(fields, events), output });

@@ -85,9 +85,8 @@ const compile = async (
     if (error instanceof UsageError) throw error;
     if (isMissing(error)) throw new UsageError('there is no puppet on this machine: leave out --modulepath');
     const output = error instanceof Error && 'stderr' in error ? String(error.stderr) : '';
-    const reason = output
-      .split('\n')
-      .find((one) => one.startsWith('Error: ') && !/Facter|puppet help/.test(one));
+    const { puppetErrorsIn } = await import('../../relay/index.ts');
+    const reason = puppetErrorsIn(output).find((one) => !/Facter|puppet help/.test(one));
     throw new UsageError(`the catalog of ${node} does not compile: ${reason ?? 'puppet gave no reason'}`);
   }
 };

@@ -116,9 +116,15 @@ const listed = ([first, ...others]: readonly string[]): string | undefined =>
     ? undefined
     : shortened(first) + (others.length > 0 ? ` (and ${others.length} more)` : '');
 
+/** Each on one line. Puppet lists several reasons for an error on indented lines, behind a colon. */
+export const puppetErrorsIn = (output: string): readonly string[] =>
+  Array.from(output.matchAll(/^Error: (.+:(?:\n {2}.+)+|.+)/gm), ([, error = '']) =>
+    error.trim().replace(/\n +/, ' ').replaceAll(/\n +/g, '; '),
+  );
+
 /** Facter's errors fail no run, and there can be many of them before the one that did. */
 const errorsIn = (output: string): readonly string[] => {
-  const errors = output.split('\n').flatMap((line) => /^Error: (.+)$/.exec(line)?.[1]?.trim() ?? []);
+  const errors = puppetErrorsIn(output);
   const others = errors.filter((line) => !line.startsWith('Facter: '));
   const [first, ...more] = others.length > 0 ? others : errors;
   const refusal =

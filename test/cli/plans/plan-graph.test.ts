@@ -186,9 +186,7 @@ cat ${join(directory.path, 'compiled.json')}
     const { stdout } = await plan(new FakeCluster(nodes), ...line);
     expect(stdout).toContain('shared/key is published by several: db1 in step db, web1 in step db');
     const failed = await plan(new FakeCluster(nodes), 'check', 'release.yaml', '--modulepath', 'modules');
-    expect(failed.stderr).toContain(
-      'the catalog of web2 does not compile: Error: Evaluation Error: no class shop',
-    );
+    expect(failed.stderr).toContain('the catalog of web2 does not compile: Evaluation Error: no class shop');
   } finally {
     vi.unstubAllEnvs();
   }
