@@ -112,6 +112,17 @@ test('a script of this machine runs on the nodes, with equal outputs together', 
   expect([code, stdout.split('\n').slice(0, 3)]).toEqual([0, ['web1, web2:', "  'a b'", "  '$x'"]]);
 });
 
+test('a script from Windows runs, and one whose interpreter is missing says so', async () => {
+  writeFileSync(cluster.path('windows.sh'), '\uFEFF#!/bin/sh\r\necho hello\r\n', 'utf16le');
+  expect((await futurestore('script', 'run', 'windows.sh', '--nodes', 'web1')).stdout).toMatch(
+    /^web1: hello$/m,
+  );
+  writeFileSync(cluster.path('typo.py'), '#!/usr/bin/pyhton\n');
+  expect((await futurestore('script', 'run', 'typo.py', '--nodes', 'web1')).stdout).toContain(
+    'the first line of typo.py names /usr/bin/pyhton, which this node does not have',
+  );
+});
+
 test('a command that is killed with its process is lost, and not run again', async () => {
   const begun = cluster.path('begun');
   const command = `echo $PPID >> ${begun}; sleep 60`;
@@ -121,4 +132,16 @@ test('a command that is killed with its process is lost, and not run again', asy
   const { code, stdout } = await ended;
   expect([code, stdout]).toEqual([3, expect.stringMatching(/^web1 lost: the process .* has died/)]);
   expect(readFileSync(begun, 'utf8').trim().split('\n')).toHaveLength(1);
+});
+
+// Last, because it stops a relay.
+test('output prints what the other nodes keep if one is away, and does not succeed', async () => {
+  const { stdout } = await futurestore('command', 'run', 'echo kept', '--nodes', 'web*');
+  const id = /command (\S+) is ok/.exec(stdout)?.[1] ?? '';
+  await agents.stopRelay('web1');
+  expect(await futurestore('output', id, '--timeout', '8s')).toEqual({
+    code: 4,
+    stdout: '==> web2, step command <==\nkept\n',
+    stderr: expect.stringContaining('the output of web1 is missing: nothing came within 8s') as string,
+  });
 });

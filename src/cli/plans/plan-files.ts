@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import type { KnownTask, PlanSources } from '../../orchestration/plans/index.ts';
 import { modulePathOf, sumOf, TaskLibrary } from '../../relay/index.ts';
 import { UsageError } from '../exit-codes.ts';
+import { forNodes } from './script-files.ts';
 
 /** Where plans are looked for by name. */
 const plansDirectory = 'orchestration';
@@ -77,7 +78,7 @@ export const findPlan = (
   const script = (path: string, plan: string): { readonly name: string; readonly sum: string } | string => {
     let content: Uint8Array;
     try {
-      content = readFileSync(resolve(workingDirectory, dirname(plan), path));
+      content = forNodes(readFileSync(resolve(workingDirectory, dirname(plan), path)));
     } catch (error) {
       const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
       return `the script ${path} cannot be read (${code}): its path is seen from the plan`;

@@ -18,6 +18,7 @@ import { amountOfBytes } from '../output.ts';
 import { namesOf } from './known-nodes.ts';
 import { encryptFor, packageOf, publish } from './packages.ts';
 import type { EncryptionOptions } from './packages.ts';
+import { forNodes } from './script-files.ts';
 
 /** Whoever needs more should let the nodes fetch it from somewhere else. */
 const filesBytesMax = 4 * 1024 * 1024;
@@ -40,7 +41,7 @@ export const scriptWork = async (
 ): Promise<Packed<ScriptWork>> => {
   let content: Uint8Array;
   try {
-    content = await readFile(resolve(workingDirectory, file));
+    content = forNodes(await readFile(resolve(workingDirectory, file)));
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
     throw new UsageError(`the script ${file} cannot be read (${code})`);

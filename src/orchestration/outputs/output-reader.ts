@@ -8,7 +8,7 @@ import { outputPartKey, readOutputPart } from '../plans/index.ts';
 import type { OutputPart } from '../plans/index.ts';
 
 /** A node that is away does not answer. Then it is asked again. */
-const answerWithinMs = 60_000;
+const askAgainMs = 60_000;
 /** A node begins the program a moment after the order. */
 const beginsWithinMs = 1_000;
 
@@ -40,13 +40,16 @@ export class OutputReader {
   readonly #client: OutputClient;
   /** Makes the keys unique. */
   readonly #viewer = randomBytes(6).toString('hex');
+  readonly #answerWithinMs: number;
 
-  constructor(client: OutputClient) {
+  constructor(client: OutputClient, answerWithinMs = askAgainMs) {
     this.#client = client;
+    this.#answerWithinMs = answerWithinMs;
   }
 
   /** Waits until the order has printed something there, or has ended. Undefined if the node does not answer. */
   async part(order: string, from: number, signal?: AbortSignal): Promise<OutputPart | undefined> {
+    const answerWithinMs = this.#answerWithinMs;
     const key = outputPartKey({ order, from }, this.#viewer);
     const limits = { timeoutMs: answerWithinMs, ...(signal !== undefined && { signal }) };
     await this.#client.batch([declareOperation(key, { deadlineMs: answerWithinMs })], limits);

@@ -67,9 +67,10 @@ const programIn = (name: string, { directory, files }: Place): readonly string[]
   const interpreter = /^#! *(\S+)/.exec(line)?.[1];
   if (interpreter === undefined)
     return line.startsWith('\u007FELF') ? [path] : [name.endsWith('.rb') ? 'ruby' : '/bin/sh', path];
+  if (existsSync(join('/', interpreter))) return [path];
   // Tasks name the Ruby of Puppet's own packages. Debian's Puppet has that of the system.
-  if (interpreter.endsWith('/ruby') && !existsSync(interpreter)) return ['ruby', path];
-  return [path];
+  if (interpreter.endsWith('/ruby')) return ['ruby', path];
+  throw new Error(`the first line of ${name} names ${interpreter}, which this node does not have`);
 };
 
 const taskRun = (
