@@ -1,5 +1,6 @@
 /** The commands drain and rebalance. */
 import type { Command } from 'commander';
+import { formatDuration, limits } from '../protocol/index.ts';
 import type { DrainStanding, MemberList } from '../protocol/index.ts';
 import type { ClientOptions } from './command-options.ts';
 import {
@@ -29,6 +30,14 @@ interface DrainOptions extends GraceOptions {
 
 const deadlineOf = async (environment: CommandEnvironment, options: ClientOptions): Promise<Deadline> =>
   new Deadline(environment, await durationOption('--timeout', options.timeout ?? defaultTimeout));
+
+const graceOf = async ({ grace }: GraceOptions): Promise<{ readonly graceMs?: number }> => {
+  const given = await optionalDuration('graceMs', '--grace', grace);
+  if ((given.graceMs ?? 0) <= limits.departureGraceMsMax) return given;
+  throw new UsageError(
+    `--grace is ${grace ?? ''}: give at most ${formatDuration(limits.departureGraceMsMax)}`,
+  );
+};
 
 const seconds = (ms: number): string => (ms < 1000 ? `${ms} ms` : `${Math.round(ms / 100) / 10} s`);
 
@@ -81,7 +90,7 @@ const waitUntilEmpty = async (
 
 const drain = async (environment: CommandEnvironment, who: string, options: DrainOptions): Promise<void> => {
   const deadline = await deadlineOf(environment, options);
-  const grace = await optionalDuration('graceMs', '--grace', options.grace);
+  const grace = await graceOf(options);
   const end = options.end === true;
   if (end && (options.grace ?? options.wait) !== undefined)
     throw new UsageError('--end takes effect at once: leave out --grace and --wait');
@@ -113,7 +122,7 @@ const drain = async (environment: CommandEnvironment, who: string, options: Drai
 
 const rebalance = async (environment: CommandEnvironment, options: GraceOptions): Promise<void> => {
   const deadline = await deadlineOf(environment, options);
-  const grace = await optionalDuration('graceMs', '--grace', options.grace);
+  const grace = await graceOf(options);
   await withClient(environment, options, async (client) => {
     const { servers, graceMs } = await client.rebalance({ ...grace, ...deadline.left });
     if (options.json === true) {

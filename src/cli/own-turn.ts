@@ -35,7 +35,7 @@ export const workInTurn = async (
   const { turn, atMost, command } = asked;
   const say = (text: string): unknown => environment.stderr.write(`futurestore: ${text}\n`);
   const interrupted = environment.interruption();
-  const node = await ownNode(client);
+  const node = await ownNode(client, Math.min(askMs, asked.timeoutMs ?? askMs));
   const isOver = new AbortController();
   const late = asked.timeoutMs === undefined ? [] : [AbortSignal.timeout(asked.timeoutMs)];
   /** What ends the present requests: first the wait, and then what follows. */
@@ -91,9 +91,9 @@ const explained = (error: unknown, turn: string): unknown => {
 };
 
 /** The name of the node, which is that of the identity. */
-const ownNode = async (client: VerbClient): Promise<string> => {
+const ownNode = async (client: VerbClient, timeoutMs: number): Promise<string> => {
   // Both have an answer of a server, and then the client knows who it is.
-  if (client.identify === undefined) await client.clock?.({ timeoutMs: askMs });
+  if (client.identify === undefined) await client.clock?.({ timeoutMs });
   const principal = (await client.identify?.()) ?? client.state.server?.principal;
   if (principal !== undefined) return principal.slice(principal.indexOf(':') + 1);
   throw new FuturestoreError(

@@ -1,5 +1,5 @@
 /** Makes a new cluster whose servers start with the data of a snapshot. */
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { cp, mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import process from 'node:process';
@@ -33,7 +33,13 @@ const hasSameEndpoints = async (old: string, made: string): Promise<boolean> => 
 };
 
 const refuseIfThere = async (directory: string): Promise<void> => {
-  if (!existsSync(directory) || (await readdir(directory)).length === 0) return;
+  if (!existsSync(directory)) return;
+  if (!statSync(directory).isDirectory())
+    throw new FuturestoreError(
+      'CONFIGURATION_INVALID',
+      `${directory} is a file: name the snapshot first, and then a new directory for the cluster`,
+    );
+  if ((await readdir(directory)).length === 0) return;
   throw new FuturestoreError(
     'CONFIGURATION_INVALID',
     `${directory} is not empty: name a new directory for the cluster`,

@@ -1,6 +1,7 @@
 /** The keys of encrypted snapshots, in the files of `age-keygen`: a key in each line, and comments after #. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { decodeTextFile } from '../protocol/index.ts';
 import type { CommandEnvironment } from './environment.ts';
 import { UsageError } from './exit-codes.ts';
 
@@ -10,14 +11,16 @@ const secretKeyStart = 'AGE-SECRET-KEY-';
 
 const readKeys = async (environment: CommandEnvironment, name: string): Promise<readonly string[]> => {
   const file = resolve(environment.workingDirectory, name);
-  let text: string;
+  let bytes: Buffer;
   try {
-    text = await readFile(file, 'utf8');
+    bytes = await readFile(file);
   } catch (error) {
     throw new UsageError(
       `cannot read the keys in ${file}: ${error instanceof Error ? error.message : String(error)}`,
     );
   }
+  // An encrypted file is binary behind its first lines.
+  const text = decodeTextFile(bytes) ?? bytes.toString();
   if (text.startsWith('age-encryption.org/') || text.startsWith('-----BEGIN AGE'))
     throw new UsageError(
       `${file} is encrypted itself: decrypt it with age -d ${file}, and give /dev/stdin in its place`,
@@ -60,7 +63,9 @@ export const publicKeysOf = async (
       encrypter.addRecipient(key);
     } catch {
       throw new UsageError(
-        `key ${at + 1} of --to-key is no public key of age, which begins with age1: make one with futurestore snapshot new-key`,
+        key.startsWith('age1')
+          ? `key ${at + 1} of --to-key is cut off or mistyped: copy it again`
+          : `key ${at + 1} of --to-key is no public key of age, which begins with age1: make one with futurestore snapshot new-key`,
       );
     }
   }

@@ -43,6 +43,14 @@ describe('drain', () => {
     expect(alone.stdout).toContain('its 1 agent leaves within 5.1 s; it knows no leader');
   });
 
+  test('a grace of more than an hour is refused before a server is asked', async () => {
+    expect(await runCommand(['drain', '2', '--grace', '2h'], { client: drained() })).toMatchObject({
+      code: 2,
+      calls: [],
+      stderr: expect.stringContaining('--grace is 2h: give at most 1h') as string,
+    });
+  });
+
   test('--end ends the drain, and excludes --grace and --wait', async () => {
     const client = drained({ draining: false, agents: 0, graceMs: 0 });
     const outcome = await runCommand(['drain', '2', '--end'], { client });

@@ -217,6 +217,8 @@ describe('snapshot restore', () => {
     writeFileSync(at('used', 'something'), '');
     const used = await run(['snapshot', 'restore', 'backup', 'used']);
     expect(used).toMatchObject({ code: 2, stderr: expect.stringContaining('is not empty') });
+    const swapped = await run(['snapshot', 'restore', 'new', 'backup']);
+    expect(swapped).toMatchObject({ code: 2, stderr: expect.stringContaining('name the snapshot first') });
     writeFileSync(at('backup'), readFileSync(at('backup')).subarray(0, -1));
     expect((await run(['snapshot', 'restore', 'backup', 'new'])).code).toBe(9);
     expect(readdirSync(directory.path).toSorted()).toEqual(['backup', 'used']);
@@ -284,11 +286,14 @@ describe('an encrypted snapshot', () => {
     writeFileSync(at('team'), `# who may restore\n${publicKey}\n\n${await newKey('other.key')}\n`);
     expect((await savedFor('team')).code).toBe(0);
     expect((await run(['snapshot', 'verify', 'backup', '--key', 'other.key'])).code).toBe(0);
+    const fromWindows = `\uFEFF${readFileSync(at('other.key'), 'utf8').replaceAll('\n', '\r\n')}`;
+    writeFileSync(at('windows.key'), fromWindows, 'utf16le');
+    expect((await run(['snapshot', 'verify', 'backup', '--key', 'windows.key'])).code).toBe(0);
     const secretKey = /^AGE-SECRET-KEY-.*$/m.exec(readFileSync(at('backup.key'), 'utf8'))?.[0] ?? '';
     for (const [key, said] of [
       ['backup.key', `use --to-key ${publicKey}`],
       [secretKey, 'takes the public key'],
-      [`${publicKey}x`, 'is no public key'],
+      [`${publicKey}x`, 'is cut off or mistyped'],
       ['nothing', 'cannot read the keys'],
     ] as const) {
       const refused = await run(['snapshot', 'save', 'more', '--to-key', key]);

@@ -37,6 +37,13 @@ describe('turn', () => {
     return { client, operations };
   };
 
+  test('does not wait longer for the first answer of a server than --timeout says', async () => {
+    const { calls } = await runCommand(['turn', 'galera', '--timeout', '20s', '--', 'true'], {
+      client: slowly().client,
+    });
+    expect(calls[0]).toEqual(['clock', { timeoutMs: 20_000 }]);
+  });
+
   test('says once why it waits, runs the command, and gives the turn back', async () => {
     const { client, operations } = slowly('db2 has the turn');
     const { code, stderr } = await runCommand(['turn', 'galera', '--at-most', '2', '--', 'true'], { client });
