@@ -27,15 +27,20 @@ result() {
 }
 
 # Both families have the same functions:
-#   installed NAME…   the versions of these packages, or of all: a line 'NAME VERSION' for each
+#   installed         the versions of all packages: a line 'NAME VERSION' for each
+#   updatable NAME…   the names of those that are installed, and not on hold
+#   unfinished        the names of packages whose installation has failed half way
 #   refresh           reads what the sources have
 #   plan              writes to the file `planned` what `update` would do
 #   would             what stands there, a line for each change
 #   update            updates the packages in $names, or all
 if command -v apt-get >/dev/null; then
   installed() {
-    dpkg-query -W -f '${db:Status-Status} ${Package} ${Version}\n' "$@" 2>/dev/null | sed -n 's/^installed //p'
+    dpkg-query -W -f '${db:Status-Status} ${Package} ${Version}\n' | sed -n 's/^installed //p'
   }
+  states() { dpkg-query -W -f '${db:Status-Want} ${db:Status-Status} ${binary:Package}\n' "$@" 2>/dev/null; }
+  updatable() { states "$@" | awk '$1 != "hold" && $2 == "installed" { print $3 }'; }
+  unfinished() { states | awk '$2 ~ /^(half-|unpacked)/ { print $3 }'; }
   # Another program may be reading the lists. A source that can't be read is an error, because its updates would not be seen.
   refresh() {
     tries=60
@@ -50,17 +55,29 @@ if command -v apt-get >/dev/null; then
   }
   # Configuration files that somebody has changed stay as they are.
   apt() {
-    apt-get -q -y -o DPkg::Lock::Timeout=600 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
+    apt-get -q -y --no-remove -o DPkg::Lock::Timeout=600 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
   }
   # New kernels are new packages. Nothing is removed.
   update() {
     if [ -z "$names" ]; then apt --with-new-pkgs "$@" upgrade; else apt --only-upgrade "$@" install $names; fi
   }
+  # Of the planned updates, those that bring a fix for security. A newer ordinary update can have overtaken the fix, and has it, too.
+  with_fixes() {
+    # Inst libssl3 [3.0.14-1] (3.0.15-1 Debian-Security:12/stable-security [amd64])
+    sed -n 's/^Inst \([^ ]*\) \[[^]]*\] ([^)]*-[Ss]ecurity.*/\1/p' "$work/planned"
+    sed -n 's/^Inst \([^ ]*\) \[\([^]]*\)\].*/\1 \2/p' "$work/planned" >"$work/present"
+    [ -s "$work/present" ] || return 0
+    # libssl3 | 3.0.15-1 | http://deb.debian.org/debian-security bookworm-security/main amd64 Packages
+    apt-cache madison $(cut -d ' ' -f 1 "$work/present") |
+      awk 'NR == FNR { present[$1] = $2; next } $6 ~ /-security\// && $NF == "Packages" { print $1, $3, present[$1] }' "$work/present" - |
+      while read -r name fixed present; do
+        if dpkg --compare-versions "$fixed" gt "$present"; then echo "$name"; fi
+      done
+  }
   plan() {
     update --simulate >"$work/planned" || return
-    # Inst libssl3 [3.0.14-1] (3.0.15-1 Debian-Security:12/stable-security [amd64])
     [ "$updates" = security ] || return 0
-    names=$(sed -n 's/^Inst \([^ ]*\) \[[^]]*\] ([^)]*-[Ss]ecurity.*/\1/p' "$work/planned")
+    names=$(with_fixes | sort -u)
     if [ -z "$names" ]; then : >"$work/planned"; else update --simulate >"$work/planned"; fi
   }
   would() {
@@ -71,31 +88,41 @@ else
     echo 'there is neither apt-get nor dnf on this machine' >&2
     exit 1
   }
-  installed() {
-    [ $# -gt 0 ] || set -- -a
-    rpm -q --qf '%{NAME} %{VERSION}-%{RELEASE}\n' "$@" | grep -v ' is not installed$'
-  }
+  installed() { rpm -q --qf '%{NAME} %{VERSION}-%{RELEASE}\n' -a; }
+  updatable() { rpm -q --qf '%{NAME}\n' "$@" | grep -v ' is not installed$'; }
+  unfinished() { :; }
   # By default, dnf may use lists that are two days old, and go on without a source that can't be read.
   refresh() { "$dnf" -q --refresh --setopt='*.skip_if_unavailable=False' makecache; }
   only() { if [ "$updates" = security ]; then echo --security; fi; }
   update() { "$dnf" -y $(only) upgrade $names; }
   # The exit code 100 says that there are updates.
   plan() { "$dnf" -q $(only) check-update $names >"$work/planned" || [ $? -eq 100 ]; }
-  would() { awk '/^Obsoleting/ { exit } NF == 3 { print $1, "->", $2 }' "$work/planned"; }
+  # Below 'Obsoleting Packages', each new package is followed by indented lines with those that it replaces.
+  would() {
+    awk '/^Obsoleting/ { replaces = 1 } /^[^ ]/ && NF == 3 && !seen[$1]++ { print $1, replaces ? "new" : "->", $2 }' "$work/planned"
+  }
 fi
+
+# After an update that has failed, the versions are new already. That must not count as a success.
+nothing() {
+  broken=$(unfinished | tr '\n' ' ')
+  [ -n "$broken" ] || result "$work/nothing"
+  echo "an earlier installation has not ended: ${broken% }. Repair it with: dpkg --configure -a" >&2
+  exit 1
+}
 
 updates=${PT_updates:-all}
 # ["openssl","libssl3"]
 wanted=$(printf %s "${PT_packages:-}" | tr -d '[]"' | tr ',' ' ')
 names=
-if [ -n "$wanted" ]; then
-  names=$(installed $wanted | cut -d ' ' -f 1 | sort -u)
-  [ -n "$names" ] || result "$work/nothing"
+if [ -n "${PT_packages:-}" ]; then
+  [ -z "$wanted" ] || names=$(updatable $wanted | sort -u)
+  [ -n "$names" ] || nothing
 fi
 quietly refresh
 quietly plan
 would >"$work/would"
-[ -s "$work/would" ] || result "$work/would"
+[ -s "$work/would" ] || nothing
 if [ "${PT__noop:-false}" = true ]; then
   awk '{ print "would " ($2 == "new" ? "install " $1 " " $3 : "update " $0) }' "$work/would" >"$work/noop"
   result "$work/noop"

@@ -1,4 +1,4 @@
-/** The task futurestore::patch with programs in place of apt and dnf. `test/processes/patch.test.ts` has a real apt. */
+/** The task futurestore::patch with programs in place of apt and dnf. `test/processes/patch-with-apt.test.ts` has a real apt. */
 import { spawnSync } from 'node:child_process';
 import {
   existsSync,
@@ -63,7 +63,8 @@ const apt = (): void => {
 *upgrade*) cp after before;;
 esac`,
   );
-  program('dpkg-query', 'if [ "$4" = "" ]; then cat before; else grep " $4 " before; fi');
+  program('dpkg-query', 'case "$3" in *Want*) ;; *) cat before;; esac');
+  program('apt-cache', '');
 };
 
 test('apt updates all packages, and new ones are told', () => {
@@ -99,18 +100,21 @@ test('a package that is not installed is not updated, and a source that can not 
 });
 
 test('dnf gets the same parameters', () => {
-  program('rpm', 'if [ -e done ]; then echo "openssl 3.0.7-28.el9"; else echo "openssl 3.0.7-27.el9"; fi');
+  program(
+    'rpm',
+    'if [ "$4" != -a ]; then echo openssl; elif [ -e done ]; then echo "openssl 3.0.7-28.el9"; else echo "openssl 3.0.7-27.el9"; fi',
+  );
   program(
     'dnf',
     `case "$*" in
-*check-update*) echo; echo 'openssl.x86_64  1:3.0.7-28.el9  baseos'; echo 'Obsoleting Packages'; echo 'a.x86_64 1 b'; exit 100;;
+*check-update*) echo; echo 'openssl.x86_64  1:3.0.7-28.el9  baseos'; echo 'Obsoleting Packages'; echo 'new.noarch 2 baseos'; echo '    old.noarch 1 @baseos'; exit 100;;
 *upgrade*) echo >done;;
 esac`,
   );
   const security = { PT_updates: 'security', PT_packages: '["openssl"]' };
   expect(patch({ ...security, PT__noop: 'true' }).said).toEqual({
     _changed: true,
-    _output: 'would update openssl.x86_64 -> 1:3.0.7-28.el9\n',
+    _output: 'would update openssl.x86_64 -> 1:3.0.7-28.el9\nwould install new.noarch 2\n',
   });
   const { said, asked } = patch(security);
   expect(said).toEqual({ _changed: true, _output: 'openssl 3.0.7-27.el9 -> 3.0.7-28.el9\n' });

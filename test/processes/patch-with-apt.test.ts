@@ -1,0 +1,131 @@
+/** The task futurestore::patch with the real apt and dpkg. They work in a directory of their own, and leave this machine alone. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import process from 'node:process';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+
+const isPossible = existsSync('/usr/bin/apt-get') && process.getuid?.() === 0;
+if (!isPossible) console.warn('SKIPPED: the task patch is not tried with apt, which needs apt-get and root');
+
+let root: string;
+const at = (...path: readonly string[]): string => join(root, ...path);
+
+const write = (path: string, text: string): void => {
+  mkdirSync(dirname(at(path)), { recursive: true });
+  writeFileSync(at(path), text, { mode: 0o755 });
+};
+
+const dpkg = (...words: readonly string[]): string =>
+  execFileSync(at('bin', 'dpkg'), words, { encoding: 'utf8' });
+
+interface Package {
+  readonly name: string;
+  readonly version: string;
+  readonly more?: string;
+  readonly postinst?: string;
+}
+
+const built = ({ name, version, more = '', postinst = '' }: Package): { file: string; control: string } => {
+  const control = `Package: ${name}\nVersion: ${version}\nArchitecture: all\nMaintainer: test\nDescription: test\n${more}`;
+  write('build/DEBIAN/control', control);
+  write('build/DEBIAN/postinst', `#!/bin/sh\n${postinst}\n`);
+  const file = `${name}_${version}.deb`;
+  execFileSync('dpkg-deb', ['--build', '-Znone', at('build'), at('source', file)]);
+  return { file, control };
+};
+
+const install = (one: Package): string => dpkg('--install', at('source', built(one).file));
+
+const offer = (suite: string, ...packages: readonly Package[]): void => {
+  const index = packages.map(built).map(({ file, control }) => {
+    const content = readFileSync(at('source', file));
+    const sum = createHash('sha256').update(content).digest('hex');
+    return `${control}Filename: ${file}\nSize: ${content.length}\nSHA256: ${sum}\n`;
+  });
+  write(
+    `source/dists/${suite}/main/binary-${dpkg('--print-architecture').trim()}/Packages`,
+    index.join('\n'),
+  );
+  appendFileSync(at('etc/apt/sources.list'), `deb [trusted=yes] file:${at('source')} ${suite} main\n`);
+};
+
+/** What it says, or why it has failed. */
+const patch = (parameters: Readonly<Record<string, string>> = {}): string => {
+  const env = { PATH: `${at('bin')}:/usr/bin:/bin`, APT_CONFIG: at('apt.conf'), ...parameters };
+  const { status, stdout, stderr } = spawnSync('/bin/sh', [resolve('puppet/tasks/patch.sh')], {
+    env,
+    encoding: 'utf8',
+  });
+  return status === 0
+    ? ((JSON.parse(stdout) as Record<string, string>)['_output'] ?? '')
+    : `failed: ${stderr}`;
+};
+
+describe.skipIf(!isPossible)('with apt, the task patch', () => {
+  beforeEach(() => {
+    root = mkdtempSync(join(tmpdir(), 'futurestore-apt-'));
+    const places = [
+      'source',
+      'etc/apt/preferences.d',
+      'etc/apt/apt.conf.d',
+      'var/lib/dpkg/updates',
+      'var/log/apt',
+    ];
+    for (const place of [...places, 'var/lib/apt/lists/partial', 'var/cache/apt/archives/partial'])
+      mkdirSync(at(place), { recursive: true });
+    write('var/lib/dpkg/status', '');
+    write(
+      'bin/dpkg',
+      `#!/bin/sh\nPATH=$PATH:/usr/sbin:/sbin exec /usr/bin/dpkg --root=${root} --log=${at('log')} --force-script-chrootless --force-unsafe-io "$@"\n`,
+    );
+    write('bin/dpkg-query', `#!/bin/sh\nexec /usr/bin/dpkg-query --admindir=${at('var/lib/dpkg')} "$@"\n`);
+    write(
+      'apt.conf',
+      `Dir "${root}/"; Dir::State::status "${at('var/lib/dpkg/status')}"; Dir::Bin::dpkg "${at('bin/dpkg')}"; APT::Sandbox::User "root"; DPkg::Inhibit-Shutdown "false";\n`,
+    );
+  });
+  afterEach(() => rmSync(root, { recursive: true, force: true }));
+
+  test('removes no package for the sake of a named one', () => {
+    install({ name: 'lib', version: '1' });
+    install({ name: 'app', version: '1', more: 'Depends: lib (= 1)\n' });
+    offer('stable', { name: 'lib', version: '2' });
+    expect(patch({ PT_packages: '["lib"]' })).toMatch(/^failed: [^]*remove is disabled/);
+    expect(dpkg('--status', 'app')).toContain('install ok installed');
+  });
+
+  test('does not take an update that has failed for a success at the next try', () => {
+    install({ name: 'db', version: '1' });
+    offer('stable', { name: 'db', version: '2', postinst: 'exit 1' });
+    expect(patch()).toMatch(/^failed/);
+    for (const parameters of [{}, { PT_packages: '["db"]' }])
+      expect(patch(parameters)).toContain('failed: an earlier installation has not ended: db.');
+  });
+
+  test('brings a fix for security that an ordinary update has overtaken, unless it is installed', () => {
+    for (const name of ['ssl', 'editor']) install({ name, version: '1' });
+    install({ name: 'fixed', version: '1.1' });
+    offer('stable-security', { name: 'ssl', version: '1.1' }, { name: 'fixed', version: '1.1' });
+    offer('stable-updates', ...['ssl', 'editor', 'fixed'].map((name) => ({ name, version: '1.2' })));
+    expect(patch({ PT_updates: 'security' })).toBe('ssl 1 -> 1.2\n');
+  });
+
+  test('updates nothing for an empty list, and leaves out what is on hold', () => {
+    for (const name of ['held', 'free', 'other']) install({ name, version: '1' });
+    execFileSync(at('bin', 'dpkg'), ['--set-selections'], { input: 'held hold\n' });
+    offer('stable', ...['held', 'free', 'other'].map((name) => ({ name, version: '2' })));
+    expect(patch({ PT_packages: '[]' })).toBe('nothing to update\n');
+    expect(patch({ PT_packages: '["held","free","absent"]' })).toBe('free 1 -> 2\n');
+  });
+});
