@@ -98,6 +98,9 @@ const refused = (problems: readonly string[], wanted: readonly Wanted[] = []): S
   wanted,
 });
 
+const someOf = (names: readonly string[]): string =>
+  listed(names.slice(0, fewNames)) + (names.length > fewNames ? ` and ${names.length - fewNames} more` : '');
+
 class Selector {
   readonly problems: string[] = [];
   readonly wanted = new Map<string, Wanted>();
@@ -108,6 +111,12 @@ class Selector {
   readonly #within: string[] = [];
   #isInFile = false;
   #asksForFacts = false;
+  /** How often a group was looked up that somebody has set. */
+  #groupsAsked = 0;
+  /** The nodes that have not told what was asked since the innermost `not`. */
+  #untold = new Set<string>();
+  /** Those of them that a `not` has left out. */
+  readonly #doubtful = new Set<string>();
 
   constructor(nodes: readonly KnownNode[], further: FurtherFacts) {
     this.#nodes = nodes;
@@ -117,11 +126,11 @@ class Selector {
 
   /** While relays are updated, a fact chooses only the nodes with a new one. Nobody may take these for all. */
   get warning(): string | undefined {
+    if (this.#doubtful.size > 0)
+      return `"not" and "!=" choose no node that has not told its facts or classes: ${someOf([...this.#doubtful])}`;
     const silent = this.#nodes.filter(({ card }) => card !== undefined && card.facts === undefined);
     if (!this.#asksForFacts || silent.length === 0) return undefined;
-    const few = silent.slice(0, fewNames).map(({ name }) => name);
-    const more = silent.length > few.length ? ` and ${silent.length - few.length} more` : '';
-    return `no fact can choose ${listed(few)}${more}: update the relay there`;
+    return `no fact can choose ${someOf(silent.map(({ name }) => name))}: update the relay there`;
   }
 
   namedBy(text: string): readonly string[] {
@@ -138,11 +147,13 @@ class Selector {
 
   #chosenBy({ text, selection }: Item): readonly string[] {
     const before = this.problems.length;
+    const groupsAsked = this.#groupsAsked;
     const found = this.#of(selection);
     if (this.wanted.size > 0) return [];
     if (found.size > 0 && this.problems.length === before)
       return selection.kind === 'file' ? [...found] : sorted(found);
-    const asOneValue = this.#asOneValue(text);
+    // Otherwise a node could join a group by a variable on its card.
+    const asOneValue = this.#groupsAsked === groupsAsked ? this.#asOneValue(text) : undefined;
     if (asOneValue !== undefined) {
       this.problems.length = before;
       return asOneValue;
@@ -155,7 +166,7 @@ class Selector {
   /** A value can have words that mean something else here, as department=Research and Development. It counts if nothing else is meant. */
   #asOneValue(text: string): readonly string[] | undefined {
     const [variable = '', value] = text.trim().split(/=(.*)/s, 2);
-    if (value === undefined) return undefined;
+    if (value === undefined || /\s/.test(variable)) return undefined;
     const found = this.#nodes.filter(({ card }) => ownValue(card?.variables, variable) === value);
     return found.length === 0 ? undefined : sorted(found.map(({ name }) => name));
   }
@@ -170,10 +181,8 @@ class Selector {
         return this.#answered(selection.query);
       case 'file':
         return this.#inFile(selection.path);
-      case 'not': {
-        const others = this.#of(selection.of);
-        return new Set([...this.#names].filter((name) => !others.has(name)));
-      }
+      case 'not':
+        return this.#not(selection.of);
       case 'or':
         return new Set(selection.of.flatMap((one) => [...this.#of(one)]));
       case 'and':
@@ -182,6 +191,18 @@ class Selector {
       default:
         return selection satisfies never;
     }
+  }
+
+  /** A node that has not told its classes could be the very database that is to be spared. */
+  #not(selection: Selection): Names {
+    const outer = this.#untold;
+    this.#untold = new Set();
+    const others = this.#of(selection);
+    const untold = this.#untold;
+    this.#untold = new Set([...outer, ...untold]);
+    const rest = [...this.#names].filter((name) => !others.has(name));
+    for (const name of rest) if (untold.has(name)) this.#doubtful.add(name);
+    return new Set(rest.filter((name) => !untold.has(name)));
   }
 
   #named(name: string): Names {
@@ -224,6 +245,7 @@ class Selector {
 
   #withFact(name: string, value: string): Names {
     this.#asksForFacts = true;
+    for (const node of this.#nodes) if (node.card?.facts === undefined) this.#untold.add(node.name);
     const found = this.#having((card) => ownValue(card.facts, name), value);
     if (found.size > 0) return found;
     return this.#nobody(() => {
@@ -238,6 +260,7 @@ class Selector {
   #withClass(written: string, withVariable: Names): Names {
     const { classes } = this.#further;
     if (classes === undefined) return this.#want({ kind: 'classes' });
+    for (const node of this.#names) if (!classes.has(node)) this.#untold.add(node);
     const name = written.replace(/^::/, '').toLowerCase();
     const isWanted = matcher(name);
     const found = [...this.#names].filter((node) => classes.get(node)?.some(isWanted));
@@ -263,6 +286,7 @@ class Selector {
         this.#problem(`there is no group ${shown(name)}: ${advice(name, [...groups.keys()])}`);
       return withVariable;
     }
+    this.#groupsAsked += 1;
     if (this.#within.includes(name)) {
       const circle = [...this.#within.slice(this.#within.indexOf(name)), name]
         .map(shown)

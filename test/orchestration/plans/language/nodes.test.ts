@@ -80,7 +80,7 @@ describe('chooses', () => {
     ['(db1 or web1) and role=web', ['web1']],
     ['(db1, web1) AND NOT role=web', ['db1']],
     ['* and not (role=db or role=web*)', ['mon1']],
-    ['role!=db and facts.os.family!=RedHat', ['mon1', 'web2']],
+    ['role!=db and facts.os.family!=RedHat', ['web2']],
     ['"web1" or role="web server"', ['web1', 'web10']],
     ["role='web server'", ['web10']],
     // Files, in their own order.
@@ -172,6 +172,24 @@ test('a fact does not pass over nodes with old relays in silence', () => {
   };
   expect(warning('role=web')).toBeUndefined();
   expect(warning('facts.os.family=RedHat')).toBe('no fact can choose db2: update the relay there');
+});
+
+test.each([
+  ['facts.os.family!=RedHat', ['web2'], 'db2, mon1'],
+  ['not class=profile::web::tls', ['web2'], 'web10, db1, db2, mon1'],
+  ['not (not class=profile::web::tls)', ['web1'], 'web10, db1, db2, mon1'],
+  ['class=profile::web and not web1', ['web2'], undefined],
+])('%s does not guess about nodes that have not told', (text, chosen, untold) => {
+  const warning = `"not" and "!=" choose no node that has not told its facts or classes: ${untold}`;
+  expect(selectNodes(text, nodes, further)).toEqual({ ok: true, nodes: chosen, ...(untold && { warning }) });
+});
+
+test.each([
+  ['group=empty', { group: 'empty' }],
+  ['group=canary and web2', { group: 'canary and web2' }],
+  ['web2 and role=db', { 'web2 and role': 'db' }],
+])('a node is not chosen for %s, which fits nobody, by a variable that it has made up', (text, variables) => {
+  expect(selectNodes(text, [...nodes, node('liar1', variables, {})], further)).toMatchObject({ ok: false });
 });
 
 test('a node can not join a group by what it says about itself', () => {
