@@ -29,6 +29,16 @@ test('the version that an operator has chosen is run', async () => {
   expect(await runChosenVersion(state)).toBe(true);
 });
 
+test.each([
+  ['choice.json', '', 'is damaged'],
+  ['abc/dist/cli/futurestore.js', 'throw new Error("cut off")', 'cannot be loaded'],
+])('if %s is damaged, the installed version runs, and says why', async (file, text, why) => {
+  writeFileSync(join(versions, file), text);
+  const said = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  expect(await runChosenVersion(state)).toBe(false);
+  expect(said).toHaveBeenCalledWith(expect.stringContaining(why));
+});
+
 describe.each([
   ['a directory above', () => directory.path],
   ['the state directory', () => state],

@@ -66,6 +66,7 @@ describe.skipIf(!puppetVersion)('a relay', () => {
     const facter = join(directory, 'facter');
     mkdirSync(facter);
     writeFileSync(join(facter, 'site.rb'), "Facter.add(:datacenter) { setcode { 'north' } }\n");
+    writeFileSync(join(facter, 'broken.rb'), "Facter.add(:broken) { setcode { raise 'no' } }\n");
     process.env['FACTERLIB'] = facter;
     const names = ['os.family', 'os.name', 'os.release.major', 'datacenter'];
     const { stdout } = spawnSync('facter', ['--json', ...names], { encoding: 'utf8' });
@@ -81,8 +82,8 @@ describe.skipIf(!puppetVersion)('a relay', () => {
       }
     })().catch(() => undefined);
     const node = new Node(site);
-    // The first one also names what is no single value, and what is not there.
-    const first = await site.relay(node.with({ facts: [...names, 'os', 'nothing'] }));
+    // The first one also names what is no single value, what is not there, and what fails.
+    const first = await site.relay(node.with({ facts: [...names, 'os', 'nothing', 'broken'] }));
     await expect.poll(() => cards.at(-1)?.facts).toEqual(facts);
     await first.close();
     const before = cards.length;

@@ -51,6 +51,15 @@ Notice: done
   );
 });
 
+test('a catalog has failed if the command after the run has', () => {
+  const output = "Error: Could not run command from postrun_command: Execution of '/bin/false' returned 1:";
+  const ending = { report: yamlOf({ status: 'changed', transaction_completed: true }), output };
+  expect(outcomeOf(ending, { exitCodeTells: false })).toEqual({
+    outcome: 'failed',
+    cause: output.slice('Error: '.length),
+  });
+});
+
 test('the report tells more than the exit code', () => {
   const of = (fields: object, output = '', events: readonly Event[] = []) =>
     outcomeOf({ report: yamlOf(fields, events), output });

@@ -44,7 +44,13 @@ const scriptIn = (directory: string): string => join(directory, 'dist', 'cli', '
 
 const readChoice = (directory: string): Choice | undefined => {
   const file = join(directory, choiceFile);
-  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Choice) : undefined;
+  if (!existsSync(file)) return undefined;
+  try {
+    return (JSON.parse(readFileSync(file, 'utf8')) as Choice | null) ?? undefined;
+  } catch {
+    process.stderr.write(`futurestore: ${file} is damaged and does not count: give the update again\n`);
+    return undefined;
+  }
 };
 
 const writeChoice = (directory: string, choice: Choice): void => {
@@ -151,6 +157,15 @@ export const runChosenVersion = async (stateDirectory: string): Promise<boolean>
     process.exit(1);
   }, trialMs);
   end.unref();
-  await import(pathToFileURL(script).href);
-  return true;
+  try {
+    await import(pathToFileURL(script).href);
+    return true;
+  } catch (error) {
+    // Then the next start takes the version before it.
+    if (isOnTrial()) throw error;
+    process.stderr.write(
+      `futurestore: ${script} cannot be loaded (${String(error)}); ${packageVersion()} runs instead\n`,
+    );
+    return false;
+  }
 };

@@ -3,6 +3,7 @@
  * are read here, as Facter reads them; only for others Facter itself is started, which takes a second.
  */
 import { execFile } from 'node:child_process';
+import type { ExecFileException } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import process from 'node:process';
 import { promisify } from 'node:util';
@@ -164,8 +165,15 @@ export class NodeFacts {
 /** With the site's own facts, which come with Puppet's plugins. */
 const askFacter = async (names: readonly string[], signal: AbortSignal): Promise<unknown> => {
   const options = { signal, timeout: facterTimeoutMs, env: { ...process.env, PATH: puppetPath() } };
-  const { stdout } = await promisify(execFile)('facter', ['--json', '--puppet', ...names], options);
-  return JSON.parse(stdout) as unknown;
+  const { stdout } = await promisify(execFile)('facter', ['--json', '--puppet', ...names], options).catch(
+    (error: ExecFileException & { readonly stdout?: string }) => {
+      // If one fact fails, Facter still tells the others.
+      if (error.code === 1 && error.stdout !== undefined) return { stdout: error.stdout };
+      throw error;
+    },
+  );
+  // With --puppet, its warnings and errors come before the answer.
+  return JSON.parse(stdout.slice(Math.max(0, stdout.search(/^\{/m)))) as unknown;
 };
 
 /** Only single values: a person has to type them. */

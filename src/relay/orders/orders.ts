@@ -13,6 +13,7 @@ import { formatDuration, FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { Bell, until } from '../bell.ts';
 import type { StateDirectory } from '../state-directory.ts';
+import { after } from '../timeouts.ts';
 import type { Connected, RelayLogger, Uplink } from '../uplink.ts';
 import type { WriteQueue } from '../write-queue.ts';
 import { isLocked } from './catalog-lock.ts';
@@ -383,9 +384,9 @@ export class Orders {
     const { signal } = this.#stopping;
     // Soon enough for the answer to arrive before others say that the node has not begun.
     const endMs = performance.now() + beginByMs - clusterMs - answerWithinMs;
-    const site = await this.#puppet.settings(
-      AbortSignal.any([signal, AbortSignal.timeout(settingsWithinMs)]),
-    );
+    const late = new AbortController();
+    const inTime = after(settingsWithinMs, () => late.abort());
+    const site = await this.#puppet.settings(AbortSignal.any([signal, late.signal])).finally(inTime);
     if (site === undefined) return true;
     while (isLocked(site.agent_catalog_run_lockfile)) {
       if (!this.#seen.isWanted(key)) return true;

@@ -39,6 +39,9 @@ export const puppetOutcome = (ending: PuppetEnding): Ending => {
   const reason = failure ?? listed(errors) ?? 'Puppet has not said why';
   if (!report.isCompleted && report.hasResources) return failed(`the run did not come to its end: ${reason}`);
   if (!hasEnded || report.status === 'failed') return failed(reason);
+  // It comes after the report, and the exit code of a given catalog tells nothing.
+  const afterwards = errors.find((error) => error.startsWith('Could not run command from postrun_command'));
+  if (afterwards !== undefined) return failed(shortened(afterwards));
   const { environment, noop, tags = [] } = ordered;
   if (environment !== undefined && report.environment !== undefined && report.environment !== environment)
     return failed(`the run was in the environment ${report.environment}, and not in ${environment}`);

@@ -110,6 +110,8 @@ export class PuppetServer {
             chunks.push(chunk);
             if (bytes > answerBytesMax) asked.destroy(new Error('its answer is too large'));
           });
+          // The only sign of a connection that ends within the answer.
+          response.once('error', (error) => fail(`its answer has broken off (${error.message})`));
           response.once('end', () => {
             const { statusCode = 0 } = response;
             if (statusCode === 404) resolve(undefined);
