@@ -26,6 +26,17 @@ export interface OwnTurn {
 const askMs = 30_000;
 const whyEachMs = 10_000;
 const checkEachMs = 2000;
+const checkMsMin = 5000;
+
+/** A longer timer would fire at once. 24 days are as good as no limit. */
+const timerMsMax = 2 ** 31 - 1;
+
+/** Not `AbortSignal.timeout`: Node.js 20 collects one as garbage if only `AbortSignal.any` has it. */
+const after = (ms: number): AbortSignal => {
+  const late = new AbortController();
+  if (ms <= timerMsMax) setTimeout(() => late.abort(), ms).unref();
+  return late.signal;
+};
 
 export const workInTurn = async (
   environment: CommandEnvironment,
@@ -37,9 +48,9 @@ export const workInTurn = async (
   const interrupted = environment.interruption();
   const node = await ownNode(client, Math.min(askMs, asked.timeoutMs ?? askMs));
   const isOver = new AbortController();
-  const late = asked.timeoutMs === undefined ? [] : [AbortSignal.timeout(asked.timeoutMs)];
+  const late = after(asked.timeoutMs ?? Infinity);
   /** What ends the present requests: first the wait, and then what follows. */
-  const ends = { signal: AbortSignal.any([interrupted, ...late]) };
+  const ends = { signal: AbortSignal.any([interrupted, late]) };
   const port = portOf(environment, client, ends);
   const why = { text: '' };
   const taken = await takeTurn(
@@ -188,12 +199,14 @@ const carryOut = async (
   if (until !== undefined) {
     const endMs = environment.now() + withinMs;
     for (;;) {
-      const check = await run('/bin/sh', ['-c', until], interrupted);
+      // The last try gets some time, too.
+      const late = after(Math.max(checkMsMin, Math.ceil(endMs - environment.now())));
+      const check = await run('/bin/sh', ['-c', until], interrupted, late);
       if (check.exit === 0) break;
       if (interrupted.aborted) return keep('the check was interrupted', exitCodes.other);
-      if (environment.now() >= endMs)
+      if (late.aborted || environment.now() >= endMs)
         return keep(
-          `the check has not succeeded within ${roughly(withinMs)}: it ${check.text}`,
+          `the check has not succeeded within ${roughly(withinMs)}: it ${late.aborted ? 'hangs' : check.text}`,
           exitCodes.timedOut,
         );
       await environment.pause(checkEachMs);
@@ -212,12 +225,18 @@ interface Ended {
 const notFound = 127;
 const signalled = 128;
 
-const run = (program: string, parameters: readonly string[], interrupted: AbortSignal): Promise<Ended> =>
+const run = (
+  program: string,
+  parameters: readonly string[],
+  interrupted: AbortSignal,
+  late?: AbortSignal,
+): Promise<Ended> =>
   new Promise((resolve) => {
     const child = spawn(program, parameters, { stdio: 'inherit' });
     const end = (): unknown => child.kill('SIGTERM');
     if (interrupted.aborted) end();
     interrupted.addEventListener('abort', end);
+    late?.addEventListener('abort', () => child.kill('SIGKILL'));
     const ended = (exit: number, text: string): void => {
       interrupted.removeEventListener('abort', end);
       resolve({ exit, text });

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import type { Future, Operation } from '../../src/protocol/index.ts';
 import {
@@ -44,6 +45,14 @@ describe('turn', () => {
     expect(calls[0]).toEqual(['clock', { timeoutMs: 20_000 }]);
   });
 
+  test('can wait for longer than a timer of Node.js', async () => {
+    const { client } = slowly();
+    const late = { ...client, get: (key: string) => sleep(20).then(() => client.get(key)) };
+    expect(
+      (await runCommand(['turn', 'galera', '--timeout', '30d', '--', 'true'], { client: late })).code,
+    ).toBe(0);
+  });
+
   test('says once why it waits, runs the command, and gives the turn back', async () => {
     const { client, operations } = slowly('db2 has the turn');
     const { code, stderr } = await runCommand(['turn', 'galera', '--at-most', '2', '--', 'true'], { client });
@@ -70,6 +79,11 @@ describe('turn', () => {
       ['--until', 'exit 3', '--within', '5s', '--', 'true'],
       4,
       'the check has not succeeded within 5s: it ended with exit code 3',
+    ],
+    [
+      ['--until', 'exec sleep 600', '--within', '1s', '--', 'true'],
+      4,
+      'the check has not succeeded within 1s: it hangs',
     ],
   ])('%j keeps the turn, and says why', async (line, exit, reason) => {
     const { client, operations } = slowly('db2 has the turn');
