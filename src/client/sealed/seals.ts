@@ -108,12 +108,13 @@ export class Seals {
         if (misplaced !== undefined && found?.revision !== misplaced.revision)
           return { ...misplaced, sealedFor };
         // Before the key is announced, so that a value that is too long leaves nothing behind.
-        const first = found === undefined ? await this.#seal(operation, 1, readers) : undefined;
+        if (found === undefined && mayBeTooLong(operation, readers))
+          await this.#seal(operation, Number.MAX_SAFE_INTEGER, readers);
         const present = found ?? (await announce(operation, port));
         const isSame = this.#isSame(present, operation, readers);
         const generation =
           isSame || present.state === 'pending' ? present.generation : present.generation + 1;
-        const ready = isSame ? present.value : generation === 1 ? first : undefined;
+        const ready = isSame ? present.value : undefined;
         const result = await port.write({
           ...operation,
           value: ready ?? (await this.#seal(operation, generation, readers)),
@@ -217,6 +218,13 @@ export class Seals {
     return this.#last.own;
   }
 }
+
+/** More than the label or the part of any reader needs. */
+const partBytesMax = 4096;
+
+/** Only sealing tells for sure, and that takes long with many readers. */
+const mayBeTooLong = ({ value }: Resolve, readers: readonly Reader[]): boolean =>
+  2 * value.length + (readers.length + 1) * partBytesMax > limits.valueBytesMax;
 
 type Place = Pick<Future, 'state' | 'generation' | 'revision' | 'contentType' | 'value'>;
 
