@@ -24,6 +24,7 @@ steps:
   - name: healthy # Whoever updates a cluster that has lost a member could stop it
     command: $check
     targets: $nodes
+    repeat_on_resume: true
     tries: 3
     try_sleep: 5s
     max_failures: $failures

@@ -38,6 +38,13 @@ export interface PlanRunsOptions extends Omit<Tools, 'writeAs'> {
   readonly logger: Logger;
 }
 
+interface TurnNews {
+  /** The runs that stood in the line before the changes. */
+  readonly before: readonly RunAtWork[];
+  /** Of the last change. */
+  readonly revision: number;
+}
+
 export class PlanRuns implements Work {
   readonly patterns = [
     planRunsPattern,
@@ -87,11 +94,12 @@ export class PlanRuns implements Work {
   }
 
   changed(changes: readonly Change[], caughtUp: boolean): void {
+    const turns = new Map<string, TurnNews>();
     for (const change of changes) {
       const future = change.kind === 'deleted' ? undefined : change.future;
       const part = runPartOf(change.key);
       if (part === undefined) {
-        this.#turnChanged(change, future);
+        this.#turnChanged(change, future, turns);
         continue;
       }
       const run = this.#runs.get(part.run) ?? new RunAtWork(this.#port);
@@ -100,25 +108,33 @@ export class PlanRuns implements Work {
       this.#nowMs = Math.max(this.#nowMs, future?.changedAtMs ?? 0);
       this.#due.add(run);
     }
+    for (const [turn, news] of turns) this.#tellRuns(turn, news);
     this.#isCaughtUp ||= caughtUp;
     this.#decideSoon();
   }
 
-  /** It matters to runs that take this turn, and to those that have it or had it, even if they have ended. */
-  #turnChanged({ key, revision }: Change, future: Future | undefined): void {
+  /** The line of a turn is put together only before and after all changes that come together: it can have thousands of nodes. */
+  #turnChanged({ key, revision }: Change, future: Future | undefined, turns: Map<string, TurnNews>): void {
     const turn = turnPartOf(key)?.turn;
     if (turn === undefined) return;
-    const named = (): readonly RunAtWork[] =>
-      this.#turns
-        .get(turn)
-        .flatMap(({ plan, planRequest }) => this.#runs.get((plan ?? planRequest)?.run ?? '') ?? []);
-    const before = named();
+    const news = turns.get(turn) ?? { before: this.#runsInLine(turn), revision };
+    turns.set(turn, { ...news, revision: Math.max(news.revision, revision) });
     this.#turns.set(key, future);
+  }
+
+  /** It matters to runs that take this turn, and to those that have it or had it, even if they have ended. */
+  #tellRuns(turn: string, { before, revision }: TurnNews): void {
     const taking = this.atWork().filter((run) => run.takes(turn));
-    for (const run of new Set([...before, ...named(), ...taking])) {
+    for (const run of new Set([...before, ...this.#runsInLine(turn), ...taking])) {
       run.saw(revision);
       this.#due.add(run);
     }
+  }
+
+  #runsInLine(turn: string): readonly RunAtWork[] {
+    return this.#turns
+      .get(turn)
+      .flatMap(({ plan, planRequest }) => this.#runs.get((plan ?? planRequest)?.run ?? '') ?? []);
   }
 
   /** Who has started the run. */

@@ -213,6 +213,8 @@ export interface OrderResult {
   readonly data?: Readonly<Record<string, ParameterValue>>;
   /** With `onlyCompile`: one for each class, or for the run of the agent. */
   readonly catalogs?: readonly CatalogValues[];
+  /** The node had begun and was lost, and the end of the run has cancelled what it may still do. */
+  readonly wasLost?: true;
 }
 
 /** A part of what an order has printed, for somebody who has asked for it. */

@@ -67,6 +67,8 @@ export interface Step {
   readonly after: readonly string[];
   /** No target goes on by itself: each one begins only when the steps before are through with all of theirs. */
   readonly waitForAll?: boolean;
+  /** A run that goes on with an earlier one does it again on all targets, also where it was ok: it checks what may have changed since. */
+  readonly repeatOnResume?: boolean;
   /** All must hold, or the step is left out, which holds up no other step. A step of a sub-plan has the conditions of the sub-plan, too. */
   readonly when: readonly Condition[];
   /** A target for which one of these does not hold has nothing to do, and goes on. The steps are among those that this one requires. */

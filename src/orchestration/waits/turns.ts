@@ -1,5 +1,6 @@
 /** Turns: who has one, who comes next, and why it takes so long. */
 import type { Future } from '../../protocol/index.ts';
+import { isSegment } from '../../protocol/scopes/index.ts';
 import {
   planTurnContentType,
   readPlanTurn,
@@ -211,8 +212,11 @@ export const whoHoldsUp = (line: readonly TurnSeeker[]): TurnSeeker | undefined 
 
 /** What to do if nothing goes on. */
 export const turnAdvice = ({ turn, node, request: { run, step } }: TurnSeeker): string => {
+  // A node writes its request itself, and an administrator pastes this command.
   const again =
-    run === undefined || step === undefined ? 'run it again' : `run futurestore plan resume ${run}`;
+    run === undefined || step === undefined || !isSegment(run)
+      ? 'run it again'
+      : `run futurestore plan resume ${run}`;
   return `Repair ${node} and ${again}: it goes on with its turn. If it does not come back, let the others go on: futurestore turns ${turn} --release ${node} --reason TEXT`;
 };
 

@@ -1,12 +1,14 @@
 /** What the orchestrator keeps in memory about runs. */
 import { setImmediate } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { collectGarbage } from '../../../src/cli/collect-garbage.ts';
 import { PlanRuns } from '../../../src/orchestration/orchestrator/plan-runs.ts';
 import type { StoreClient } from '../../../src/orchestration/orchestrator/store-client.ts';
 import { orderKey, orderResultKey } from '../../../src/orchestration/plans/index.ts';
+import { TurnLines } from '../../../src/orchestration/waits/index.ts';
 import type { Change, Future, Operation } from '../../../src/protocol/index.ts';
 import { compilePolicies } from '../../../src/protocol/scopes/index.ts';
+import { turnGrantedKey } from '../../../src/protocol/waiting/index.ts';
 import { silentLogger } from '../../../src/store/server/index.ts';
 import { minuteMs } from '../plans/engine/support/plans.ts';
 import { openPolicies } from './support/plan-cluster.ts';
@@ -67,4 +69,27 @@ test('the result of an order that never existed is not kept', async () => {
   collectGarbage();
   expect(result.deref()).toBeUndefined();
   expect(runs.atWork()).toEqual([]);
+});
+
+test('a new leader puts the line of a turn together once, and not for each of its nodes', () => {
+  const runs = new PlanRuns({
+    client: {} as StoreClient,
+    defer: () => undefined,
+    setTimer: () => ({ cancel() {} }),
+    monotonicMs: () => 0,
+    policies: () => compilePolicies(openPolicies),
+    logger: silentLogger,
+  });
+  const changes = Array.from({ length: 500 }, (_, index) => {
+    const future = {
+      ...resultAt(0),
+      key: turnGrantedKey(`web${index}`, 'etcd'),
+      state: 'pending',
+      revision: index,
+    };
+    return { kind: 'changed', key: future.key, revision: index, future } as unknown as Change;
+  });
+  const lines = vi.spyOn(TurnLines.prototype, 'get');
+  runs.changed(changes, true);
+  expect(lines).toHaveBeenCalledTimes(2);
 });

@@ -3,6 +3,8 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import {
   cancelledResult,
   nodeCardKey,
+  orderKey,
+  orderResultKey,
   planResultKey,
   planRunKey,
   readRunFacts,
@@ -63,9 +65,9 @@ const leftovers = async (): Promise<readonly string[]> => {
 };
 
 /** A program of the node takes its turn, as ordinary runs of Puppet do. */
-const programAsks = (node: string): Promise<void> =>
+const programAsks = (node: string, atMost = 1): Promise<void> =>
   cluster.write([
-    resolveOperation(turnKey(node, 'etcd'), textOf(writeTurnRequest({ atMost: 1 }))),
+    resolveOperation(turnKey(node, 'etcd'), textOf(writeTurnRequest({ atMost }))),
     declareOperation(turnAtWorkKey(node, 'etcd'), true),
     declareOperation(turnGrantedKey(node, 'etcd'), true),
   ]);
@@ -119,6 +121,48 @@ test('a node that is not healthy keeps its turn, and the run that resumes the pl
   await programGivesBack('web9');
   await cluster.end('r2');
   expect(await leftovers()).toEqual([]);
+});
+
+// The end of the run writes the lost result anew. A slow network lets another decision come between that and the keeping of the turn.
+test.each([1, 15])('a node that is lost at work keeps its turn, with a delay of %i ms', async (delayMs) => {
+  cluster.nodes.behave = () => 'works';
+  await cluster.start(runOf(planOf(patching({ maxFailures: 0 }))));
+  await cluster.until('web1 is at work', has('web1/patch.1'));
+  await programAsks('web9');
+  expect(await seekers()).toEqual(['web1 has', 'web9 waits']);
+  cluster.nodes.behave = () => undefined;
+  cluster.servers.network.delayMs = delayMs;
+  const key = orderResultKey(orderKey('web1', 'r1', 'patch.1'));
+  const rejection = { code: 'PRODUCER_LOST', message: 'lost' };
+  await cluster.write([{ kind: 'reject', key, preconditions: {}, rejection, supersede: false }]);
+  await cluster.end();
+  expect(await seekers()).toEqual([expect.stringMatching(/^web1 keeps/), 'web9 waits']);
+});
+
+test('the limit of a step counts also for a node whose program has asked with a higher one', async () => {
+  cluster.nodes.behave = () => 'works';
+  for (const node of ['web8', 'web9', 'web1']) await programAsks(node, 2);
+  await cluster.start(runOf(planOf(patching({ targets: ['web1'] }))));
+  await programGivesBack('web8');
+  expect(await seekers()).toEqual(['web9 has', 'web1 has']);
+  cluster.nodes.work();
+  expect(cluster.nodes.orders).toEqual([]);
+  await programGivesBack('web9');
+  await cluster.until('web1 begins', has('web1/patch.1'));
+});
+
+test('a step that makes up for a failure gets its turn after the window has closed', async () => {
+  cluster.nodes.behave = () => 'works';
+  const undo = patching({ targets: ['web1'], when: [{ steps: ['web'], is: 'failed' }] });
+  const { agent, servers } = cluster;
+  const clock = await servers.answer(agent, agent.send({ kind: 'clock' }));
+  const untilMs = ('clusterTimeMs' in clock ? clock.clusterTimeMs : 0) + 3000;
+  await cluster.start(runOf(planOf(stepOf('web', { targets: ['web1'] }), undo), { untilMs }));
+  await cluster.until('web1 is at work', has('web1/web.1'));
+  await servers.time.run(4000);
+  cluster.nodes.behave = (_, order) => (order === 'web.1' ? { outcome: 'failed', runs: [] } : changed);
+  await cluster.end();
+  expect(cluster.nodes.orders).toEqual(['web1/web.1', 'web1/patch.1']);
 });
 
 test('a run that is cancelled leaves the line, and keeps the turn where a node was at work', async () => {

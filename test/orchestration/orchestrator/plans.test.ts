@@ -11,6 +11,7 @@ import {
   readRunFacts,
   writePlanResult,
   writePlanRun,
+  type ParameterValue,
 } from '../../../src/orchestration/plans/index.ts';
 import { rejectionCodes } from '../../../src/protocol/index.ts';
 import { approvalOf, minuteMs, planOf, runOf, stepOf, work } from '../plans/engine/support/plans.ts';
@@ -348,5 +349,20 @@ describe('afterwards', () => {
     expect(cluster.resultOf('r0')).toBeUndefined();
     expect(cluster.resultOf('r51')?.outcome).toBe('ok');
     expect(cluster.nodes.futures.size).toBe(100);
+  });
+});
+
+test.each([
+  ['deep', JSON.parse(`${'['.repeat(61)}${']'.repeat(61)}`) as ParameterValue],
+  ['long', 'a'.repeat(40_000)],
+])('a node that says something too %s for a parameter fails alone', async (_, value) => {
+  const site = await PlanCluster.begin();
+  site.nodes.behave = (node) => ({ outcome: 'changed', runs: [], data: { v: node === 'web2' ? value : 1 } });
+  const values = [{ parameter: 'x', step: 'ask', path: ['v'] }];
+  await site.start(runOf(planOf(stepOf('ask'), stepOf('use', { require: ['ask'], maxFailures: 1, values }))));
+  await site.end();
+  expect(site.resultOf()?.steps[1]).toMatchObject({
+    done: ['web1', 'web3'],
+    leftOut: { web2: { cause: expect.stringContaining('too large or too deeply nested') as string } },
   });
 });

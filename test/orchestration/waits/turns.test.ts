@@ -4,10 +4,12 @@ import {
   missingKeys,
   nextInLine,
   releaseOf,
+  turnAdvice,
   turnsIn,
   turnTrouble,
   WaitGraph,
   whyNoTurn,
+  type TurnSeeker,
   type Waiter,
 } from '../../../src/orchestration/waits/index.ts';
 import type { Future } from '../../../src/protocol/index.ts';
@@ -221,4 +223,12 @@ describe('in words', () => {
     ]);
     expect(told[0]?.advice).toContain('Repair db1 and run it again');
   });
+});
+
+test.each([
+  ['20261224-0200-x41c0d', 'run futurestore plan resume 20261224-0200-x41c0d:'],
+  ['x\u001B[2J; reboot', 'run it again:'],
+])('the advice names the run %j of a node only if it can be one', (run, advice) => {
+  const seeker = { turn: 'etcd', node: 'db1', request: { atMost: 1, run, step: 'patch' } } as TurnSeeker;
+  expect(turnAdvice(seeker)).toContain(`Repair db1 and ${advice}`);
 });

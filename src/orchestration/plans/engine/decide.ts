@@ -62,6 +62,7 @@ export const decide = (facts: RunFacts, nowMs: number, heardSinceMs = 0): Decisi
   });
   if (state.problem !== undefined) return ended('failed', state.problem);
   if (state.steps.every(({ outcome }) => outcome !== undefined)) {
+    if (state.steps.some(hasShutOut)) return { orders: [], end: [], turns: [], result: unfinished(facts) };
     const failure = failureOf(state);
     return failure === undefined ? ended('ok') : ended('failed', failure);
   }
@@ -71,6 +72,9 @@ export const decide = (facts: RunFacts, nowMs: number, heardSinceMs = 0): Decisi
   if (nowMs >= startedAtMs + timeoutMs) return ended('timed_out', words.planTimedOut(timeoutMs));
   return next(facts, state, { nowMs, heardSinceMs });
 };
+
+const hasShutOut = ({ targets }: StepState): boolean =>
+  targets.list.some(({ reason }) => reason === words.windowClosed);
 
 /** Whoever has not begun before the window has closed is left out. That alone is no failure of the plan, but it is not ok either. */
 const unfinished = (facts: RunFacts): PlanResult => {
@@ -98,8 +102,11 @@ const failureOf = ({ steps }: RunState): string | undefined => {
 const openOrders = ({ orders }: RunFacts, planResult: PlanResult): readonly EndedOrder[] => {
   const result = resultAfter(planResult);
   const end: EndedOrder[] = [];
-  for (const [key, order] of orders)
-    if (order.result === undefined || order.mayGoOn === true) end.push({ key, result, unlessBegun: false });
+  for (const [key, order] of orders) {
+    if (order.result === undefined) end.push({ key, result, unlessBegun: false });
+    else if (order.mayGoOn === true)
+      end.push({ key, result: { ...result, wasLost: true }, unlessBegun: false });
+  }
   return end;
 };
 

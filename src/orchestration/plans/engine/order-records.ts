@@ -44,12 +44,13 @@ export class OrderRecords {
     const facts = { order: read.value, orderedAtMs };
     if (result === undefined) return facts;
     if (result.state === 'pending') return { ...facts, begunAtMs: result.changedAtMs };
+    const told = orderResultOf(result, read.value);
     return {
       ...facts,
       endedAtMs: result.changedAtMs,
-      result: orderResultOf(result, read.value),
-      // Whoever declares a future stays its producer.
-      ...(result.producer === orchestratorName && { neverBegun: true }),
+      result: told,
+      // Whoever declares a future stays its producer, unless it is rejected and settled again.
+      ...(result.producer === orchestratorName && told.wasLost !== true && { neverBegun: true }),
       ...(isLost(result) && { mayGoOn: true }),
     };
   }

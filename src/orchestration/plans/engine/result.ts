@@ -27,8 +27,11 @@ export const resumedRun = (run: PlanRun, id: string, { steps }: PlanResult): Pla
   const asked = new Set(
     run.plan.steps.flatMap(({ only = [], values = [] }) => [...only, ...values].map(({ step }) => step)),
   );
+  const repeated = new Set(
+    run.plan.steps.flatMap(({ name, repeatOnResume }) => (repeatOnResume === true ? name : [])),
+  );
   const done = steps
-    .filter(({ name }) => !asked.has(name))
+    .filter(({ name }) => !asked.has(name) && !repeated.has(name))
     .map((step) => [step.name, step.done.filter((node) => !repaired.has(node))] as const);
   // The window was that of the earlier run.
   const { untilMs: _, ...rest } = run;

@@ -97,8 +97,11 @@ export const placeIn = (step: Step, { atWork, failed }: Others, window?: ClosedW
   const concurrency = concurrencyOf(step);
   const { maxFailures = Infinity } = step;
   if (failed > maxFailures) return { kind: 'never', reason: words.tooManyFailed(maxFailures) };
-  if (isShutOut(step, window))
-    return { kind: window === 'closed' ? 'never' : 'later', reason: words.windowClosed };
+  if (isShutOut(step, window)) {
+    // A step that has failed anyway ends now, so that what makes up for it can begin.
+    const isOver = window === 'closed' || failed > (step.maxFailures ?? 0);
+    return { kind: isOver ? 'never' : 'later', reason: words.windowClosed };
+  }
   return atWork < concurrency ? now : { kind: 'later', reason: words.waitsForTurn(concurrency) };
 };
 

@@ -286,12 +286,14 @@ const workOf = (
   return { targets: new TargetStates(prepared, states), hasQueue, ...summary(step, states) };
 };
 
-/** Something happens in the step without anybody else: a node is at work or about to begin, or a person is asked. */
+/** Something happens in the step without anybody else: a node is at work, about to begin or in line for its turn, or a person is asked. */
 export const isUnderWay = ({ targets, asks, outcome }: StepState): boolean =>
   outcome === undefined &&
   (asks !== undefined ||
     targets.list.some(
-      (target) => target.outcome === undefined && (target.attempt > 0 || target.next !== undefined),
+      (target) =>
+        target.outcome === undefined &&
+        (target.attempt > 0 || target.next !== undefined || target.turn !== undefined),
     ));
 
 const toCome = waits(words.aboutToBegin);

@@ -50,7 +50,16 @@ export const failedComparison = (
   return undefined;
 };
 
-/** The work with the values in it. A text says which one is missing. */
+/** A node can say anything, and an order that can't be written would end the run for all. */
+const depthMax = 56;
+const lengthMax = 32 * 1024;
+
+const isTooDeep = (value: ParameterValue, levelsLeft: number): boolean =>
+  typeof value === 'object' &&
+  value !== null &&
+  (levelsLeft === 0 || Object.values(value).some((part: ParameterValue) => isTooDeep(part, levelsLeft - 1)));
+
+/** The work with the values in it. A text says which one is missing, or of no use. */
 export const withValues = (
   work: Work,
   { values = [] }: Step,
@@ -62,6 +71,8 @@ export const withValues = (
   for (const { parameter, ...path } of values) {
     const value = valueAt(earlier, path, node);
     if (value === undefined) return `step ${path.step} has said nothing for the parameter ${parameter}`;
+    if (isTooDeep(value, depthMax) || jsonText(value).length > lengthMax)
+      return `what step ${path.step} has said is too large or too deeply nested for the parameter ${parameter}`;
     found[parameter] = value;
   }
   if (work.kind === 'task') return { ...work, parameters: { ...work.parameters, ...found } };

@@ -3,7 +3,15 @@
  * `protocol/waiting/turns.ts`. So a target stands in the same line, and begins when the node has its turn.
  */
 import type { PlanTurn } from '../../../protocol/waiting/index.ts';
-import { hasTurn, inLine, isWaiting, nextInLine, whyNoTurn, type TurnSeeker } from '../../waits/index.ts';
+import {
+  hasTurn,
+  inLine,
+  isWaiting,
+  nextInLine,
+  turnTrouble,
+  whyNoTurn,
+  type TurnSeeker,
+} from '../../waits/index.ts';
 import { orderKey } from '../keys.ts';
 import { isOk } from '../order.ts';
 import type { Step, StepTurn } from '../plan.ts';
@@ -72,6 +80,12 @@ export const holdersFirst = <Target extends { readonly place: number }>(
   return [...targets.filter(isHolder), ...targets.filter((target) => !isHolder(target))];
 };
 
+/** A program of the node has got the turn by a limit that is less strict than the step's, and too many others are at work. */
+const isCrowded = (line: Line, seeker: TurnSeeker, { atMost }: StepTurn): boolean =>
+  seeker.plan === undefined &&
+  seeker.planRequest === undefined &&
+  line.filter((one) => one !== seeker && hasTurn(one) && turnTrouble(one) === undefined).length >= atMost;
+
 /** `state`: of a target that could begin, if it needed no turn. */
 export const inTurn = (facts: StateFacts, step: Step, node: string, state: TargetState): TargetState => {
   const turn = turnOfStep(facts, step);
@@ -89,6 +103,8 @@ export const inTurn = (facts: StateFacts, step: Step, node: string, state: Targe
     const { plan } = seeker;
     if (!mayUse(facts, step, seeker))
       return waits(words.waitsForTurnOf(turn.name, plan && words.turnUsedByPlan(plan)), 'held_up');
+    if (isCrowded(line, seeker, turn))
+      return waits(words.waitsForTurnOf(turn.name, words.turnIsCrowded(turn.atMost)), 'held_up');
     // The node has had an order in this turn, and has not begun. So it lets the others go first, and asks again.
     return plan !== undefined && line.some(isWaiting) ? waits(words.othersGoFirst) : state;
   }

@@ -109,3 +109,6 @@ export const orderDeleted = 'somebody has deleted the order';
 export const resultExpired = 'the result has expired';
 export const unreadable = (what: string, problem: string): string =>
   `the ${what} can not be read: ${problem}`;
+
+export const turnIsCrowded = (atMost: number): string =>
+  `others are at work in it, and this step allows only ${atMost} at a time`;

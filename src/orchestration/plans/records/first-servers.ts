@@ -6,10 +6,19 @@ import type { Plan, PlanRun, Step } from '../plan.ts';
 
 const knownKinds: ReadonlySet<string> = new Set(['apply', 'agent', 'restart', 'update', 'approve']);
 
-const isKnownStep = ({ work, check, reboot, turn, waitForAll, only, values }: Step): boolean =>
+const isKnownStep = ({
+  work,
+  check,
+  reboot,
+  turn,
+  waitForAll,
+  repeatOnResume,
+  only,
+  values,
+}: Step): boolean =>
   knownKinds.has(work.kind) &&
   knownKinds.has(check?.work.kind ?? 'apply') &&
-  [reboot, turn, waitForAll, only, values].every((word) => word === undefined);
+  [reboot, turn, waitForAll, repeatOnResume, only, values].every((word) => word === undefined);
 
 export const isKnownToFirstServers = ({ plan, untilMs }: PlanRun): boolean =>
   untilMs === undefined && plan.steps.every(isKnownStep);

@@ -289,6 +289,7 @@ function resultOf(place: string, json: Json): OrderResult {
     ...fields.given('exitCode', integerFrom(0)),
     ...fields.given('data', recordOf(dataOf)),
     ...fields.given('catalogs', listOf(catalogValuesOf)),
+    ...(fields.optional('wasLost', yesOrNoOf) === true && { wasLost: true }),
   };
 }
 

@@ -98,6 +98,7 @@ const step = onlyKnownFields((fields, place): Step => {
     ...fields.given('only', listOf(comparison)),
     ...fields.given('values', listOf(givenValue)),
     ...fields.given('waitForAll', yesOrNoOf),
+    ...fields.given('repeatOnResume', yesOrNoOf),
     ...fields.given('turn', turn),
     ...fields.given('concurrency', count),
     ...fields.given('reboot', reboot),

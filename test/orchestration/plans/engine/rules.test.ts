@@ -662,6 +662,38 @@ describe('a window', () => {
     });
   });
 
+  test('does not keep a step from making up for a failure while other nodes are shut out', () => {
+    const undo = stepOf('undo', { targets: ['web1'], when: [{ steps: ['web'], is: 'failed' }] });
+    const model = within(hourMs, stepOf('web', { concurrency: 1 }), undo);
+    model.go();
+    model.nowMs += hourMs - 1000;
+    model.begin('web1/web.1');
+    model.nowMs += 1000;
+    model.end('web1/web.1', 'failed', 'no');
+    expect(model.go()).toEqual(['web1/undo.1']);
+    model.end('web1/undo.1');
+    model.go();
+    expect(model.result).toMatchObject({ outcome: 'failed', isUnfinished: true });
+  });
+
+  test('that has closed is followed by a run that repeats the steps that say so', () => {
+    const model = within(
+      hourMs,
+      stepOf('healthy', { repeatOnResume: true }),
+      stepOf('web', { require: ['healthy'], waitForAll: true, concurrency: 1 }),
+    );
+    for (const order of model.go()) model.end(order);
+    for (const order of model.go()) model.end(order);
+    model.nowMs += hourMs;
+    model.go();
+    if (model.result === undefined) throw new Error('the run has not ended');
+    const again = new ModelRun(resumedRun(model.run, model.id, model.result));
+    const checks = again.go();
+    expect(checks).toEqual(['web1/healthy.1', 'web2/healthy.1', 'web3/healthy.1']);
+    for (const order of checks) again.end(order);
+    expect(again.go()).toEqual(['web2/web.1']);
+  });
+
   test('what has failed before is said first', () => {
     const model = within(hourMs, stepOf('web', { concurrency: 1 }));
     model.go();

@@ -155,6 +155,13 @@ describe('a plan', () => {
     ]);
   });
 
+  test('can be one that is repeated on resume', () => {
+    const { steps } = planOf({
+      release: 'steps: [{ name: healthy, apply: shop::check, targets: web1, repeat_on_resume: true }]',
+    });
+    expect(steps[0]?.repeatOnResume).toBe(true);
+  });
+
   test('needs all that a step must wait for on all nodes', () => {
     const steps = planOf({
       release: `
