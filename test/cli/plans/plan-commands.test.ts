@@ -217,7 +217,12 @@ describe('the plan patch', () => {
 
   test('is there without a file, one node at a time, and says what nodes must take', async () => {
     expect(await steps(['check=curl -fs localhost/health', 'packages=["openssl"]'])).toMatchObject([
-      { name: 'healthy', work: { command: 'curl -fs localhost/health' }, targets: ['db1', 'web1'] },
+      {
+        name: 'healthy',
+        work: { command: 'curl -fs localhost/health' },
+        targets: ['db1', 'web1'],
+        repeatOnResume: true,
+      },
       {
         // Not even one node begins before all are healthy.
         require: ['healthy'],
