@@ -90,8 +90,8 @@ export const orchestrationMutations: readonly Mutation[] = [
     name: 'lost-nodes-go-on',
     rule: 'With its run, the work of a node ends that counts as lost.',
     file: 'orchestration/plans/engine/decide.ts',
-    find: 'order.result === undefined || order.mayGoOn === true',
-    replace: 'order.result === undefined',
+    find: 'else if (order.mayGoOn === true)',
+    replace: 'else if (order.mayGoOn === true && key === "")',
   },
   {
     name: 'one-turn-too-many',
