@@ -155,11 +155,16 @@ export class PlanNodes {
     const child = spawn(
       process.execPath,
       [command, 'plan', 'run', file, ...words, '--profile', this.#cluster.path('admin.yaml')],
-      { stdio: ['ignore', this.#output, this.#output] },
+      { stdio: this.#output === 'inherit' ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe'] },
     );
+    let said = '';
+    for (const stream of [child.stdout, child.stderr])
+      stream?.on('data', (text: Buffer) => (said += text.toString()));
     const code = await new Promise<number | null>((ended) => child.once('close', ended));
     if (code !== exitCodes[expected])
-      throw new Error(`the plan ${plan} ended with exit code ${code} instead of ${exitCodes[expected]}`);
+      throw new Error(
+        `the plan ${plan} ended with exit code ${code} instead of ${exitCodes[expected]}\n${said}`,
+      );
   }
 
   /** Ends the services that the classes have started, by the process ids in their files. */

@@ -47,10 +47,24 @@ const isFree = (port: number): Promise<boolean> =>
     server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
   });
 
-/** A base port with all the ports of a cluster free behind it. */
+/** Listens there until this process ends. False if somebody else does. */
+const reserve = (port: number): Promise<boolean> =>
+  new Promise((resolve) => {
+    const server = createServer((socket) => socket.destroy()).unref();
+    server.once('error', () => resolve(false));
+    server.listen(port, '127.0.0.1', () => resolve(true));
+  });
+
+const rangePorts = 30;
+
+/**
+ * A base port with all the ports of a cluster free behind it. Some of them are used only minutes later, so the last port of the range
+ * tells other tests that it is taken.
+ */
 export const freeBasePort = async (): Promise<number> => {
   for (let attempt = 0; attempt < 50; attempt += 1) {
-    const base = 12_000 + Math.floor(Math.random() * 18_000);
+    const base = 12_000 + rangePorts * Math.floor(Math.random() * 600);
+    if (!(await reserve(base + rangePorts - 1))) continue;
     const ports = [0, 10, 20].flatMap((block) =>
       [0, 1, 2, 3, 4, 5, 6].map((offset) => base + block + offset),
     );
