@@ -61,12 +61,15 @@ export const decide = (facts: RunFacts, nowMs: number, heardSinceMs = 0): Decisi
     result: resultOf(state, outcome, cause),
   });
   if (state.problem !== undefined) return ended('failed', state.problem);
-  if (state.steps.every(({ outcome }) => outcome !== undefined)) {
-    if (state.steps.some(hasShutOut)) return { orders: [], end: [], turns: [], result: unfinished(facts) };
+  const hasClosed = nowMs >= (run.untilMs ?? Infinity);
+  if (
+    state.steps.every(({ outcome }) => outcome !== undefined) &&
+    !(hasClosed && state.steps.some(hasShutOut))
+  ) {
     const failure = failureOf(state);
     return failure === undefined ? ended('ok') : ended('failed', failure);
   }
-  if (nowMs >= (run.untilMs ?? Infinity) && !state.steps.some(isUnderWay))
+  if (hasClosed && !state.steps.some(isUnderWay))
     return { orders: [], end: [], turns: [], result: unfinished(facts) };
   const { timeoutMs } = run.plan;
   if (nowMs >= startedAtMs + timeoutMs) return ended('timed_out', words.planTimedOut(timeoutMs));
@@ -74,7 +77,7 @@ export const decide = (facts: RunFacts, nowMs: number, heardSinceMs = 0): Decisi
 };
 
 const hasShutOut = ({ targets }: StepState): boolean =>
-  targets.list.some(({ reason }) => reason === words.windowClosed);
+  targets.list.some(({ attempt, reason }) => attempt === 0 && reason === words.windowClosed);
 
 /** Whoever has not begun before the window has closed is left out. That alone is no failure of the plan, but it is not ok either. */
 const unfinished = (facts: RunFacts): PlanResult => {

@@ -589,6 +589,14 @@ describe('a window', () => {
     });
   });
 
+  test('is not closed by what a node says', () => {
+    const model = within(hourMs, stepOf('web'));
+    for (const order of model.go())
+      model.end(order, 'changed', 'it did not begin, because the window of the run has closed');
+    model.go();
+    expect(model.result).toMatchObject({ outcome: 'ok' });
+  });
+
   test('does not matter to a run that has ended before', () => {
     const model = within(hourMs, stepOf('web'));
     model.go();
