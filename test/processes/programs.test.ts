@@ -134,6 +134,20 @@ test('a command that is killed with its process is lost, and not run again', asy
   expect(readFileSync(begun, 'utf8').trim().split('\n')).toHaveLength(1);
 });
 
+test('output has all of an earlier step while a later one of the same node says nothing', async () => {
+  const go = cluster.path('go-later');
+  onTestFinished(() => writeFileSync(go, ''));
+  const steps = [
+    { name: 'long', command: 'seq 30000', targets: 'web1' },
+    { name: 'quiet', command: `touch ${go}.begun; until [ -e ${go} ]; do sleep 0.1; done`, targets: 'web1' },
+  ];
+  writeFileSync(cluster.path('two.yaml'), JSON.stringify({ steps }));
+  await futurestore('plan', 'run', 'two.yaml', '--no-wait');
+  await expect.poll(() => existsSync(`${go}.begun`)).toBe(true);
+  const { code, stdout } = await futurestore('output', 'two', '--timeout', '8s');
+  expect([code, stdout.slice(-12)]).toEqual([4, '29999\n30000\n']);
+});
+
 // Last, because it stops a relay.
 test('output prints what the other nodes keep if one is away, and does not succeed', async () => {
   const { stdout } = await futurestore('command', 'run', 'echo kept', '--nodes', 'web*');

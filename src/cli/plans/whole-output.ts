@@ -45,7 +45,6 @@ export const writeOutputs = async (
     attempt: number,
     from: number,
   ): Promise<OutputPart | undefined> => {
-    if (silent.has(node)) return undefined;
     const part = await reader.part(orderKey(node, address.run, `${step}.${attempt}`), from);
     if (part === undefined) silent.add(node);
     return part;
@@ -68,7 +67,7 @@ export const writeOutputs = async (
     await write(one, attempt + 1, await ask(one, attempt + 1, 0));
   };
   for (let at = 0; at < wanted.length; at += askedTogether) {
-    const some = wanted.slice(at, at + askedTogether);
+    const some = wanted.slice(at, at + askedTogether).filter(({ node }) => !silent.has(node));
     const firsts = await Promise.all(some.map(async (one) => [one, await ask(one, 1, 0)] as const));
     for (const [one, first] of firsts) await write(one, 1, first);
   }
