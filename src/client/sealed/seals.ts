@@ -114,10 +114,12 @@ export class Seals {
         const isSame = this.#isSame(present, operation, readers);
         const generation =
           isSame || present.state === 'pending' ? present.generation : present.generation + 1;
-        const ready = isSame ? present.value : undefined;
         const result = await port.write({
           ...operation,
-          value: ready ?? (await this.#seal(operation, generation, readers)),
+          value:
+            isSame && present.value !== undefined
+              ? present.value
+              : await this.#seal(operation, generation, readers),
           contentType: sealedContentType,
           sensitive: true,
           supersede: operation.supersede || misplaced !== undefined,
