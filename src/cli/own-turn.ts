@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { FutureRejectedError, takeTurn, textOf, type Turn, type TurnPort } from '../client/index.ts';
-import { FuturestoreError, limits } from '../protocol/index.ts';
+import { FuturestoreError, limits, timerMsMax } from '../protocol/index.ts';
 import { turnWhyKey } from '../protocol/waiting/index.ts';
 import type { CommandEnvironment, VerbClient } from './environment.ts';
 import { EndedWith, exitCodes } from './exit-codes.ts';
@@ -27,9 +27,6 @@ const askMs = 30_000;
 const whyEachMs = 10_000;
 const checkEachMs = 2000;
 const checkMsMin = 5000;
-
-/** A longer timer would fire at once. 24 days are as good as no limit. */
-const timerMsMax = 2 ** 31 - 1;
 
 /** Not `AbortSignal.timeout`: Node.js 20 collects one as garbage if only `AbortSignal.any` has it. */
 const after = (ms: number): AbortSignal => {

@@ -1,5 +1,6 @@
 /** Runs all deadlines of a client on one timer. They are in a binary heap, and each item knows its place in it. */
 import { strict as assert } from 'node:assert';
+import { timerMsMax } from '../protocol/index.ts';
 import type { ClientEnvironment, TimerHandle } from './environment.ts';
 
 /** An item with a deadline. While it is in the heap, only the heap sets `dueAtMs` and `heapIndex`; outside, the index is -1. */
@@ -8,9 +9,6 @@ export interface Timed {
   heapIndex: number;
   due(nowMs: number): void;
 }
-
-/** The longest delay of a JavaScript timer. Longer waits use several. */
-const timerDelayMsMax = 2 ** 31 - 1;
 
 export class Timers {
   readonly #environment: ClientEnvironment;
@@ -77,7 +75,7 @@ export class Timers {
     this.#disarm();
     this.#armedAtMs = first.dueAtMs;
     const delayMs = Math.max(0, Math.ceil(first.dueAtMs - this.#environment.now()));
-    this.#handle = this.#environment.setTimer(Math.min(delayMs, timerDelayMsMax), this.#fire);
+    this.#handle = this.#environment.setTimer(Math.min(delayMs, timerMsMax), this.#fire);
   }
 
   #disarm(): void {

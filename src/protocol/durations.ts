@@ -2,6 +2,9 @@ import assert from 'node:assert/strict';
 import { millisecondsIn } from './scopes/index.ts';
 import { limits } from './futures.ts';
 
+/** The longest delay of a JavaScript timer, 24.8 days. A longer one fires at once. */
+export const timerMsMax = 2 ** 31 - 1;
+
 /** Largest first, for formatting. */
 const units = [
   ['d', 24 * 3600 * 1000],

@@ -1,7 +1,6 @@
-/** The longest delay of a JavaScript timer, 24.8 days. A longer wait ends only when the caller hangs up. */
-const timerMsMax = 2 ** 31 - 1;
+import { timerMsMax } from '../protocol/index.ts';
 
-/** Calls back after this time. Returns a function that cancels it. */
+/** Calls back after this time, or never if no timer lasts so long. Returns a function that cancels it. */
 export const after = (ms: number, callback: () => void): (() => void) => {
   if (ms > timerMsMax) return () => undefined;
   const timer = setTimeout(callback, ms);

@@ -8,6 +8,7 @@ import {
   resultKeyOfRun,
   runPartOf,
 } from '../plans/index.ts';
+import { timerMsMax } from '../../protocol/index.ts';
 import type { AnswerBody, Change, Future, Operation } from '../../protocol/index.ts';
 import type { Policies } from '../../protocol/scopes/index.ts';
 import { turnPartOf, turnPatterns, type PlanTurn } from '../../protocol/waiting/index.ts';
@@ -189,7 +190,7 @@ export class PlanRuns implements Work {
       this.#decideSoon();
       return;
     }
-    const timer = this.#options.setTimer(Math.min(delayMs, longestTimerMs), () => {
+    const timer = this.#options.setTimer(Math.min(delayMs, timerMsMax), () => {
       this.#alarms.delete(run);
       this.#isClockOld = true;
       this.#due.add(run);
@@ -280,6 +281,3 @@ class Hearing {
     return this.#sinceMs;
   }
 }
-
-/** A longer one would fire at once. */
-const longestTimerMs = 2 ** 31 - 1;
