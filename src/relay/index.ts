@@ -23,7 +23,7 @@ export type { MachineClock } from './clock.ts';
 export { relayLimits } from './limits.ts';
 export type { RelayLimits } from './limits.ts';
 export type { RelayLogger } from './uplink.ts';
-export type { NodeOptions } from './orders/orders.ts';
+export type { NodeOptions } from './orders/order-parts.ts';
 export type { Versions } from './orders/updates.ts';
 export { encryptCatalog } from './orders/encrypted-catalogs.ts';
 export { puppetErrorsIn } from './orders/puppet-outcome.ts';

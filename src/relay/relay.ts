@@ -15,7 +15,7 @@ import type { RelayLimits } from './limits.ts';
 import { RelayMetrics } from './metrics.ts';
 import type { RelayCertificate } from './metrics.ts';
 import { Orders } from './orders/orders.ts';
-import type { NodeOptions } from './orders/orders.ts';
+import type { NodeOptions } from './orders/order-parts.ts';
 import { Promises } from './promises.ts';
 import { Reads } from './reads.ts';
 import { Sender } from './sender.ts';

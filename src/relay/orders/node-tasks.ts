@@ -13,6 +13,7 @@ import type { TaskAnswer } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { PuppetServer } from './puppet-server.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
+import type { OrderSettings } from './settings.ts';
 import { TaskLibrary } from './task-library.ts';
 
 export class NodeTasks {
@@ -94,3 +95,10 @@ export class TaskQuestions {
     );
   }
 }
+
+/** Where this node has its modules. The settings of the relay go before those of Puppet. */
+export const modulePath = (
+  settings: OrderSettings | undefined,
+  site: PuppetSettings | undefined,
+): readonly string[] =>
+  (settings?.modulepath ?? site?.modulepath ?? '').split(':').filter((directory) => directory !== '');

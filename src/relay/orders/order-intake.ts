@@ -1,0 +1,184 @@
+/**
+ * Takes the orders of this node, one at a time: first those that an earlier process has left, then the oldest. Each is refused or claimed.
+ *
+ * An order is carried out once. Its record is on disk before its result is declared, and again before its process begins. So a relay
+ * that was killed finds the process again, or what that has left in its directory.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isProgram, jsonText, readOrder } from '../../orchestration/plans/index.ts';
+import type { Order, OrderResult } from '../../orchestration/plans/index.ts';
+import { until } from '../bell.ts';
+import { after } from '../timeouts.ts';
+import { isLocked } from './catalog-lock.ts';
+import { ClaimedOrders } from './claimed-orders.ts';
+import type { Begun, Group } from './claimed-orders.ts';
+import { checkOrder, notOwn } from './order-check.ts';
+import type { OrderParts } from './order-parts.ts';
+import { anotherRun } from './puppet-outcome.ts';
+import type { SeenOrder } from './seen-orders.ts';
+import { withShortCause } from './task.ts';
+
+const lookAgainMs = 100;
+const answerWithinMs = 5_000;
+/** Puppet needs a second to tell its settings. */
+const settingsWithinMs = 60_000;
+
+export class OrderIntake {
+  readonly #relay: OrderParts;
+  readonly #claimed: ClaimedOrders;
+
+  constructor(relay: OrderParts) {
+    this.#relay = relay;
+    this.#claimed = new ClaimedOrders(relay);
+  }
+
+  /** Ends only with an error, also when the relay stops. */
+  async work(): Promise<void> {
+    await this.#resume();
+    for (;;) {
+      const next = await until([this.#relay.changed], () => this.#open()[0], this.#relay.stopping);
+      await this.#take(next);
+    }
+  }
+
+  /** Those that nobody has begun, the oldest first. */
+  #open(): readonly SeenOrder[] {
+    return this.#relay.seen.open.filter(({ key }) => this.#relay.records.get(key) === undefined);
+  }
+
+  /** Goes on with what an earlier process has begun. */
+  async #resume(): Promise<void> {
+    const told = Promise.all(
+      this.#relay.records.open.map(async ([key, record]) => {
+        if (record.phase === 'ended')
+          await this.#claimed.tell(new Map([[key, record.revision]]), record.result);
+      }),
+    );
+    // Awaited below. An error in between must not leave it to nobody.
+    told.catch(() => undefined);
+    const groups = new Map<string, { readonly group: Group; readonly begun: Begun }>();
+    for (const [key, record] of this.#relay.records.open)
+      if (record.phase === 'begun') {
+        const { directory, revision } = record;
+        const { group } = groups.get(directory) ?? { group: new Map<string, number>() };
+        groups.set(directory, { group: group.set(key, revision), begun: record });
+      }
+    const strangers = this.#relay.strangers;
+    if (strangers === undefined) this.#relay.directories.removeOthers(new Set(groups.keys()));
+    for (const { group, begun } of groups.values())
+      // What is said there, of processes and directories, could be anybody's word.
+      if (strangers === undefined) await this.#claimed.goOn(group, begun);
+      else await this.#claimed.ended(group, { outcome: 'lost', cause: notOwn(strangers), runs: [] });
+    await this.#relay.connected();
+    for (const [key, record] of this.#relay.records.open) {
+      if (record.phase === 'restarting' && record.start !== this.#relay.start)
+        await this.#claimed.ended(
+          new Map([[key, record.revision]]),
+          record.update === undefined
+            ? { outcome: 'changed', runs: [] }
+            : this.#relay.updates.resultOf(record.update),
+        );
+      if (record.phase === 'claimed') await this.#takeAgain(key);
+    }
+    await told;
+  }
+
+  /** Its result may have been declared already, so it doesn't look open. */
+  async #takeAgain(key: string): Promise<void> {
+    const future = await this.#relay.uplink.client.get(key, { signal: this.#relay.stopping });
+    const read = future?.value === undefined ? undefined : readOrder(future.value);
+    if (read?.ok === true) await this.#take({ key, order: read.value });
+    else this.#relay.records.forget(key);
+  }
+
+  async #take({ key, order }: SeenOrder): Promise<void> {
+    const signal = this.#relay.stopping;
+    const clusterMs = await this.#relay.uplink.client.clock({ signal });
+    this.#relay.records.prune(Math.min(clusterMs, Date.now()), (old) => this.#relay.seen.has(old));
+    if (typeof order === 'string') {
+      await this.#refuse(key, 'failed', `${this.#relay.node()} cannot read the order: ${order}`);
+      return;
+    }
+    if (order.beginByMs < clusterMs) {
+      const cause = `${this.#relay.node()} was to begin by ${new Date(order.beginByMs).toISOString()}, and has learned of it later`;
+      await this.#refuse(key, 'timed_out', cause);
+      return;
+    }
+    const allowed = checkOrder(order, {
+      settings: this.#relay.settings,
+      strangers: this.#relay.strangers,
+      ownNames: this.#relay.ownNames,
+      node: this.#relay.node(),
+      nowMs: Math.max(clusterMs, Date.now()),
+      isUsed: (signature) => this.#relay.records.isUsed(signature),
+    });
+    if (typeof allowed === 'string') {
+      await this.#refuse(key, 'failed', allowed);
+      return;
+    }
+    if (order.work.kind === 'reboot' && !order.noop && !(await this.#isQuiet(key, order, clusterMs))) return;
+    const group = await this.#claim(key, order, clusterMs);
+    if (group.size > 0) await this.#claimed.begin(group, order, allowed);
+  }
+
+  /**
+   * Waits for the end of a run of Puppet before the machine is restarted. Not after the beginning of the order: from then on, the machine
+   * has only the time to come back. False: the order has been answered.
+   */
+  async #isQuiet(key: string, { beginByMs }: Order, clusterMs: number): Promise<boolean> {
+    const signal = this.#relay.stopping;
+    // Soon enough for the answer to arrive before others say that the node has not begun.
+    const endMs = performance.now() + beginByMs - clusterMs - answerWithinMs;
+    const late = new AbortController();
+    const inTime = after(settingsWithinMs, () => late.abort());
+    const site = await this.#relay.puppet.settings(AbortSignal.any([signal, late.signal])).finally(inTime);
+    if (site === undefined) return true;
+    while (isLocked(site.agent_catalog_run_lockfile)) {
+      if (!this.#relay.seen.isWanted(key)) return true;
+      if (performance.now() > endMs) {
+        await this.#refuse(key, 'timed_out', `${this.#relay.node()} was not restarted: ${anotherRun}`);
+        return false;
+      }
+      await sleep(lookAgainMs, undefined, { signal });
+    }
+    return true;
+  }
+
+  async #refuse(key: string, outcome: OrderResult['outcome'], why: string): Promise<void> {
+    const { cause } = withShortCause({ cause: why });
+    this.#relay.logger.warn({ order: key, cause }, 'an order is not carried out');
+    await this.#relay.results.refuse(key, outcome, cause);
+    this.#relay.records.set(key, { phase: 'done' });
+  }
+
+  /**
+   * Declares the results of the order and of the equal ones that directly follow it. Leaves out those that were cancelled meanwhile.
+   * An equal one behind another order has to wait for that one, which may undo what this one does. Only Puppet and services are the same
+   * after one run as after two.
+   */
+  async #claim(first: string, order: Order, clusterMs: number): Promise<Group> {
+    const keys = new Set([first]);
+    for (const { key, order: next } of this.#open()) {
+      if (typeof next === 'string' || isProgram(order) || !isSame(order, next) || next.beginByMs < clusterMs)
+        break;
+      keys.add(key);
+    }
+    const claimedBefore = new Set([...keys].filter((key) => this.#relay.records.get(key) !== undefined));
+    for (const key of keys) this.#relay.records.set(key, { phase: 'claimed' }, order.beginByMs);
+    await this.#relay.records.synced();
+    const group: Group = new Map();
+    for (const key of keys) {
+      const revision = await this.#relay.results.declare(key, {
+        isAgain: claimedBefore.has(key),
+        // A machine may be away for longer than the session of its relay lasts.
+        tied: order.work.kind !== 'reboot',
+      });
+      if (revision === undefined) this.#relay.records.set(key, { phase: 'done' });
+      else group.set(key, revision);
+    }
+    return group;
+  }
+}
+
+const isSame = (one: Order, other: Order): boolean =>
+  jsonText([one.work, one.noop, one.timeoutMs]) === jsonText([other.work, other.noop, other.timeoutMs]);
