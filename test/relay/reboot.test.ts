@@ -2,14 +2,14 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { orderResultKey } from '../../src/orchestration/plans/index.ts';
 import type { RebootWork } from '../../src/orchestration/plans/index.ts';
 import type { RelayOptions } from '../../src/relay/index.ts';
 import { carryOut } from '../../src/relay/orders/carry-out.ts';
 import { rebootCommand } from '../../src/relay/orders/reboot.ts';
 import { Node } from './support/orders.ts';
-import { Site } from './support/site.ts';
+import { eventually, Site } from './support/site.ts';
 
 const reboot: RebootWork = { kind: 'reboot', backWithinMs: 600_000 };
 
@@ -102,6 +102,22 @@ describe('a node that is to restart', () => {
     expect(await stateOf(orderResultKey(last))).toBeUndefined();
     end();
     await expect.poll(asked).toBe('reboot --message=last\n');
+  });
+
+  test('gives up on a Puppet that does not tell where its lock is, so that the order can be answered', async () => {
+    node.hesitate();
+    await site.relay(options());
+    const timers = vi.spyOn(globalThis, 'setTimeout');
+    const order = await node.give(reboot);
+    const minutes = (): (() => void)[] =>
+      timers.mock.calls.flatMap(([over, ms]) => (ms === 60_000 ? [over] : []));
+    await eventually('the relay waits for Puppet', () => minutes().length > 0);
+    expect(await stateOf(orderResultKey(order))).toBeUndefined();
+    for (const over of minutes()) over();
+    timers.mockRestore();
+    await expect.poll(() => stateOf(orderResultKey(order))).toBe('pending');
+    node.tell();
+    await expect.poll(asked).toBe('reboot --message=Futurestore: a test\n');
   });
 
   test('waits for a program that inhibits it, such as apt while it installs', async () => {
