@@ -180,6 +180,15 @@ describe('task', () => {
     expect(cluster.matching('plans/**')).toEqual([]);
   });
 
+  test('run refuses more than a node would read, before anything is sent', async () => {
+    const cluster = new FakeCluster({ web1: willing });
+    const password = `password=${'x'.repeat(16 * 1024 * 1024)}`;
+    const line = ['task', 'run', 'package', 'action=status', password, '--nodes', 'web1'];
+    const { code, stderr } = await runCommand(line, { ...inModules(), client: cluster.client });
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/parameters of package have more than 16/)]);
+    expect(cluster.matching('shared/**')).toEqual([]);
+  });
+
   test('a node that does not say in time which tasks it has is not the only suspect', async () => {
     const client = {
       batch: () => Promise.resolve({ results: [] }),
