@@ -13,9 +13,10 @@ import {
 } from '../protocol/waiting/index.ts';
 import type { WaitingRecord } from '../protocol/waiting/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
-import type { Operation } from '../protocol/index.ts';
+import type { Operation, Preconditions } from '../protocol/index.ts';
 import type { ProcessId } from './orders/processes.ts';
 import type { Promises } from './promises.ts';
+import type { WriteQueue } from './write-queue.ts';
 
 interface Lifeline {
   /** The pending futures that end with the program. */
@@ -35,11 +36,18 @@ const removalOf = (record: string): readonly Operation[] => [
   deleteOperation(verdictKey(record)),
 ];
 
-const lostOperation = (key: string, ifRevision?: number): Operation =>
+const lostOperation = (key: string, conditions: Preconditions = {}): Operation =>
   rejectOperation(key, {
     code: 'PRODUCER_LOST',
     message: 'The program that had announced it has ended.',
-    ...(ifRevision !== undefined && { ifRevision }),
+    ...conditions,
+  });
+
+/** What the policies refuse would be refused again, so it is no reason to try again. */
+const unlessDenied = <T>(asked: Promise<T>): Promise<T | 'denied'> =>
+  asked.catch((error: unknown) => {
+    if (error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED') return 'denied';
+    throw error;
   });
 
 const nameOf = (principal: string): string => principal.slice(principal.indexOf(':') + 1);
@@ -80,19 +88,26 @@ export class Lifelines {
    */
   async watchEarlier(
     uplink: { readonly client: Pick<Client, 'clock' | 'state' | 'get'> },
+    queue: Pick<WriteQueue, 'drained'>,
     signal: AbortSignal,
   ): Promise<void> {
     await this.#promises.watch(async (keys) => {
+      // The program's last writes may still wait there.
+      await queue.drained(signal);
       const { client } = uplink;
       // Waits for a connection.
       await client.clock({ signal });
       const { state } = client;
       const principal = state.kind === 'connected' ? state.server.principal : undefined;
       for (const key of keys) {
-        const future = await client.get(key, { signal });
+        const future = await unlessDenied(client.get(key, { signal }));
         // It may have been settled in the meantime, and perhaps been announced again by somebody else.
-        if (future?.state === 'pending' && future.producer === principal)
-          await this.#write([lostOperation(key, future.revision)], signal);
+        const isOwed = future === 'denied' || (future?.state === 'pending' && future.producer === principal);
+        if (!isOwed || !keys.has(key)) continue;
+        const conditions = future === 'denied' ? {} : { ifRevision: future.revision };
+        await unlessDenied(this.#write([lostOperation(key, conditions)], signal));
+        // If a later key fails, this one must not be rejected a second time.
+        this.#promises.settled(key);
       }
     }, signal);
   }

@@ -88,14 +88,14 @@ export class Promises {
 
   /**
    * Watches the programs of earlier processes. Done when none is left. `lost`: one has died, and owed these keys. If that fails, it is called
-   * again.
+   * again. A key leaves the set when it is settled, or when another program takes it over.
    */
-  async watch(lost: (keys: readonly string[]) => Promise<void>, signal: AbortSignal): Promise<void> {
+  async watch(lost: (keys: ReadonlySet<string>) => Promise<void>, signal: AbortSignal): Promise<void> {
     while (this.#earlier.size > 0 && !signal.aborted) {
       for (const [id, { program, keys }] of this.#earlier) {
         const fate = keys.size === 0 ? 'unknown' : this.#fateOf(program);
         if (fate === 'alive') continue;
-        const isTold = fate === 'unknown' || (await succeeds(lost([...keys])));
+        const isTold = fate === 'unknown' || (await succeeds(lost(keys)));
         if (isTold && !signal.aborted) this.end(id, keys);
       }
       await sleep(lookMs, undefined, { signal }).catch(() => undefined);

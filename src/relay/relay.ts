@@ -130,7 +130,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
     // Without the right to write such records there are none.
     logger.debug({ err: error }, 'old waiting records were not looked for');
   });
-  void lifelines.watchEarlier(uplink, running.stopping.signal);
+  void lifelines.watchEarlier(uplink, queue, running.stopping.signal);
   const watches = { most: limits.watchesMax, taken: 0 };
   const metrics = new RelayMetrics({
     version: options.version,

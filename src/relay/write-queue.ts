@@ -174,6 +174,12 @@ export class WriteQueue {
     return until([this.changed], () => this.outcome(id), signal);
   }
 
+  /** Done when all writes that were accepted so far have ended. Rejects with the signal's reason. */
+  async drained(signal: AbortSignal): Promise<void> {
+    const next = this.#next;
+    await until([this.changed], () => ((this.first?.id ?? next) >= next ? true : undefined), signal);
+  }
+
   /** Milliseconds since the write was accepted, by the clocks of this machine. */
   ageMs({ acceptedAt }: Entry): number {
     const now = this.#clock.moment();

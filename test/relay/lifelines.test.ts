@@ -213,6 +213,49 @@ describe('a program with a lifeline', () => {
     await eventually('b is rejected', async () => (await stateOf('nodes/b')) === 'PRODUCER_LOST');
   });
 
+  describe('that has died with its machine', () => {
+    const reboot = async (): Promise<void> => {
+      await relay.close();
+      site.machine.bootId = 'boot-2';
+      relay = await site.relay();
+    };
+
+    test('loses also what still waited in the queue', async () => {
+      const { lifeline } = await startProgram();
+      await site.away();
+      await relay.connected(false);
+      for (let n = 0; n < 20; n++)
+        await relay.post('/v1/resolve', { key: `nodes/${n}`, value: 'v', wait: 'queued' });
+      await relay.post('/v1/declare', { key: 'nodes/a', lifeline, wait: 'queued' });
+      await reboot();
+      await site.back();
+      await eventually('a is rejected', async () => (await stateOf('nodes/a')) === 'PRODUCER_LOST');
+    });
+
+    test('does not take with it what the next program has announced before a server was reached', async () => {
+      const { lifeline } = await startProgram();
+      for (const key of ['nodes/a', 'nodes/b']) await relay.post('/v1/declare', { key, lifeline });
+      await site.away();
+      await reboot();
+      const { lifeline: next } = await startProgram();
+      await relay.post('/v1/declare', { key: 'nodes/a', lifeline: next, wait: 'queued' });
+      await site.back();
+      await eventually('b is rejected', async () => (await stateOf('nodes/b')) === 'PRODUCER_LOST');
+      expect(await stateOf('nodes/a')).toBe('pending');
+    });
+
+    test('loses the other keys too, if one must not be read or rejected', async () => {
+      const { lifeline } = await startProgram();
+      for (const key of ['awaited/a', 'nodes/web1/runs/1', 'nodes/z'])
+        await relay.post('/v1/declare', { key, lifeline });
+      await reboot();
+      await eventually('z is rejected', async () => (await stateOf('nodes/z')) === 'PRODUCER_LOST');
+      expect(await relay.post('/v1/await', { keys: ['nodes/web1/runs/1'] })).toMatchObject({
+        body: { error: { details: { code: 'PRODUCER_LOST' } } },
+      });
+    });
+  });
+
   test('has died if the machine was started again', async () => {
     const { lifeline } = await startProgram();
     for (const key of ['nodes/a', 'nodes/b', 'nodes/c']) await relay.post('/v1/declare', { key, lifeline });
