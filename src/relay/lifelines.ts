@@ -16,17 +16,33 @@ import { FuturestoreError } from '../protocol/index.ts';
 import type { Operation, Preconditions } from '../protocol/index.ts';
 import type { ProcessId } from './orders/processes.ts';
 import type { Promises } from './promises.ts';
-import type { WriteQueue } from './write-queue.ts';
+import type { Outcome, WriteQueue } from './write-queue.ts';
+
+/** A key that a program has announced. Only the outcomes of writes tell whether it owes it, since the servers may refuse each. */
+interface Promised {
+  isOwed: boolean;
+  /** Undefined if the servers have not told it. */
+  generation: number | undefined;
+  /** The last write of the key, until it has ended. */
+  underWay: { readonly declares: boolean; readonly ended: Promise<void> } | undefined;
+}
 
 interface Lifeline {
   /** The pending futures that end with the program. */
-  readonly keys: Set<string>;
+  readonly keys: Map<string, Promised>;
   /** The keys of its waiting records. */
   readonly records: Set<string>;
 }
 
 /** Puts writes into the relay's queue, which sends them in order. Resolves when the last one has happened. */
 export type QueueWrites = (operations: readonly Operation[], signal?: AbortSignal) => Promise<void>;
+
+/** Waits for the outcome of a write. Undefined if the queue has not taken it. */
+type Ending = () => Promise<Outcome | undefined>;
+
+/** The write has certainly not happened. */
+const isRefused = (outcome: Outcome | undefined): boolean =>
+  outcome === undefined || (outcome.state === 'failed' && outcome.error.code !== 'OUTCOME_UNKNOWN');
 
 /** Tells the records of relays from those of programs with the same identity. */
 const recordPrefix = 'relay-';
@@ -115,7 +131,7 @@ export class Lifelines {
   /** Returns the name by which the program's requests refer to it. */
   open(): string {
     const id = randomBytes(8).toString('hex');
-    this.#held.set(id, { keys: new Set(), records: new Set() });
+    this.#held.set(id, { keys: new Map(), records: new Set() });
     this.#promises.begin(id);
     return id;
   }
@@ -125,10 +141,19 @@ export class Lifelines {
     if (this.#held.has(id)) this.#promises.begin(id, holder);
   }
 
-  /** The program has announced a future, which is to end with it. */
-  declared(id: string, key: string): void {
-    this.#get(id).keys.add(key);
+  /** The program announces a future, which is to end with it. Call it before the write is on disk: the program may die meanwhile. */
+  declaring(id: string, key: string, ending: Ending): void {
+    const { keys } = this.#get(id);
+    if (!keys.has(key)) keys.set(key, { isOwed: false, generation: undefined, underWay: undefined });
     this.#promises.add(id, key);
+    this.#follow(id, key, true, ending);
+  }
+
+  /** A write is to settle or delete the key. */
+  settling(key: string, ending: Ending): void {
+    for (const id of this.#held.keys()) this.#follow(id, key, false, ending);
+    if (!this.#promises.isOwedFromEarlier(key)) return;
+    void ending().then((outcome) => isRefused(outcome) || this.#promises.settled(key));
   }
 
   /** A future was settled or deleted through this relay. */
@@ -179,7 +204,7 @@ export class Lifelines {
   release(id: string): void {
     if (this.#promises.release(id)) return;
     const { keys } = this.#get(id);
-    for (const key of keys) this.#promises.remove(id, key);
+    for (const key of keys.keys()) this.#promises.remove(id, key);
     keys.clear();
   }
 
@@ -190,7 +215,7 @@ export class Lifelines {
   async stop(): Promise<void> {
     const records = [...this.#held.values()].flatMap((lifeline) => [...lifeline.records]);
     this.#held.clear();
-    await this.#end([], records);
+    await Promise.all(records.map((record) => this.#queue(removalOf(record))));
   }
 
   /** The connection is closed. */
@@ -198,15 +223,56 @@ export class Lifelines {
     const lifeline = this.#held.get(id);
     if (lifeline === undefined) return;
     this.#held.delete(id);
-    await this.#end([...lifeline.keys], [...lifeline.records]);
-    this.#promises.end(id, lifeline.keys);
+    const { keys, records } = lifeline;
+    await Promise.all([
+      ...[...keys].map(([key, promised]) => this.#reject(key, promised)),
+      ...[...records].map((record) => this.#queue(removalOf(record))),
+    ]);
+    this.#promises.end(id, keys.keys());
+  }
+
+  /** Notes the outcome of a write, if the program has announced its key. */
+  #follow(id: string, key: string, declares: boolean, ending: Ending): void {
+    const { keys } = this.#get(id);
+    const promised = keys.get(key);
+    if (promised === undefined) return;
+    const before = promised.underWay;
+    const note = async (): Promise<void> => {
+      // A write that the queue does not take has its end before earlier ones.
+      const [outcome] = await Promise.all([ending(), before?.ended]);
+      if (!isRefused(outcome)) {
+        promised.isOwed = declares;
+        promised.generation = outcome?.state === 'committed' ? outcome.result.generation : undefined;
+      }
+      if (promised.underWay !== underWay) return;
+      promised.underWay = undefined;
+      if (promised.isOwed || keys.get(key) !== promised) return;
+      keys.delete(key);
+      this.#promises.remove(id, key);
+    };
+    const underWay = { declares, ended: note() };
+    promised.underWay = underWay;
+  }
+
+  async #reject(key: string, promised: Promised): Promise<void> {
+    const { underWay } = promised;
+    if (underWay?.declares === true) {
+      // At once, so that it comes before the writes of the next program.
+      await this.#queue([lostOperation(key)]);
+      return;
+    }
+    if (underWay !== undefined) {
+      await underWay.ended;
+      const isTakenOver = [...this.#held.values()].some(({ keys }) => keys.has(key));
+      if (isTakenOver) return;
+    }
+    const { isOwed, generation: ifGeneration } = promised;
+    if (isOwed) await this.#queue([lostOperation(key, ifGeneration === undefined ? {} : { ifGeneration })]);
   }
 
   /** It is enough that the queue has the writes. */
-  async #end(keys: readonly string[], records: readonly string[]): Promise<void> {
-    const rejections = keys.map((key) => [lostOperation(key)]);
-    const writes = [...rejections, ...records.map(removalOf)];
-    await Promise.allSettled(writes.map((operations) => this.#write(operations, AbortSignal.abort())));
+  async #queue(operations: readonly Operation[]): Promise<void> {
+    await this.#write(operations, AbortSignal.abort()).catch(() => undefined);
   }
 
   #get(id: string): Lifeline {

@@ -67,6 +67,11 @@ export class Promises {
     this.#state.remove(`${keyPrefix}${id}/${key}`);
   }
 
+  /** Whether a program has promised the key to an earlier process of the relay. */
+  isOwedFromEarlier(key: string): boolean {
+    return [...this.#earlier.values()].some(({ keys }) => keys.has(key));
+  }
+
   /** The key was settled or deleted: whoever has promised it owes it no more. */
   settled(key: string): void {
     for (const [id, { keys }] of this.#earlier) if (keys.has(key)) this.remove(id, key);

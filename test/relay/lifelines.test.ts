@@ -3,11 +3,11 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import type { IncomingMessage } from 'node:http';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { Lifelines } from '../../src/relay/lifelines.ts';
 import { Promises } from '../../src/relay/promises.ts';
-import type { StateDirectory } from '../../src/relay/state-directory.ts';
+import { StateDirectory } from '../../src/relay/state-directory.ts';
 import { readFileIfThere } from '../../src/relay/orders/task.ts';
 import { eventually, Site, type RunningRelay } from './support/site.ts';
 
@@ -55,6 +55,21 @@ const stateOf = async (key: string): Promise<string> => {
   return rejection?.code ?? state;
 };
 
+/** The disk is so slow with the request's write that the relay sees the program die first. */
+const dyingDuringSync = async (die: () => void, request: () => Promise<unknown>): Promise<void> => {
+  const closed = vi.spyOn(Lifelines.prototype, 'closed');
+  const synced = vi.spyOn(StateDirectory.prototype, 'synced');
+  let slow: Promise<void> | undefined;
+  synced.mockImplementation(() => {
+    die();
+    slow ??= eventually('the death is seen', () => closed.mock.calls.length > 0);
+    return slow;
+  });
+  await request();
+  synced.mockRestore();
+  closed.mockRestore();
+};
+
 describe('a program with a lifeline', () => {
   test('loses what it has announced and not settled when it dies', async () => {
     const { lifeline, die } = await startProgram();
@@ -66,6 +81,52 @@ describe('a program with a lifeline', () => {
     expect([await stateOf('nodes/a'), await stateOf('nodes/other')]).toEqual(['resolved', 'pending']);
     expect(await relay.post('/v1/declare', { key: 'nodes/c', lifeline })).toMatchObject({ status: 404 });
     expect(await stateOf('nodes/c')).toBe('absent');
+  });
+
+  test('still owes a value after a write of it was refused', async () => {
+    const { lifeline, die } = await startProgram();
+    await relay.post('/v1/declare', { key: 'nodes/a', lifeline });
+    const refused = await relay.post('/v1/resolve', { key: 'nodes/a', value: 'v', if_absent: true });
+    expect(refused).toMatchObject({ status: 409 });
+    die();
+    await eventually('a is rejected', async () => (await stateOf('nodes/a')) === 'PRODUCER_LOST');
+  });
+
+  test('still owes a value whose queued write is refused after its death', async () => {
+    const { lifeline, die } = await startProgram();
+    for (const key of ['nodes/a', 'nodes/b', 'nodes/c']) await relay.post('/v1/declare', { key, lifeline });
+    await site.away();
+    await relay.connected(false);
+    await relay.post('/v1/reject', { key: 'nodes/a', code: 'OWN', wait: 'queued' });
+    await relay.post('/v1/resolve', { key: 'nodes/b', value: 'v', if_absent: true, wait: 'queued' });
+    die();
+    await eventually('c will be rejected', async () => (await relay.status()).queue.entries === 3);
+    await site.back();
+    await eventually('b is rejected', async () => (await stateOf('nodes/b')) === 'PRODUCER_LOST');
+    expect(await stateOf('nodes/a')).toBe('OWN');
+  });
+
+  test('takes nothing with it that is not its own', async () => {
+    const { lifeline, die } = await startProgram();
+    const other = site.connect(await site.certificateOf('web2'));
+    await other.declare('nodes/taken');
+    const refused = await relay.post('/v1/declare', { key: 'nodes/taken', lifeline, if_absent: true });
+    expect(refused).toMatchObject({ status: 409 });
+    const keys = ['nodes/deleted', 'nodes/renewed', 'nodes/own'];
+    for (const key of keys) await relay.post('/v1/declare', { key, lifeline });
+    await other.delete('nodes/deleted');
+    await other.resolve('nodes/renewed', 'v');
+    await other.declare('nodes/renewed', { renew: true });
+    die();
+    await eventually('its own is rejected', async () => (await stateOf('nodes/own')) === 'PRODUCER_LOST');
+    const states = await Promise.all(['nodes/taken', 'nodes/deleted', 'nodes/renewed'].map(stateOf));
+    expect(states).toEqual(['pending', 'absent', 'pending']);
+  });
+
+  test('loses what it announces in the moment of its death', async () => {
+    const { lifeline, die } = await startProgram();
+    await dyingDuringSync(die, () => relay.post('/v1/declare', { key: 'nodes/a', lifeline }));
+    await eventually('a is rejected', async () => (await stateOf('nodes/a')) === 'PRODUCER_LOST');
   });
 
   test('can leave it pending when it ends in order', async () => {

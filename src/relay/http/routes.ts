@@ -225,9 +225,16 @@ const write =
       return;
     }
     if (lifeline !== undefined) relay.lifelines.check(lifeline);
-    const id = await relay.queue.accept(operation, requestId);
-    if (lifeline !== undefined) relay.lifelines.declared(lifeline, operation.key);
-    else if (kind !== 'declare' && kind !== 'touch') relay.lifelines.settled(operation.key);
+    const accepted = relay.queue.accept(operation, requestId);
+    // Without the signal of the call: the outcome counts also when the program has hung up.
+    const ending = (): Promise<Outcome | undefined> =>
+      accepted.then(
+        (number) => relay.queue.settled(number, new AbortController().signal),
+        () => undefined,
+      );
+    if (lifeline !== undefined) relay.lifelines.declaring(lifeline, operation.key, ending);
+    else if (kind !== 'declare' && kind !== 'touch') relay.lifelines.settling(operation.key, ending);
+    const id = await accepted;
     const outcome = await outcomeOf(relay, call, id, timeoutMs, wait === 'queued');
     if (outcome?.state === 'committed') answerJson(call.response, 200, { result: committed(outcome) });
     else if (outcome !== undefined) throw outcome.error;
@@ -401,8 +408,8 @@ const lifeline = async (relay: Interface, call: Call): Promise<void> => {
   call.response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' });
   call.response.write(`${JSON.stringify({ lifeline: id })}\n`);
   await heldBy(shell, call.signal);
-  await lifelines.closed(id);
   call.response.end();
+  await lifelines.closed(id);
 };
 
 const release = async (relay: Interface, call: Call): Promise<void> => {
