@@ -115,8 +115,8 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   await sender.start();
   running.sender = sender;
   const write: QueueWrites = async (operations, signal = new AbortController().signal) => {
-    const ids: number[] = [];
-    for (const operation of operations) ids.push(await queue.accept(operation));
+    // All in one turn, so that no other write comes between them.
+    const ids = await Promise.all(operations.map((operation) => queue.accept(operation)));
     for (const id of ids) {
       const outcome = await queue.settled(id, signal);
       if (outcome.state === 'failed') throw outcome.error;

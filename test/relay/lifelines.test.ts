@@ -129,6 +129,14 @@ describe('a program with a lifeline', () => {
     await eventually('a is rejected', async () => (await stateOf('nodes/a')) === 'PRODUCER_LOST');
   });
 
+  test('leaves no record of what it begins to wait for in the moment of its death', async () => {
+    const { lifeline, die } = await startProgram();
+    const waiting = { lifeline, id: 'one', waits: [{ sets: [['nodes/x']] }] };
+    await dyingDuringSync(die, () => relay.post('/v1/waiting', waiting));
+    await relay.post('/v1/resolve', { key: 'nodes/later', value: 'v' });
+    expect(await stateOf('nodes/web1/waiting/relay-one')).toBe('absent');
+  });
+
   test('can leave it pending when it ends in order', async () => {
     const { lifeline, die } = await startProgram();
     const { lifeline: second, die: dieToo } = await startProgram();
