@@ -91,9 +91,10 @@ export class Lifelines {
     await client.clock();
     const { state } = client;
     if (state.kind !== 'connected') return;
-    for await (const { key } of client.listAll(waitingRecordKey(nameOf(state.server.principal), '*'))) {
+    const name = nameOf(state.server.principal);
+    for await (const { key } of client.listAll(waitingRecordKey(name, '*'))) {
       const isHeld = [...this.#held.values()].some(({ records }) => records.has(key));
-      if (key.includes(`/${recordPrefix}`) && !isHeld)
+      if (key.startsWith(waitingRecordKey(name, recordPrefix)) && !isHeld)
         await this.#write(removalOf(key)).catch(() => undefined);
     }
   }

@@ -203,6 +203,21 @@ describe('a program with a lifeline', () => {
     expect(await stateOf('nodes/web1/waiting/other')).toBe('resolved');
   });
 
+  test("keeps a record that is not the relay's, also on a node whose name begins like those", async () => {
+    const certificate = await site.certificateOf('relay-1');
+    const program = site.connect(certificate);
+    for (const id of ['own', 'relay-old']) await program.resolve(`nodes/relay-1/waiting/${id}`, '{}');
+    relay = await site.replaceRelay({
+      stateDirectory: `${site.directory}/other`,
+      makeClient: (options) => site.connect({ ...options, ...certificate }),
+    });
+    await eventually(
+      'the old record is gone',
+      async () => (await stateOf('nodes/relay-1/waiting/relay-old')) === 'absent',
+    );
+    expect(await stateOf('nodes/relay-1/waiting/own')).toBe('resolved');
+  });
+
   test('keeps the record that it writes while those of an earlier process are looked for', async () => {
     const written: string[] = [];
     const lifelines = new Lifelines(
