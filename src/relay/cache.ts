@@ -5,7 +5,7 @@
  * The cache gives out only what is certainly fresh. It cannot know whether a newer value exists: the follower knows for
  * which keys the cache is up to date.
  */
-import type { Future } from '../protocol/index.ts';
+import type { Future, Operation, OperationResult } from '../protocol/index.ts';
 import { Bell } from './bell.ts';
 import type { ClusterClock } from './clock.ts';
 import { futureFromRecord, futureToRecord } from './future-record.ts';
@@ -90,6 +90,16 @@ export class Cache {
       this.#state.put(prefix + future.key, futureToRecord(future));
     else if (before !== undefined) this.#state.remove(prefix + future.key);
     this.changed.ring();
+  }
+
+  /** A write of this relay was committed. A value that it has only renewed stays, with its earlier end. */
+  written(operation: Operation, result: OperationResult): void {
+    const before = this.#entries.get(operation.key);
+    if (before === undefined || before.revision >= result.revision) return;
+    const isReplaced = operation.kind === 'delete' || result.generation !== before.generation;
+    const ttlMs = 'ttlMs' in operation ? operation.ttlMs : undefined;
+    const mayEndSooner = (ttlMs ?? Infinity) < (before.expiresAtMs ?? Infinity) - before.changedAtMs;
+    if (isReplaced || mayEndSooner) this.forget(operation.key);
   }
 
   forget(key: string): void {

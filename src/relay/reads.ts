@@ -2,7 +2,7 @@
  * Answers reads of local programs. An await of a followed key is answered from the cache, which has its latest state.
  * All else is asked of the servers. While no server can be reached, fresh values come from the cache.
  */
-import { TimedOutError } from '../client/index.ts';
+import { FutureRejectedError, TimedOutError } from '../client/index.ts';
 import type { Alternatives, AwaitManyOptions, AwaitedAlternative, Client } from '../client/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Future } from '../protocol/index.ts';
@@ -236,8 +236,8 @@ export class Reads {
   }
 
   /**
-   * After a refusal, the cache must not give these values either, when no server can be reached later. Of followed keys
-   * the follower itself learns whether they are allowed.
+   * After a refusal or a rejection, the cache must not give these values either, when no server can be reached later.
+   * Of followed keys the follower itself learns both.
    */
   async #allowed<T>(keys: readonly string[], asked: Promise<T>): Promise<T> {
     try {
@@ -245,6 +245,8 @@ export class Reads {
     } catch (error) {
       if (error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED')
         for (const key of keys) if (!this.#follower.isSubscribed(key)) this.#cache.forget(key);
+      if (error instanceof FutureRejectedError && !this.#follower.isSubscribed(error.key))
+        this.#cache.forget(error.key);
       throw error;
     }
   }

@@ -99,6 +99,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   await cache.load();
   const queue = new WriteQueue(state, clock, limits);
   await queue.load();
+  queue.onCommitted = (operation, result) => cache.written(operation, result);
   const uplink = new Uplink({
     makeClient: options.makeClient,
     state,

@@ -97,6 +97,8 @@ export class WriteQueue {
   #next = 1;
   /** Called with the number of a write that finds the queue empty, to add records to its sync. */
   onFirst: (id: number) => void = () => undefined;
+  /** Called before any program learns of the result. */
+  onCommitted: (operation: Operation, result: Committed) => void = () => undefined;
   /** Rings when a write was accepted or has ended. */
   readonly changed = new Bell();
 
@@ -236,7 +238,10 @@ export class WriteQueue {
     const { id, operation, request } = entry;
     const { kind, key } = operation;
     const outcome: Outcome = { id, kind, key, ...(request !== undefined && { request }), ...how };
-    if (outcome.state === 'committed') this.#revision = outcome.result.revision;
+    if (outcome.state === 'committed') {
+      this.#revision = outcome.result.revision;
+      this.onCommitted(operation, outcome.result);
+    }
     this.#entries.delete(id);
     this.#bytes -= entry.bytes;
     this.#state.remove(entryPrefix + numberName(id));

@@ -149,6 +149,39 @@ describe('a value that was seen', () => {
     expect(await get(await restarted(relay), 'nodes/a')).toMatchObject(unreachable);
   });
 
+  test('is not given once this relay has replaced or deleted it, or has seen it rejected', async () => {
+    const relay = await site.relay();
+    await relay.connected();
+    const [same, ...changed] = ['nodes/same', 'nodes/a', 'nodes/b', 'nodes/c', 'nodes/d'] as const;
+    for (const key of [same, ...changed]) {
+      await relay.post('/v1/resolve', { key, value: 'old', ttl_ms: hourMs });
+      await get(relay, key);
+    }
+    await relay.post('/v1/resolve', { key: same, value: 'old', ttl_ms: hourMs });
+    await relay.post('/v1/resolve', { key: 'nodes/a', value: 'new', supersede: true });
+    await relay.post('/v1/delete', { key: 'nodes/b' });
+    await relay.post('/v1/declare', { key: 'nodes/c', renew: true });
+    await site.connect().reject('nodes/d', { supersede: true });
+    expect(await relay.post('/v1/await', { keys: ['nodes/d'] })).toMatchObject({ status: 424 });
+    await site.away();
+    await relay.connected(false);
+    const replies = await Promise.all(changed.map((key) => get(relay, key)));
+    expect(replies.map(({ status }) => status)).toEqual([503, 503, 503, 503]);
+    expect(await get(relay, same)).toMatchObject(fromCache('old'));
+  });
+
+  test('is not given beyond a TTL that this relay has set since', async () => {
+    const relay = await site.relay();
+    await relay.connected();
+    await relay.post('/v1/resolve', { key: 'nodes/a', value: 'one' });
+    await get(relay, 'nodes/a');
+    await relay.post('/v1/touch', { key: 'nodes/a', ttl_ms: hourMs });
+    await site.away();
+    await relay.connected(false);
+    site.passes(2 * hourMs);
+    expect(await get(relay, 'nodes/a')).toMatchObject(unreachable);
+  });
+
   test('is never a rejection while no server can be reached, since the producer may have tried again', async () => {
     const relay = await site.relay();
     await relay.connected();
