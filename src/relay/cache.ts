@@ -31,6 +31,8 @@ export class Cache {
   readonly #entries = new Map<string, Future>();
   #bytes = 0;
   #revision = 0;
+  /** Called with a key whose value had to make room for others. */
+  onPushedOut: (key: string) => void = () => undefined;
   readonly changed = new Bell();
 
   constructor(
@@ -129,6 +131,7 @@ export class Cache {
       if (this.#entries.size <= this.#entriesMax && this.#bytes <= this.#bytesMax) break;
       this.#drop(key);
       this.#state.remove(prefix + key);
+      this.onPushedOut(key);
     }
     return true;
   }

@@ -87,6 +87,17 @@ export class Follower {
     this.#makeRoom();
   }
 
+  /**
+   * The cache has lost the key's value, and a subscription sends none twice. So the key is subscribed to anew when a program asks
+   * for it.
+   */
+  unfollow(key: string): void {
+    const group = this.#byKey.get(key);
+    if (group === undefined) return;
+    this.#byKey.delete(key);
+    if (![...group.keys].some((other) => this.#byKey.get(other) === group)) this.#end(group);
+  }
+
   /** The key is followed by a subscription, which may still be catching up. */
   isSubscribed(key: string): boolean {
     const group = this.#byKey.get(key);

@@ -111,6 +111,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   running.uplink = uplink;
   const follower = new Follower(uplink, cache, logger, limits);
   running.follower = follower;
+  cache.onPushedOut = (key) => follower.unfollow(key);
   await uplink.start();
   const sender = new Sender({ queue, state, uplink, logger });
   await sender.start();

@@ -420,6 +420,16 @@ describe('what is available', () => {
     expect(performance.now() - startMs).toBeGreaterThan(1100);
   });
 
+  test('include a followed key whose value the cache had no room for', async () => {
+    const relay = await site.relay({ limits: { cacheEntriesMax: 2 } });
+    await relay.connected();
+    for (const key of ['nodes/a', 'nodes/b', 'nodes/c']) await relay.post('/v1/resolve', { key, value: 'v' });
+    const ask = () => relay.post('/v1/available', { alternatives: [['nodes/a']], timeout_ms: 10_000 });
+    expect(await ask()).toMatchObject({ body: { available: [0] } });
+    for (const key of ['nodes/b', 'nodes/c']) await get(relay, key);
+    expect(await ask()).toMatchObject({ body: { available: [0] } });
+  });
+
   test('can be waited for even for years', async () => {
     const relay = await site.relay();
     await relay.connected();
