@@ -27,6 +27,8 @@ interface Asked {
   readonly body?: Readonly<Record<string, unknown>>;
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
+  /** The relay puts it into its queue, which outlasts the connection. */
+  readonly writes?: boolean;
 }
 
 interface AwaitManyOptions {
@@ -110,8 +112,16 @@ class SocketError extends FuturestoreError {
   readonly hasAdvice = true;
 }
 
-const unreachable = (socket: string, error: NodeJS.ErrnoException): FuturestoreError => {
+/** The relay has closed the connection: it was stopped or killed, or has too many connections. */
+const isHangUp = (error: unknown): boolean =>
+  error instanceof Error && 'code' in error && (error.code === 'ECONNRESET' || error.code === 'EPIPE');
+
+const unreachable = (socket: string, error: NodeJS.ErrnoException, writes: boolean): FuturestoreError => {
   const why = error.code ?? error.message;
+  if (writes && isHangUp(error)) {
+    const text = `the relay at ${socket} has hung up without an answer (${why}), and the write may still be sent: check that the relay runs, then read the key`;
+    return new SocketError('UNAVAILABLE', text, { cause: error });
+  }
   if (error.code === 'EACCES' || error.code === 'EPERM') {
     const text = `this user may not use the relay at ${socket} (${why}): join the socket's group (see --group in futurestore relay --help)`;
     return new SocketError('PERMISSION_DENIED', text, { cause: error });
@@ -233,7 +243,7 @@ export class RelayClient implements VerbClient {
   ): Promise<{ readonly won: boolean; readonly winner: string }> {
     const { as, ttlMs, timeoutMs } = options;
     const body = { key, as, ttl_ms: ttlMs, timeout_ms: timeoutMs };
-    const answer = await this.#json({ method: 'POST', path: '/v1/claim', body, timeoutMs });
+    const answer = await this.#json({ method: 'POST', path: '/v1/claim', body, timeoutMs, writes: true });
     return answer as { readonly won: boolean; readonly winner: string };
   }
 
@@ -249,7 +259,7 @@ export class RelayClient implements VerbClient {
     const lifeline = operation.kind === 'declare' && operation.tied ? await this.#ownLifeline() : undefined;
     const body = { ...bodyOf(operation), lifeline, timeout_ms: timeoutMs };
     const path = `/v1/${operation.kind}`;
-    const answer = await this.#json({ method: 'POST', path, body, timeoutMs });
+    const answer = await this.#json({ method: 'POST', path, body, timeoutMs, writes: true });
     const { result, message } = answer as { result?: OperationResult; message?: string };
     // The relay has queued the write, since the servers did not answer in time.
     if (result === undefined) throw new FuturestoreError('TIMED_OUT', message ?? 'the write is queued');
@@ -262,7 +272,7 @@ export class RelayClient implements VerbClient {
     { timeoutMs }: { readonly timeoutMs?: number },
   ): Promise<SealedResult> {
     const body = { ...bodyOf(operation), sealed_for: sealedFor, timeout_ms: timeoutMs };
-    const answer = await this.#json({ method: 'POST', path: '/v1/resolve', body, timeoutMs });
+    const answer = await this.#json({ method: 'POST', path: '/v1/resolve', body, timeoutMs, writes: true });
     const { result, message } = answer as { result?: SealedResult; message?: string };
     if (result === undefined) throw new FuturestoreError('TIMED_OUT', message ?? 'the write is queued');
     return result;
@@ -303,8 +313,8 @@ export class RelayClient implements VerbClient {
         if (event !== undefined) yield event;
       }
     } catch (error) {
-      // Node.js has an error of its own for it.
-      if (!signal.aborted) throw error;
+      // Node.js has errors of its own for both.
+      if (!signal.aborted && !isHangUp(error)) throw error;
     }
     if (signal.aborted) throw new FuturestoreError('CANCELLED', 'the watch was interrupted');
     throw new FuturestoreError(
@@ -380,7 +390,7 @@ export class RelayClient implements VerbClient {
     throw errorOf(failureIn(Buffer.concat(chunks).toString(), this.#socket, status));
   }
 
-  #send({ method, path, body, timeoutMs, signal }: Asked): Promise<IncomingMessage> {
+  #send({ method, path, body, timeoutMs, signal, writes = false }: Asked): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
       const text = body === undefined ? undefined : JSON.stringify(body);
       const request: ClientRequest = httpRequest({
@@ -409,7 +419,7 @@ export class RelayClient implements VerbClient {
         reject(
           error instanceof FuturestoreError || signal?.aborted === true
             ? error
-            : unreachable(this.#socket, error),
+            : unreachable(this.#socket, error, writes),
         );
       });
       request.end(text);

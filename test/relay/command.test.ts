@@ -243,6 +243,27 @@ describe('through the relay', () => {
     expect((await command('relay', ['watch', 'nodes/**', '--timeout', '20ms'])).code).toBe(6);
   });
 
+  test('a watch says so when the relay stops', async () => {
+    const watched = command('relay', ['watch', 'nodes/**']);
+    await eventually('it watches', () => site.server.status().subscriptions === 1);
+    await relay.close();
+    expect(await watched).toMatchObject({
+      code: 6,
+      stderr: expect.stringContaining('has ended the watch') as unknown,
+    });
+  });
+
+  test('a write says that it may still happen when the relay stops before the answer', async () => {
+    await site.away();
+    const written = command('relay', ['resolve', 'nodes/a', 'one']);
+    await eventually('it is queued', async () => (await relay.status()).queue.entries === 1);
+    await relay.close();
+    expect(await written).toMatchObject({
+      code: 6,
+      stderr: expect.stringContaining('may still be sent') as unknown,
+    });
+  });
+
   test('without a running relay, the error says what to do', async () => {
     await relay.close();
     const { code, stderr } = await command('relay', ['get', 'nodes/a']);
