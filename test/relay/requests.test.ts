@@ -462,6 +462,13 @@ describe('a wrong request is refused with a reason', () => {
   });
 });
 
+test('a field that is missing is called so', async () => {
+  expect(await relay.post('/v1/resolve', { value: 'v' })).toMatchObject({
+    status: 400,
+    body: { error: { message: 'key: it must be given' } },
+  });
+});
+
 test('connections beyond the limit are closed, and the others keep working', async () => {
   await relay.close();
   relay = await site.relay({ limits: { connectionsMax: 2 } });

@@ -126,6 +126,7 @@ const parsed = <Schema extends v.GenericSchema>(schema: Schema, body: unknown): 
   const own = issue.kind === 'validation' || issue.type === 'picklist';
   if (issue.type === 'strict_object' && issue.expected === 'never')
     throw invalid(`unknown field ${JSON.stringify(path ?? '').slice(0, 100)}: see /v1/openapi.yaml`);
+  if (path !== null && issue.input === undefined) throw invalid(`${path}: it must be given`);
   const what = own ? issue.message : `it must be ${issue.expected ?? 'something else'}`;
   throw invalid(path === null ? `the body is wrong: ${what}` : `${path}: ${what}`);
 };
