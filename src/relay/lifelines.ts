@@ -59,10 +59,12 @@ const lostOperation = (key: string, conditions: Preconditions = {}): Operation =
     ...conditions,
   });
 
-/** What the policies refuse would be refused again, so it is no reason to try again. */
-const unlessDenied = <T>(asked: Promise<T>): Promise<T | 'denied'> =>
+/** These would be refused again, so they are no reason to try again. */
+const lastingRefusals: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'ALREADY_SETTLED']);
+
+const unlessRefused = <T>(asked: Promise<T>): Promise<T | 'refused'> =>
   asked.catch((error: unknown) => {
-    if (error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED') return 'denied';
+    if (error instanceof FuturestoreError && lastingRefusals.has(error.code)) return 'refused';
     throw error;
   });
 
@@ -117,12 +119,12 @@ export class Lifelines {
       const { state } = client;
       const principal = state.kind === 'connected' ? state.server.principal : undefined;
       for (const key of keys) {
-        const future = await unlessDenied(client.get(key, { signal }));
+        const future = await unlessRefused(client.get(key, { signal }));
         // It may have been settled in the meantime, and perhaps been announced again by somebody else.
-        const isOwed = future === 'denied' || (future?.state === 'pending' && future.producer === principal);
+        const isOwed = future === 'refused' || (future?.state === 'pending' && future.producer === principal);
         if (!isOwed || !keys.has(key)) continue;
-        const conditions = future === 'denied' ? {} : { ifRevision: future.revision };
-        await unlessDenied(this.#write([lostOperation(key, conditions)], signal));
+        const conditions = future === 'refused' ? {} : { ifRevision: future.revision };
+        await unlessRefused(this.#write([lostOperation(key, conditions)], signal));
         // If a later key fails, this one must not be rejected a second time.
         this.#promises.settled(key);
       }

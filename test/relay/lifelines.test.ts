@@ -328,6 +328,14 @@ describe('a program with a lifeline', () => {
       expect(await stateOf('nodes/a')).toBe('pending');
     });
 
+    test('loses the other keys too, if one that must not be read has got a value meanwhile', async () => {
+      const { lifeline } = await startProgram();
+      for (const key of ['nodes/web1/runs/1', 'nodes/z']) await relay.post('/v1/declare', { key, lifeline });
+      await site.connect().resolve('nodes/web1/runs/1', 'done');
+      await reboot();
+      await eventually('z is rejected', async () => (await stateOf('nodes/z')) === 'PRODUCER_LOST');
+    });
+
     test('loses the other keys too, if one must not be read or rejected', async () => {
       const { lifeline } = await startProgram();
       for (const key of ['awaited/a', 'nodes/web1/runs/1', 'nodes/z'])
