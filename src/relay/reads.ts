@@ -6,7 +6,7 @@ import { FutureRejectedError, TimedOutError } from '../client/index.ts';
 import type { Alternatives, AwaitManyOptions, AwaitedAlternative, Client } from '../client/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Future } from '../protocol/index.ts';
-import { until } from './bell.ts';
+import { Bell, until } from './bell.ts';
 import type { Cache } from './cache.ts';
 import { askAgainMs } from './follower.ts';
 import type { Follower } from './follower.ts';
@@ -134,17 +134,22 @@ export class Reads {
   async available(alternatives: readonly (readonly string[])[], waiting: Waiting): Promise<Available> {
     this.#follower.follow(alternatives.flat());
     const { timeoutMs } = waiting;
-    const startMs = performance.now();
+    let isOver = timeoutMs === 0;
     const look = (): Available | undefined => {
       const { found, unknown } = this.#look(alternatives);
       if (found.available.length > 0) return found;
-      const over = timeoutMs !== undefined && performance.now() - startMs >= timeoutMs;
-      return over && !unknown ? found : undefined;
+      return isOver && !unknown ? found : undefined;
     };
+    const over = new Bell();
     const late = new AbortController();
-    const inTime =
-      timeoutMs === undefined ? undefined : after(Math.max(timeoutMs, firstLookMs), () => late.abort());
-    const bells = [this.#cache.changed, this.#follower.changed, this.#uplink.changed];
+    const timers = [
+      after(timeoutMs ?? Infinity, () => {
+        isOver = true;
+        over.ring();
+      }),
+      after(Math.max(timeoutMs ?? Infinity, firstLookMs), () => late.abort()),
+    ];
+    const bells = [this.#cache.changed, this.#follower.changed, this.#uplink.changed, over];
     const again = setInterval(() => this.#follower.follow(alternatives.flat()), askAgainMs);
     try {
       return await until(bells, look, AbortSignal.any([waiting.signal, late.signal]));
@@ -153,7 +158,7 @@ export class Reads {
       return { available: [], rejected: [] };
     } finally {
       clearInterval(again);
-      inTime?.();
+      for (const cancel of timers) cancel();
     }
   }
 

@@ -420,6 +420,18 @@ describe('what is available', () => {
     expect(performance.now() - startMs).toBeGreaterThan(1100);
   });
 
+  test('are none after less than a second, too', async () => {
+    const relay = await site.relay();
+    await relay.connected();
+    const tookMs = async (): Promise<number> => {
+      const startMs = performance.now();
+      await relay.post('/v1/available', { alternatives: [['nodes/a']], timeout_ms: 20 });
+      return performance.now() - startMs;
+    };
+    // A busy machine gets further tries.
+    await expect.poll(tookMs).toBeLessThan(900);
+  });
+
   test('include a followed key whose value the cache had no room for', async () => {
     const relay = await site.relay({ limits: { cacheEntriesMax: 2 } });
     await relay.connected();
