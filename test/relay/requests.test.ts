@@ -531,6 +531,13 @@ describe('the sockets', () => {
     relay = await site.relay();
     await expect(site.relay({ socket: path })).rejects.toMatchObject({ code: 'DATA_IN_USE' });
   });
+
+  test('are refused if the system would cut their path short', async () => {
+    await relay.close();
+    await expect(site.relay({ socket: join(site.directory, 'é'.repeat(54)) })).rejects.toThrow(
+      /has \d+ bytes, and that of a socket can have 107: choose a shorter one/,
+    );
+  });
 });
 
 describe('the description', () => {

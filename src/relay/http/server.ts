@@ -25,6 +25,8 @@ const requestMs = 15_000;
 const keepAliveMs = 30_000;
 /** Owner and group may connect. */
 const socketMode = 0o660;
+/** Linux has room for 108, and most programs end a path with a zero. Node.js cuts a longer one short without a word. */
+const pathBytesMax = 107;
 
 export class LocalServer {
   readonly #relay: Interface;
@@ -58,6 +60,7 @@ export class LocalServer {
   /** CONFIGURATION_INVALID if the socket cannot be made, DATA_IN_USE if another process answers on it. */
   async listen(): Promise<void> {
     const { path, group } = this.#options;
+    refuseLongPath(path);
     const groupId = group === undefined ? undefined : groupIdOf(group);
     await removeStaleSocket(path);
     // The socket must not be open to others even for a moment, so it is made with its final mode.
@@ -142,6 +145,13 @@ const notListening = (path: string, error: unknown): FuturestoreError => {
   const why = error instanceof Error ? error.message : String(error);
   const text = `the relay cannot listen on ${path} (${why}): check that its directory exists and can be written to`;
   return new FuturestoreError('CONFIGURATION_INVALID', text, { cause: error });
+};
+
+const refuseLongPath = (path: string): void => {
+  const bytes = Buffer.byteLength(path);
+  if (bytes <= pathBytesMax) return;
+  const text = `the path ${path} has ${bytes} bytes, and that of a socket can have ${pathBytesMax}: choose a shorter one`;
+  throw new FuturestoreError('CONFIGURATION_INVALID', text);
 };
 
 /** Removes the socket that a killed process has left. DATA_IN_USE if a process still answers on it. */
