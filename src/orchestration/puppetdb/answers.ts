@@ -81,6 +81,12 @@ class Row {
     return value;
   }
 
+  /** Undefined unless it is a single value. */
+  scalar(name: string): string | undefined {
+    const value = this.#fields.get(name);
+    return ['string', 'number', 'boolean'].includes(typeof value) ? String(value) : undefined;
+  }
+
   isTrue(name: string): boolean {
     return this.#fields.get(name) === true;
   }
@@ -102,12 +108,16 @@ export const agentOf = (row: Row): KnownAgent => ({
   ...(row.optionalText('report_timestamp') !== undefined && { lastReportMs: row.time('report_timestamp') }),
 });
 
+/** As with a relay. */
+const factLengthMax = 256;
+
+/** A node can send anything as a fact. What does not fit a card is left out, so that one node does not stop the bridge for all. */
 export const factsOf = (row: Row): AgentFacts => ({
   name: row.text('certname'),
   facts: Object.fromEntries(
     inventoryFacts.flatMap(([name, field]) => {
-      const value = row.optionalText(field);
-      return value === undefined ? [] : [[name, value]];
+      const value = row.scalar(field);
+      return value === undefined || value.length > factLengthMax ? [] : [[name, value]];
     }),
   ),
 });

@@ -246,6 +246,18 @@ describe('the bridge', () => {
     expect(await client.get(orderResultKey(order))).toBeUndefined();
   });
 
+  test.each([
+    ['a number', 9, '9'],
+    ['a map', { full: '9.4' }, undefined],
+    ['too long for a card', 'x'.repeat(1_100_000), undefined],
+  ])('speaks for all nodes if a fact of one is %s', async (_, value, told) => {
+    mock.add('web1', 'web2');
+    mock.tell('web1', 'os.release.major', value);
+    bridge();
+    await Promise.all([known('web1'), known('web2')]);
+    expect((await cardOf('web1'))?.facts?.['os.release.major']).toBe(told);
+  });
+
   test('forgets a node that PuppetDB has forgotten', async () => {
     mock.add('web1', 'web2');
     bridge();

@@ -102,6 +102,11 @@ export class MockPuppetDb {
     for (const certname of names) this.#nodes.set(certname, { certname, report_timestamp: null, ...facts });
   }
 
+  /** The node has sent other facts, and no report. */
+  tell(certname: string, fact: string, value: unknown): void {
+    this.#nodes.set(certname, { ...this.#nodes.get(certname), [`facts.${fact}`]: value });
+  }
+
   deactivate(name: string): void {
     this.#nodes.delete(name);
   }
