@@ -143,7 +143,10 @@ export class Bridge {
     const { client, puppetDb, nodes, version, logger } = this.#options;
     const agents = await puppetDb.nodes(nodes, signal);
     // Rather a little too small than too large: a run that begins right after an order must never be missed.
-    const aheadMs = (await puppetDb.time(signal)) - (await client.clock({ signal }));
+    const measure = async (): Promise<number> =>
+      (await puppetDb.time(signal)) - (await client.clock({ signal }));
+    // Twice, because it is too small by all the time that the client has waited for a server.
+    const aheadMs = Math.max(await measure(), await measure());
     if (Math.abs(aheadMs) > skewMsMax && Math.abs(aheadMs - (this.#aheadMs ?? 0)) > skewMsMax)
       logger.warn(
         { aheadMs },

@@ -283,6 +283,24 @@ describe('the bridge', () => {
     expect((await resultOf(order)).outcome).toBe('changed');
   });
 
+  test('takes no earlier run for a later one after it has waited for the servers', async () => {
+    const awayMs = 600_000;
+    mock.add('web1');
+    await site.away();
+    bridge({ nodesEveryMs: 3_600_000 });
+    await expect.poll(() => mock.asked).toContain('the time');
+    site.passes(awayMs);
+    mock.aheadMs = awayMs;
+    await site.back();
+    await known('web1');
+    const order = await give('web1');
+    await begun(order);
+    mock.run('web1', { status: 'failed', beganAtMs: Date.now() - 120_000, nodeAheadMs: awayMs });
+    mock.run('web1', { status: 'changed', nodeAheadMs: awayMs });
+    expect((await resultOf(order)).outcome).toBe('changed');
+    expect(said).not.toContainEqual(expect.stringContaining('clocks'));
+  });
+
   test('leaves alone what somebody has cancelled', async () => {
     mock.add('web1');
     bridge();

@@ -152,8 +152,10 @@ export class MockPuppetDb {
       response.writeHead(200, { 'content-type': 'application/json;charset=utf-8', ...headers });
       response.end(JSON.stringify(json));
     };
-    if (path === '/pdb/meta/v1/server-time') send({ server_time: isoTime(Date.now() + this.aheadMs) });
-    else if (log !== undefined) send(this.#logs.get(log) ?? []);
+    if (path === '/pdb/meta/v1/server-time') {
+      this.asked.push('the time');
+      send({ server_time: isoTime(Date.now() + this.aheadMs) });
+    } else if (log !== undefined) send(this.#logs.get(log) ?? []);
     else if (path === '/pdb/query/v4') {
       // PuppetDB's own language. The mock knows one question in it.
       const { query } = JSON.parse(text) as { readonly query: string };
