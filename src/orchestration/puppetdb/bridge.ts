@@ -207,10 +207,11 @@ export class Bridge {
   async #lookAtReports(signal: AbortSignal): Promise<void> {
     const { client, puppetDb } = this.#options;
     const aheadMs = this.#aheadMs;
-    const awaited = this.#own()
+    // Also if the node has got a relay since, perhaps by this very run: a relay leaves alone what somebody else has begun.
+    const awaited = this.#view.open
       .filter(isAwaited)
       .filter(({ begun }) => begun.producer === this.#principal);
-    if (aheadMs === undefined || awaited.length === 0) return;
+    if (aheadMs === undefined || !this.#view.isCurrent || awaited.length === 0) return;
     const nodes = [...new Set(awaited.map(({ node }) => node))];
     const firstMs = Math.min(...awaited.map(({ orderedAtMs }) => orderedAtMs));
     const reports = await puppetDb.reports(nodes, firstMs + aheadMs, signal);

@@ -5,7 +5,7 @@
  * protocol and scopes.
  *
  * Promises:
- * - It never speaks for a node that has a relay.
+ * - It never begins an order of a node that has a relay.
  * - An order ends with the first run that the node began after the order was given, whatever the node's clock says.
  * - It remembers nothing outside of the store, so it can be stopped and started at any time.
  */

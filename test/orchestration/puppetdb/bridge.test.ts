@@ -230,8 +230,9 @@ describe('a node without a relay', () => {
 });
 
 describe('the bridge', () => {
+  const relay = { version: '1', takes: ['apply'], variables: {}, start: 'a' } as const;
+
   test('speaks for all nodes of all pages, and for none that has a relay or does not match', async () => {
-    const relay = { version: '1', takes: ['apply'], variables: {}, start: 'a' } as const;
     const other = site.connect(await site.certificateOf('relay'));
     await other.resolve(nodeCardKey('web2'), writeNodeCard(relay));
     mock.add('web1', 'web3', 'web4', 'web5', 'db1');
@@ -256,6 +257,22 @@ describe('the bridge', () => {
     bridge();
     await Promise.all([known('web1'), known('web2')]);
     expect((await cardOf('web1'))?.facts?.['os.release.major']).toBe(told);
+  });
+
+  test('ends an order whose run has given the node a relay', async () => {
+    mock.add('web1', 'web2');
+    bridge();
+    await Promise.all([known('web1'), known('web2')]);
+    const order = await give('web1');
+    await begun(order);
+    const other = site.connect(await site.certificateOf('relay'));
+    await other.resolve(nodeCardKey('web1'), writeNodeCard(relay), { supersede: true });
+    const later = await give('web1');
+    // By now the bridge has seen the card.
+    await begun(await give('web2'));
+    mock.run('web1', { status: 'changed' });
+    expect((await resultOf(order)).outcome).toBe('changed');
+    expect(await client.get(orderResultKey(later))).toBeUndefined();
   });
 
   test('forgets a node that PuppetDB has forgotten', async () => {
