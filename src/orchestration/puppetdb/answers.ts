@@ -5,7 +5,7 @@ import { PuppetDbError } from './connection.ts';
 /** A node that is neither deactivated nor expired. */
 export interface KnownAgent {
   readonly name: string;
-  /** When its last run ended, by PuppetDB's clock. Absent if it has never reported. */
+  /** When its last run ended. The node has said it, and its clock is taken to be that of PuppetDB. Absent without a report. */
   readonly lastReportMs?: number;
 }
 

@@ -1,6 +1,6 @@
 /** What to write into the cards of nodes that have no relay, so that plans find them. */
 import { deleteOperation, resolveOperation } from '../../client/index.ts';
-import { nodeCardKey, recordContentType, writeNodeCard } from '../plans/index.ts';
+import { nodeCardKey, recordContentType, usualFacts, writeNodeCard } from '../plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import type { AgentFacts, KnownAgent } from './answers.ts';
@@ -35,8 +35,7 @@ export const cardOperations = ({
     const card = cards.get(name);
     if (!isSegment(name) || (card !== undefined && card.producer !== principal)) continue;
     const lastMs = lastReportMs === undefined ? undefined : Math.max(0, Math.round(lastReportMs - aheadMs));
-    const isNews = (lastMs ?? 0) > (card?.ownSchedule?.lastReportMs ?? 0) + sameMs;
-    if (card !== undefined && !isNews) continue;
+    if (card !== undefined && isUpToDate(card, lastMs, facts)) continue;
     const value = writeNodeCard({
       version,
       takes: ['agent'],
@@ -59,3 +58,11 @@ export const cardOperations = ({
 
 /** The distance between the clocks is measured anew each time, and never quite the same. */
 const sameMs = 1_000;
+/** A last report that is earlier by more than this comes from a node whose clock was set back. */
+const setBackMs = 60_000;
+
+const isUpToDate = (card: SeenCard, lastMs: number | undefined, facts: AgentFacts['facts']): boolean => {
+  const laterMs = (lastMs ?? 0) - (card.ownSchedule?.lastReportMs ?? 0);
+  const hasFacts = usualFacts.every((name) => card.facts?.[name] === facts[name]);
+  return laterMs <= sameMs && laterMs >= -setBackMs && hasFacts;
+};

@@ -1,7 +1,7 @@
 /** What the store shows of nodes and their orders: who speaks for each node, and which orders have not ended. */
 import type { Future, SubscriptionEvent } from '../../client/index.ts';
 import { readNodeCard, readOrder, runPartOf } from '../plans/index.ts';
-import type { OwnSchedule } from '../plans/index.ts';
+import type { NodeCard, OwnSchedule } from '../plans/index.ts';
 import { agentRunOf } from './work.ts';
 import type { AgentRun } from './work.ts';
 
@@ -9,6 +9,7 @@ export interface SeenCard {
   readonly producer: string;
   readonly revision: number;
   readonly ownSchedule: OwnSchedule | undefined;
+  readonly facts: NodeCard['facts'];
 }
 
 /** A result that is declared, and not settled. */
@@ -94,6 +95,7 @@ export class StoreView {
       producer,
       revision,
       ownSchedule: read.ok ? read.value.ownSchedule : undefined,
+      facts: read.ok ? read.value.facts : undefined,
     });
   }
 

@@ -275,6 +275,18 @@ describe('the bridge', () => {
     expect(await client.get(orderResultKey(later))).toBeUndefined();
   });
 
+  test('keeps a card up to date after a report from the future, and without a report', async () => {
+    mock.run('web1', { nodeAheadMs: 365 * 24 * 3_600_000 });
+    bridge();
+    await known('web1');
+    mock.run('web1');
+    await expect
+      .poll(async () => (await cardOf('web1'))?.ownSchedule?.lastReportMs)
+      .toBeLessThan(Date.now() + 3_600_000);
+    mock.tell('web1', 'os.release.major', '10');
+    await expect.poll(async () => (await cardOf('web1'))?.facts?.['os.release.major']).toBe('10');
+  });
+
   test('forgets a node that PuppetDB has forgotten', async () => {
     mock.add('web1', 'web2');
     bridge();
