@@ -19,7 +19,10 @@ export interface CardFacts {
   readonly version: string;
 }
 
-/** Never touches the card of a relay. */
+/** A machine that is merely switched off has not reported since either, and must not become known again. */
+const hasOutlivedRelay = ({ expiredAtMs = Infinity }: SeenCard, lastMs = 0): boolean => lastMs > expiredAtMs;
+
+/** Never touches the card of a relay before it has expired. */
 export const cardOperations = ({
   agents,
   isMeant,
@@ -33,9 +36,13 @@ export const cardOperations = ({
   for (const { name, lastReportMs, facts = {} } of agents) {
     known.add(name);
     const card = cards.get(name);
-    if (!isSegment(name) || (card !== undefined && card.producer !== principal)) continue;
     const lastMs = lastReportMs === undefined ? undefined : Math.max(0, Math.round(lastReportMs - aheadMs));
-    if (card !== undefined && isUpToDate(card, lastMs, facts)) continue;
+    if (!isSegment(name)) continue;
+    if (card !== undefined) {
+      const stays =
+        card.producer === principal ? isUpToDate(card, lastMs, facts) : !hasOutlivedRelay(card, lastMs);
+      if (stays) continue;
+    }
     const value = writeNodeCard({
       version,
       takes: ['agent'],

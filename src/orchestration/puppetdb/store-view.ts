@@ -10,6 +10,8 @@ export interface SeenCard {
   readonly revision: number;
   readonly ownSchedule: OwnSchedule | undefined;
   readonly facts: NodeCard['facts'];
+  /** Cluster time. The card of a relay expires when the relay has been away for a week. */
+  readonly expiredAtMs?: number;
 }
 
 /** A result that is declared, and not settled. */
@@ -96,6 +98,7 @@ export class StoreView {
       revision,
       ownSchedule: read.ok ? read.value.ownSchedule : undefined,
       facts: read.ok ? read.value.facts : undefined,
+      ...(future.state === 'expired' && { expiredAtMs: future.expiresAtMs ?? future.changedAtMs }),
     });
   }
 

@@ -287,6 +287,25 @@ describe('the bridge', () => {
     await expect.poll(async () => (await cardOf('web1'))?.facts?.['os.release.major']).toBe('10');
   });
 
+  test('speaks for a node whose relay is gone for good, if its agent still runs', async () => {
+    const other = site.connect(await site.certificateOf('relay'));
+    for (const node of ['web1', 'web2']) {
+      mock.run(node, { nodeAheadMs: -3_600_000 });
+      await other.resolve(nodeCardKey(node), writeNodeCard(relay), { ttlMs: 1_000 });
+    }
+    site.passes(2_000);
+    mock.aheadMs = 2_000;
+    bridge();
+    await expect
+      .poll(() => {
+        mock.run('web2', { nodeAheadMs: 2_000 });
+        return cardOf('web2');
+      })
+      .toMatchObject({ takes: ['agent'] });
+    expect((await client.get(nodeCardKey('web1')))?.state).toBe('expired');
+    await begun(await give('web2'));
+  });
+
   test('forgets a node that PuppetDB has forgotten', async () => {
     mock.add('web1', 'web2');
     bridge();
