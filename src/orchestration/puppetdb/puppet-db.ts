@@ -16,6 +16,8 @@ import { Connection, PuppetDbError } from './connection.ts';
 import type { PuppetDbOptions } from './connection.ts';
 
 const queries = '/pdb/query/v4';
+/** In one query. PuppetDB's time grows with the square of their number: 0.1 s for 250 names, and 20 s for 5,000. */
+const namesMax = 250;
 
 interface Query {
   readonly path: string;
@@ -75,22 +77,19 @@ export class PuppetDb {
     return [...new Set(known)];
   }
 
-  /** The reports of these nodes that have come after a time of PuppetDB's clock, the first one first. */
+  /** The reports of these nodes that have come after a time of PuppetDB's clock. Of each node, the first one comes first. */
   async reports(nodes: readonly string[], afterMs: number, signal: AbortSignal): Promise<readonly Report[]> {
-    return this.#all(
-      {
-        path: '/reports',
-        fields: reportFields,
-        where: [
-          'and',
-          ['in', 'certname', ['array', nodes]],
-          ['>', 'receive_time', new Date(afterMs).toISOString()],
-        ],
-        orderBy: ['receive_time', 'hash'],
-      },
-      reportOf,
-      signal,
-    );
+    const parts: (readonly Report[])[] = [];
+    for (let from = 0; from < nodes.length; from += namesMax) {
+      const where = [
+        'and',
+        ['in', 'certname', ['array', nodes.slice(from, from + namesMax)]],
+        ['>', 'receive_time', new Date(afterMs).toISOString()],
+      ];
+      const query = { path: '/reports', fields: reportFields, where, orderBy: ['receive_time', 'hash'] };
+      parts.push(await this.#all(query, reportOf, signal));
+    }
+    return parts.flat();
   }
 
   /** What went wrong in the run: the first failed resource, or else the first error of its log. */

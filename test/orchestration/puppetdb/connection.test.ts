@@ -80,6 +80,17 @@ describe('what PuppetDB refuses or breaks', () => {
   });
 });
 
+test('the reports of many nodes are asked for in parts', async () => {
+  const mock = await mocked();
+  const nodes = Array.from({ length: 600 }, (_, index) => `web${index}`);
+  for (const node of nodes) mock.run(node);
+  const puppetDb = new PuppetDb({ url: mock.url, tls: () => ({}) });
+  ends.push(() => puppetDb.close());
+  const reports = await puppetDb.reports(nodes, 0, signal);
+  expect(reports.map(({ node }) => node).toSorted()).toEqual(nodes.toSorted());
+  expect(mock.asked).toEqual(['reports from 0', 'reports from 0', 'reports from 0']);
+});
+
 describe('certificates', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'futurestore-puppetdb-'));
   afterAll(() => rmSync(directory, { recursive: true }));
