@@ -59,6 +59,19 @@ const isTooDeep = (value: ParameterValue, levelsLeft: number): boolean =>
   value !== null &&
   (levelsLeft === 0 || Object.values(value).some((part: ParameterValue) => isTooDeep(part, levelsLeft - 1)));
 
+const fits = (value: ParameterValue): boolean =>
+  !isTooDeep(value, depthMax) && jsonText(value).length <= lengthMax;
+
+/** Each decision asks for each target, and thousands of them can have the same value. */
+const measured = new WeakMap<object, boolean>();
+
+const isOfUse = (value: ParameterValue): boolean => {
+  if (typeof value !== 'object' || value === null) return fits(value);
+  const known = measured.get(value) ?? fits(value);
+  measured.set(value, known);
+  return known;
+};
+
 /** The work with the values in it. A text says which one is missing, or of no use. */
 export const withValues = (
   work: Work,
@@ -71,7 +84,7 @@ export const withValues = (
   for (const { parameter, ...path } of values) {
     const value = valueAt(earlier, path, node);
     if (value === undefined) return `step ${path.step} has said nothing for the parameter ${parameter}`;
-    if (isTooDeep(value, depthMax) || jsonText(value).length > lengthMax)
+    if (!isOfUse(value))
       return `what step ${path.step} has said is too large or too deeply nested for the parameter ${parameter}`;
     found[parameter] = value;
   }

@@ -762,3 +762,24 @@ describe('a plan that can not run', () => {
     expect(targetOf(model, 'constructor', '__proto__')).toMatchObject({ status: 'failed', reason: 'no' });
   });
 });
+
+test('what one node has said for many targets is not measured again for each of them', () => {
+  const targets = Array.from({ length: 100 }, (_, index) => `web${index}`);
+  const values = [{ parameter: 'members', step: 'ask', path: ['members'] }];
+  const model = start(
+    stepOf('ask', { targets: ['db'] }),
+    stepOf('use', { require: ['ask'], targets, values }),
+  );
+  let reads = 0;
+  const members = {
+    get first() {
+      reads += 1;
+      return 'db1';
+    },
+  };
+  model.go();
+  for (const [key, order] of model.orders)
+    model.orders.set(key, { ...order, result: { outcome: 'changed', runs: [], data: { members } } });
+  expect(model.go()).toHaveLength(targets.length);
+  expect(reads).toBeLessThan(10);
+});
