@@ -59,6 +59,10 @@ const matcher = (pattern: string): ((text: string) => boolean) => {
 const ownValue = (values: Readonly<Record<string, string>> | undefined, name: string): string | undefined =>
   values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
 
+/** The card of a node without a relay has only a few of its facts. So it may well have one that is not there. */
+const hasTold = ({ card }: KnownNode, fact: string): boolean =>
+  card?.facts !== undefined && (card.ownSchedule === undefined || ownValue(card.facts, fact) !== undefined);
+
 const factPrefix = 'facts.';
 type Names = ReadonlySet<string>;
 const noNames: Names = new Set();
@@ -245,7 +249,7 @@ class Selector {
 
   #withFact(name: string, value: string): Names {
     this.#asksForFacts = true;
-    for (const node of this.#nodes) if (node.card?.facts === undefined) this.#untold.add(node.name);
+    for (const node of this.#nodes) if (!hasTold(node, name)) this.#untold.add(node.name);
     const found = this.#having((card) => ownValue(card.facts, name), value);
     if (found.size > 0) return found;
     return this.#nobody(() => {

@@ -192,6 +192,28 @@ test.each([
   expect(selectNodes(text, [...nodes, node('liar1', variables, {})], further)).toMatchObject({ ok: false });
 });
 
+test('not does not guess a fact of a node without a relay, whose card has only a few', () => {
+  const card = {
+    version: '1',
+    takes: ['agent'],
+    variables: {},
+    start: 's',
+    facts: debian,
+    ownSchedule: {},
+  } as const;
+  const all = [
+    node('web1', {}, { ...redHat, site: 'oslo' }),
+    node('web2', {}, redHat),
+    { name: 'plain', card },
+  ];
+  expect(selectNodes('facts.site!=oslo', all)).toEqual({
+    ok: true,
+    nodes: ['web2'],
+    warning: expect.stringMatching(/: plain$/) as string,
+  });
+  expect(selectNodes('facts.os.family!=RedHat', all)).toEqual({ ok: true, nodes: ['plain'] });
+});
+
 test('a node can not join a group by what it says about itself', () => {
   const liar = node('liar1', { group: 'canary' }, {});
   expect(selectNodes('group=canary', [...nodes, liar], further)).toEqual({
