@@ -29,11 +29,18 @@ export const writeOutputs = async (
 ): Promise<void> => {
   const { plan } = await loadedRun(client, address, timeoutMs);
   const targets = [...new Set(plan.steps.flatMap((step) => step.targets))];
+  const cards = new Map((await knownNodes(client, timeoutMs)).map((node) => [node.name, node]));
   let chosen: readonly string[] = targets;
   if (specs.length > 0) {
-    const cards = new Map((await knownNodes(client, timeoutMs)).map((node) => [node.name, node]));
     const nodes = targets.map((name) => cards.get(name) ?? { name });
     chosen = await selectedNodes({ stderr, workingDirectory }, client, specs, { nodes, timeoutMs });
+  }
+  const plain = new Set(chosen.filter((node) => cards.get(node)?.card?.ownSchedule !== undefined));
+  if (plain.size > 0) {
+    const why = `no relay keeps the output of ${namesOf(plain)}: PuppetDB has the reports`;
+    if (plain.size === chosen.length) throw await failure('NOT_FOUND', why);
+    stderr.write(`futurestore: ${why}\n`);
+    chosen = chosen.filter((node) => !plain.has(node));
   }
   const reader = new OutputReader(client, timeoutMs);
   const wanted = plan.steps.flatMap(({ name, targets: all }) =>

@@ -274,6 +274,13 @@ test('cancel also ends what a node may still work on after it was away for too l
   expect(cluster.futures.get(result)?.state).toBe('resolved');
 });
 
+test('output does not wait for a node without a relay', async () => {
+  const cluster = new FakeCluster({ plain: cardOf({ takes: ['agent'], ownSchedule: {} }) });
+  await runCommand(['run', 'plain'], { client: cluster.client });
+  const { code, stderr } = await runCommand(['output', 'run'], { client: cluster.client });
+  expect([code, stderr]).toEqual([8, expect.stringContaining('plain: PuppetDB has the reports')]);
+});
+
 describe('a signed catalog', () => {
   const directory = temporaryDirectory();
   const { privateKey, publicKey } = makeOperatorKey();
