@@ -10,12 +10,14 @@ import {
   writePlanResult,
 } from '../../orchestration/plans/index.ts';
 import { resolveTo, type Future } from '../../protocol/index.ts';
+import { isSegment } from '../../protocol/scopes/index.ts';
 import { failure } from '../command-options.ts';
 import type { CommandEnvironment, VerbClient } from '../environment.ts';
+import { UsageError } from '../exit-codes.ts';
 import { hasErrorCode } from '../member-changes.ts';
 import { visible } from '../output.ts';
 import { listAll } from '../wait-facts.ts';
-import { findRun } from './find-run.ts';
+import { findRun, listRuns } from './find-run.ts';
 import { FollowedRun, type RunAddress } from './followed-run.ts';
 
 interface CancelOptions {
@@ -79,6 +81,19 @@ export const cancelAndTell = async (
   const isCancelled = await cancelRun(client, found, options);
   const how = isCancelled ? 'is cancelled' : 'had ended already';
   stdout.write(`${visible(found.plan)} ${visible(found.run)} ${how}\n`);
+};
+
+/** Throws if one of these names, which no node has, is that of a plan. It is not cancelled: a node that is gone could be meant. */
+export const refusePlans = async (
+  client: VerbClient,
+  names: readonly string[],
+  timeoutMs: number,
+): Promise<void> => {
+  for (const name of names.filter((one) => isSegment(one)))
+    if ((await listRuns(client, name, { timeoutMs })).length > 0)
+      throw new UsageError(
+        `${name} is a plan, and no node. This ends its newest run: futurestore plan cancel ${name}`,
+      );
 };
 
 /** Gives how many orders of the node are cancelled: those that it works on, and those that it has not begun. */

@@ -287,7 +287,7 @@ const cancel = async (
   options: CancelOptions,
 ): Promise<void> => {
   const timeoutMs = await durationOption('--timeout', options.timeout ?? defaultTimeout);
-  const { cancelAndTell, cancelOrders } = await import('./cancel.ts');
+  const { cancelAndTell, cancelOrders, refusePlans } = await import('./cancel.ts');
   const { chooseNodes } = await import('./choose-nodes.ts');
   const { knownNodes } = await import('./known-nodes.ts');
   await withVerbs(environment, options, async (client) => {
@@ -296,6 +296,8 @@ const cancel = async (
     const nodeSpecs = specs.filter((spec) => !isRunId(spec));
     if (nodeSpecs.length === 0) return;
     const known = await knownNodes(client, timeoutMs);
+    const unknown = nodeSpecs.filter((spec) => !known.some(({ name }) => name === spec));
+    await refusePlans(client, unknown, timeoutMs);
     const wanted = { specs: nodeSpecs, outdated: [], known, timeoutMs };
     for (const node of await chooseNodes(environment, client, wanted)) {
       const count = await cancelOrders(client, node, cancelOptions);

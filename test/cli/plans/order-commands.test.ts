@@ -274,6 +274,16 @@ test('cancel also ends what a node may still work on after it was away for too l
   expect(cluster.futures.get(result)?.state).toBe('resolved');
 });
 
+test('cancel with the name of a plan cancels nothing, and says which command does', async () => {
+  const cluster = new FakeCluster({ web1: web }, () => undefined);
+  await runCommand(['run', 'web1', '--no-wait'], { client: cluster.client });
+  const { code, stderr } = await runCommand(['cancel', 'run'], { client: cluster.client });
+  expect([code, stderr]).toEqual([2, expect.stringContaining('futurestore plan cancel run\n')]);
+  expect(cluster.matching('plans/*/runs/*/result')).toEqual([]);
+  const mistyped = await runCommand(['cancel', 'web2', 'role=db'], { client: cluster.client });
+  expect(mistyped.stderr).toMatch(/^futurestore: there is no node web2/);
+});
+
 test('output does not wait for a node without a relay', async () => {
   const cluster = new FakeCluster({ plain: cardOf({ takes: ['agent'], ownSchedule: {} }) });
   await runCommand(['run', 'plain'], { client: cluster.client });
