@@ -40,7 +40,12 @@ if command -v apt-get >/dev/null; then
   }
   states() { dpkg-query -W -f '${db:Status-Want} ${db:Status-Status} ${binary:Package}\n' "$@" 2>/dev/null; }
   updatable() { states "$@" | awk '$1 != "hold" && $2 == "installed" { print $3 }'; }
-  unfinished() { states | awk '$2 ~ /^(half-|unpacked)/ { print $3 }'; }
+  half_way() { states | awk '$2 ~ /^(half-|unpacked)/ { print $3 }'; }
+  # Another program may still be installing them. `check` changes nothing, and waits for its lock.
+  unfinished() {
+    [ -z "$(half_way)" ] || apt-get -q -o DPkg::Lock::Timeout=600 check >/dev/null 2>&1
+    half_way
+  }
   # Another program may be reading the lists. A source that can't be read is an error, because its updates would not be seen.
   refresh() {
     tries=60

@@ -1,6 +1,7 @@
 /** The task futurestore::patch with the real apt and dpkg. They work in a directory of their own, and leave this machine alone. */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import {
   appendFileSync,
   existsSync,
@@ -111,6 +112,25 @@ describe.skipIf(!isPossible)('with apt, the task patch', () => {
     expect(patch()).toMatch(/^failed/);
     for (const parameters of [{}, { PT_packages: '["db"]' }])
       expect(patch(parameters)).toContain('failed: an earlier installation has not ended: db.');
+  });
+
+  test('waits for another program that is half way through an installation', async () => {
+    install({ name: 'db', version: '1' });
+    offer('stable', { name: 'db', version: '1' });
+    // It goes on when the task has seen it half way.
+    const postinst = `touch ${at('begun')}; until [ -e ${at('seen')} ]; do sleep 0.1; done`;
+    const { file } = built({ name: 'other', version: '1', postinst });
+    const query = readFileSync(at('bin', 'dpkg-query'), 'utf8').replace('exec ', '');
+    write('bin/dpkg-query', `${query}touch ${at('seen')}\n`);
+    const ended = once(
+      spawn(at('bin', 'dpkg'), ['--install', at('source', file)], { stdio: 'ignore' }),
+      'exit',
+    );
+    await expect.poll(() => existsSync(at('begun'))).toBe(true);
+    const said = patch();
+    write('seen', '');
+    await ended;
+    expect(said).toBe('nothing to update\n');
   });
 
   test('brings a fix for security that an ordinary update has overtaken, unless it is installed', () => {
