@@ -130,11 +130,16 @@ class Selector {
 
   /** While relays are updated, a fact chooses only the nodes with a new one. Nobody may take these for all. */
   get warning(): string | undefined {
-    if (this.#doubtful.size > 0)
-      return `"not" and "!=" choose no node that has not told its facts or classes: ${someOf([...this.#doubtful])}`;
+    if (this.#doubt !== undefined) return this.#doubt;
     const silent = this.#nodes.filter(({ card }) => card !== undefined && card.facts === undefined);
     if (!this.#asksForFacts || silent.length === 0) return undefined;
     return `no fact can choose ${someOf(silent.map(({ name }) => name))}: update the relay there`;
+  }
+
+  get #doubt(): string | undefined {
+    return this.#doubtful.size === 0
+      ? undefined
+      : `"not" and "!=" choose no node that has not told its facts or classes: ${someOf([...this.#doubtful])}`;
   }
 
   namedBy(text: string): readonly string[] {
@@ -163,7 +168,9 @@ class Selector {
       return asOneValue;
     }
     if (this.problems.length === before && this.#within.length === 0)
-      this.#problem(`no node is ${shown(text)}: each part of it fits some node, but no node fits as a whole`);
+      this.#problem(
+        `no node is ${shown(text)}: ${this.#doubt ?? 'each part of it fits some node, but no node fits as a whole'}`,
+      );
     return [];
   }
 

@@ -192,6 +192,12 @@ test.each([
   expect(selectNodes(text, [...nodes, node('liar1', variables, {})], further)).toMatchObject({ ok: false });
 });
 
+test('if not leaves nobody, the mistake names the nodes that have not told', () => {
+  expect(selected('not class=profile::web')).toEqual([
+    expect.stringMatching(/^no node is .* has not told its facts or classes: web10, db1, db2, mon1$/),
+  ]);
+});
+
 test('not does not guess a fact of a node without a relay, whose card has only a few', () => {
   const card = {
     version: '1',
