@@ -6,6 +6,7 @@ import * as x509 from '@peculiar/x509';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { issueLeaf, renewLeaf } from '../../src/cli/authority/certificates.ts';
 import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
+import { makeAuthority, makeRevocationList } from '../store/gateway/certificates.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 
 const dayMs = 24 * 3600 * 1000;
@@ -248,6 +249,19 @@ describe('cert renew', () => {
     expect(
       await after.verify({ publicKey: new x509.X509Certificate(text('ca', 'agents.pem')) }, webcrypto),
     ).toBe(true);
+  });
+
+  test("the certificate and the list of Puppet's CA in ca/ keep nothing from being renewed", async () => {
+    await makeCluster(800);
+    const puppet = await makeAuthority('CN=Puppet CA: puppet.example.com');
+    writeFileSync(at('ca', 'puppet.pem'), puppet.pem);
+    const until = (nowMs - dayMs - Date.now()) / 3_600_000;
+    writeFileSync(at('ca', 'puppet-crl.pem'), await makeRevocationList(puppet, { from: until - 24, until }));
+    expect(await cert('renew', 'server-1')).toMatchObject({ code: 0, stderr: '' });
+    const all = await cert('renew');
+    expect(all).toMatchObject({ code: 0, stderr: '' });
+    expect(all.stdout).toContain(`an outside authority signed it: ${at('ca', 'puppet-crl.pem')}`);
+    expect(daysOf(certificate('server-2', 'peer.pem'))).toBe(811);
   });
 
   test('what cannot be renewed here is refused before anything changes', async () => {

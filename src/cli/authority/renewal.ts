@@ -47,13 +47,15 @@ const ownAuthorities = async (directory: string): Promise<OwnAuthority[]> => {
   const ca = join(directory, 'ca');
   // Its error says what a directory of a cluster is.
   await readClusterFile(join(ca, 'servers.pem'));
-  const names = (await readdir(ca)).filter((name) => name.endsWith('.pem')).sort();
-  return Promise.all(
-    names.map(async (name) => {
-      const file = join(ca, name);
-      return { file, certificate: await readClusterFile(file), keyFile: file.replace(/\.pem$/, '.key') };
-    }),
-  );
+  const own: OwnAuthority[] = [];
+  for (const name of (await readdir(ca)).filter((one) => one.endsWith('.pem')).sort()) {
+    const file = join(ca, name);
+    const keyFile = file.replace(/\.pem$/, '.key');
+    // The folder also has revocation lists, and certificates of outside authorities such as Puppet's.
+    if (name !== 'servers.pem' && name !== 'agents.pem' && !existsSync(keyFile)) continue;
+    own.push({ file, certificate: await readClusterFile(file), keyFile });
+  }
+  return own;
 };
 
 /** Reads the certificate again, since it may just have been renewed. */
