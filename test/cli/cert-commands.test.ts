@@ -1,5 +1,5 @@
 import { createPrivateKey, generateKeyPairSync, webcrypto, X509Certificate } from 'node:crypto';
-import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
@@ -262,6 +262,17 @@ describe('cert renew', () => {
     expect(all).toMatchObject({ code: 0, stderr: '' });
     expect(all.stdout).toContain(`an outside authority signed it: ${at('ca', 'puppet-crl.pem')}`);
     expect(daysOf(certificate('server-2', 'peer.pem'))).toBe(811);
+  });
+
+  test('of a server that was replaced, it renews the files of the replacement', async () => {
+    await makeCluster(800);
+    // A replacement has the name of the old server, and a higher id.
+    for (const id of [9, 10]) cpSync(at('server-1'), at(`server-${id}`), { recursive: true });
+    const { stdout } = await cert('renew', 'server-1');
+    expect(stdout.match(/server-\d+\/\S+/g)).toEqual(['server-10/peer.pem', 'server-10/server.pem']);
+    const due = (await cert('renew')).stdout;
+    expect(due).toContain('server-2/peer.pem');
+    expect(due).not.toMatch(/server-[19]\//);
   });
 
   test('what cannot be renewed here is refused before anything changes', async () => {

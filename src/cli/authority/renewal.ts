@@ -11,7 +11,7 @@ import { certificatesIn } from './certificate-facts.ts';
 import { renewAuthority, renewLeaf } from './certificates.ts';
 import type { Credentials, Renewal } from './certificates.ts';
 import { administratorName } from './cluster-directory.ts';
-import { readClusterFile, writePrivate, writePublic } from './files.ts';
+import { readClusterFile, serverDirectoryOf, writePrivate, writePublic } from './files.ts';
 import { findCredentials } from './inventory.ts';
 import { hasSigned, parseRevocationList, renewRevocationList } from './revocation-lists.ts';
 import { shellWord } from '../output.ts';
@@ -70,17 +70,40 @@ const isIssuedBy = (leaf: X509Certificate, { certificate }: OwnAuthority): boole
   return leaf.checkIssued(authority) && leaf.verify(authority.publicKey);
 };
 
-/** The certificates in the server's directory: `init` names them server.pem and peer.pem. */
-const filesOfServer = async (directory: string, name: string): Promise<string[]> => {
-  const folders = (await readdir(directory)).filter((one) => /^server-[0-9]+$/.test(one));
-  for (const folder of folders) {
-    const files = (await readdir(join(directory, folder)))
+/** The certificates in a server's directory: `init` names them server.pem and peer.pem. */
+interface ServerFiles {
+  readonly files: readonly string[];
+  /** The common names in these files. */
+  readonly names: readonly string[];
+}
+
+/** The highest id comes first: a replacement has the name of the old server, whose directory may still be there. */
+const serversIn = async (directory: string): Promise<ServerFiles[]> => {
+  const ids = (await readdir(directory)).flatMap((one) => /^server-([1-9][0-9]*)$/.exec(one)?.[1] ?? []);
+  const servers: ServerFiles[] = [];
+  for (const id of ids.map(Number).sort((a, b) => b - a)) {
+    const folder = serverDirectoryOf(directory, id);
+    const files = (await readdir(folder))
       .filter((file) => file.endsWith('.pem'))
-      .map((file) => join(directory, folder, file));
+      .map((file) => join(folder, file));
     const names = await Promise.all(files.map(commonNameIn));
-    if (names.includes(name)) return files.filter((_, index) => names[index] !== undefined);
+    servers.push({
+      files: files.filter((_, index) => names[index] !== undefined),
+      names: names.filter((name) => name !== undefined),
+    });
   }
-  return [];
+  return servers;
+};
+
+const filesOfServer = async (directory: string, name: string): Promise<readonly string[]> =>
+  (await serversIn(directory)).find(({ names }) => names.includes(name))?.files ?? [];
+
+/** Copied to the host, these certificates would not fit the keys of the replacement. */
+const filesOfReplacedServers = async (directory: string): Promise<string[]> => {
+  const servers = await serversIn(directory);
+  const isReplaced = ({ names }: ServerFiles, index: number): boolean =>
+    servers.slice(0, index).some((later) => names.every((name) => later.names.includes(name)));
+  return servers.filter(isReplaced).flatMap(({ files }) => files);
 };
 
 const commonNameIn = async (file: string): Promise<string | undefined> => {
@@ -94,7 +117,7 @@ const commonNameIn = async (file: string): Promise<string | undefined> => {
 const listingAll = (directory: string): string =>
   `futurestore cert list --dir ${shellWord(directory)} names them all`;
 
-const filesOf = async (request: RenewalRequest, subject: string): Promise<string[]> => {
+const filesOf = async (request: RenewalRequest, subject: string): Promise<readonly string[]> => {
   const { directory, workingDirectory } = request;
   if (subject.includes('/')) {
     const candidates = [resolve(workingDirectory, subject), resolve(directory, subject)];
@@ -118,12 +141,13 @@ const filesOf = async (request: RenewalRequest, subject: string): Promise<string
 /** What ends soon or has ended. */
 const dueFiles = async ({ directory, nowMs }: RenewalRequest): Promise<string[]> => {
   const { found } = await findCredentials([directory]);
+  const replaced = await filesOfReplacedServers(directory);
   return found
     .filter((one) => ['ends soon', 'expired'].includes(validityState(one, nowMs)))
     .flatMap(({ files }) => {
       // Agents' profiles have copies of the authority, which follow the original.
       const original = files.find((file) => file.startsWith(join(directory, 'ca', '/'))) ?? files[0];
-      return original === undefined ? [] : [original];
+      return original === undefined || replaced.includes(original) ? [] : [original];
     });
 };
 
