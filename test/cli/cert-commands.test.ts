@@ -275,6 +275,14 @@ describe('cert renew', () => {
     expect(due).not.toMatch(/server-[19]\//);
   });
 
+  test("the copy of the authority behind an agent's certificate is renewed with the authority", async () => {
+    await makeCluster(3640);
+    await cert('web1');
+    await cert('renew');
+    expect(text('agents', 'web1.pem')).toContain(text('ca', 'agents.pem'));
+    expect((await cert('renew')).stdout).toBe('nothing had to be renewed\n');
+  });
+
   test('what cannot be renewed here is refused before anything changes', async () => {
     await makeCluster();
     const before = text('server-1', 'peer.pem');

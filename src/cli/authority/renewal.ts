@@ -225,13 +225,14 @@ const renewPart = async (part: Part, request: RenewalRequest): Promise<RenewedFi
 
 const endOf = (certificate: string): number => Date.parse(new X509Certificate(certificate).validTo);
 
-/** Agents' profiles have the servers' authority as agents/NAME.ca. */
+/** Agents' profiles have the servers' authority as agents/NAME.ca, and the agents' authority at the end of agents/NAME.pem. */
 const renewCopies = async (directory: string, old: string, renewed: string): Promise<void> => {
   const agents = join(directory, 'agents');
   if (!existsSync(agents)) return;
-  for (const name of (await readdir(agents)).filter((one) => one.endsWith('.ca'))) {
+  for (const name of (await readdir(agents)).filter((one) => /\.(ca|pem)$/.test(one))) {
     const file = join(agents, name);
-    if ((await readFile(file, 'utf8')) === old) await writePublic(file, renewed);
+    const text = await readFile(file, 'utf8');
+    if (text.endsWith(old)) await writePublic(file, text.slice(0, -old.length) + renewed);
   }
 };
 
