@@ -1,13 +1,19 @@
 /** Takes revoked certificates out of the store, so that nobody seals values for them any more. */
 import { X509Certificate } from 'node:crypto';
 import { certificateKey } from '../client/sealed/index.ts';
-import { parseSerial } from '../protocol/scopes/index.ts';
+import { parsePrincipal, parseSerial } from '../protocol/scopes/index.ts';
 import type { Future, Revocation } from '../protocol/index.ts';
 import type { VerbClient } from './environment.ts';
 import { hasErrorCode } from './member-changes.ts';
 import { listAll } from './wait-facts.ts';
 
-/** The realm is not in the certificate. A node whose certificate is deleted by mistake tells it again within a day. */
+/** The realm is not in the certificate, but the node has written the future itself. Undefined if somebody else has. */
+const realmOf = ({ key, producer }: Future): string | undefined => {
+  const principal = parsePrincipal(producer);
+  return principal !== undefined && certificateKey(principal.name) === key ? principal.realm : undefined;
+};
+
+/** Whether the revocation is for this certificate, apart from the realm. */
 const isMeant = ({ key, value = new Uint8Array() }: Future, revocation: Revocation): boolean => {
   const [, node] = key.split('/');
   if (revocation.kind === 'principal') return revocation.name === node;
@@ -32,6 +38,7 @@ export const forgetCertificates = async (
   const pattern = certificateKey(revocation.kind === 'principal' ? revocation.name : '*');
   for (const future of await listAll(client, pattern, { timeoutMs, values: true })) {
     if (!isMeant(future, revocation)) continue;
+    if ((realmOf(future) ?? revocation.realm) !== revocation.realm) continue;
     const preconditions = { ifRevision: future.revision };
     try {
       await client.batch([{ kind: 'delete', key: future.key, preconditions }], { timeoutMs });

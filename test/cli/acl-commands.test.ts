@@ -188,7 +188,11 @@ describe('acl revoke and restore', () => {
     const nodes = ['web1', 'web2'];
     const certificates = await Promise.all(nodes.map((cn) => issue(ca, { cn })));
     const futures = certificates.map(({ cert }, at) =>
-      future(`nodes/${nodes[at]}/relay/certificate`, { value: Buffer.from(cert), revision: at + 1 }),
+      future(`nodes/${nodes[at]}/relay/certificate`, {
+        value: Buffer.from(cert),
+        revision: at + 1,
+        producer: `agents:${nodes[at]}`,
+      }),
     );
     const list = (pattern: string) =>
       Promise.resolve({
@@ -211,6 +215,8 @@ describe('acl revoke and restore', () => {
     expect(await deleted('agents', '--issued-before', '2100-01-01T00:00:00Z')).toHaveLength(2);
     expect(await deleted('agents', '--issued-before', '2020-01-01T00:00:00Z')).toEqual([]);
     expect(await deleted('ci', '--token', 'id-1')).toEqual([]);
+    expect(await deleted('ci', '--issued-before', '2100-01-01T00:00:00Z')).toEqual([]);
+    expect(await deleted('ci:web2')).toEqual([]);
   });
 
   test.each([
