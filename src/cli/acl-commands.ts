@@ -370,7 +370,7 @@ const change = async (
   revocation: Revocation,
   options: ClientOptions,
   ask: (client: CommandClient, timeoutMs: number) => Promise<{ revision: number; unchanged: boolean }>,
-  said: string,
+  said: { readonly changed: string; readonly unchanged: string },
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   await withClient(environment, options, async (client) => {
@@ -378,7 +378,7 @@ const change = async (
     if (options.json === true) await writeJson(environment, { revocation, revision, unchanged });
     else
       environment.stdout.write(
-        `${visible(textOf(revocation))} ${unchanged ? 'was already so' : `${said} (revision ${revision})`}\n`,
+        `${visible(textOf(revocation))} ${unchanged ? said.unchanged : `${said.changed} (revision ${revision})`}\n`,
       );
   });
 };
@@ -389,6 +389,20 @@ const warnOfComing = (environment: CommandEnvironment, revocation: Revocation): 
   const instant = new Date(revocation.atMs).toISOString();
   environment.stderr.write(
     `futurestore: ${instant} is in the future: certificates that are issued until then are revoked from the start, also those that futurestore cert makes now\n`,
+  );
+};
+
+/** The servers accept a revocation for any realm, so a wrong one would pass for a success. */
+const warnOfOtherRealm = (
+  environment: CommandEnvironment,
+  revocation: Revocation,
+  [node]: readonly Principal[],
+): void => {
+  const isOfWholeRealm = revocation.kind === 'issued_before' && revocation.name === undefined;
+  if (node === undefined || isOfWholeRealm) return;
+  const name = visible(node.name);
+  environment.stderr.write(
+    `futurestore: the node ${name} is known as ${visible(node.realm)}:${name}, which this does not revoke: if you mean that node, name its realm\n`,
   );
 };
 
@@ -407,10 +421,10 @@ const revoke = async (
     async (client, timeoutMs) => {
       const answer = await client.revoke(revocation, { ...until, timeoutMs });
       const { forgetCertificates } = await import('./revoked-certificates.ts');
-      await forgetCertificates(client, revocation, timeoutMs);
+      warnOfOtherRealm(environment, revocation, await forgetCertificates(client, revocation, timeoutMs));
       return answer;
     },
-    'is revoked',
+    { changed: 'is revoked', unchanged: 'was already revoked' },
   );
 };
 
@@ -425,7 +439,10 @@ const restore = async (
     revocation,
     options,
     (client, timeoutMs) => client.restore(revocation, { timeoutMs }),
-    'is no longer revoked',
+    {
+      changed: 'is no longer revoked',
+      unchanged: 'was not revoked, so nothing has changed: see futurestore acl revocations',
+    },
   );
 };
 

@@ -2,15 +2,16 @@
 import { X509Certificate } from 'node:crypto';
 import { certificateKey } from '../client/sealed/index.ts';
 import { parsePrincipal, parseSerial } from '../protocol/scopes/index.ts';
+import type { Principal } from '../protocol/scopes/index.ts';
 import type { Future, Revocation } from '../protocol/index.ts';
 import type { VerbClient } from './environment.ts';
 import { hasErrorCode } from './member-changes.ts';
 import { listAll } from './wait-facts.ts';
 
 /** The realm is not in the certificate, but the node has written the future itself. Undefined if somebody else has. */
-const realmOf = ({ key, producer }: Future): string | undefined => {
+const nodeOf = ({ key, producer }: Future): Principal | undefined => {
   const principal = parsePrincipal(producer);
-  return principal !== undefined && certificateKey(principal.name) === key ? principal.realm : undefined;
+  return principal !== undefined && certificateKey(principal.name) === key ? principal : undefined;
 };
 
 /** Whether the revocation is for this certificate, apart from the realm. */
@@ -28,17 +29,25 @@ const isMeant = ({ key, value = new Uint8Array() }: Future, revocation: Revocati
   }
 };
 
-/** The revocation itself holds already. So this does nothing where the policies don't allow it. */
+/**
+ * The revocation itself holds already. So this does nothing where the policies don't allow it. Returns the nodes that
+ * the revocation would be for if it named their realm.
+ */
 export const forgetCertificates = async (
   client: VerbClient,
   revocation: Revocation,
   timeoutMs: number,
-): Promise<void> => {
-  if (revocation.kind === 'token') return;
+): Promise<readonly Principal[]> => {
+  if (revocation.kind === 'token') return [];
+  const ofOtherRealms: Principal[] = [];
   const pattern = certificateKey(revocation.kind === 'principal' ? revocation.name : '*');
   for (const future of await listAll(client, pattern, { timeoutMs, values: true })) {
     if (!isMeant(future, revocation)) continue;
-    if ((realmOf(future) ?? revocation.realm) !== revocation.realm) continue;
+    const node = nodeOf(future);
+    if (node !== undefined && node.realm !== revocation.realm) {
+      ofOtherRealms.push(node);
+      continue;
+    }
     const preconditions = { ifRevision: future.revision };
     try {
       await client.batch([{ kind: 'delete', key: future.key, preconditions }], { timeoutMs });
@@ -47,4 +56,5 @@ export const forgetCertificates = async (
         throw error;
     }
   }
+  return ofOtherRealms;
 };

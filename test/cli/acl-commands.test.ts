@@ -269,6 +269,27 @@ describe('acl revoke and restore', () => {
     expect(coming).toMatchObject({ code: 0, stderr: expect.stringContaining('is in the future') });
   });
 
+  test('says so if the node is of another realm, and so is not revoked', async () => {
+    const futures = [future('nodes/web1/relay/certificate', { producer: 'puppet:web1' })];
+    const client = { revoke: changed, list: () => Promise.resolve({ futures, next: undefined }) };
+    expect(await runCommand(['acl', 'revoke', 'agents:web1'], { client })).toMatchObject({
+      code: 0,
+      stderr:
+        'futurestore: the node web1 is known as puppet:web1, which this does not revoke: if you mean that node, name its realm\n',
+    });
+  });
+
+  test('says what was so already', async () => {
+    const unchanged = () => Promise.resolve({ revision: 15, unchanged: true });
+    const client = { revoke: unchanged, restore: unchanged, list: noCertificates };
+    const said = async (verb: string): Promise<string> =>
+      (await runCommand(['acl', verb, 'agents:web1'], { client })).stdout;
+    expect(await said('revoke')).toBe('agents:web1 was already revoked\n');
+    expect(await said('restore')).toBe(
+      'agents:web1 was not revoked, so nothing has changed: see futurestore acl revocations\n',
+    );
+  });
+
   test('all of them are listed', async () => {
     const outcome = await runCommand(['acl', 'revocations'], { client: access(state) });
     expect(outcome.stdout).toBe(
