@@ -166,24 +166,30 @@ const apply = async (environment: CommandEnvironment, file: string, options: App
   });
 };
 
-const sameAsNow = 'the policies have everything that this version needs\n';
-
 const upgrade = async (environment: CommandEnvironment, options: PolicySource): Promise<void> => {
   const { upgradedFile, upgradedPolicies } = await import('./acl-upgrade.ts');
+  const report = async (about: object, changes: readonly PolicyChange[], done: string): Promise<void> => {
+    const unchanged = changes.length === 0;
+    if (options.json === true) {
+      await writeJson(environment, { ...about, unchanged, changes });
+      return;
+    }
+    writeChanges(environment, changes);
+    environment.stdout.write(
+      `${unchanged ? 'the policies have everything that this version needs' : done}\n`,
+    );
+  };
   const { policy: file } = options;
   if (file !== undefined) {
     const { readFileSync, writeFileSync } = await import('node:fs');
     const { parsedPolicies } = await import('./server-files.ts');
     const before = parsedPolicies(file);
     const changes = policyChanges(before, upgradedPolicies(before));
-    if (changes.length === 0) {
-      environment.stdout.write(sameAsNow);
-      return;
-    }
-    writeFileSync(file, await upgradedFile(readFileSync(file, 'utf8'), before));
-    writeChanges(environment, changes);
-    environment.stdout.write(
-      `${visible(file)} is changed: restart the servers, or use futurestore acl apply\n`,
+    if (changes.length > 0) writeFileSync(file, await upgradedFile(readFileSync(file, 'utf8'), before));
+    await report(
+      { file },
+      changes,
+      `${visible(file)} is changed: restart the servers, or use futurestore acl apply`,
     );
     return;
   }
@@ -193,14 +199,12 @@ const upgrade = async (environment: CommandEnvironment, options: PolicySource): 
     const before = await documentOf(state);
     const after = upgradedPolicies(before);
     const changes = policyChanges(before, after);
-    if (changes.length === 0) {
-      environment.stdout.write(sameAsNow);
-      return;
-    }
-    writeChanges(environment, changes);
     const document = Buffer.from(canonicalJson(after));
-    const { revision } = await client.applyPolicies(document, { ifRevision: state.revision, timeoutMs });
-    environment.stdout.write(`all servers now use these policies (revision ${revision})\n`);
+    const { revision } =
+      changes.length === 0
+        ? state
+        : await client.applyPolicies(document, { ifRevision: state.revision, timeoutMs });
+    await report({ revision }, changes, `all servers now use these policies (revision ${revision})`);
   });
 };
 

@@ -341,6 +341,21 @@ describe('acl upgrade', () => {
     });
   });
 
+  test('--json prints nothing but JSON', async () => {
+    const client = {
+      ...access({ ...state, document: Buffer.from(canonicalJson(old)) }),
+      applyPolicies: changed,
+    };
+    const printed = async (...args: string[]): Promise<unknown> =>
+      JSON.parse((await runCommand(['acl', 'upgrade', '--json', ...args], { client })).stdout);
+    expect(await printed()).toMatchObject({
+      revision: 15,
+      unchanged: false,
+      changes: expect.any(Array) as unknown,
+    });
+    expect(await printed('--policy', file)).toEqual({ file, unchanged: true, changes: [] });
+  });
+
   test('changes a policy file, and leaves its comments', async () => {
     const path = join(directory.path, 'cluster', 'old.yaml');
     const present = readFileSync(file, 'utf8');
