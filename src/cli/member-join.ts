@@ -1,4 +1,5 @@
 /** Adds a new server to a running cluster: gets its id from the cluster, and makes its directory beside the others. */
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Member, MemberList } from '../protocol/index.ts';
 import { isAgentsUrl, isMemberName, isPeersAddress } from '../protocol/index.ts';
@@ -243,6 +244,12 @@ const writeDirectory = async (made: {
   return path;
 };
 
+/** What each server needs beside its own directory. The keys of the authorities are not among it. */
+const sharedFiles = (directory: string): string => {
+  const certificates = readdirSync(join(directory, 'ca')).filter((name) => name.endsWith('.pem'));
+  return [...certificates.sort().map((name) => `ca/${name}`), 'policy.yaml'].join('  ');
+};
+
 /** `inPlaceOf`: the id of the server whose addresses this one has. */
 const startInstructions = (
   directory: string,
@@ -257,12 +264,12 @@ const startInstructions = (
     return [
       `copy the files in ${path} to ${host}, over those of server ${inPlaceOf}, and start it as you started that one`,
       'a new machine also needs, in the directory above:',
-      '  ca/servers.pem  ca/agents.pem  policy.yaml',
+      `  ${sharedFiles(directory)}`,
     ];
   }
   return [
     `copy these from ${directory} to ${host}, into one directory:`,
-    `  server-${member}/  ca/servers.pem  ca/agents.pem  policy.yaml`,
+    `  server-${member}/  ${sharedFiles(directory)}`,
     'and start it there:',
     `  futurestore server --config server-${member}/server.yaml --join`,
   ];

@@ -179,6 +179,20 @@ describe('member add', () => {
     rmSync(join(cluster, 'server-5'), { recursive: true });
   });
 
+  test("names the files of Puppet's CA among those to copy, since the server does not start without them", async () => {
+    const puppet = ['puppet-crl.pem', 'puppet.pem'].map((name) => join(cluster, 'ca', name));
+    for (const file of puppet) writeFileSync(file, '');
+    const client = clientWith([three], adding(5), clusterId);
+    const { stdout } = await runCommand(['member', 'add', 'z', '--host', 'fs5.example.com'], {
+      ...here,
+      client,
+    });
+    for (const path of [...puppet, join(cluster, 'server-5')]) rmSync(path, { recursive: true });
+    expect(stdout).toContain(
+      'server-5/  ca/agents.pem  ca/puppet-crl.pem  ca/puppet.pem  ca/servers.pem  policy.yaml\n',
+    );
+  });
+
   test('with --peers and --agents it only registers the server, and prints what server.yaml needs', async () => {
     const addresses = ['--peers', 'fs4:7431', '--agents', 'wss://fs4:7421'];
     const outcome = await runCommand(['member', 'add', 'fs4', ...addresses], {
