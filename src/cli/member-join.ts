@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Member, MemberList } from '../protocol/index.ts';
 import { isAgentsUrl, isMemberName, isPeersAddress } from '../protocol/index.ts';
-import { anyAddressFor, serversMax } from './authority/cluster-directory.ts';
+import { anyAddressFor, readEndpoints, serversMax } from './authority/cluster-directory.ts';
 import { serverDirectoryOf } from './authority/files.ts';
 import type { ServerCertificates, ServerDirectory } from './authority/server-directory.ts';
 import {
@@ -187,6 +187,7 @@ const joinFromDirectory = async (
       name,
       addresses,
       others,
+      replaced,
       taken: settings && { from: settings, samePlace },
     });
     return {
@@ -219,6 +220,7 @@ const writeDirectory = async (made: {
   readonly name: string;
   readonly addresses: ServerAddresses;
   readonly others: readonly Member[];
+  readonly replaced: Member | undefined;
   readonly taken: ServerDirectory['taken'];
 }): Promise<string> => {
   const { directory, clusterId, certificates, member, name, addresses, taken } = made;
@@ -240,7 +242,11 @@ const writeDirectory = async (made: {
   };
   const members = [...others.map(planned), self];
   await writeServerDirectory({ path, clusterId, certificates, members, self, join: true, taken });
-  await updateAdminEndpoints(directory, [...others.map(({ agentsUrl }) => agentsUrl), self.agentsUrl]);
+  const endpoints = members.map(({ agentsUrl }) => agentsUrl);
+  // A profile that names no server goes through a load balancer, and `cert` copies its endpoints for agents.
+  const named = await readEndpoints(directory).catch(() => []);
+  if (named.some((url) => endpoints.includes(url) || url === made.replaced?.agentsUrl))
+    await updateAdminEndpoints(directory, endpoints);
   return path;
 };
 

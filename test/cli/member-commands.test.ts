@@ -193,6 +193,18 @@ describe('member add', () => {
     );
   });
 
+  test('leaves a profile alone that names only a load balancer', async () => {
+    const profile = join(cluster, 'admin.yaml');
+    const before = readFileSync(profile, 'utf8');
+    const balanced = before.replace(/( {2}- wss:.*\n)+/, '  - wss://agents.example.com:443\n');
+    writeFileSync(profile, balanced);
+    await runCommand(['member', 'add', 'z'], { ...here, client: clientWith([three], adding(5), clusterId) });
+    const after = readFileSync(profile, 'utf8');
+    writeFileSync(profile, before);
+    rmSync(join(cluster, 'server-5'), { recursive: true });
+    expect(after).toBe(balanced);
+  });
+
   test('with --peers and --agents it only registers the server, and prints what server.yaml needs', async () => {
     const addresses = ['--peers', 'fs4:7431', '--agents', 'wss://fs4:7421'];
     const outcome = await runCommand(['member', 'add', 'fs4', ...addresses], {
