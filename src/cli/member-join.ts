@@ -85,7 +85,8 @@ export const joinServer = async (
   request: JoinRequest,
 ): Promise<Joined> => {
   checkedName(request.name);
-  refuseIfFull(remaining(request.list, request.replaced));
+  // An interrupted command may have added the server already.
+  refuseIfFull(remaining(request.list, request.replaced).filter(({ name }) => name !== request.name));
   return request.place.kind === 'directory'
     ? joinFromDirectory(environment, client, request, request.place)
     : joinFromElsewhere(client, request, request.place);

@@ -205,6 +205,16 @@ describe('member add', () => {
     expect(after).toBe(balanced);
   });
 
+  test('can be repeated for the ninth server, and adds no tenth', async () => {
+    const nine = listOf([1, 2, 3, 4, 5, 6, 7, 8, 9].map((id) => member(id, { reachable: id < 9 })));
+    const client = clientWith([nine], adding(9), clusterId);
+    expect(await runCommand(['member', 'add', 'server-9'], { ...here, client })).toMatchObject({ code: 0 });
+    rmSync(join(cluster, 'server-9'), { recursive: true });
+    expect((await runCommand(['member', 'add', 'z'], { ...here, client })).stderr).toContain(
+      'which is the limit',
+    );
+  });
+
   test('with --peers and --agents it only registers the server, and prints what server.yaml needs', async () => {
     const addresses = ['--peers', 'fs4:7431', '--agents', 'wss://fs4:7421'];
     const outcome = await runCommand(['member', 'add', 'fs4', ...addresses], {
