@@ -10,6 +10,7 @@ import { canonicalJson } from '../protocol/scopes/index.ts';
 import type { InitializedCluster, InitOptions } from './authority/cluster-directory.ts';
 import { initCluster, readEndpoints } from './authority/cluster-directory.ts';
 import { adminProfileOf, serverDirectoryOf } from './authority/files.ts';
+import { findSettings } from './authority/taken-settings.ts';
 import { leaveMark } from './data-marks.ts';
 import { admitAdministrator } from './restored-access.ts';
 import type { AdmittedAdministrator, NewCluster } from './restored-access.ts';
@@ -25,6 +26,14 @@ export interface RestoredCluster extends InitializedCluster, Restored {
 const takeOver = async (old: string, made: string): Promise<void> => {
   for (const name of ['ca', 'agents', 'policy.yaml'])
     if (existsSync(join(old, name))) await cp(join(old, name), join(made, name), { recursive: true });
+};
+
+/** Agents may know the servers by any name in their certificates, such as a load balancer's. */
+const namesOfServers = async (old: string): Promise<string[]> => {
+  const entries = await readdir(old).catch(() => []);
+  const ids = entries.flatMap((name) => /^server-([0-9]+)$/.exec(name)?.[1] ?? []);
+  const servers = await Promise.all(ids.map((id) => findSettings(old, [Number(id)])));
+  return servers.flatMap((server) => server?.names ?? []);
 };
 
 const hasSameEndpoints = async (old: string, made: string): Promise<boolean> => {
@@ -91,7 +100,9 @@ export const restoreCluster = async (
   await mkdir(dirname(directory), { recursive: true });
   const temporary = `${directory}.${process.pid}.partial`;
   try {
-    const { clusterId } = await initCluster({ ...plan, directory: temporary });
+    const oldNames = plan.authoritiesOf === undefined ? [] : await namesOfServers(plan.authoritiesOf);
+    const furtherNames = [...(plan.furtherNames ?? []), ...oldNames];
+    const { clusterId } = await initCluster({ ...plan, furtherNames, directory: temporary });
     if (plan.authoritiesOf !== undefined) await takeOver(plan.authoritiesOf, temporary);
     const ids = Array.from({ length: servers }, (_, index) => index + 1);
     const credentials = {

@@ -180,7 +180,8 @@ const keptLines = ({ policiesRevision, admitted, agentsStay }: RestoredCluster):
     "it has the old cluster's authorities, so agents keep their certificates and their ca\n" +
     (agentsStay
       ? 'it has the same addresses, so agents keep their profiles, too\n'
-      : "it has other addresses: change the endpoints in agents' profiles\n")
+      : "it has other addresses: change the endpoints in agents' profiles\n") +
+    "each server.yaml has the default settings: write your own there again, such as a load balancer's\n"
   );
 };
 

@@ -247,6 +247,16 @@ describe('a restore that keeps the authorities', () => {
     await expect(readServersAuthority(at('old'), clusterId)).rejects.toThrow(/belongs to the cluster/);
   });
 
+  test("keeps the names in the servers' certificates, and says that their settings are not kept", async () => {
+    await save({});
+    await run('cert', 'renew', 'server-1', '--san', 'agents.example.com', '--dir', 'old');
+    const { stdout } = await restoredWith();
+    expect(
+      new X509Certificate(file('new', 'server-1', 'server.pem')).checkHost('agents.example.com'),
+    ).toBeDefined();
+    expect(stdout).toContain('each server.yaml has the default settings');
+  });
+
   test('keeps the policy file, too, where no policies had been applied', async () => {
     await save({});
     writeFileSync(at('old', 'policy.yaml'), `# ours\n${file('old', 'policy.yaml')}`);
