@@ -217,6 +217,7 @@ const restore = async (
   environment.stdout.write(
     `cluster ${clusterId} (epoch ${epoch}) was made from revision ${snapshot.revision} of cluster ${snapshot.clusterId}, with ${keys === 1 ? '1 key' : `${keys} keys`}\n` +
       (options.authorities === undefined ? accessLines(restored, plan.directory) : keptLines(restored)) +
+      'runs of plans and schedules go on from the snapshot, and can repeat work or take it back: cancel them before nodes connect (docs/backup.md)\n' +
       `start its servers:\n${servers}` +
       `then, with the administrator's profile:\n  futurestore status --profile ${adminProfile}\n`,
   );

@@ -209,6 +209,7 @@ describe('snapshot restore', () => {
     expect(stdout).toContain(`futurestore server --config ${at('new', 'server-1', 'server.yaml')}\n`);
     expect(stdout).toMatch(/policy\.yaml is the default one: copy your own there/);
     expect(stdout).toContain('agents need new certificates');
+    expect(stdout).toMatch(/can repeat work or take it back.*\nstart its servers/);
   });
 
   test('of a damaged file, or into a directory that is not empty, leaves nothing behind', async () => {
