@@ -41,6 +41,24 @@ const writeSummary = async (
   );
 };
 
+/** A signal would end the process at once, and leave a temporary file with values in it. So the work ends by itself, and removes that. */
+const untilInterrupted = async <T>(
+  environment: CommandEnvironment,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> => {
+  const signal = environment.interruption();
+  try {
+    return await work(signal);
+  } catch (error) {
+    throw signal.aborted ? new Error('interrupted: nothing was made', { cause: error }) : error;
+  }
+};
+
+interface Reading {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
 /**
  * A snapshot is lost when its server stops. A rolling restart can do that once; after three times something is wrong.
  */
@@ -52,11 +70,11 @@ const saveTo = async (
   client: CommandClient,
   file: string,
   publicKeys: readonly string[],
-  timeoutMs: number,
+  reading: Reading,
 ): Promise<SnapshotFileSummary> => {
   for (let tries = 1; ; tries += 1) {
     const outcome = await withProgress(environment, (progress) =>
-      trySaving(environment, client, file, publicKeys, timeoutMs, progress),
+      trySaving(environment, client, file, publicKeys, reading, progress),
     );
     if (outcome.kind === 'saved') return outcome.summary;
     if (tries === triesMax) throw outcome.error;
@@ -74,14 +92,14 @@ const trySaving = async (
   client: CommandClient,
   file: string,
   publicKeys: readonly string[],
-  timeoutMs: number,
+  reading: Reading,
   progress: Progress,
 ): Promise<Attempt> => {
   const { SnapshotFileWriter } = await import('../store/index.ts');
   let bytes = 0;
   let writer: Awaited<ReturnType<typeof SnapshotFileWriter.create>> | undefined;
   try {
-    for await (const part of client.readSnapshot({ timeoutMs })) {
+    for await (const part of client.readSnapshot(reading)) {
       const { clusterId, epoch, revision, index, term } = part;
       const info = { clusterId, epoch, revision, index, term, savedAtMs: environment.now() };
       writer ??= await SnapshotFileWriter.create(file, info, publicKeys);
@@ -109,7 +127,9 @@ const save = async (environment: CommandEnvironment, name: string, options: Save
       ? []
       : await (await import('./snapshot-keys.ts')).publicKeysOf(environment, options.toKey);
   await withClient(environment, options, async (client) => {
-    const summary = await saveTo(environment, client, file, publicKeys, timeoutMs);
+    const summary = await untilInterrupted(environment, (signal) =>
+      saveTo(environment, client, file, publicKeys, { timeoutMs, signal }),
+    );
     await writeSummary(environment, file, summary, options.json === true, 'is written');
   });
 };
@@ -200,12 +220,17 @@ const restore = async (
     }),
   };
   const secretKeys = await secretKeysOf(environment, options);
-  const restored = await withProgress(environment, (progress) =>
-    restoreCluster(file, plan, {
-      keepAccess: options.filePolicies !== true,
-      secretKeys,
-      onProgress: (share) => progress.show(() => `${percent(share)} of the servers' data are made`),
-    }),
+  const restored = await untilInterrupted(environment, (signal) =>
+    withProgress(environment, (progress) =>
+      restoreCluster(file, plan, {
+        keepAccess: options.filePolicies !== true,
+        secretKeys,
+        onProgress: (share) => {
+          signal.throwIfAborted();
+          progress.show(() => `${percent(share)} of the servers' data are made`);
+        },
+      }),
+    ),
   );
   if (options.json === true) {
     const { admitted, agentsStay: _, ...rest } = restored;

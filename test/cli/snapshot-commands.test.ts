@@ -88,7 +88,7 @@ describe('snapshot save', () => {
   test('writes a file that only its owner may read, and that verify accepts', async () => {
     const outcome = await run(['snapshot', 'save', 'backup'], serving(await snapshotParts()));
     expect(outcome).toMatchObject({ code: 0, stderr: '' });
-    expect(outcome.calls[0]).toEqual(['readSnapshot', { timeoutMs: 30_000 }]);
+    expect(outcome.calls[0]).toEqual(['readSnapshot', expect.objectContaining({ timeoutMs: 30_000 })]);
     expect(outcome.stdout).toMatch(
       new RegExp(
         `^${at('backup')} is written: revision 1 of cluster ${clusterId} \\(epoch 1\\), saved at 2026-01-02T03:04:05\\.000Z, \\d records, \\d+ B\\n$`,
@@ -309,6 +309,28 @@ describe('an encrypted snapshot', () => {
     expect((await run(['snapshot', 'new-key', 'backup.key'])).code).toBe(2);
     expect(readFileSync(at('backup.key'), 'utf8')).toBe(before);
   });
+});
+
+test('an interrupted save or restore leaves no part of the values behind', async () => {
+  const parts = await snapshotParts();
+  await saved();
+  const interrupted = new AbortController();
+  const client = {
+    readSnapshot: async function* ({ signal }: { readonly signal?: AbortSignal }) {
+      yield* parts;
+      interrupted.abort();
+      signal?.throwIfAborted();
+    },
+  };
+  const options = { workingDirectory: directory.path, client, interruption: interrupted.signal };
+  for (const words of [
+    ['save', 'second'],
+    ['restore', 'backup', 'new'],
+  ]) {
+    const outcome = await runCommand(['snapshot', ...words], options);
+    expect(outcome).toMatchObject({ code: 1, stderr: 'futurestore: interrupted: nothing was made\n' });
+    expect(readdirSync(directory.path)).toEqual(['backup']);
+  }
 });
 
 test('long work with a snapshot says on a terminal how far it is, and leaves nothing there', async () => {
