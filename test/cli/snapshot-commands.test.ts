@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -210,6 +211,24 @@ describe('snapshot restore', () => {
     expect(stdout).toMatch(/policy\.yaml is the default one: copy your own there/);
     expect(stdout).toContain('agents need new certificates');
     expect(stdout).toMatch(/can repeat work or take it back.*\nstart its servers/);
+  });
+
+  test('the script of the docs works on a host whose data are lost, and keeps its old files', async () => {
+    await saved();
+    await run(['snapshot', 'restore', 'backup', 'restored', '--servers', '1']);
+    await run(['init', 'etc/futurestore', '--servers', '1']);
+    for (const place of ['root', 'var/lib/futurestore-server']) mkdirSync(at(place), { recursive: true });
+    const authority = readFileSync(at('etc/futurestore/ca/servers.pem'), 'utf8');
+    const [loop = ''] =
+      /^ +tar -c -C restored [^`]*?"$\n(?=done)/m.exec(readFileSync('docs/backup.md', 'utf8')) ?? [];
+    const standIns = 'ssh() { (eval "$2"); }; chown() { :; }; systemctl() { echo "$1"; }; n=1';
+    const script = `${standIns}\n${loop.replaceAll(/ \/(?=etc|root|var)/g, ` ${directory.path}/`)}`;
+    const follow = () => spawnSync('sh', ['-c', script], { cwd: directory.path, encoding: 'utf8' });
+    expect(follow()).toMatchObject({ stdout: 'start\n', stderr: '' });
+    expect(readdirSync(at('var/lib/futurestore-server/data'))).toContain('CURRENT');
+    // A second time it changes nothing, since the old files would be lost.
+    expect(follow().stdout).toBe('');
+    expect(readFileSync(at('root/old/ca/servers.pem'), 'utf8')).toBe(authority);
   });
 
   test('of a damaged file, or into a directory that is not empty, leaves nothing behind', async () => {
