@@ -1,3 +1,5 @@
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import type { DrainStanding, MemberStatus, Rebalanced } from '../../src/protocol/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
@@ -158,4 +160,17 @@ test('the list of members shows who is draining', async () => {
   const client = clientWith([listOf([member(1), member(2, { draining: true })])]);
   const { stdout } = await runCommand(['member', 'list'], { client });
   expect(stdout).toContain('2   server-2  voter, draining');
+});
+
+test.each([
+  ['a drain is refused', 'futurestore() { return 7; }; ssh() { echo "$1"; }', ''],
+  [
+    'a server does not come back',
+    'futurestore() { :; }; ssh() { echo "$1"; return 1; }',
+    'root@fs1.example.com\n',
+  ],
+])('the upgrade of the docs touches no further server when %s', (_when, standIns, touched) => {
+  const [, block = ''] = readFileSync('docs/maintenance.md', 'utf8').split('```');
+  const script = `${standIns}\n${block.replace(/< \S+\.tgz/, '')}`;
+  expect(spawnSync('sh', ['-c', script], { encoding: 'utf8' }).stdout).toBe(touched);
 });
