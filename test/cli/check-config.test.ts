@@ -121,6 +121,14 @@ describe('check-config', () => {
     expect(code).toBe(2);
   });
 
+  test.each([
+    ['orders: { take: [comand] }', 'orders.take must be a list of kinds of orders'],
+    ['facts: os.family', 'facts must be a list'],
+  ])('refuses a profile with %s, as the relay would', async (line, problem) => {
+    writeFileSync(at('relay.yaml'), `${readFileSync(at('admin.yaml'), 'utf8')}${line}\n`);
+    expect(await check('relay.yaml')).toMatchObject({ code: 2, stderr: expect.stringContaining(problem) });
+  });
+
   test('warns of what is right, but was perhaps not meant', async () => {
     writeFileSync(at('open.key'), readFileSync(at('admin.key')), { mode: 0o644 });
     expect((await check('open.key')).stdout).toMatch(

@@ -3,6 +3,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { dirname, resolve } from 'node:path';
 import { loadProfile, relayOfProfile } from '../../client/index.ts';
 import { FuturestoreError, parseYaml } from '../../protocol/index.ts';
+import { readFactNames, readOrderSettings } from '../../relay/index.ts';
 import { settingsInForce } from '../configuration/settings-in-force.ts';
 import { readServerConfiguration, readServerFiles, readText } from '../server-files.ts';
 import { credentialsIn, credentialTable, endingSoon, tokenClaims } from './credentials-check.ts';
@@ -43,6 +44,9 @@ export const checkProfile = async ({ file, nowMs }: FileToCheck): Promise<Findin
     };
   }
   const { endpoints, cert, key, tokenFile } = loadProfile(file);
+  // Only a relay reads these sections, and it does not start if they are wrong.
+  readOrderSettings(file);
+  readFactNames(file);
   const invalid = (problem: string): FuturestoreError =>
     new FuturestoreError('CONFIGURATION_INVALID', `${file}: ${problem}`);
   if (cert !== undefined && key !== undefined && !isKeyOf(cert, key))
