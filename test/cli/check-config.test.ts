@@ -6,6 +6,7 @@ import { fileKinds } from '../../src/cli/check-config/findings.ts';
 import { asLogIndex, asTerm } from '../../src/store/raft/index.ts';
 import { SnapshotFileWriter } from '../../src/store/disk/index.ts';
 import { snapshotParts } from '../store/disk/support.ts';
+import { makeAuthority, makeRevocationList } from '../store/gateway/certificates.ts';
 import type { Outcome } from './support/command.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 
@@ -127,6 +128,25 @@ describe('check-config', () => {
   ])('refuses a profile with %s, as the relay would', async (line, problem) => {
     writeFileSync(at('relay.yaml'), `${readFileSync(at('admin.yaml'), 'utf8')}${line}\n`);
     expect(await check('relay.yaml')).toMatchObject({ code: 2, stderr: expect.stringContaining(problem) });
+  });
+
+  test("warns if a realm's revocation list has ended or is none, since nobody gets in then", async () => {
+    const policies = readFileSync(at('policy.yaml'), 'utf8');
+    writeFileSync(at('listed.yaml'), policies.replace('identity: cn', 'identity: cn, crl: list.pem'));
+    const settings = readFileSync(at('server-1', 'server.yaml'), 'utf8');
+    writeFileSync(at('server-1', 'listed.yaml'), settings.replace('../policy.yaml', '../listed.yaml'));
+    const until = (nowMs - Date.now()) / 3_600_000 - 1;
+    const ended = await makeRevocationList(await makeAuthority('CN=Site'), { from: until - 24, until });
+    for (const [list, problem] of [
+      [ended, 'expired at'],
+      ['<html>', 'cannot be read'],
+    ] as const) {
+      writeFileSync(at('list.pem'), list);
+      for (const file of ['listed.yaml', 'server-1/listed.yaml'])
+        expect((await check(file)).stdout).toContain(
+          `warning: the revocation list of the realm agents (${at('list.pem')}) ${problem}`,
+        );
+    }
   });
 
   test('warns of what is right, but was perhaps not meant', async () => {

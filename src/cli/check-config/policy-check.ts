@@ -1,8 +1,14 @@
 /** Checks policy files, and the expectations that `acl test` compares with policies. */
 import { existsSync } from 'node:fs';
 import { checkRealms } from '../../store/index.ts';
-import type { BindingDocument, RealmDocument, RuleDocument } from '../../protocol/scopes/index.ts';
+import type {
+  BindingDocument,
+  PolicyDocument,
+  RealmDocument,
+  RuleDocument,
+} from '../../protocol/scopes/index.ts';
 import { bindingNameProblems, compilePolicies, PolicyError } from '../../protocol/scopes/index.ts';
+import { validityProblem } from '../authority/advice.ts';
 import { credentialsIn } from '../authority/credentials.ts';
 import { readExpectations } from '../expectations-file.ts';
 import { policyProblem, readPolicyDocument, readText } from '../server-files.ts';
@@ -47,15 +53,32 @@ const bindingRow = ({ realm = '*', principal = '*', where = {}, policies }: Bind
   policies.join(', '),
 ];
 
-/** The list may be on the servers only. */
-const listWarnings = (realm: string, file: string, nowMs: number): readonly string[] => {
+const listProblems = (file: string, nowMs: number): readonly string[] => {
+  // The list may be on the servers only.
   if (!existsSync(file)) return [];
-  const lists = credentialsIn(readText(file, 'the revocation list'));
-  const problems = lists.flatMap(({ facts }) => (facts && staleListProblem(file, facts, nowMs)) ?? []);
-  return [...new Set(problems)].map(
-    (problem) => `the revocation list of the realm ${realm} (${file}) ${problem}`,
+  const lists = credentialsIn(readText(file, 'the revocation list')).filter(
+    ({ kind }) => kind === 'revocation list',
   );
+  const unreadable = 'cannot be read as a list in PEM form, so nobody new gets in: fetch it again';
+  if (lists.length === 0) return [unreadable];
+  const problems = lists.flatMap(({ facts }) =>
+    facts === undefined
+      ? unreadable
+      : [validityProblem(facts, nowMs), staleListProblem(file, facts, nowMs)].filter(
+          (one) => one !== undefined,
+        ),
+  );
+  return [...new Set(problems)];
 };
+
+export const listWarnings = (realms: PolicyDocument['realms'], nowMs: number): readonly string[] =>
+  Object.entries(realms).flatMap(([name, { tls }]) => {
+    const file = tls?.crl;
+    if (file === undefined) return [];
+    return listProblems(file, nowMs).map(
+      (problem) => `the revocation list of the realm ${name} (${file}) ${problem}`,
+    );
+  });
 
 export const checkPolicy = ({ file, nowMs }: FileToCheck): Findings => {
   const document = readPolicyDocument(file);
@@ -87,9 +110,7 @@ export const checkPolicy = ({ file, nowMs }: FileToCheck): Findings => {
       ...Object.keys(policies)
         .filter((name) => !bound.has(name))
         .map((name) => `the policy ${name} is for nobody: no binding names it`),
-      ...Object.entries(realms).flatMap(([name, { tls }]) =>
-        tls?.crl === undefined ? [] : listWarnings(name, tls.crl, nowMs),
-      ),
+      ...listWarnings(realms, nowMs),
     ],
     data: { realms: Object.keys(realms), policies, bindings },
   };

@@ -5,9 +5,10 @@ import { loadProfile, relayOfProfile } from '../../client/index.ts';
 import { FuturestoreError, parseYaml } from '../../protocol/index.ts';
 import { readFactNames, readOrderSettings } from '../../relay/index.ts';
 import { settingsInForce } from '../configuration/settings-in-force.ts';
-import { readServerConfiguration, readServerFiles, readText } from '../server-files.ts';
+import { readPolicyDocument, readServerConfiguration, readServerFiles, readText } from '../server-files.ts';
 import { credentialsIn, credentialTable, endingSoon, tokenClaims } from './credentials-check.ts';
 import type { FileToCheck, Findings } from './findings.ts';
+import { listWarnings } from './policy-check.ts';
 
 const dataOf = (file: string): unknown => parseYaml(readText(file, 'the file')).data;
 
@@ -26,7 +27,10 @@ export const checkServer = async ({ file, nowMs }: FileToCheck): Promise<Finding
       },
       credentialTable(found),
     ],
-    warnings: endingSoon(found, nowMs),
+    warnings: [
+      ...endingSoon(found, nowMs),
+      ...listWarnings(readPolicyDocument(configuration.policyFile).realms, nowMs),
+    ],
     data: { settings, certificates: found },
   };
 };
