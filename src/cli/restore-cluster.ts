@@ -14,8 +14,9 @@ import { findSettings } from './authority/taken-settings.ts';
 import { leaveMark } from './data-marks.ts';
 import { admitAdministrator } from './restored-access.ts';
 import type { AdmittedAdministrator, NewCluster } from './restored-access.ts';
+import { haltWork, type HaltedWork } from './restored-work.ts';
 
-export interface RestoredCluster extends InitializedCluster, Restored {
+export interface RestoredCluster extends InitializedCluster, Restored, HaltedWork {
   /** How the new administrator gets in; undefined if the snapshot's policies and revocations are left out. */
   readonly admitted: AdmittedAdministrator | undefined;
   /** Whether agents can go on without any change: their certificates are accepted at the addresses that they know. */
@@ -85,10 +86,13 @@ export const restoreCluster = async (
   plan: InitOptions,
   {
     keepAccess,
+    keepRunning,
     secretKeys,
     onProgress,
   }: {
     readonly keepAccess: boolean;
+    /** Whether runs of plans and schedules go on. */
+    readonly keepRunning: boolean;
     /** Of an encrypted snapshot. */
     readonly secretKeys?: readonly string[] | undefined;
     /** Called with the share of all servers' data that has been made, from 0 to 1. */
@@ -111,12 +115,17 @@ export const restoreCluster = async (
     };
     const admission = new Admission({ clusterId, ...credentials });
     let restored: Restored | undefined;
+    let halted: HaltedWork = { cancelledRuns: [], pausedSchedules: [] };
+    const changeFutures: RestoreOptions['changeFutures'] = (futures) => {
+      if (!keepRunning) halted = haltWork(futures);
+    };
     for (const member of ids) {
       restored = await restoreSnapshotFile({
         file,
         ...(secretKeys && { secretKeys }),
         keepAccess,
         changePolicies: admission.changePolicies,
+        changeFutures,
         onRead: (share) => onProgress?.((member - 1 + share) / servers),
         directory: join(serverDirectoryOf(temporary, member), 'data'),
         identity: { clusterId, member },
@@ -132,6 +141,7 @@ export const restoreCluster = async (
     await rename(temporary, directory);
     return {
       ...restored,
+      ...halted,
       agentsStay,
       admitted: admission.admitted,
       clusterId,

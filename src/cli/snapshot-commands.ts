@@ -11,7 +11,7 @@ import { clientCommand, collect, timeoutOf, withClient, writeJson } from './comm
 import type { CommandClient, CommandEnvironment } from './environment.ts';
 import { UsageError } from './exit-codes.ts';
 import { hasErrorCode } from './member-changes.ts';
-import { amountOfBytes } from './output.ts';
+import { amountOfBytes, visible } from './output.ts';
 import type { Progress } from './progress.ts';
 import { percent, withProgress } from './progress.ts';
 import type { RestoredCluster } from './restore-cluster.ts';
@@ -164,6 +164,7 @@ const verify = async (
 interface RestoreOptions extends PlanOptions, OfflineOptions {
   readonly authorities?: string;
   readonly filePolicies?: true;
+  readonly keepRunning?: true;
 }
 
 /** Tells which policies the new cluster has, and which certificates agents need. `directory`: of the new cluster. */
@@ -205,6 +206,21 @@ const keptLines = ({ policiesRevision, admitted, agentsStay }: RestoredCluster):
   );
 };
 
+const haltedLines = ({ cancelledRuns, pausedSchedules }: RestoredCluster): string => {
+  const section = (title: string, items: readonly string[]): string =>
+    items.length === 0 ? '' : `${title}:\n${items.map((item) => `  ${visible(item)}\n`).join('')}`;
+  return (
+    section(
+      'these runs are cancelled, because their nodes may have done more since: look at the nodes before futurestore plan resume RUN',
+      cancelledRuns.map(({ plan, run }) => `${plan} ${run}`),
+    ) +
+    section(
+      'these schedules are paused, because they may have run or been changed since: go on with futurestore schedule resume NAME',
+      pausedSchedules,
+    )
+  );
+};
+
 const restore = async (
   environment: CommandEnvironment,
   name: string,
@@ -224,6 +240,7 @@ const restore = async (
     withProgress(environment, (progress) =>
       restoreCluster(file, plan, {
         keepAccess: options.filePolicies !== true,
+        keepRunning: options.keepRunning === true,
         secretKeys,
         onProgress: (share) => {
           signal.throwIfAborted();
@@ -242,7 +259,7 @@ const restore = async (
   environment.stdout.write(
     `cluster ${clusterId} (epoch ${epoch}) was made from revision ${snapshot.revision} of cluster ${snapshot.clusterId}, with ${keys === 1 ? '1 key' : `${keys} keys`}\n` +
       (options.authorities === undefined ? accessLines(restored, plan.directory) : keptLines(restored)) +
-      'runs of plans and schedules go on from the snapshot, and can repeat work or take it back: cancel them before nodes connect (docs/backup.md)\n' +
+      haltedLines(restored) +
       `start its servers:\n${servers}` +
       `then, with the administrator's profile:\n  futurestore status --profile ${adminProfile}\n`,
   );
@@ -311,6 +328,10 @@ export const addSnapshotCommands = (program: Command, environment: CommandEnviro
     .option(
       '--file-policies',
       'leave out the policies and revocations of the snapshot, and use the policy.yaml in <dir>',
+    )
+    .option(
+      '--keep-running',
+      'let runs of plans and schedules go on: only if nothing has happened since the snapshot',
     )
     .action((file: string, directory: string, options: RestoreOptions) =>
       restore(environment, file, directory, options),

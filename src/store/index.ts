@@ -24,7 +24,7 @@ export type { FileReader, GatewayThreadData } from './gateway/index.ts';
 export { startMember } from './running-member.ts';
 export type { RunningMember, StartMemberOptions, MemberSettings } from './running-member.ts';
 export { nodeEnvironment, restoreSnapshotFile } from './server/index.ts';
-export type { GatewayEvent, Restored, RestoreOptions } from './server/index.ts';
+export type { GatewayEvent, Restored, RestoredFutures, RestoreOptions } from './server/index.ts';
 export { SnapshotFileWriter, verifySnapshotFile } from './disk/index.ts';
 export type { SnapshotFileSummary } from './disk/index.ts';
 export { RemoteGateway } from './threads/index.ts';

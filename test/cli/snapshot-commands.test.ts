@@ -210,7 +210,7 @@ describe('snapshot restore', () => {
     expect(stdout).toContain(`futurestore server --config ${at('new', 'server-1', 'server.yaml')}\n`);
     expect(stdout).toMatch(/policy\.yaml is the default one: copy your own there/);
     expect(stdout).toContain('agents need new certificates');
-    expect(stdout).toMatch(/can repeat work or take it back.*\nstart its servers/);
+    expect(stdout).not.toMatch(/cancelled|paused/);
   });
 
   test('the script of the docs works on a host whose data are lost, and keeps its old files', async () => {

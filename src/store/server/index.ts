@@ -24,7 +24,12 @@ export {
 export type * from './port.ts';
 export type { AgentsMove } from '../peers/index.ts';
 export type { Subject } from '../state/index.ts';
-export { restoreSnapshotFile, type Restored, type RestoreOptions } from './state/restore.ts';
+export {
+  restoreSnapshotFile,
+  type Restored,
+  type RestoredFutures,
+  type RestoreOptions,
+} from './state/restore.ts';
 export type { MemberDescription } from './members/member-directory.ts';
 export type { ServerOptions, ServerStatus } from './options.ts';
 export { Server } from './server.ts';

@@ -1,4 +1,4 @@
-import type { Change, Future } from '../../protocol/index.ts';
+import type { Change, Future, Operation } from '../../protocol/index.ts';
 import { assert } from './assert.ts';
 import { runCommand } from './commands/run-command.ts';
 import { changesAfter, list } from './queries.ts';
@@ -8,6 +8,7 @@ import type { Attachment } from './records/sessions.ts';
 import { Tables } from './records/tables.ts';
 import type { TicketKeys } from './records/ticket-keys.ts';
 import { freshAt } from './commands/transitions.ts';
+import { write } from './commands/writes.ts';
 import type {
   Access,
   Applied,
@@ -183,6 +184,21 @@ export class Store {
     this.#tables.ticketKeys.clear();
     this.#tables.counters.epoch += 1;
     this.#tables.counterTable.hasChanged = true;
+  }
+
+  /**
+   * A write of the restore itself, after `prepareRestored`. No policy judges it, and it takes a revision. It does nothing if the rules of
+   * futures refuse it.
+   */
+  writeRestored(principal: string, operation: Operation): void {
+    assert(!this.#isLoading && this.#index === 0, 'a state that is in use is restored');
+    const { counters, futures, access } = this.#tables;
+    const { revision, timeMs: nowMs, generationFloor } = counters;
+    const { strictQuotas } = access;
+    const at = { nowMs, revision: revision + 1, principal, session: undefined, strictQuotas };
+    const changes: Change[] = [];
+    write(futures, generationFloor, [operation], at, revision, changes, undefined);
+    if (changes.length > 0) counters.revision += 1;
   }
 
   /** Whether records of expired futures are still to be rewritten. If so, call `takeStateWrites` even without a new entry. */

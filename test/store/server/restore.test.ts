@@ -182,6 +182,25 @@ describe('a restored data directory', () => {
     expect([seen.size, disks.size]).toEqual([1, 3]);
   });
 
+  test('has what the restore has written, each with a revision, and nothing that the rules refuse', async () => {
+    source.apply(source.write(1, resolveOperation('a/old', 'v')));
+    await source.save(file);
+    const { revision, timeMs } = source.store;
+    await restoreSnapshotFile({
+      ...options(),
+      changeFutures: ({ list, write }) => {
+        write(resolveOperation('a/old', 'refused'));
+        for (const { key } of list('a/*')) write(resolveOperation(`${key}/seen`, 'yes'));
+      },
+    });
+    await opened(1, (_, store) => {
+      expect(plain(store, 'a/old')).toMatchObject({ value: 'v' });
+      const written = { value: 'yes', producer: 'system:restore', changedAtMs: timeMs };
+      expect(plain(store, 'a/old/seen')).toMatchObject({ ...written, revision: revision + 1 });
+      expect(store.revision).toBe(revision + 1);
+    });
+  });
+
   test('has all sessions and expired futures, even if there are many', async () => {
     const operations = Array.from({ length: 200 }, (_, at) =>
       resolveOperation(`many/${at}`, 'x'.repeat(3000), { ttlMs: 1 }),

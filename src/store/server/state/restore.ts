@@ -1,10 +1,22 @@
 /** Makes the data directory of a new cluster's server from a snapshot file. */
-import { FuturestoreError } from '../../../protocol/index.ts';
+import { FuturestoreError, type Future, type Operation } from '../../../protocol/index.ts';
+import { parsePattern } from '../../../protocol/scopes/index.ts';
 import { initialConfiguration, type SnapshotPoint } from '../../raft/index.ts';
 import { makeDataDirectory, SnapshotFileReader } from '../../disk/index.ts';
 import type { SnapshotFileInfo, SnapshotFileSummary, Storage, StorageIdentity } from '../../disk/index.ts';
 import { Store } from '../../state/index.ts';
 import type { Access, StateWrite } from '../../state/index.ts';
+
+/** The futures of a snapshot, before the first server has them. */
+export interface RestoredFutures {
+  /** Cluster time as of the snapshot. */
+  readonly timeMs: number;
+  readonly get: (key: string) => Future | undefined;
+  /** With their values, unless these are sensitive. */
+  readonly list: (pattern: string) => readonly Future[];
+  /** Does nothing if the rules of futures refuse it. */
+  readonly write: (operation: Operation) => void;
+}
 
 export interface RestoreOptions {
   /** Whether the snapshot's policies and revocations stay in force. Otherwise the policy file counts. Default: true. */
@@ -14,6 +26,8 @@ export interface RestoreOptions {
    * exception ends the restore.
    */
   readonly changePolicies?: (kept: Access, snapshot: SnapshotFileInfo) => Uint8Array | undefined;
+  /** May change futures. It must do the same for each server. */
+  readonly changeFutures?: (futures: RestoredFutures) => void;
   /** A snapshot file. */
   readonly file: string;
   /** Those that may open an encrypted file. Absent: the file must be plain. */
@@ -92,6 +106,21 @@ const stage = async (
   return store;
 };
 
+/** The producer of what a restore writes. */
+const restoreName = 'system:restore';
+
+const futuresOf = (store: Store): RestoredFutures => ({
+  timeMs: store.timeMs,
+  get: (key) => store.get(key),
+  list: (text) => {
+    const parsed = parsePattern(text);
+    if (!parsed.ok) throw new RangeError(`the pattern ${text} ${parsed.problem}`);
+    const whole = { after: '', limit: Infinity, bytesMax: Infinity, visitMax: Infinity };
+    return store.list({ ...whole, pattern: parsed.pattern, values: true, nowMs: store.timeMs }).futures;
+  },
+  write: (operation) => store.writeRestored(restoreName, operation),
+});
+
 const inWrites = (stateWrites: readonly StateWrite[]): StateWrite[][] => {
   const chunks: StateWrite[][] = [[]];
   let bytes = 0;
@@ -131,6 +160,7 @@ export const restoreInto = async (
   const { access } = store;
   const policies = kept && access !== undefined ? options.changePolicies?.(access, info) : undefined;
   store.prepareRestored({ keepAccess: kept, ...(policies && { policies }) });
+  options.changeFutures?.(futuresOf(store));
   const [first = [], ...others] = inWrites(store.takeStateWrites());
   await storage.write({
     hardState: { term, vote: undefined, commit: index },

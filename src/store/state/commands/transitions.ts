@@ -19,7 +19,8 @@ export interface Circumstances {
   /** The revision of the command's changes. */
   readonly revision: number;
   readonly principal: string;
-  readonly session: Session;
+  /** Undefined for the writes of a restore. */
+  readonly session: Session | undefined;
   /** Whether a value counts for the quota of the principal that settled the key, not of the one that declared it. */
   readonly strictQuotas: boolean;
 }
