@@ -1,5 +1,7 @@
+import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { request, type IncomingHttpHeaders } from 'node:http';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
@@ -210,6 +212,26 @@ describe('a tab', () => {
   test('of another page, or of no page, does not get in', async () => {
     const tabs = [{ origin: 'https://attacker.example' }, { origin: 'null' }, {}].map((one) => openTab(one));
     for (const tab of tabs) await expect.poll(() => tab.messages[0]).toEqual({ kind: 'no entry', code: 403 });
+  });
+
+  test('that is refused neither ends the server by breaking off, nor keeps it from ending', async () => {
+    const refused = async () => {
+      const socket = connect({ host: '127.0.0.1', port: server.port, allowHalfOpen: true });
+      socket.write(
+        'GET /live HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n',
+      );
+      expect(String(await once(socket, 'data'))).toContain('403');
+      return socket;
+    };
+    (await refused()).resetAndDestroy();
+    const idle = await refused();
+    let isClosed = false;
+    void server.close().then(() => (isClosed = true));
+    try {
+      await expect.poll(() => isClosed).toBe(true);
+    } finally {
+      idle.destroy();
+    }
   });
 
   const enter = async (): Promise<ReturnType<typeof openTab>> => {

@@ -61,7 +61,12 @@ export const startServer = async (options: ServerOptions): Promise<DashboardServ
     const isKnown = request.url === livePath;
     const problem = problemOfUpgrade(request, port);
     if (!isKnown || problem !== undefined) {
-      socket.end(`HTTP/1.1 ${isKnown ? 403 : 404} Refused\r\nConnection: close\r\n\r\n${problem ?? ''}\n`);
+      // The HTTP server has let go of the socket: it neither handles its errors nor closes it.
+      socket.on('error', () => socket.destroy());
+      socket.end(
+        `HTTP/1.1 ${isKnown ? 403 : 404} Refused\r\nConnection: close\r\n\r\n${problem ?? ''}\n`,
+        () => socket.destroy(),
+      );
       return;
     }
     strangers.enter(socket);
