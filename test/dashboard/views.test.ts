@@ -23,6 +23,7 @@ import {
 } from '../../src/orchestration/plans/index.ts';
 import type { Future } from '../../src/client/index.ts';
 import type { KnownSchedule } from '../../src/orchestration/schedules/index.ts';
+import { nodeRun } from '../../src/orchestration/waits/index.ts';
 import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
 
 const window = { from: 0, count: 50 };
@@ -572,6 +573,16 @@ test('what the viewer may not do is not offered', () => {
     'futurestore drain 1',
     'futurestore drain 2 --end',
   ]);
+});
+
+test('the access that can be revoked on the page of a node is its own, whoever has written its runs', () => {
+  const offered = () =>
+    nodeView(paintedFor(allRights), { node: 'web1' }).actions.map(({ request }) => request);
+  const told = future('nodes/web1/runs/r0', 'admin', { state: 'rejected' });
+  facts.runs.set('web1', new Map([['r0', { future: told, run: nodeRun(told, undefined) }]]));
+  expect(offered()).toEqual([]);
+  facts.addRun('web1', 'r1', { outcome: 'changed' });
+  expect(offered()).toEqual([{ name: 'revoke', principal: 'agents:web1' }]);
 });
 
 describe('10,000 nodes, of which 1,000 wait in vain', () => {

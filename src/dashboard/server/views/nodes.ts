@@ -97,9 +97,10 @@ export const nodeView = (picture: Picture, { node }: { readonly node: string }):
   };
 };
 
-/** As `realm:name`. Undefined if neither a run nor a wait tells it. */
+/** As `realm:name`. Undefined if neither a run nor a wait tells it. An operator or a service can write a run for the node, too. */
 const principalOf = ({ facts, waits }: Picture, node: string): string | undefined => {
-  const [fact] = facts.nodes.runs.get(node)?.values() ?? [];
+  const runs = [...(facts.nodes.runs.get(node)?.values() ?? [])];
+  const fact = runs.find(({ future }) => nameOf(future.producer) === node);
   return fact?.future.producer ?? waits.byNode.get(node)?.[0]?.waiter.principal;
 };
 
