@@ -399,6 +399,30 @@ describe('a run of a plan', () => {
     ]);
   });
 
+  test('is not repeated for a failed run of Puppet that it has nothing to do with', () => {
+    const offeredAfter = (done: Parameters<typeof planOfWork>[1], failedAtMs: number): readonly string[] => {
+      facts = new FakeFacts();
+      painter = paintedFor(allRights);
+      const card = { version: '1', takes: ['agent'], variables: {}, start: '1', writtenAtMs: nowMs } as const;
+      facts.nodes = { ...facts.nodes, cards: new Map([['web1', card]]) };
+      ends(run, planOfWork('release', done, ['web1', 'web2'], {}));
+      facts.addRun('web1', 'r1', { outcome: 'failed', cause: 'no memory' }, failedAtMs);
+      const incident = incidents().find(({ what }) => what === 'web1 failed');
+      return incident?.actions.map(({ label }) => label) ?? [];
+    };
+    const command = { kind: 'command', command: 'rm -r /var/cache/shop' } as const;
+    expect(offeredAfter(command, nowMs - 90_000)).toEqual(['Run Puppet on web1']);
+    expect(offeredAfter({ kind: 'agent', tags: ['motd'] }, nowMs)).toEqual(['Run Puppet on web1']);
+  });
+
+  test('is repeated for a value that its run of Puppet has not made', () => {
+    ends(run);
+    facts.addRun('web1', 'r1', { outcome: 'changed' }, nowMs - 60_000);
+    facts.addWait('lb1', ['nodes/web1/out/url']);
+    facts.states.set('nodes/web1/out/url', future('nodes/web1/out/url', 'web1', { state: 'expired' }));
+    expect(incidents().flatMap(({ actions }) => actions.map(({ label }) => label))).toContain('Run it again');
+  });
+
   test('whose window has closed too early only has to go on, and one that could not begin needs another plan', () => {
     const end = (of: typeof plan, result: Omit<PlanResult, 'outcome'>): void => {
       facts = new FakeFacts();

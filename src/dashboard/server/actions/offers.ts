@@ -22,8 +22,8 @@ export interface Offers {
   /** Principals whose access is revoked, as far as the viewer may know. */
   readonly revoked: ReadonlySet<string>;
   forServer(member: MemberStatus, others: number): readonly Action[];
-  /** Lets the nodes do their work again, or run their agents. */
-  toRun(nodes: readonly string[], plans: PlansPicture, cards: NodeFacts['cards']): readonly Action[];
+  /** Lets a node repeat its last run of Puppet if a plan has ordered it, or else lets the nodes run their agents. */
+  toRun(nodes: readonly string[], plans: PlansPicture, known: NodeFacts): readonly Action[];
   /** For a node that is away. */
   toForget(node: string): readonly Action[];
   /** `principal`: whose runs these are, as `realm:name`. */
@@ -56,6 +56,14 @@ const shownWork = (lines: readonly string[]): readonly string[] => [
     ? [`${lines.length - workLinesMax} more steps: the command below shows all`]
     : []),
 ];
+
+/** The last work of a node in a plan can be a command or a reboot, or be older than the run that an incident is about. */
+const isLastRunOrdered = (node: string, plans: PlansPicture, runs: NodeFacts['runs']): boolean => {
+  const last = lastWorkOf(plans, node);
+  if (last === undefined || !['apply', 'agent'].includes(last.step.work.kind)) return false;
+  const { endedAtMs = Infinity } = last.run.facts;
+  return [...(runs.get(node)?.values() ?? [])].every(({ run }) => run.changedAtMs <= endedAtMs);
+};
 
 /** More nodes than this are for the command line. */
 const nodesRunMax = 200;
@@ -115,9 +123,10 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
   };
   return {
     revoked: rights.revoked,
-    toRun: (nodes, plans, cards) => {
+    toRun: (nodes, plans, { runs, cards }) => {
       const [only] = nodes;
-      const again = nodes.length === 1 && only !== undefined ? rerun(only, plans) : [];
+      const isOrdered = nodes.length === 1 && only !== undefined && isLastRunOrdered(only, plans, runs);
+      const again = isOrdered ? rerun(only, plans) : [];
       return again.length > 0 ? again : runAgents(nodes, cards);
     },
     forServer: (member, others) => {

@@ -143,7 +143,7 @@ const failedNodes = ({ nodes, plans, facts, offers }: Parts): readonly Symptom[]
               text: 'All nodes in trouble',
               topic: { kind: 'nodes', filter: status, window: firstRows },
             },
-      actions: () => offers.toRun(names, plans, facts.nodes.cards),
+      actions: () => offers.toRun(names, plans, facts.nodes),
     };
   });
 };

@@ -100,7 +100,7 @@ const missingValues = (group: Group, parts: Parts): Symptom => {
 
 /** As things are when somebody sees it: the symptom may be older. Whoever is away can't be told to do anything. */
 const toRun = (node: string, { nodes, plans, facts, offers }: Parts): readonly Action[] =>
-  nodes.byName.get(node)?.connection.kind === 'away' ? [] : offers.toRun([node], plans, facts.nodes.cards);
+  nodes.byName.get(node)?.connection.kind === 'away' ? [] : offers.toRun([node], plans, facts.nodes);
 
 const brokenPromise = (
   group: Group,
