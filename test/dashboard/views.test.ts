@@ -485,6 +485,20 @@ describe('a run of a plan', () => {
     expect(incidents()).toEqual([]);
   });
 
+  test('that has failed is not made good by a later one that only tries', () => {
+    const isOk = (id: string, noop: boolean, changedAtMs: number): void => {
+      const key = planRunKey('release', id);
+      facts.addPlanPart({ ...resolved(key, writePlanRun({ plan, noop, skip: [] })), changedAtMs });
+      const steps = [{ name: 'release', outcome: 'changed', done: ['web1', 'web2'], leftOut: {} }] as const;
+      facts.addPlanPart(resolved(planResultKey('release', id), writePlanResult({ outcome: 'ok', steps })));
+    };
+    ends(run);
+    isOk('20261220-0732-bbbbbb', true, nowMs - 8000);
+    expect(incidents()).toMatchObject([{ what: 'release failed' }]);
+    isOk('20261220-0733-cccccc', false, nowMs - 7000);
+    expect(incidents()).toEqual([]);
+  });
+
   test('that asks a person says what comes next, and who has answered', () => {
     const [step] = plan.steps;
     if (step === undefined) throw new Error('the plan has a step');

@@ -46,13 +46,17 @@ export const failedPlans = ({ runs }: PlansPicture, nowMs: number): readonly Run
   return runs.filter((run) => {
     const { plan, endedAtMs = 0, run: planned } = run.facts;
     const family = ownWork.has(plan) ? 'run' : plan;
-    const covered = later.get(family);
+    // A run with --noop repairs nothing, so it only takes the place of others with --noop.
+    const tried = `${family} --noop`;
+    const covered = later.get(planned.noop ? tried : family);
     const isBad = run.tone === 'bad' && endedAtMs > nowMs - recentMs;
     const isOpen =
       isBad && (covered === undefined || leftOutOf(run).failed.some((node) => !covered.has(node)));
-    const targets = covered ?? new Set();
-    for (const step of planned.plan.steps) for (const node of step.targets) targets.add(node);
-    later.set(family, targets);
+    for (const name of planned.noop ? [tried] : [tried, family]) {
+      const targets = later.get(name) ?? new Set();
+      for (const step of planned.plan.steps) for (const node of step.targets) targets.add(node);
+      later.set(name, targets);
+    }
     return isOpen;
   });
 };
