@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { FuturestoreError, type SubscriptionEvent } from '../../src/client/index.ts';
+import { FuturestoreError, type Future, type SubscriptionEvent } from '../../src/client/index.ts';
 import { FollowedKeys, type Subscribing } from '../../src/dashboard/server/facts/followed-keys.ts';
 import { FollowedFurtherFacts } from '../../src/dashboard/server/facts/further-facts.ts';
 import { future } from './support/fake-facts.ts';
@@ -67,6 +67,22 @@ test('after a reset, only what comes then is there', async () => {
   const { known, keys } = follow(clientOf({ 'nodes/*/runs/*': events }));
   await expect.poll(() => keys.isComplete).toBe(true);
   expect([...known]).toEqual(['nodes/b/runs/r1']);
+});
+
+test('a sensitive value is read by no view, whatever its key is', async () => {
+  const secret = future('nodes/a/runs/r1', 'a', { sensitive: true, value: Buffer.from('hunter2') });
+  const event = { kind: 'future', key: secret.key, revision: 1, future: secret } as const;
+  const read: Future[] = [];
+  const keys = new FollowedKeys({
+    client: clientOf({ '**': [event, { kind: 'caught_up', position }] }),
+    patterns: ['**'],
+    read: (one) => read.push(one),
+    put: () => undefined,
+    changed: () => undefined,
+    signal: end.signal,
+  });
+  await expect.poll(() => keys.isComplete).toBe(true);
+  expect(read.map(({ sensitive, value }) => [sensitive, value])).toEqual([[true, undefined]]);
 });
 
 test('groups and classes are followed as soon as somebody asks for them', async () => {

@@ -44,7 +44,7 @@ import {
 } from '../history/records.ts';
 import type { HistoryFacts } from '../history/recorder.ts';
 import { isDown, problemOfServer } from '../incidents/server-symptoms.ts';
-import { FollowedKeys, pause, type Subscribing } from './followed-keys.ts';
+import { FollowedKeys, pause, withoutValue, type Subscribing } from './followed-keys.ts';
 import { FollowedSchedules } from './followed-schedules.ts';
 import { FollowedFurtherFacts } from './further-facts.ts';
 import { allAwaits, futuresOf, ifAllowed, nearKey, statesOf, type Surveying } from './survey.ts';
@@ -468,12 +468,6 @@ const nodeOfKey = (key: string): string => key.split('/')[1] ?? '';
 const put = <Fact>(facts: Map<string, Fact>, key: string, fact: Fact | undefined): void => {
   if (fact === undefined) facts.delete(key);
   else facts.set(key, fact);
-};
-
-const withoutValue = (future: Future): Future => {
-  const copy: { value?: Uint8Array } & Future = { ...future };
-  delete copy.value;
-  return copy;
 };
 
 const runOf = (future: Future): RunFact => {

@@ -12,7 +12,7 @@ export interface FollowedKeysOptions<Fact> {
   readonly client: Subscribing;
   /** The first one that the viewer may follow counts. */
   readonly patterns: readonly string[];
-  /** Undefined: of no interest. The values themselves are not kept. */
+  /** Undefined: of no interest. The values themselves are not kept, and a sensitive future comes without its value. */
   readonly read: (future: Future) => Fact | undefined;
   readonly put: (key: string, fact: Fact | undefined) => void;
   readonly changed: () => void;
@@ -73,7 +73,7 @@ export class FollowedKeys<Fact> {
 
   #put(key: string, future: Future | undefined): void {
     const { read, put } = this.#options;
-    const fact = future === undefined ? undefined : read(future);
+    const fact = future === undefined ? undefined : read(future.sensitive ? withoutValue(future) : future);
     if (fact === undefined) this.#keys.delete(key);
     else this.#keys.add(key);
     put(key, fact);
@@ -84,6 +84,12 @@ export class FollowedKeys<Fact> {
     this.#keys.clear();
   }
 }
+
+export const withoutValue = (future: Future): Future => {
+  const copy: { value?: Uint8Array } & Future = { ...future };
+  delete copy.value;
+  return copy;
+};
 
 /** Ends early, without an error, when the signal is aborted. */
 export const pause = (ms: number, signal: AbortSignal): Promise<void> =>
