@@ -118,6 +118,19 @@ describe('an incident', () => {
     expect(times()).toMatchObject([{ sinceMs: 500, isLate: true }]);
   });
 
+  test('takes the place of the one that has been over longest, if 200 are kept', () => {
+    const chronicle = new Chronicle();
+    const many = (name: string, length: number) =>
+      Array.from({ length }, (_, index) => ({ ...db9, id: `${name}${index}` }));
+    look(chronicle, many('first', 1), minuteMs);
+    look(chronicle, many('later', 199), minuteMs);
+    look(chronicle, [], minuteMs);
+    look(chronicle, [db9], minuteMs);
+    expect([times().length, records.size, records.has('first0')]).toEqual([1, 200, false]);
+    look(chronicle, [db9, ...many('storm', 300)], minuteMs);
+    expect([times().length, records.size, records.has('later0')]).toEqual([1, 200, false]);
+  });
+
   test('is forgotten after a week, and what still goes on is not', () => {
     const chronicle = new Chronicle();
     look(chronicle, [db9], minuteMs);

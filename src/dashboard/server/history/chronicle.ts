@@ -52,10 +52,9 @@ export class Chronicle {
       if (isOver) this.#seen.delete(id);
       if (!isThere && !isOver) return [];
       const times = timesAfter(seen, before?.times ?? [], isOver ? notesOf(id) : undefined);
-      const hasRoom = before !== undefined || records.size < incidentsMax;
-      return times === undefined || !hasRoom ? [] : [{ id, before, times: kept(times, nowMs) }];
+      return times === undefined ? [] : [{ id, before, times: kept(times, nowMs) }];
     });
-    return isWhole ? [...writes, ...this.#leftBehind(records, nowMs)] : writes;
+    return withinLimit(isWhole ? [...writes, ...this.#leftBehind(records, nowMs)] : writes, records);
   }
 
   #look(present: readonly PresentIncident[], nowMs: number): void {
@@ -84,6 +83,22 @@ export class Chronicle {
     });
   }
 }
+
+/** A new record takes the place of the one that has been over longest. It is left out if all others go on. */
+const withinLimit = (writes: readonly HistoryWrite[], records: Look['records']): readonly HistoryWrite[] => {
+  const added = writes.filter(({ before }) => before === undefined);
+  const lacking = Math.min(added.length, records.size + added.length - incidentsMax);
+  if (lacking <= 0) return writes;
+  const written = new Set(writes.map(({ id }) => id));
+  const endOf = ({ times: [latest] }: IncidentRecord): number => latest?.untilMs ?? Infinity;
+  const deleted = [...records]
+    .filter(([id, record]) => !written.has(id) && endOf(record) < Infinity)
+    .sort(([, a], [, b]) => endOf(a) - endOf(b))
+    .slice(0, lacking)
+    .map(([id, before]) => ({ id, before }));
+  const leftOut = new Set(added.slice(added.length - lacking + deleted.length));
+  return [...deleted, ...writes.filter((write) => !leftOut.has(write))];
+};
 
 /** Undefined if nothing has to be written. `notes`: what was said until its end; undefined if it goes on. */
 const timesAfter = (
