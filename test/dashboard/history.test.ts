@@ -158,6 +158,12 @@ describe('what is in the store', () => {
     expect(stored(noteKey('a1', 'ann'), note, 'bob')).toBeUndefined();
   });
 
+  test('is left out if it has a time that no browser can show', () => {
+    expect(
+      stored(noteKey('a1', 'ann'), { ...note, snoozedUntilMs: Number.MAX_SAFE_INTEGER }),
+    ).toBeUndefined();
+  });
+
   test.each([{ times: [{ sinceMs: 'x' }] }, {}, null, 'text'])(
     'is left out if it is no record: %j',
     (json) => {

@@ -18,7 +18,9 @@ export const noteKey = (id: string, name: string): string => `incidents/${id}/no
 
 export const weekMs = 7 * 24 * 3600 * 1000;
 
-const moment = v.pipe(v.number(), v.safeInteger());
+/** The end of what a Date can hold. The page could not be drawn with a later one. */
+const momentMaxMs = 8.64e15;
+const moment = v.pipe(v.number(), v.safeInteger(), v.minValue(-momentMaxMs), v.maxValue(momentMaxMs));
 
 /** One time that the incident has happened. */
 const time = v.object({
