@@ -293,6 +293,18 @@ describe('a tab', () => {
     expect(source.followed).toBe(0);
   });
 
+  test.each([
+    [
+      'a list of 900 nodes as its filter',
+      { kind: 'nodes', filter: 'web1,'.repeat(900), window: { from: 0, count: 1 } },
+    ],
+    ['a time before 1970', { kind: 'incident', cluster: 'c1', id: 'a1', atMs: -1 }],
+  ])('stays open with %s', async (_, topic) => {
+    const tab = await enter();
+    tab.send({ kind: 'follow', id: 1, topic });
+    await expect.poll(() => kindsOf(tab)).toEqual(['view']);
+  });
+
   test('is closed after a message that no page sends', async () => {
     const tab = await enter();
     tab.send({ kind: 'follow', id: 1, topic: { kind: 'now', window: { from: 0, count: 1e9 } } });

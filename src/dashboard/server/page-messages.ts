@@ -6,7 +6,9 @@ import { windowCountMax, type PageMessage, type Topic } from '../models/index.ts
 const id = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const secret = v.pipe(v.string(), v.maxLength(200));
 const segment = v.pipe(v.string(), v.check(isSegment, 'it is not one segment of a key'));
-const text = v.pipe(v.string(), v.maxLength(4096));
+/** People paste long lists and messages. The size of a message is the limit. */
+const text = v.string();
+const moment = v.pipe(v.number(), v.safeInteger());
 const window = v.strictObject({
   from: id,
   count: v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(windowCountMax)),
@@ -22,7 +24,7 @@ const topic = v.variant('kind', [
   v.strictObject({ kind: v.literal('future'), key: text, window }),
   v.strictObject({ kind: v.literal('cluster') }),
   v.strictObject({ kind: v.literal('incidents'), window }),
-  v.strictObject({ kind: v.literal('incident'), cluster: text, id: text, atMs: v.exactOptional(id) }),
+  v.strictObject({ kind: v.literal('incident'), cluster: text, id: text, atMs: v.exactOptional(moment) }),
   v.strictObject({ kind: v.literal('plan-runs'), window }),
   v.strictObject({
     kind: v.literal('plan-run'),
