@@ -278,6 +278,15 @@ describe('a tab', () => {
     });
   });
 
+  test('gets no such text as the name of a field either', async () => {
+    const counts = { 'o\u202Ek': { tone: 'bad', count: 1 } } as const;
+    source.shown = { kind: 'nodes', nodes: { total: 0, from: 0, rows: [] }, counts };
+    const tab = await enter();
+    tab.send({ kind: 'follow', id: 1, topic: { kind: 'cluster' } });
+    await expect.poll(() => kindsOf(tab)).toEqual(['view']);
+    expect(tab.messages[0]).toMatchObject({ view: { counts: { 'o\\u{202e}k': { count: 1 } } } });
+  });
+
   test.each([
     { kind: 'future', key: 'nodes//x', window: { from: 0, count: 1 } },
     { kind: 'node', node: 'a/b' },

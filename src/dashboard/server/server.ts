@@ -129,11 +129,16 @@ const answer = (request: IncomingMessage, response: ServerResponse, site: Site):
  */
 const misleading = /(?![\n\t\u200c\u200d])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
-/** Users' texts may contain anything. On the page, no text can look like another one. */
-const withVisibleText = (_: string, value: unknown): unknown =>
-  typeof value === 'string'
-    ? value.replace(misleading, (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`)
-    : value;
+const visible = (text: string): string =>
+  text.replace(misleading, (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`);
+
+/** Users' texts may contain anything, and can be names of fields, as the status of a node is. On the page, no text can look like another one. */
+const withVisibleText = (_: string, value: unknown): unknown => {
+  if (typeof value === 'string') return visible(value);
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  if (Object.keys(value).every((name) => name.search(misleading) < 0)) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [visible(name), field]));
+};
 
 interface Hosting {
   readonly source: Source;
