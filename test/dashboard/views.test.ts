@@ -529,6 +529,25 @@ describe('a run of a plan', () => {
     expect(refused).toMatchObject({ status: 'refused by bob', reason: 'refused: not on a Friday' });
   });
 
+  test('that asks a person does so since the steps before have ended, whatever goes on beside it', () => {
+    const [step] = plan.steps;
+    if (step === undefined) throw new Error('the plan has a step');
+    const ask = { ...step, name: 'ask', work: { kind: 'approve', text: 'Go on?' }, targets: [] } as const;
+    const steps = [step, { ...ask, after: ['release'] }, { ...step, name: 'beside', targets: ['db1'] }];
+    facts.addPlanPart(
+      resolved(planRunKey('release', run), writePlanRun({ plan: { ...plan, steps }, noop: false, skip: [] })),
+    );
+    const isDone = (node: string, name: string, changedAtMs: number): void => {
+      const key = `nodes/${node}/orders/${run}/${name}.1`;
+      facts.addPlanPart(resolved(key, writeOrder(order)));
+      const value = writeOrderResult({ outcome: 'changed', runs: [] });
+      facts.addPlanPart({ ...resolved(`${key}/result`, value), changedAtMs });
+    };
+    for (const node of ['web1', 'web2']) isDone(node, 'release', nowMs - 30_000);
+    isDone('db1', 'beside', nowMs - 1000);
+    expect(incidents()).toMatchObject([{ what: 'release asks: Go on?', sinceMs: nowMs - 30_000 }]);
+  });
+
   test('that asks a person says how many nodes have failed before', () => {
     const [step] = plan.steps;
     if (step === undefined) throw new Error('the plan has a step');

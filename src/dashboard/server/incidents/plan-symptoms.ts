@@ -5,7 +5,7 @@ import { concurrencyOf, isSigned } from '../../../orchestration/plans/index.ts';
 import { failedTargets } from '../views/failed-targets.ts';
 import type { Picture } from '../views/picture.ts';
 import { workText } from '../views/plans.ts';
-import { askedAtMs, type PlansPicture, type RunState } from '../views/plans-picture.ts';
+import { askedAtMs, stepsNeededBy, type PlansPicture, type RunState } from '../views/plans-picture.ts';
 import { byCause } from '../views/rows.ts';
 import type { WorkingPlan } from './incidents.ts';
 import type { Symptom } from './symptom.ts';
@@ -224,7 +224,7 @@ const question = (run: RunState, step: string, asks: string, offers: Picture['of
     held: [new Set(after.flatMap(({ targets }) => targets))],
     what: `${plan} asks: ${asks}`,
     moment: 'since',
-    sinceMs: askedAtMs(run.facts),
+    sinceMs: askedAtMs(run.facts, step),
     effect: [comingText(after), failuresText(run)].filter((text) => text !== '').join(' '),
     next:
       answers.length === 0
@@ -237,9 +237,7 @@ const question = (run: RunState, step: string, asks: string, offers: Picture['of
 /** Those that can only begin after this one. */
 const stepsAfter = (steps: readonly Step[], step: string): readonly Step[] => {
   const after = new Set([step]);
-  for (const { name, require, after: ended, when } of steps)
-    if ([...require, ...ended, ...when.flatMap((condition) => condition.steps)].some((one) => after.has(one)))
-      after.add(name);
+  for (const one of steps) if (stepsNeededBy(one).some((name) => after.has(name))) after.add(one.name);
   return steps.filter(({ name }) => name !== step && after.has(name));
 };
 

@@ -108,12 +108,31 @@ const answerIn = ({ key, state, producer, changedAtMs: atMs }: Future): readonly
 export const answerText = ({ who, isApproved }: Answer): string =>
   `${isApproved ? 'approved' : 'refused'} by ${who}`;
 
-/** When the run had nothing left to do but to ask, as far as its orders tell. */
-export const askedAtMs = ({ orders, startedAtMs }: RunFacts, untilMs = Infinity): number =>
-  [...orders.values()].reduce(
-    (latest, { endedAtMs = 0 }) => (endedAtMs <= untilMs ? Math.max(latest, endedAtMs) : latest),
-    startedAtMs,
-  );
+/** The name of an order ends with the number of the try, and before that perhaps with 'check'. */
+export const stepOfOrder = (key: string): string =>
+  key.slice(key.lastIndexOf('/') + 1).replace(/(\.(reboot|check))?\.[0-9]+$/, '');
+
+/** The steps that have to end before this one begins, without those that only they wait for. */
+export const stepsNeededBy = ({ require, after, when }: Step): readonly string[] => [
+  ...require,
+  ...after,
+  ...when.flatMap(({ steps }) => steps),
+];
+
+/** When the steps before a question had ended, as far as their orders tell. Other steps can go on while it is asked. */
+export const askedAtMs = (
+  { run, orders, startedAtMs }: RunFacts,
+  step: string,
+  untilMs = Infinity,
+): number => {
+  const needs = new Map(run.plan.steps.map((one) => [one.name, stepsNeededBy(one)]));
+  const before = new Set(needs.get(step));
+  for (const name of before) for (const earlier of needs.get(name) ?? []) before.add(earlier);
+  let latestMs = startedAtMs;
+  for (const [key, { endedAtMs = 0 }] of orders)
+    if (endedAtMs > latestMs && endedAtMs <= untilMs && before.has(stepOfOrder(key))) latestMs = endedAtMs;
+  return latestMs;
+};
 
 const toneOfTarget: Readonly<Record<string, Tone>> = {
   waiting: 'off',

@@ -12,7 +12,7 @@ import type { ComingRun, StepRow, TargetRow, ViewOf, Window } from '../../models
 import type { Facts } from '../facts/facts.ts';
 import { shownOutputOf } from './output.ts';
 import type { Picture } from './picture.ts';
-import { answerText, askedAtMs, toneInPlan, type RunState } from './plans-picture.ts';
+import { answerText, askedAtMs, stepOfOrder, toneInPlan, type RunState } from './plans-picture.ts';
 import { rowsOf } from './rows.ts';
 
 /** Below a step that is not opened. */
@@ -132,14 +132,14 @@ const questionRow = (
   { name, asks }: StepView,
   { facts, answers }: RunState,
 ): Partial<Pick<StepRow, 'tone' | 'status' | 'beganAtMs' | 'endedAtMs'>> => {
-  if (asks !== undefined) return { beganAtMs: askedAtMs(facts) };
+  if (asks !== undefined) return { beganAtMs: askedAtMs(facts, name) };
   const answer = answers.get(name);
   if (answer === undefined) return {};
   const { atMs, isApproved } = answer;
   return {
     tone: isApproved ? 'good' : 'bad',
     status: answerText(answer),
-    beganAtMs: askedAtMs(facts, atMs),
+    beganAtMs: askedAtMs(facts, name, atMs),
     endedAtMs: atMs,
   };
 };
@@ -156,9 +156,8 @@ interface OrderPlace {
 }
 
 const placeOf = (key: string): OrderPlace => {
-  const [, node = '', , , name = ''] = key.split('/');
-  // The name of an order ends with the number of the try, and before that perhaps with 'check'.
-  const step = name.replace(/(\.(reboot|check))?\.[0-9]+$/, '');
+  const [, node = ''] = key.split('/');
+  const step = stepOfOrder(key);
   return { step, target: `${step} ${node}` };
 };
 
