@@ -69,6 +69,31 @@ test('after a reset, only what comes then is there', async () => {
   expect([...known]).toEqual(['nodes/b/runs/r1']);
 });
 
+test('what was known stays when a subscription fails, but it does not count as complete', async () => {
+  let hasFailed = false;
+  const { known, keys } = follow({
+    async *subscribe() {
+      yield* [changed('nodes/a/runs/r1'), { kind: 'caught_up', position } as const];
+      await Promise.resolve();
+      setImmediate(() => (hasFailed = true));
+      throw new FuturestoreError('CONNECTION_CLOSED', 'the client is closed');
+    },
+  });
+  await expect.poll(() => hasFailed).toBe(true);
+  expect([[...known], keys.isComplete]).toEqual([['nodes/a/runs/r1'], false]);
+});
+
+test('after a reset, nothing is complete until everything has come again', async () => {
+  const events = [
+    { kind: 'caught_up', position },
+    { kind: 'reset', position },
+    changed('nodes/b/runs/r1'),
+  ] as const;
+  const { known, keys } = follow(clientOf({ 'nodes/*/runs/*': events }));
+  await expect.poll(() => known.size).toBe(1);
+  expect(keys.isComplete).toBe(false);
+});
+
 test('a sensitive value is read by no view, whatever its key is', async () => {
   const secret = future('nodes/a/runs/r1', 'a', { sensitive: true, value: Buffer.from('hunter2') });
   const event = { kind: 'future', key: secret.key, revision: 1, future: secret } as const;

@@ -26,7 +26,7 @@ export class FollowedKeys<Fact> {
   readonly #options: FollowedKeysOptions<Fact>;
   readonly #keys = new Set<string>();
   #pattern: string | undefined;
-  /** Everything that was there at the beginning has come. */
+  /** Everything that is there has come, or the viewer may follow nothing. */
   isComplete = false;
 
   constructor(options: FollowedKeysOptions<Fact>) {
@@ -48,7 +48,9 @@ export class FollowedKeys<Fact> {
         if (error?.code !== 'PERMISSION_DENIED') break;
         this.#pattern = undefined;
       }
-      this.isComplete = true;
+      // After any other end, what has come is the last that is known.
+      this.isComplete = this.#pattern === undefined;
+      if (this.isComplete) this.#forget();
       this.#options.changed();
       await pause(retryAfterMs, signal);
     }
@@ -57,15 +59,20 @@ export class FollowedKeys<Fact> {
   /** Until the subscription ends. */
   async #read(pattern: string): Promise<FuturestoreError | undefined> {
     const { client, signal, changed } = this.#options;
+    let isFirst = true;
     try {
       for await (const event of client.subscribe([pattern], { signal })) {
-        if (event.kind === 'reset') this.#forget();
-        else if (event.kind === 'caught_up') this.isComplete = true;
-        else this.#put(event.key, event.kind === 'future' ? event.future : undefined);
+        if (isFirst || event.kind === 'reset') {
+          this.isComplete = false;
+          this.#forget();
+        }
+        isFirst = false;
+        if (event.kind === 'caught_up') this.isComplete = true;
+        else if (event.kind !== 'reset')
+          this.#put(event.key, event.kind === 'future' ? event.future : undefined);
         changed();
       }
     } catch (error) {
-      this.#forget();
       return error instanceof FuturestoreError ? error : undefined;
     }
     return undefined;
