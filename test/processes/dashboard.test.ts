@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { chromium, type Browser, type BrowserContext, type Page } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { chromiumFile } from '../support/chromium.ts';
 import { startDashboard, type RunningDashboard } from '../support/dashboard.ts';
@@ -168,6 +168,18 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await page.goto(new URL(`/#/${address}`, link).href);
     await expect.poll(() => title()).not.toBe('');
     expect(await faults()).toEqual([]);
+  });
+
+  test('a new link also works in the tab that asks for one', async () => {
+    const own = await startDashboard(cluster.path('admin.yaml'));
+    onTestFinished(async () => void (await own.stop()));
+    const tab = await context.newPage();
+    await tab.goto(new URL('/', own.link).href);
+    await expect.poll(() => title(tab)).toBe('This page needs a new link');
+    await tab.goto(`${own.link}/nodes/web1`);
+    await expect.poll(() => title(tab)).toBe('web1');
+    expect(tab.url()).not.toContain('link=');
+    await tab.close();
   });
 
   test('the browser has had nothing to complain about', () => {

@@ -31,5 +31,9 @@ export function enter(): Live {
   addEventListener('storage', ({ key }) => {
     if (key === sessionName && live.contact.kind === 'refused') again();
   });
+  // A browser doesn't load the page again for a link that is pasted into this tab: only the fragment is new.
+  addEventListener('hashchange', () => {
+    if (linkOf(location.hash) !== undefined) location.reload();
+  });
   return live;
 }
