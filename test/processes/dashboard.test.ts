@@ -182,6 +182,15 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await tab.close();
   });
 
+  test('the filter says by what the list is filtered, also after a search at the top', async () => {
+    await page.goto(new URL('/#/nodes?filter=db', link).href);
+    const filter = page.locator('.filter input');
+    await expect.poll(() => filter.inputValue()).toBe('db');
+    await page.getByLabel('Go to a node or a key').fill('web1');
+    await page.keyboard.press('Enter');
+    await expect.poll(() => filter.inputValue()).toBe('web1');
+  });
+
   test('the browser has had nothing to complain about', () => {
     expect(complaints).toEqual([]);
   });

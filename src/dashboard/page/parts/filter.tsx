@@ -1,6 +1,6 @@
 /** The field above a long list that shows only some of it. What is typed becomes part of the address. */
 import type { JSX } from 'preact';
-import { useRef, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { addressOf } from '../state/address.ts';
 
 interface FilterProps {
@@ -15,11 +15,22 @@ const restMs = 200;
 export function Filter({ kind, filter, label }: FilterProps): JSX.Element {
   const [text, setText] = useState(filter);
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
+  /** What the field itself has put into the address. More may have been typed since. */
+  const told = useRef(filter);
+  // The address also changes by the search at the top, by links and by the back button.
+  useEffect(() => {
+    if (filter !== told.current) setText(filter);
+    told.current = filter;
+  }, [filter]);
+  useEffect(() => () => clearTimeout(timer.current), []);
   const type = (text: string): void => {
     setText(text);
     clearTimeout(timer.current);
-    // No entry in the history for each letter.
-    timer.current = setTimeout(() => location.replace(addressOf({ kind, filter: text.trim() })), restMs);
+    timer.current = setTimeout(() => {
+      told.current = text.trim();
+      // No entry in the history for each letter.
+      location.replace(addressOf({ kind, filter: told.current }));
+    }, restMs);
   };
   return (
     <label class="filter">
