@@ -191,6 +191,21 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await expect.poll(() => filter.inputValue()).toBe('web1');
   });
 
+  test('a viewer who sees only one node is told what is hidden, and no number of servers', async () => {
+    expect(await run(['cert', 'app1', '--dir', cluster.path()])).toMatchObject({ code: 0 });
+    const policy = cluster.path('policy.yaml');
+    writeFileSync(policy, readFileSync(policy, 'utf8').replace('"nodes/**"', '"nodes/${node}/**"'));
+    const applied = await run(['acl', 'apply', policy, '--profile', cluster.path('admin.yaml')]);
+    expect(applied).toMatchObject({ code: 0 });
+    const own = await startDashboard(cluster.path('agents', 'app1.yaml'));
+    onTestFinished(async () => void (await own.stop()));
+    const tab = await context.newPage();
+    await tab.goto(`${own.link}/cluster`);
+    await expect.poll(() => tab.locator('main').innerText()).toContain('see the runs of all nodes');
+    expect(await title(tab)).toBe('Servers');
+    await tab.close();
+  });
+
   test('the browser has had nothing to complain about', () => {
     expect(complaints).toEqual([]);
   });

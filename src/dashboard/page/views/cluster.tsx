@@ -15,11 +15,10 @@ export function ClusterPage(): JSX.Element {
       {({ name, clusterId, actions, servers, leaders, changes, unseen }) => (
         <>
           <header class="summary">
-            <Heading title="Cluster">
-              {name === '' ? plural(servers.length, 'server') : <bdi>{name}</bdi>}
-            </Heading>
+            <Heading title="Cluster">{name === '' ? countText(servers) : <bdi>{name}</bdi>}</Heading>
             <p class="note">
-              {name !== '' && `${plural(servers.length, 'server')}, `}cluster id <bdi>{clusterId}</bdi>
+              {name !== '' && servers.length > 0 && `${plural(servers.length, 'server')}, `}cluster id{' '}
+              <bdi>{clusterId}</bdi>
             </p>
             <p class="ways">
               <Actions actions={actions} />
@@ -38,6 +37,10 @@ export function ClusterPage(): JSX.Element {
     </Showing>
   );
 }
+
+/** A cluster has a server. Without one, the servers can't be reached or may not be seen. */
+const countText = ({ length }: readonly ServerRow[]): string =>
+  length === 0 ? 'Servers' : plural(length, 'server');
 
 const numbers: readonly (readonly [name: string, of: (server: ServerRow) => number])[] = [
   ['Agents', ({ agents }) => agents],

@@ -68,7 +68,7 @@ const keysPerSurvey = 2000;
 const nearPerSurvey = 10;
 const leadersKept = 20;
 
-type FollowState = Pick<FollowedKeys<never>, 'pattern' | 'isComplete'>;
+type FollowState = Pick<FollowedKeys<never>, 'pattern' | 'isComplete' | 'isLimited'>;
 
 type ClusterClient = Subscribing & Surveying;
 
@@ -257,7 +257,7 @@ export class ClusterFacts implements Facts {
   get #hidden(): readonly string[] {
     return [
       ...[...this.#followed]
-        .filter(([, keys]) => keys.isComplete && keys.pattern?.includes('*') !== true)
+        .filter(([, keys]) => keys.isLimited)
         .map(([what]) => `The policies do not let you see the ${what} of all nodes.`),
       ...(this.#maySeeServers ? [] : ['The policies do not let you see the servers.']),
     ];

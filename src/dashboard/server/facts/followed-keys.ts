@@ -26,6 +26,7 @@ export class FollowedKeys<Fact> {
   readonly #options: FollowedKeysOptions<Fact>;
   readonly #keys = new Set<string>();
   #pattern: string | undefined;
+  #isLimited = false;
   /** Everything that is there has come, or the viewer may follow nothing. */
   isComplete = false;
 
@@ -39,6 +40,11 @@ export class FollowedKeys<Fact> {
     return this.#pattern;
   }
 
+  /** The policies let the viewer follow less than the first pattern. */
+  get isLimited(): boolean {
+    return this.#isLimited;
+  }
+
   async #follow(): Promise<void> {
     const { patterns, signal } = this.#options;
     while (!signal.aborted) {
@@ -47,6 +53,7 @@ export class FollowedKeys<Fact> {
         const error = await this.#read(pattern);
         if (error?.code !== 'PERMISSION_DENIED') break;
         this.#pattern = undefined;
+        this.#isLimited = true;
       }
       // After any other end, what has come is the last that is known.
       this.isComplete = this.#pattern === undefined;
@@ -58,7 +65,7 @@ export class FollowedKeys<Fact> {
 
   /** Until the subscription ends. */
   async #read(pattern: string): Promise<FuturestoreError | undefined> {
-    const { client, signal, changed } = this.#options;
+    const { client, patterns, signal, changed } = this.#options;
     let isFirst = true;
     try {
       for await (const event of client.subscribe([pattern], { signal })) {
@@ -67,6 +74,7 @@ export class FollowedKeys<Fact> {
           this.#forget();
         }
         isFirst = false;
+        this.#isLimited = pattern !== patterns[0];
         if (event.kind === 'caught_up') this.isComplete = true;
         else if (event.kind !== 'reset')
           this.#put(event.key, event.kind === 'future' ? event.future : undefined);
