@@ -206,6 +206,19 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await tab.close();
   });
 
+  test('a dashboard that the servers have shut out says that it has to be started again', async () => {
+    const own = await startDashboard(cluster.path('agents', 'db1.yaml'));
+    onTestFinished(async () => void (await own.stop()));
+    const tab = await context.newPage();
+    await tab.goto(`${own.link}/futures/nodes/db1/out/port`);
+    await expect.poll(() => tab.locator('main').innerText()).toContain('Has a value');
+    const revoked = await run(['acl', 'revoke', 'agents:db1', '--profile', cluster.path('admin.yaml')]);
+    expect(revoked).toMatchObject({ code: 0 });
+    await expect.poll(() => tab.locator('.line-notice').innerText()).toContain('start the dashboard again');
+    expect(await tab.locator('main').innerText()).toContain('Has a value');
+    await tab.close();
+  });
+
   test('the browser has had nothing to complain about', () => {
     expect(complaints).toEqual([]);
   });

@@ -88,8 +88,11 @@ export class ClusterSource implements Source {
       else this.#known.facts.hurry();
     } else if (state.kind !== 'connecting') {
       const sinceMs = this.#line.kind === 'cut' ? this.#line.sinceMs : this.nowMs();
-      const { message } = state.kind === 'waiting' ? state.lastError : state.error;
-      this.#line = { kind: 'cut', sinceMs, reason: message };
+      const reason =
+        state.kind === 'waiting'
+          ? state.lastError.message
+          : `It does not come back by itself: repair the cause, and start the dashboard again. The cause: ${state.error.message}`;
+      this.#line = { kind: 'cut', sinceMs, reason };
     }
     this.#changed();
   }
