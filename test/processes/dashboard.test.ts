@@ -1,4 +1,5 @@
 /** A night with the dashboard: two nodes wait for each other, somebody repairs it, and the line disappears. */
+import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { chromium, type Browser, type BrowserContext, type Page } from 'playwright-core';
@@ -6,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import type { Client } from '../../src/client/index.ts';
 import { chromiumFile } from '../support/chromium.ts';
 import { startDashboard, type RunningDashboard } from '../support/dashboard.ts';
-import { ProcessCluster, run } from '../support/process-cluster.ts';
+import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
@@ -217,6 +218,17 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await expect.poll(() => tab.locator('.line-notice').innerText()).toContain('start the dashboard again');
     expect(await tab.locator('main').innerText()).toContain('Has a value');
     await tab.close();
+  });
+
+  test('the link is printed, also if the file for the browser can’t be written', async () => {
+    const args = [command, 'dashboard', '--profile', cluster.path('admin.yaml')];
+    const env = { DISPLAY: ':0', XDG_RUNTIME_DIR: cluster.path('missing') };
+    const child = spawn(process.execPath, args, { env });
+    onTestFinished(() => void child.kill('SIGTERM'));
+    let printed = '';
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (part) => (printed += String(part)));
+    await expect.poll(() => printed).not.toBe('');
+    expect(printed).toMatch(/#link=|The link works once/);
   });
 
   test('the browser has had nothing to complain about', () => {

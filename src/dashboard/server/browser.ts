@@ -21,7 +21,13 @@ export const openBrowser = (
 ): (() => void) | undefined => {
   const program = opener(variables);
   if (program === undefined) return undefined;
-  const directory = mkdtempSync(join(variables['XDG_RUNTIME_DIR'] || tmpdir(), 'futurestore-'));
+  let directory: string;
+  try {
+    directory = mkdtempSync(join(variables['XDG_RUNTIME_DIR'] || tmpdir(), 'futurestore-'));
+  } catch {
+    // After su, the variable still names the directory of the user before.
+    return undefined;
+  }
   const file = join(directory, 'dashboard.html');
   const text = `<!doctype html><title>Futurestore</title><meta http-equiv="refresh" content="0; url=${link}"><a href="${link}">Open the dashboard</a>\n`;
   writeFileSync(file, text, { mode: 0o600 });
