@@ -247,4 +247,74 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect(output).toContain('the other nodes may go on');
     expect((await client.list('nodes/*/turns/galera/*')).futures).toEqual([]);
   });
+
+  /** Each test has a turn of its own. `note` is an exec that writes down its title, and fails while there is a file `TITLE.sick`. */
+  const scene = (turn: string) => {
+    rmSync(agents.path('db1', 'var', 'state', 'futurestore_restarts.json'), { force: true });
+    const own = (name: string): string => agents.path('db1', 'work', `${turn}.${name}`);
+    const note = (title: string, more = 'refreshonly => true'): string =>
+      `exec { '${title}': command => '/bin/sh -c "echo ${title} >> ${own('log')}; test ! -e ${own(`${title}.sick`)}"', ${more} }\n`;
+    /** Gives what the run has written down. */
+    const apply = async (rest: string, ...args: string[]) => {
+      rmSync(own('log'), { force: true });
+      const changed = `file { '${own('my.cnf')}': content => 'x' } ~> Futurestore_turn['${turn}']\n`;
+      const ended = await agents.apply('db1', changed + rest, { args }).ended;
+      return { ...ended, notes: written(own('log')).split('\n').filter(Boolean) };
+    };
+    return {
+      own,
+      note,
+      apply,
+      sicken: (title: string) => writeFileSync(own(`${title}.sick`), ''),
+      repair: (title: string) => rmSync(own(`${title}.sick`)),
+      isKept: async () => (await client.get(`nodes/db1/turns/${turn}/granted`))?.state === 'resolved',
+    };
+  };
+
+  test('a run that stops waiting while the servers are away does not hold up the next one', async () => {
+    await take('db2', 'left', '--', 'false').ended;
+    const waiting = agents.apply('db1', "notify { 'changed': } ~> futurestore_turn { 'left': }");
+    await expect.poll(() => turns('left')).toMatch(/db1 +waits/);
+    await cluster.kill(1);
+    await agents.connected('db1', false);
+    process.kill(waiting.pid, 'SIGTERM');
+    await waiting.ended;
+    cluster.startServer(1);
+    await Promise.all(['db1', 'db2'].map((node) => agents.connected(node)));
+    await expect.poll(async () => (await client.list('nodes/db1/turns/left/*')).futures).toEqual([]);
+  });
+
+  test('a turn that ends while the servers are away is given back when they return', async () => {
+    const { own, apply } = scene('away');
+    const ended = apply(`futurestore_turn { 'away': }
+      ~> exec { '/bin/sh -c "touch ${own('begun')}; until [ -e ${own('end')} ]; do sleep 0.1; done"': refreshonly => true }`);
+    await expect.poll(() => existsSync(own('begun'))).toBe(true);
+    await cluster.kill(1);
+    await agents.connected('db1', false);
+    writeFileSync(own('end'), '');
+    const { code, output } = await ended;
+    cluster.startServer(1);
+    await Promise.all(['db1', 'db2'].map((node) => agents.connected(node)));
+    await expect
+      .poll(async () => (await client.list('nodes/db1/turns/away/*')).futures, { message: output })
+      .toEqual([]);
+    expect(code, output).toBe(2);
+  });
+
+  test('a turn that ends while the relay is away is given back by the next run', async () => {
+    const { own, apply, isKept } = scene('alone');
+    const rest = `futurestore_turn { 'alone': }
+      ~> exec { '/bin/sh -c "touch ${own('begun')}; until [ -e ${own('end')} ]; do sleep 0.1; done"': refreshonly => true }`;
+    const ended = apply(rest);
+    await expect.poll(() => existsSync(own('begun'))).toBe(true);
+    await agents.stopRelay('db1', 'SIGTERM');
+    writeFileSync(own('end'), '');
+    const { code, output } = await ended;
+    agents.startRelay('db1');
+    await agents.connected('db1');
+    expect(code, output).toBe(2);
+    expect(output).toContain('the other nodes wait until the next run');
+    const next = await apply(rest);
+    expect(await isKept(), next.output).toBe(false);
+  });
 });

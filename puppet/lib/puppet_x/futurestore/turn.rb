@@ -106,13 +106,13 @@ module PuppetX
 
       # The others wait, and see the reason.
       def keep(reason)
-        commit('reject', 'key' => key('at_work'), 'code' => 'TURN_FAILED', 'message' => reason[0, MESSAGE_MAX])
+        write('reject', 'key' => key('at_work'), 'code' => 'TURN_FAILED', 'message' => reason[0, MESSAGE_MAX])
       end
 
       # The run ends before it had its turn. What an earlier run has left over stays so.
       def leave
         return unless @at_work
-        return commit('reject', 'key' => key('at_work'), **@earlier) if @left_over
+        return write('reject', 'key' => key('at_work'), **@earlier) if @left_over
 
         remove('granted', @generation) if @generation && !@shared
         forget
@@ -169,7 +169,7 @@ module PuppetX
       end
 
       def remove(part, generation = nil)
-        commit('delete', { 'key' => key(part), 'if_generation' => generation }.compact)
+        write('delete', { 'key' => key(part), 'if_generation' => generation }.compact)
       rescue Failure => e
         raise e unless %w[NOT_FOUND PRECONDITION_FAILED].include?(e.code)
       end
@@ -184,8 +184,13 @@ module PuppetX
 
       # @return [Hash] the result. A write that waits in the relay's queue is none: nobody knows what the servers will say.
       def commit(kind, body)
-        relay.write(kind, body)['result'] ||
+        write(kind, body)['result'] ||
           raise(Failure.new("the servers have not answered for #{body['key']}", code: 'UNAVAILABLE'))
+      end
+
+      # For the end of a turn, the relay's queue is enough. If `at_work` stayed pending, no later run of the node could begin.
+      def write(kind, body)
+        relay.write(kind, body)
       rescue Failure => e
         raise e unless e.code == 'PERMISSION_DENIED'
 

@@ -63,8 +63,8 @@ module PuppetX
       def applied(resource)
         return if @left.empty? || !done?(resource)
 
-        @left.each_value { |left| left.delete_if { |one| one.equal?(resource) } }
-        @left.select { |_, left| left.empty? }.each_key { |turn| give_back(turn) }
+        over = @left.select { |_, left| left.reject! { |one| one.equal?(resource) }&.empty? }
+        over.each_key { |turn| give_back(turn) }
       end
 
       # @param error [Exception, nil] what ended the run early
@@ -73,6 +73,8 @@ module PuppetX
           next unless need
 
           if !has?(resource) then need.turn.leave
+          # The relay did not answer when the turn was over.
+          elsif @left[resource].empty? then give_back(resource)
           elsif !need.turn.from_before? && untouched?(resource) then give_back(resource)
           else keep(resource, need.turn, error)
           end
