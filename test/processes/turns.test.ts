@@ -317,4 +317,76 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const next = await apply(rest);
     expect(await isKept(), next.output).toBe(false);
   });
+
+  test('a turn is kept if its only restart fails, also where that is the resource in until', async () => {
+    const { note, apply, sicken, isKept } = scene('itself');
+    sicken('restart');
+    const { output } = await apply(
+      `${note('restart')} futurestore_turn { 'itself': until => Exec['restart'] } ~> Exec['restart']`,
+    );
+    expect(await isKept(), output).toBe(true);
+  });
+
+  test('the check runs also if it requires the turn', async () => {
+    const { note, apply } = scene('required');
+    const { notes, output } = await apply(
+      `${note('restart')} ${note('healthy', "refreshonly => true, require => Futurestore_turn['required']")}
+       futurestore_turn { 'required': until => Exec['healthy'] } ~> Exec['restart']`,
+    );
+    expect(notes, output).toEqual(['restart', 'healthy']);
+  });
+
+  test.each([
+    ['a defined type', 'define', "healthy { 'a': }", "Healthy['a']"],
+    ['a class', 'class', 'include healthy', "Class['healthy']"],
+  ])('the check can be %s', async (_, kind, declared, reference) => {
+    const { note, apply, sicken, repair, isKept } = scene(kind);
+    const rest = `${kind} healthy { ${note('healthy')} } ${declared} ${note('restart')}
+      futurestore_turn { '${kind}': until => ${reference} } ~> Exec['restart']`;
+    sicken('healthy');
+    const sick = await apply(rest);
+    expect([sick.notes, await isKept()], sick.output).toEqual([['restart', 'healthy'], true]);
+    expect(sick.output).toContain('do not do the same: Exec[healthy] failed');
+    repair('healthy');
+    const well = await apply(rest);
+    expect([well.notes, await isKept()], well.output).toEqual([['healthy'], false]);
+  });
+
+  test('a restart that is notified by way of another resource is part of the turn', async () => {
+    const { note, apply } = scene('chain');
+    const { notes, output } = await apply(
+      `${note('after')} ${note('healthy')} ${note('reload')} ${note('restart')}
+       futurestore_turn { 'chain': until => Exec['healthy'] } ~> Exec['reload'] ~> Exec['restart']
+       Exec['reload'] ~> Exec['healthy'] ~> Exec['after']`,
+    );
+    expect(notes, output).toEqual(['reload', 'restart', 'healthy', 'after']);
+  });
+
+  test('a turn that notifies another turn lasts until the restart is over', async () => {
+    const { note, apply, sicken, isKept } = scene('outer');
+    sicken('restart');
+    const { output } = await apply(
+      `${note('restart')} futurestore_turn { 'outer': } ~> futurestore_turn { 'inner': } ~> Exec['restart']`,
+    );
+    expect(await isKept(), output).toBe(true);
+  });
+
+  test('two turns of one restart can each have a check that the restart notifies', async () => {
+    const { note, apply } = scene('first');
+    const { notes, output } = await apply(
+      `${note('restart')} ${note('one')} ${note('two')}
+       futurestore_turn { 'first': until => Exec['one'] } ~> futurestore_turn { 'second': until => Exec['two'] }
+       ~> Exec['restart'] ~> Exec['one', 'two']`,
+    );
+    expect(notes.toSorted(), output).toEqual(['one', 'restart', 'two']);
+  });
+
+  test('the check can stand in the class that the turn notifies', async () => {
+    const { note, apply, isKept } = scene('inside');
+    const { notes, output } = await apply(
+      `class mysql { ${note('healthy')} ${note('restart')} } include mysql
+       futurestore_turn { 'inside': until => Exec['healthy'] } ~> Class['mysql']`,
+    );
+    expect([notes, await isKept()], output).toEqual([['restart', 'healthy'], false]);
+  });
 });

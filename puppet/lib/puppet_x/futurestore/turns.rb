@@ -2,6 +2,7 @@
 
 require_relative 'conclusion'
 require_relative 'turn'
+require_relative 'turn_span'
 
 module PuppetX
   module Futurestore
@@ -11,29 +12,26 @@ module PuppetX
       # @param run [Run]
       def initialize(run)
         @run = run
+        @spans = {}.compare_by_identity
         @needs = {}.compare_by_identity
         # The resources whose turn it is, with those that are still to be applied before it ends.
         @left = {}.compare_by_identity
       end
 
-      # The check comes after all that the turn notifies, also where the manifest does not say so.
+      # Called before the first resource.
       def order(graph)
-        turns = graph.vertices.select { |one| turn?(one) }
-        turns.each do |turn|
-          next unless (check = turn.check)
-
-          add_edge(graph, turn, check, refresh_only?(check) ? { event: :ALL_EVENTS, callback: :refresh } : {})
-          ends_of(turn, graph).each { |last| add_edge(graph, last, check, {}) }
-        end
+        graph.vertices.each { |one| @spans[one] = TurnSpan.new(one, graph) if TurnSpan.turn?(one) }
+        @spans.each_value(&:order)
       end
 
       # Called when everything before the resource is done.
       # @return [TurnNeed, nil] nil: it needs no turn
       def need_of(resource)
         return @needs[resource] if @needs.key?(resource)
-        return if !turn?(resource) || resource.noop? || @run.skipped?(resource)
+        return if !@spans.key?(resource) || resource.noop? || @run.skipped?(resource)
 
-        turn = Turn.new(@run, resource[:name], 'at_most' => resource[:at_most], 'what' => notified_by(resource).map(&:to_s).join(', '))
+        what = (@spans[resource].targets - [resource.check]).map(&:to_s).join(', ')
+        turn = Turn.new(@run, resource[:name], 'at_most' => resource[:at_most], 'what' => what)
         @needs[resource] = (TurnNeed.new(turn, resource[:timeout]) if notified?(resource) || turn.left_over?)
       end
 
@@ -43,11 +41,12 @@ module PuppetX
         return unless (need = need_of(resource))
 
         need.wait(@run.relay)
-        @left[resource] = resource.check ? [resource.check] : [resource, *ends_of(resource)]
+        @left[resource] = @spans[resource].ends
         resource.notice("it is this node's turn")
         # If the run is killed from here on, the next one must know what was to be restarted.
         @run.restarts.save
         go_on(resource) unless notified?(resource)
+        @spans[resource].refresh_only.each { |check| notify(resource, check) }
       end
 
       def has?(resource)
@@ -85,47 +84,9 @@ module PuppetX
 
       private
 
-      def turn?(resource)
-        resource.is_a?(Puppet::Type) && resource.class.name == :futurestore_turn
-      end
-
-      def graph
-        @run.transaction.relationship_graph
-      end
-
-      def add_edge(graph, from, to, label)
-        return if from.equal?(to) || graph.edge?(from, to)
-
-        graph.add_edge(Puppet::Relationship.new(from, to, label))
-      end
-
-      def refresh_only?(resource)
-        resource.class.validattr?(:refreshonly) && resource[:refreshonly].to_s == 'true'
-      end
-
-      # Puppet marks the begin and the end of a class. The turn also notifies the end of each class that it stands in.
-      # @return [Array<Puppet::Type>] what the turn notifies, without its check
-      def notified_by(turn, graph = self.graph)
-        edges = graph.adjacent(turn, direction: :out, type: :edges).select { |edge| edge.callback == :refresh }
-        edges.map(&:target).reject { |one| one.equal?(turn.check) || (mark?(one) && one.name.start_with?('completed_')) }
-      end
-
-      def ends_of(turn, graph = self.graph)
-        notified_by(turn, graph).map do |one|
-          next one unless mark?(one)
-
-          name = one.name.sub('admissible_', 'completed_')
-          graph.vertices.find { |other| mark?(other) && other.name == name } || one
-        end
-      end
-
-      def mark?(resource)
-        resource.is_a?(Puppet::Type.type(:whit))
-      end
-
       # Whether there is something to do, also from an earlier run.
       def notified?(resource)
-        return true if [resource, *notified_by(resource)].any? { |one| @run.restarts.left?(one) }
+        return true if [resource, *@spans[resource].work].any? { |one| @run.restarts.left?(one) }
 
         @run.transaction.event_manager.enum_for(:queued_events, resource).any? do |_, events|
           events.any? { |event| event.status != 'noop' }
@@ -135,9 +96,10 @@ module PuppetX
       # An earlier run has done its work, and its check has failed. So only the check is repeated. Without a check, the work is.
       def go_on(turn)
         turn.notice('an earlier run has not given it back')
-        target = turn.check || turn
-        return if turn.check && !refresh_only?(target)
+        notify(turn, turn) unless turn.check
+      end
 
+      def notify(turn, target)
         event = turn.event(name: :futurestore_turn, status: 'success')
         @run.transaction.event_manager.queue_events_for_resource(turn, target, :refresh, [event])
       end
@@ -149,7 +111,8 @@ module PuppetX
 
       # Nothing that the turn notifies was begun, so this node is as healthy as before.
       def untouched?(turn)
-        notified_by(turn).all? { |one| turn?(one) ? untouched?(one) : @run.transaction.resource_status(one).skipped? }
+        targets = @spans[turn].targets
+        targets.any? && targets.all? { |one| @spans.key?(one) ? untouched?(one) : @run.transaction.resource_status(one).skipped? }
       end
 
       def give_back(turn)
@@ -161,17 +124,17 @@ module PuppetX
       end
 
       def keep(resource, turn, error)
-        reason = reason(@left[resource].first, error)
+        reason = reason(@left[resource], error)
         turn.keep(reason)
         resource.err("this node keeps its turn, so that the others do not do the same: #{reason}")
       end
 
       def reason(missing, error)
-        failed = @run.promises.culprit(missing)
+        failed = missing.filter_map { |one| @run.promises.culprit(one) }.first
         return "#{failed.resource} failed: #{Conclusion.message(failed)}" if failed
         return "the run ended early (#{error.class.name})" if error
 
-        "#{missing.ref} was not applied"
+        "#{missing.first} was not applied"
       end
     end
   end

@@ -1,0 +1,95 @@
+# frozen_string_literal: true
+
+require 'set'
+
+module PuppetX
+  module Futurestore
+    # The resources of a catalog that belong to a futurestore_turn: its work, which is all that the notification reaches, and its
+    # check. In Puppet's graph, a class or a defined type is two marks, for its begin and its end, with its resources between them.
+    class TurnSpan
+      def self.turn?(resource)
+        resource.is_a?(Puppet::Type) && resource.class.name == :futurestore_turn
+      end
+
+      # @return [Array<Puppet::Type>] what the turn itself notifies in the manifest
+      attr_reader :targets
+      # @return [Array<Puppet::Type>] the targets and whatever these notify, as far as the check
+      attr_reader :work
+
+      # @param graph [Puppet::Graph::RelationshipGraph] as the manifest has it
+      def initialize(turn, graph)
+        @turn = turn
+        @graph = graph
+        @targets = notified_by(turn)
+        @first, @last = bounds(turn.check) if turn.check
+        @work = reached - (@last ? graph.dependents(@last) - @targets : [])
+      end
+
+      # The check comes after the work, also where the manifest does not say so.
+      def order
+        return unless @first
+
+        # The check of another turn can be part of the work, and may have been put after this one.
+        before = [@turn, *@targets] | (@work - @graph.dependents(@first))
+        (before - checks - marks_in_check).each do |one|
+          @graph.add_edge(Puppet::Relationship.new(one, @first)) unless @graph.edge?(one, @first)
+        end
+      end
+
+      # @return [Array<Puppet::Type>] the turn ends when these have been applied
+      def ends
+        @last ? [@last] : [@turn, *@work]
+      end
+
+      # @return [Array<Puppet::Type>] the resources of the check that do nothing unless they are notified
+      def refresh_only
+        checks.select { |one| one.class.validattr?(:refreshonly) && one[:refreshonly].to_s == 'true' }
+      end
+
+      private
+
+      def bounds(check)
+        @graph.vertex?(check) ? [check, check] : [mark("admissible_#{check.ref}"), mark("completed_#{check.ref}")]
+      end
+
+      # @return [Array<Puppet::Type>] the resource in `until`, and all that it contains
+      def checks
+        @turn.check ? [@turn.check, *@turn.catalog.downstream_from_vertex(@turn.check).keys] : []
+      end
+
+      def marks_in_check
+        checks.reject { |one| @graph.vertex?(one) }.flat_map { |one| bounds(one) }
+      end
+
+      def reached
+        found = Set.new
+        coming = @targets.dup
+        while (one = coming.shift)
+          next unless found.add?(one)
+
+          coming << mark(one.name.sub('admissible_', 'completed_')) if mark?(one) && one.name.start_with?('admissible_')
+          next unless one.respond_to?(:refresh)
+
+          # Turns in a row guard the same restart. One that comes after a restart guards another one.
+          coming.concat(notified_by(one).reject { |target| self.class.turn?(target) && !self.class.turn?(one) })
+        end
+        found.to_a
+      end
+
+      # Each resource also notifies the end of the class that it stands in.
+      def notified_by(resource)
+        edges = @graph.adjacent(resource, direction: :out, type: :edges).select { |edge| edge.callback == :refresh }
+        edges.map(&:target).uniq.reject { |one| mark?(one) && one.name.start_with?('completed_') }
+      end
+
+      def mark(name)
+        @marks ||= @graph.vertices.select { |one| mark?(one) }.to_h { |one| [one.name, one] }
+        @marks.fetch(name)
+      end
+
+      def mark?(resource)
+        resource.is_a?(Puppet::Type.type(:whit))
+      end
+    end
+  end
+end
