@@ -389,4 +389,17 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     );
     expect([notes, await isKept()], output).toEqual([['restart', 'healthy'], false]);
   });
+
+  test('a restart that is due is delivered only in a turn', async () => {
+    const { note, apply, sicken, repair } = scene('due');
+    const rest = `${note('prepare', "before => Exec['restart']")} class mysql { ${note('restart')} } include mysql
+      futurestore_turn { 'due': } ~> Class['mysql']`;
+    sicken('prepare');
+    expect((await apply(rest)).notes).toEqual(['prepare']);
+    repair('prepare');
+    const without = await apply(rest, '--skip_tags', 'futurestore_turn');
+    expect(without.notes, without.output).toEqual(['prepare']);
+    const { output } = await apply(rest);
+    expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered.*the other nodes may go on/s);
+  });
 });

@@ -23,7 +23,7 @@ module PuppetX
 
         def process_events(resource)
           super
-          futurestore_restarts&.done(resource) unless resource.noop?
+          futurestore_restarts&.processed(resource) unless resource.noop?
         end
 
         # A service that the run has just started needs no restart.
@@ -84,6 +84,11 @@ module PuppetX
         @due.delete(name_of(target))
       end
 
+      # Puppet has delivered the notifications of the resource, if there were any.
+      def processed(resource)
+        done(resource) unless left?(resource) && @run.turns.holds_back?(resource)
+      end
+
       # Whether an earlier run was to refresh the resource.
       def left?(target)
         @earlier.key?(name_of(target))
@@ -92,7 +97,7 @@ module PuppetX
       # Notifies a resource whose turn it is for what an earlier run has left. If the resource is skipped again, or in noop,
       # the restart stays due.
       def deliver(resource, event_manager)
-        return if @earlier.empty? || resource.noop?
+        return if @earlier.empty? || resource.noop? || @run.turns.holds_back?(resource)
         return unless (restart = @earlier.delete(name_of(resource))) && resource.respond_to?(:refresh)
 
         resource.info("was to be refreshed for #{restart['from']} in an earlier run")

@@ -53,6 +53,11 @@ module PuppetX
         @left.key?(resource)
       end
 
+      # Whether the resource is the work of a turn that this run does not have.
+      def holds_back?(resource)
+        turns_of(resource).any? { |turn| !has?(turn) }
+      end
+
       # @return [Array<Array>] for each turn that the run has: the key that ends with it, the resource, and what is to be applied before
       def owed
         @left.map { |resource, left| [@needs[resource].turn.at_work, resource, left] }
@@ -83,6 +88,10 @@ module PuppetX
       end
 
       private
+
+      def turns_of(resource)
+        @spans.select { |_, span| span.work.include?(resource) }.keys
+      end
 
       # Whether there is something to do, also from an earlier run.
       def notified?(resource)
