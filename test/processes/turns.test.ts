@@ -402,4 +402,15 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const { output } = await apply(rest);
     expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered.*the other nodes may go on/s);
   });
+
+  test('a restart that has failed in a turn is tried again before the check', async () => {
+    const { note, apply, sicken, repair, isKept } = scene('again');
+    const rest = `${note('restart')} ${note('healthy')}
+      futurestore_turn { 'again': until => Exec['healthy'] } ~> Exec['restart']`;
+    sicken('restart');
+    expect((await apply(rest)).notes).toEqual(['restart']);
+    repair('restart');
+    const { notes, output } = await apply(rest);
+    expect([notes, await isKept()], output).toEqual([['restart', 'healthy'], false]);
+  });
 });

@@ -44,7 +44,7 @@ module PuppetX
           File.join(Puppet[:statedir], FILE)
         end
 
-        # @return [Hash] name of a resource => `from`: who notified it, `since`
+        # @return [Hash] name of a resource => `from`: who notified it, `since`, `failed`: it was tried in a turn
         def read
           kept = File.exist?(file) ? JSON.parse(File.read(file, encoding: 'utf-8')) : {}
           kept.is_a?(Hash) ? kept : {}
@@ -77,6 +77,7 @@ module PuppetX
       def due(source, target)
         return unless @run.futures? && leads_to_refresh?(target)
 
+        done(target) if @due.dig(name_of(target), 'failed')
         @due[name_of(target)] ||= { 'from' => source.to_s, 'since' => Time.now.getutc.iso8601 }
       end
 
@@ -84,14 +85,21 @@ module PuppetX
         @due.delete(name_of(target))
       end
 
-      # Puppet has delivered the notifications of the resource, if there were any.
+      # Puppet has delivered the notifications of the resource, if there were any. A restart that has failed in a turn is tried again
+      # as long as the node keeps that turn: the service may be healthy with its old settings, so the check alone proves nothing.
       def processed(resource)
-        done(resource) unless left?(resource) && @run.turns.holds_back?(resource)
+        name = name_of(resource)
+        if @due.key?(name) && @run.turns.guards?(resource) && @run.transaction.resource_status(resource).failed_to_restart?
+          @due[name] = @due[name].merge('failed' => true)
+        elsif !(left?(resource) && @run.turns.holds_back?(resource))
+          done(resource)
+        end
       end
 
-      # Whether an earlier run was to refresh the resource.
+      # Whether an earlier run was to refresh the resource, and has not tried.
       def left?(target)
-        @earlier.key?(name_of(target))
+        restart = @earlier[name_of(target)]
+        !restart.nil? && !restart['failed']
       end
 
       # Notifies a resource whose turn it is for what an earlier run has left. If the resource is skipped again, or in noop,

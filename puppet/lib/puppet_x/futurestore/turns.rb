@@ -53,6 +53,11 @@ module PuppetX
         @left.key?(resource)
       end
 
+      # Whether the resource is the work of a turn that this run has.
+      def guards?(resource)
+        turns_of(resource).any? { |turn| has?(turn) }
+      end
+
       # Whether the resource is the work of a turn that this run does not have.
       def holds_back?(resource)
         turns_of(resource).any? { |turn| !has?(turn) }
