@@ -349,4 +349,16 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     expect(await told('class ordered { } include ordered', { FUTURESTORE_RUN: 'r1' })).toEqual(first);
     expect((await told(`${one} include app`))?.names).toEqual(['app']);
   });
+
+  test('a wrong setting fails only what needs futures', async () => {
+    await agents.add('misspelt', 'timeuot: 5m\n');
+    const { code, output } = await agents.apply(
+      'misspelt',
+      `futurestore_value { 'nodes/misspelt/out/x': value => 'x' }
+       ${file('misspelt', 'awaited', awaiting('nodes/b/out/never'))} ${file('misspelt', 'plain', "'x'")}`,
+    ).ended;
+    expect([code, content('misspelt', 'plain')], output).toEqual([6, 'x']);
+    for (const resource of ['out/x]', 'awaited]'])
+      expect(errorOf(output, resource), output).toContain('has the unknown setting "timeuot"');
+  });
 });

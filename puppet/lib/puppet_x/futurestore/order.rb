@@ -37,6 +37,11 @@ module PuppetX
         chosen = choose(ready)
         @run.waiting.withdraw
         chosen
+      rescue Failure => e
+        raise unless e.code == 'CONFIGURATION_INVALID'
+
+        # A resource that needs the settings reports them when it is applied.
+        ready.find { |resource| suitable?(resource) } || ready.first
       end
 
       private

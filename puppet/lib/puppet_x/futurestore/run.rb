@@ -120,6 +120,9 @@ module PuppetX
         @coming = (@transaction.catalog.resource(:service, RELAY_SERVICE) unless relay.present?)
         announce unless @coming
         @waiting.refuse_own_circles
+      rescue Failure => e
+        # The resources that need the settings report them. The others must be applied: one of them may repair the file.
+        raise unless e.code == 'CONFIGURATION_INVALID'
       end
 
       # A resource has been applied, has failed, or was skipped.
