@@ -361,4 +361,19 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     for (const resource of ['out/x]', 'awaited]'])
       expect(errorOf(output, resource), output).toContain('has the unknown setting "timeuot"');
   });
+
+  test('the output of a command becomes a secret when the manifest says so, without running it again', async () => {
+    await admin.resolve('nodes/a/out/token', secret);
+    const manifest =
+      "futurestore_value { 'nodes/a/out/token': command => '/bin/echo another', sensitive => true }";
+    const { code, output } = await agents.apply('a', manifest).ended;
+    const token = await admin.get('nodes/a/out/token');
+    expect([code, token?.sensitive, token && textOf(token)], output).toEqual([2, true, secret]);
+    expect((await agents.apply('a', manifest).ended).code).toBe(0);
+    // A notification in the same run is not lost.
+    await admin.resolve('nodes/a/out/rotated', secret);
+    await agents.apply('a', `notify { 'rotate': } ~> ${manifest.replace('token', 'rotated')}`).ended;
+    const rotated = await admin.get('nodes/a/out/rotated');
+    expect([rotated?.sensitive, rotated && textOf(rotated)]).toEqual([true, 'another']);
+  });
 });

@@ -42,7 +42,7 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
 
   # Runs the command again and publishes its new output.
   def publish_again
-    return if @published
+    return if @command_ran
 
     @present = nil
     publish
@@ -92,7 +92,6 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
   def write(kind, body)
     answer = noting { relay.patiently { relay.write(kind, body) } }
     @result = answer['result']
-    @published = true
     kept
     return if @result
 
@@ -110,7 +109,7 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
   # A command does not run while there is a value.
   def same_value?
     return same_seal? if resource[:sealed_for]
-    return true if resource[:command]
+    return @present['sensitive'] || !resource.secret? if resource[:command]
 
     bytes, content_type, secret = content
     @present['sensitive'] == secret && PuppetX::Futurestore::Values.same?(@present, bytes, content_type)
@@ -140,7 +139,8 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
 
   # @return [Array(String, String, Boolean)] bytes, content type, whether it is a secret
   def content
-    if resource[:command] && resource[:sealed_for] && readable?
+    # What a command has printed is sealed or made a secret without running it again.
+    if resource[:command] && resource.secret? && readable?
       return [PuppetX::Futurestore::Values.bytes(@present), @present['contentType'], true]
     end
     return [*PuppetX::Futurestore::Values.from_puppet(output, resource[:content_type]), resource.secret?] if resource[:command]
@@ -157,6 +157,7 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
   end
 
   def output
+    @command_ran = true
     words = Array(resource[:command])
     words = ['/bin/sh', '-c', words.first] if words.one?
     options = { failonfail: false, combine: false, override_locale: false, sensitive: resource.secret? }
