@@ -376,4 +376,14 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     const rotated = await admin.get('nodes/a/out/rotated');
     expect([rotated?.sensitive, rotated && textOf(rotated)]).toEqual([true, 'another']);
   });
+
+  test('a run in noop renews no ttl', async () => {
+    await admin.resolve('nodes/a/out/renewed', 'holds', { ttlMs: 600_000 });
+    const before = await admin.get('nodes/a/out/renewed');
+    const manifest =
+      "futurestore_value { 'nodes/a/out/renewed': value => 'holds', ttl => '1h', renew => true }";
+    const { code, output } = await agents.apply('a', manifest, { args: ['--noop'] }).ended;
+    expect(code, output).toBe(0);
+    expect((await admin.get('nodes/a/out/renewed'))?.expiresAtMs).toBe(before?.expiresAtMs);
+  });
 });

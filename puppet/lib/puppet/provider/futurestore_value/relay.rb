@@ -20,7 +20,7 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
     return false unless wanted
 
     kept
-    touch if resource[:renew] && resource[:ttl]
+    touch if resource[:renew] && resource[:ttl] && !resource.noop?
     true
   end
 
