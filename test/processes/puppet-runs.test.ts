@@ -386,4 +386,14 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     expect(code, output).toBe(0);
     expect((await admin.get('nodes/a/out/renewed'))?.expiresAtMs).toBe(before?.expiresAtMs);
   });
+
+  test('a command that takes too long is ended', async () => {
+    const script = `trap "touch ${work('a', 'ended')}; exit" TERM; for i in $(seq 600); do sleep 0.1; done`;
+    const { output } = await agents.apply(
+      'a',
+      `futurestore_value { 'nodes/a/out/slow': command => '${script}', command_timeout => 2 }`,
+    ).ended;
+    expect(output).toContain('took longer than 2 s');
+    await expect.poll(() => content('a', 'ended')).toBe('');
+  });
 });

@@ -163,7 +163,8 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
     options = { failonfail: false, combine: false, override_locale: false, sensitive: resource.secret? }
     # Another user may not be allowed to enter the agent's own working directory.
     options.update(uid: resource[:user], cwd: '/') if resource[:user]
-    result = Timeout.timeout(resource[:command_timeout]) { Puppet::Util::Execution.execute(words, options) }
+    # Puppet ends the command only if the error's class is named here.
+    result = Timeout.timeout(resource[:command_timeout], Timeout::Error) { Puppet::Util::Execution.execute(words, options) }
     return result.to_s.b.chomp unless result.exitstatus != 0
 
     raise Puppet::Error, "the command for #{resource[:key]} ended with exit code #{result.exitstatus}, so nothing is published"
