@@ -423,6 +423,24 @@ describe('a run of a plan', () => {
     expect(incidents().flatMap(({ actions }) => actions.map(({ label }) => label))).toContain('Run it again');
   });
 
+  test('tells of the turn that its failed node keeps, and does not blame an older failure of that node', () => {
+    facts = new FakeFacts();
+    painter = paintedFor(allRights);
+    ends('20261220-0700-aaaaaa', planOfWork('command', work, ['web1', 'web2'], {}));
+    const steps = plan.steps.map((step) => ({ ...step, turn: { name: 'etcd', atMost: 1 } }));
+    facts.addPlanPart(
+      resolved(planRunKey('release', run), writePlanRun({ plan: { ...plan, steps }, noop: false, skip: [] })),
+    );
+    plays('web2', 1, { outcome: 'failed', cause: 'no memory', runs: [] });
+    for (const part of [
+      future('nodes/web2/turns/etcd/granted', 'web2', { state: 'resolved' }),
+      future('nodes/web1/turns/etcd/granted', 'ann', { revision: 2 }),
+    ])
+      facts.plans.turns.lines.set(part.key, part);
+    const told = incidents().filter(({ effect }) => effect.includes('web1 does not begin'));
+    expect(told).toMatchObject([{ what: 'web2 failed in release' }]);
+  });
+
   test('whose window has closed too early only has to go on, and one that could not begin needs another plan', () => {
     const end = (of: typeof plan, result: Omit<PlanResult, 'outcome'>): void => {
       facts = new FakeFacts();

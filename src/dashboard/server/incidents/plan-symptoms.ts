@@ -167,11 +167,16 @@ export const symptomsOfRun = (run: RunState, offers: Picture['offers']): readonl
     const told = { ...about(run, name), weight: 'bad', because: [], broken: [], held: [] } as const;
     return [{ ...told, what: `${plan} was not approved`, moment: 'at', effect: reason, next }];
   });
-  return [...summary(failed, plan), ...failed, ...questions, ...steps.flatMap((view) => heldUp(run, view))];
+  const held = steps.flatMap((view) => heldUp(run, view, failed));
+  return [...summary(failed, plan), ...failed, ...questions, ...held];
 };
 
-/** Nodes that wait for the turn of one that does nothing. */
-const heldUp = (run: RunState, { name, targets }: StepView): readonly Symptom[] => {
+/** Nodes that wait for the turn of one that does nothing. `failed`: the failures in this run. */
+const heldUp = (
+  run: RunState,
+  { name, targets }: StepView,
+  failed: readonly Symptom[],
+): readonly Symptom[] => {
   const { plan, turns } = run.facts;
   const turn = run.facts.run.plan.steps.find((step) => step.name === name)?.turn?.name ?? '';
   const waiting = targets.flatMap(({ node, isHeldUp }) => (isHeldUp === true ? [node] : []));
@@ -182,7 +187,8 @@ const heldUp = (run: RunState, { name, targets }: StepView): readonly Symptom[] 
     {
       ...about(run, name),
       weight: 'bad',
-      because: [`node ${node}`],
+      // If the node has failed in this run, that is the cause, whatever else has gone wrong on it.
+      because: failed.find(({ broken }) => broken.includes(node))?.because ?? [`node ${node}`],
       broken: [node],
       held: [new Set(waiting)],
       what: `${plan} waits for ${node}, which keeps its turn of ${turn}`,
