@@ -102,6 +102,11 @@ const nobody: OutputClient = {
 const topic = { kind: 'output', plan: 'command', run, step: 'command' } as const;
 
 describe('What nodes have printed', () => {
+  test('has no exit code beside it if something else than the program has failed', () => {
+    const painter = siteOf(uptime, { web1: said('active\n', { outcome: 'failed', exitCode: 0 }) });
+    expect(outputView(painter, topic, lookAt(nobody).output).groups).toMatchObject([{ status: 'failed' }]);
+  });
+
   test('is shown once if it is the same, with those in trouble first', () => {
     const painter = siteOf(uptime, {
       web1: said('active\n'),

@@ -62,14 +62,14 @@ export const outputView = (
     kind: 'output',
     others,
     groups: [...groups.values()].map(({ nodes, first, printed }): PrintedGroup => {
-      const { status, exitCode } = first;
+      const { status, exitCode = 0 } = first;
       const lines = node === undefined ? printed.lines.slice(-linesMax) : printed.lines;
       const isCut = printed.isCut || lines.length < printed.lines.length;
       return {
         id: first.node,
         nodes: namesOf(nodes),
         tone: toneInPlan(status),
-        status: status === 'failed' && exitCode !== undefined ? `failed with exit code ${exitCode}` : status,
+        status: status === 'failed' && exitCode !== 0 ? `failed with exit code ${exitCode}` : status,
         lines,
         ...(lines.length === 0 && {
           none: printed.problem ?? (printed.isWhole ? 'It has printed nothing.' : 'Nothing yet.'),
