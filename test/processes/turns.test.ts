@@ -413,4 +413,14 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const { notes, output } = await apply(rest);
     expect([notes, await isKept()], output).toEqual([['restart', 'healthy'], false]);
   });
+
+  test('a turn is kept if the restart fails in a class that it notifies', async () => {
+    const { note, apply, sicken, isKept } = scene('contained');
+    sicken('restart');
+    const { output } = await apply(
+      `class mysql { ${note('restart')} } include mysql ${note('healthy')}
+       futurestore_turn { 'contained': until => Exec['healthy'] } ~> Class['mysql']`,
+    );
+    expect(await isKept(), output).toBe(true);
+  });
 });

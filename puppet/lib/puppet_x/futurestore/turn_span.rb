@@ -36,6 +36,11 @@ module PuppetX
         end
       end
 
+      # @return [Array<Puppet::Type>] the work without what only passes the notification on
+      def resources
+        @work.reject { |one| mark?(one) || self.class.turn?(one) }
+      end
+
       # @return [Array<Puppet::Type>] the turn ends when these have been applied
       def ends
         @last ? [@last] : [@turn, *@work]

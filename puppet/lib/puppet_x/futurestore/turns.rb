@@ -125,8 +125,16 @@ module PuppetX
 
       # Nothing that the turn notifies was begun, so this node is as healthy as before.
       def untouched?(turn)
-        targets = @spans[turn].targets
-        targets.any? && targets.all? { |one| @spans.key?(one) ? untouched?(one) : @run.transaction.resource_status(one).skipped? }
+        span = @spans[turn]
+        return false if span.targets.empty? || span.resources.any? { |one| touched?(one) }
+
+        # A class counts as skipped also if one of its resources has failed.
+        span.targets.all? { |one| @spans.key?(one) ? untouched?(one) : @run.transaction.resource_status(one).skipped? }
+      end
+
+      def touched?(resource)
+        status = @run.transaction.resource_status(resource)
+        status.changed? || status.restarted? || status.failed? || status.failed_to_restart?
       end
 
       def give_back(turn)
