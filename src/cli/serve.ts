@@ -18,8 +18,7 @@ import { orchestrateInThreads } from './orchestrator-threads.ts';
 import { packageVersion } from './package-version.ts';
 import { readServerConfiguration, readServerFiles } from './server-files.ts';
 import { ServerWarnings } from './server-warnings.ts';
-import { collectGarbage } from './collect-garbage.ts';
-import { keepObjectsYoung, keepStoredBytes, letHeapGrow } from './server-memory.ts';
+import { collectGarbageOfLoading, keepObjectsYoung, keepStoredBytes, letHeapGrow } from './server-memory.ts';
 import { notifySystemd } from './systemd-notify.ts';
 
 /** Explains an error of `listen`. Other errors are passed on. */
@@ -143,10 +142,7 @@ export const serve = async (
       credentials: () => warnings.credentials,
       startGatewayThread: (gateway) => threads.start({ gateway, log: logOptionsOf(configuration) }),
       onData: () => leaveMarks(configuration),
-      onLoaded: async () => {
-        await allIsLoaded();
-        collectGarbage();
-      },
+      onLoaded: (keys) => allIsLoaded().then(() => collectGarbageOfLoading(keys)),
       onRemoved: () => removal.abort(),
       onFatal,
     });

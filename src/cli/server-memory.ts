@@ -2,6 +2,7 @@
 import process from 'node:process';
 import { setFlagsFromString } from 'node:v8';
 import { takeMemoryFrom } from '../protocol/index.ts';
+import { collectGarbage } from './collect-garbage.ts';
 import { TouchedMemory } from './touched-memory.ts';
 
 /**
@@ -36,6 +37,13 @@ export const letHeapGrow = (): void => {
  */
 export const keepObjectsYoung = (): void => {
   setFlagsFromString('--no-allocation-site-pretenuring');
+};
+
+/** Fewer leave less than a megabyte of garbage, and the collection would be a twelfth of the whole start. */
+const keysWorthCollecting = 10_000;
+
+export const collectGarbageOfLoading = (keys: number): void => {
+  if (keys >= keysWorthCollecting) collectGarbage();
 };
 
 const mebibyte = 1024 * 1024;

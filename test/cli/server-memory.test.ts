@@ -1,15 +1,19 @@
 import { setImmediate } from 'node:timers/promises';
+import { GCProfiler } from 'node:v8';
 import { expect, test, vi } from 'vitest';
-import { collectGarbage } from '../../src/cli/collect-garbage.ts';
-import { keepStoredBytes } from '../../src/cli/server-memory.ts';
+import { collectGarbageOfLoading, keepStoredBytes } from '../../src/cli/server-memory.ts';
 import { lastingBytes, takeMemoryFrom } from '../../src/protocol/index.ts';
 
-test('the garbage of a start is collected at once', async () => {
+test('the garbage of a start is collected at once, unless there was little to load', async () => {
   const garbage = new WeakRef({});
   // An object that a WeakRef was made for stays until the next turn.
   await setImmediate();
-  collectGarbage();
+  collectGarbageOfLoading(1_000_000);
   expect(garbage.deref()).toBeUndefined();
+  const collections = new GCProfiler();
+  collections.start();
+  collectGarbageOfLoading(100);
+  expect(collections.stop().statistics.map(({ gcType }) => gcType)).not.toContain('MarkSweepCompact');
 });
 
 test('a process that cannot measure its memory goes on', () => {
