@@ -16,8 +16,14 @@ const samePressMs = 500;
 
 let hangupListener: (() => void) | undefined;
 
+let noteInterruption: () => void;
+const interrupted = new Promise<void>((resolve) => {
+  noteInterruption = resolve;
+});
+
 const interruption = (): AbortSignal => {
   const controller = new AbortController();
+  controller.signal.addEventListener('abort', noteInterruption);
   let firstAtMs: number | undefined;
   const onSignal = (): void => {
     if (firstAtMs === undefined) {
@@ -37,13 +43,16 @@ const interruption = (): AbortSignal => {
   return controller.signal;
 };
 
+/** Undefined until a command uses it. */
+let standardError: NodeJS.WriteStream | undefined;
+
 const environment: CommandEnvironment = {
   // Each is opened when it is first used.
   get stdout() {
     return process.stdout;
   },
   get stderr() {
-    return process.stderr;
+    return (standardError ??= process.stderr);
   },
   get stdin() {
     return process.stdin;
@@ -76,8 +85,15 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   throw error;
 });
 
-/** After the command is done, the process ends within this time, even if something is still open. */
+/** After the command is done and its output is taken, the process ends within this time, even if something is still open. */
 const lingerMs = 1000;
+
+/** A pipe holds only 64 KiB. The rest waits in this process until the reader takes it, and would be lost at the exit. */
+const taken = (stream: NodeJS.WriteStream | undefined): Promise<void> =>
+  new Promise((resolve) => {
+    if (stream === undefined || stream.writableLength === 0) resolve();
+    else stream.write('', () => resolve());
+  });
 
 /** The build writes all commands to it. */
 const outline = new URL('./outline.json', import.meta.url);
@@ -103,4 +119,6 @@ if (first === '--version' && second === undefined) {
   process.exitCode = await run(commandLine, environment);
 }
 if (process.connected) process.disconnect();
+// A reader that is stuck must not keep a process that was asked to end.
+await Promise.race([Promise.all([taken(process.stdout), taken(standardError)]), interrupted]);
 setTimeout(() => process.exit(), lingerMs).unref();

@@ -3,6 +3,8 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { buffer } from 'node:stream/consumers';
+import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { quickRead } from '../../src/cli/quick-read.ts';
 import { loadProfile } from '../../src/client/index.ts';
@@ -156,5 +158,19 @@ describe('a quick read', () => {
       8,
       expect.stringContaining('quick/pending is pending: wait for its value'),
     ]);
+  });
+});
+
+describe('the output of a command', () => {
+  const commandLine = (...words: string[]): string[] => [command, ...words, '--profile', relayed];
+  const exitCodeOf = async (child: ChildProcess): Promise<unknown> => (await once(child, 'exit'))[0];
+
+  test.concurrent.each([[[]], [['--timeout', '1m']]])('is whole for a slow reader: get %j', async (more) => {
+    const child = spawn(process.execPath, commandLine('get', 'quick/largest', ...more));
+    const code = exitCodeOf(child);
+    await once(child.stdout, 'readable');
+    // Longer than a process lingers after its command.
+    await pause(2000);
+    expect([(await buffer(child.stdout)).length, await code]).toEqual([1024 * 1024, 0]);
   });
 });
