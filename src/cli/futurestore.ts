@@ -52,7 +52,8 @@ const environment: CommandEnvironment = {
     return process.stdout;
   },
   get stderr() {
-    return (standardError ??= process.stderr);
+    // If a failure can't be told, its exit code still tells of it.
+    return (standardError ??= process.stderr.on('error', () => undefined));
   },
   get stdin() {
     return process.stdin;
@@ -79,14 +80,17 @@ const environment: CommandEnvironment = {
   interruption,
 };
 
-// A reader such as `head` may close the pipe early. That is not an error.
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code === 'EPIPE') process.exit(0);
-  throw error;
-});
-
 /** After the command is done and its output is taken, the process ends within this time, even if something is still open. */
 const lingerMs = 1000;
+
+const endSoon = (): void => void setTimeout(() => process.exit(), lingerMs).unref();
+
+process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+  // A reader such as `head` may close the pipe early. That is not an error, but a command that is about to fail keeps its exit code.
+  if (error.code === 'EPIPE') return endSoon();
+  environment.stderr.write(`futurestore: cannot write to standard output: ${error.message}\n`);
+  process.exit(1);
+});
 
 /** A pipe holds only 64 KiB. The rest waits in this process until the reader takes it, and would be lost at the exit. */
 const taken = (stream: NodeJS.WriteStream | undefined): Promise<void> =>
@@ -121,4 +125,4 @@ if (first === '--version' && second === undefined) {
 if (process.connected) process.disconnect();
 // A reader that is stuck must not keep a process that was asked to end.
 await Promise.race([Promise.all([taken(process.stdout), taken(standardError)]), interrupted]);
-setTimeout(() => process.exit(), lingerMs).unref();
+endSoon();

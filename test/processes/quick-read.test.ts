@@ -1,9 +1,9 @@
 /** `futurestore get KEY` and `await KEY` answer without the client library where it can, and the same as with it. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { buffer } from 'node:stream/consumers';
+import { buffer, text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { quickRead } from '../../src/cli/quick-read.ts';
@@ -172,5 +172,29 @@ describe('the output of a command', () => {
     // Longer than a process lingers after its command.
     await pause(2000);
     expect([(await buffer(child.stdout)).length, await code]).toEqual([1024 * 1024, 0]);
+  });
+
+  test.each([
+    [['get', 'quick/text'], 0],
+    [['watch', 'quick/text'], 0],
+    [['claim', 'quick/text'], 7],
+    [['get', 'quick/rejected'], 3],
+  ])('that nobody reads does not change the exit code: %j', async (words, code) => {
+    const child = spawn(process.execPath, commandLine(...words));
+    child.stdout.destroy();
+    child.stderr.destroy();
+    expect(await exitCodeOf(child)).toBe(code);
+  });
+
+  test('that cannot be written is a failure, told in one line', async () => {
+    const full = openSync('/dev/full', 'w');
+    const child = spawn(process.execPath, commandLine('get', 'quick/text'), {
+      stdio: ['ignore', full, 'pipe'],
+    });
+    closeSync(full);
+    expect(await Promise.all([exitCodeOf(child), child.stderr && text(child.stderr)])).toEqual([
+      1,
+      expect.stringMatching(/^futurestore: cannot write to standard output: ENOSPC[^\n]*\n$/),
+    ]);
   });
 });
