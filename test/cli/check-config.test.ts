@@ -100,6 +100,7 @@ describe('check-config', () => {
     ['a key set with a secret', '{"keys":[{"kty":"EC","d":"x"}]}', /keys\[0\] is a secret key/],
     ['a net', '<pnml>\n<net></pnml>', /line 2: this is no XML/],
     ['a snapshot', 'futurestore snapshot', /damaged|no snapshot/],
+    ['a plan', 'steps:\n  - command: uptime\n', /is a plan: check it with futurestore plan check/],
     ['nothing', '', /is empty/],
     ['something else', 'hello', /name its kind with --kind \(server, profile, /],
   ])('says what is wrong with %s, and where', async (_what, content, problem) => {

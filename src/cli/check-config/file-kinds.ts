@@ -64,6 +64,8 @@ export const recognise = (file: string): FileKind => {
   const text = decodeTextFile(bytes) ?? Buffer.from(bytes).toString('latin1');
   const kind = bytes[0] === 0x30 && (bytes[1] ?? 0) > 0x80 ? 'certificate' : ofText(text);
   if (kind !== undefined) return kind;
+  if (/^steps\s*:/m.test(text))
+    throw new UsageError(`${file} is a plan: check it with futurestore plan check`);
   throw new UsageError(
     `${file} is of no kind that is known: name its kind with --kind (${fileKinds.join(', ')})`,
   );
