@@ -50,7 +50,13 @@ export const readNet = async (
   { net }: FileOptions,
 ): Promise<Net> => {
   const { NetError, readPnml } = await import('../orchestration/nets/index.ts');
-  const bytes = await readFile(resolve(environment.workingDirectory, file));
+  const bytes = await readFile(resolve(environment.workingDirectory, file)).catch(
+    (error: NodeJS.ErrnoException) => {
+      throw new UsageError(
+        `cannot read the net ${file}: ${error.code === 'ENOENT' ? 'it does not exist' : error.message}`,
+      );
+    },
+  );
   try {
     return readPnml(bytes, net === undefined ? {} : { net });
   } catch (error) {

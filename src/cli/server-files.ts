@@ -23,7 +23,7 @@ const systemText = (error: unknown): string => {
   return error instanceof Error ? error.message : String(error);
 };
 
-const readBytes = (file: string, what: string): Uint8Array => {
+export const readBytes = (file: string, what: string): Uint8Array => {
   try {
     return readFileSync(file);
   } catch (error) {

@@ -163,6 +163,13 @@ describe('check-config', () => {
     expect((await check('unbound.yaml')).stdout).toContain('warning: the policy agent is for nobody');
   });
 
+  test.each(['net', 'token'])('says that a %s does not exist', async (kind) => {
+    expect(await check('none', '--kind', kind)).toMatchObject({
+      code: 2,
+      stderr: `futurestore: cannot read the ${kind} ${at('none')}: it does not exist\n`,
+    });
+  });
+
   test('a kind that does not exist is refused', async () => {
     const { code, stderr } = await check('admin.yaml', '--kind', 'secret');
     expect(code).toBe(2);

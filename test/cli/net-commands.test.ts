@@ -40,6 +40,11 @@ const stuck =
   transition('twoTakesA', ['two', 'a'], ['a', 'b']);
 
 describe('net check', () => {
+  test('a file that does not exist is wrong usage', async () => {
+    const { code, stderr } = await runCommand(['net', 'check', 'none.pnml']);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/none\.pnml: it does not exist\n$/)]);
+  });
+
   test('ends with 0 for a sound workflow', async () => {
     const { code, stdout } = await runCommand(['net', 'check', fileWith('good', good)]);
     expect(stdout).toMatch(/sound +yes/);

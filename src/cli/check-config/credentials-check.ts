@@ -1,6 +1,6 @@
 /** Checks certificates, private keys, revocation lists, tokens and key sets. Nothing of a secret is in what it returns. */
 import { createPrivateKey } from 'node:crypto';
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { decodeJwt } from 'jose';
 import { checkRealms } from '../../store/index.ts';
 import { FuturestoreError, readTokenText } from '../../protocol/index.ts';
@@ -8,7 +8,7 @@ import type { FoundCredential } from '../authority/inventory.ts';
 import { findCredentials } from '../authority/inventory.ts';
 import { validityState } from '../authority/validity.ts';
 import { staleListProblem } from '../stale-lists.ts';
-import { readPemFile, readText } from '../server-files.ts';
+import { readBytes, readPemFile, readText } from '../server-files.ts';
 import type { FileToCheck, Findings, FoundTable } from './findings.ts';
 
 const invalid = (message: string, cause?: unknown): FuturestoreError =>
@@ -99,9 +99,10 @@ export const checkPrivateKey = ({ file }: FileToCheck): Findings => {
 
 /** What a token says of itself, which its issuer's key has not proved here. Throws CONFIGURATION_INVALID. */
 export const tokenClaims = (file: string, nowMs: number): Readonly<Record<string, string>> => {
+  const bytes = readBytes(file, 'the token');
   let claims: ReturnType<typeof decodeJwt>;
   try {
-    claims = decodeJwt(readTokenText(readFileSync(file)));
+    claims = decodeJwt(readTokenText(bytes));
   } catch (error) {
     const isOurs = error instanceof Error && error.constructor === Error;
     throw invalid(`the token ${file} ${isOurs ? error.message : 'cannot be read: get a new one'}`, error);

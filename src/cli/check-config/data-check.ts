@@ -1,9 +1,9 @@
 /** Checks Petri nets and snapshots. */
-import { readFileSync } from 'node:fs';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { NetError, readPnml } from '../../orchestration/nets/index.ts';
 import { verifySnapshotFile } from '../../store/index.ts';
 import { amountOfBytes } from '../output.ts';
+import { readBytes } from '../server-files.ts';
 import type { FileToCheck, Findings } from './findings.ts';
 
 const ofCounts = (what: string, counts: Readonly<Record<string, string | number>>): Findings => ({
@@ -20,7 +20,7 @@ const ofCounts = (what: string, counts: Readonly<Record<string, string | number>
 
 export const checkNet = ({ file }: FileToCheck): Findings => {
   try {
-    const { places, transitions, arcs } = readPnml(readFileSync(file));
+    const { places, transitions, arcs } = readPnml(readBytes(file, 'the net'));
     return ofCounts('a Petri net, for futurestore net check', {
       places: places.length,
       transitions: transitions.length,
