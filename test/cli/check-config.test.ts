@@ -1,12 +1,13 @@
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
 import { fileKinds } from '../../src/cli/check-config/findings.ts';
 import { asLogIndex, asTerm } from '../../src/store/raft/index.ts';
 import { SnapshotFileWriter } from '../../src/store/disk/index.ts';
 import { snapshotParts } from '../store/disk/support.ts';
-import { makeAuthority, makeRevocationList } from '../store/gateway/certificates.ts';
+import type { Authority } from '../store/gateway/certificates.ts';
+import { issue, makeAuthority, makeRevocationList } from '../store/gateway/certificates.ts';
 import type { Outcome } from './support/command.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 
@@ -121,6 +122,52 @@ describe('check-config', () => {
     const { code, stderr } = await check('mixed/admin.yaml');
     expect(stderr).toContain('key is not the private key of cert');
     expect(code).toBe(2);
+  });
+
+  describe('the certificate for the other servers', () => {
+    const checkWith = async (
+      ca: string,
+      issuer: Authority,
+      chain = '',
+      isForBoth = true,
+    ): Promise<Outcome> => {
+      const { cert, key } = await issue(issuer, { subject: 'CN=server-1', ...(isForBoth && { usages: [] }) });
+      writeFileSync(at('server-1', 'own.pem'), `${cert}\n${chain}`);
+      writeFileSync(at('server-1', 'own.key'), key);
+      writeFileSync(at('server-1', 'own-ca.pem'), ca);
+      const settings = readFileSync(at('server-1', 'server.yaml'), 'utf8');
+      writeFileSync(
+        at('server-1', 'own.yaml'),
+        settings.replace('../ca/servers.pem', 'own-ca.pem').replaceAll('peer.', 'own.'),
+      );
+      return check('server-1/own.yaml');
+    };
+    const refusal = (text: string) => ({ code: 2, stderr: expect.stringContaining(text) as string });
+
+    // Certificates of tests are valid around the present time.
+    beforeAll(() => void vi.useFakeTimers({ toFake: ['Date'], now: nowMs }));
+    afterAll(() => void vi.useRealTimers());
+
+    test('is refused if another authority has issued it, even one of the same name', async () => {
+      const [ours, theirs] = [await makeAuthority('CN=Site'), await makeAuthority('CN=Site')];
+      expect(await checkWith(ours.pem, theirs)).toMatchObject(refusal('own.pem was not issued by'));
+      expect(await checkWith(ours.pem, theirs, theirs.pem)).toMatchObject(refusal('was not issued by'));
+      expect(await checkWith(ours.pem + theirs.pem, theirs)).toMatchObject({ code: 0 });
+    });
+
+    test('needs the whole chain up to the root, as TLS does', async () => {
+      const root = await makeAuthority('CN=Root');
+      const middle = await makeAuthority('CN=Middle', root);
+      expect(await checkWith(root.pem, middle, middle.pem)).toMatchObject({ code: 0 });
+      expect(await checkWith(middle.pem + root.pem, middle)).toMatchObject({ code: 0 });
+      expect(await checkWith(root.pem, middle)).toMatchObject(refusal('was not issued by'));
+      expect(await checkWith(middle.pem, middle)).toMatchObject(refusal('up to the root'));
+    });
+
+    test('is refused if it is not for both ends of a connection', async () => {
+      const ours = await makeAuthority('CN=Site');
+      expect(await checkWith(ours.pem, ours, '', false)).toMatchObject(refusal('is only for client use'));
+    });
   });
 
   test.each([

@@ -2,22 +2,57 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { dirname, resolve } from 'node:path';
 import { loadProfile, relayOfProfile } from '../../client/index.ts';
+import { certificatesIn, hasSigned } from '../../client/sealed/index.ts';
 import { FuturestoreError, parseYaml } from '../../protocol/index.ts';
 import { readFactNames, readOrderSettings } from '../../relay/index.ts';
+import { certificateFacts } from '../authority/certificate-facts.ts';
 import { settingsInForce } from '../configuration/settings-in-force.ts';
 import { readPolicyDocument, readServerConfiguration, readServerFiles, readText } from '../server-files.ts';
 import { credentialsIn, credentialTable, endingSoon, tokenClaims } from './credentials-check.ts';
 import type { FileToCheck, Findings } from './findings.ts';
 import { listWarnings } from './policy-check.ts';
 
+interface PeerCertificates {
+  readonly cert: string;
+  readonly ca: string;
+}
+
 const dataOf = (file: string): unknown => parseYaml(readText(file, 'the file')).data;
+
+/** As in TLS: the chain may go through the certificates of both files, and must end at a root that is among the trusted ones. */
+const isIssuedBy = (cert: string, ca: string): boolean => {
+  const [own, trusted] = [certificatesIn(cert), certificatesIn(ca)];
+  const chain = new Set(own.slice(0, 1));
+  // The loop also visits what it adds.
+  for (const link of chain)
+    for (const issuer of [...own, ...trusted]) if (hasSigned(issuer, link)) chain.add(issuer);
+  const reached = new Set([...chain].map(({ fingerprint256 }) => fingerprint256));
+  return trusted.some((one) => one.subject === one.issuer && reached.has(one.fingerprint256));
+};
+
+/** A server starts with such a certificate, but the other servers refuse it. `files` are the paths of `texts`. */
+const checkPeerCertificate = (files: PeerCertificates, texts: PeerCertificates): void => {
+  const refused = (problem: string): FuturestoreError =>
+    new FuturestoreError(
+      'CONFIGURATION_INVALID',
+      `the other servers would refuse this one: ${files.cert} ${problem}`,
+    );
+  const { role, issuer } = certificateFacts(texts.cert);
+  if (!isIssuedBy(texts.cert, texts.ca))
+    throw refused(
+      `was not issued by an authority in ${files.ca}, but by ${JSON.stringify(issuer)}: give a certificate of this cluster. With a CA of your own, the two files need the whole chain up to the root`,
+    );
+  if (role === 'server' || role === 'client')
+    throw refused(`is only for ${role} use: give one for both server and client use`);
+};
 
 export const checkServer = async ({ file, nowMs }: FileToCheck): Promise<Findings> => {
   const configuration = readServerConfiguration(file);
-  readServerFiles(configuration, nowMs);
+  const texts = readServerFiles(configuration, nowMs);
   const { agents, peers, self } = configuration;
   const settings = settingsInForce(dataOf(file));
   const found = await credentialsIn([agents.cert, peers.ca, peers.cert]);
+  checkPeerCertificate(peers, texts.peers);
   return {
     what: `the settings of server ${self.id} (${self.name})`,
     tables: [
