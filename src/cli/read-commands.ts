@@ -1,6 +1,6 @@
 /** The commands get, await, list, watch and status. */
 import type { Command } from 'commander';
-import { printableJson } from '../protocol/index.ts';
+import { printableJson, timerMsMax } from '../protocol/index.ts';
 import type { ClusterStatus, Future } from '../protocol/index.ts';
 import { blockingOf, type Blocking, type BlockingOptions } from './await-blocking.ts';
 import type { ClientOptions } from './command-options.ts';
@@ -386,7 +386,7 @@ const watch = async (
   const interruption = environment.interruption();
   await withVerbs(environment, options, async (client) => {
     const late = new AbortController();
-    const timer = setTimeout(() => late.abort(), startTimeoutMs);
+    const timer = setTimeout(() => late.abort(), Math.min(startTimeoutMs, timerMsMax));
     const signal = AbortSignal.any([interruption, late.signal]);
     try {
       const events = client.subscribe(patterns, {

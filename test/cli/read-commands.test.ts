@@ -401,6 +401,16 @@ describe('watch', () => {
     expect(outcome.stderr).toContain('subscribe on ** is not allowed');
   });
 
+  test('a --timeout that is too long for a timer does not end it at once', async () => {
+    const subscribe = async function* (_patterns: unknown, { signal }: { readonly signal: AbortSignal }) {
+      await new Promise((resolve) => setTimeout(resolve, 20));
+      signal.throwIfAborted();
+      yield* events;
+    };
+    const outcome = await runCommand(['watch', '**', '--timeout', '30d'], { client: { subscribe } });
+    expect(outcome).toMatchObject({ code: 0, stderr: '' });
+  });
+
   const reachable = { kind: 'connected' };
   const unreachable = {
     kind: 'waiting',
