@@ -1,6 +1,6 @@
 /** `futurestore await --blocking`: the cluster learns what a script settles only after its await. */
 import type { CommandEnvironment, VerbClient } from './environment.ts';
-import { failure } from './command-options.ts';
+import { failure, warningTo } from './command-options.ts';
 
 export interface BlockingOptions {
   readonly blocking?: true;
@@ -22,6 +22,8 @@ export const blockingOf = async (
   { blocking, owes }: BlockingOptions,
 ): Promise<Blocking | undefined> => {
   if (blocking !== true && owes === undefined) return undefined;
+  if (owes !== undefined && client.clock === undefined)
+    warningTo(environment)('--owes has no effect through a relay: name a profile with --profile');
   const what = environment.variables['FUTURESTORE_WHAT'] ?? 'futurestore await';
   return { what, owes: owes ?? (await announced(client)) };
 };

@@ -158,7 +158,6 @@ const awaitAny = async (
   client: VerbClient,
   keys: readonly string[],
   timeoutMs: number | undefined,
-  failFast: boolean,
 ): Promise<readonly Future[]> => {
   const deadlineMs = timeoutMs === undefined ? undefined : environment.now() + timeoutMs;
   let left = keys;
@@ -169,7 +168,7 @@ const awaitAny = async (
     } catch (error) {
       const rejected = rejectedKey(error);
       left = left.filter((key) => key !== rejected);
-      if (failFast || rejected === undefined || left.length === 0) throw error;
+      if (rejected === undefined || left.length === 0) throw error;
     }
   }
 };
@@ -214,10 +213,12 @@ const awaitKeys = async (
     const blocking = await blockingOf(environment, client, options);
     const limit = { ...timeout, ...(blocking !== undefined && { blocking }) };
     if (atLeast !== undefined) return awaitMany(client, distinct, atLeast, limit);
-    if (options.any === true && blocking !== undefined) return awaitMany(client, distinct, 1, limit);
-    if (options.any === true)
-      return awaitAny(environment, client, distinct, timeout.timeoutMs, options.failFast === true);
-    return client.await({ anyOf: [distinct] }, limit).then((answer) => answer.futures);
+    if (options.any === true && options.failFast !== true)
+      return blocking === undefined
+        ? awaitAny(environment, client, distinct, timeout.timeoutMs)
+        : awaitMany(client, distinct, 1, limit);
+    const anyOf = options.any === true ? distinct.map((key) => [key]) : [distinct];
+    return (await client.await({ anyOf }, limit)).futures;
   };
   await withVerbs(environment, options, async (client) => {
     const futures = await ask(client).catch(async (error: unknown) => {

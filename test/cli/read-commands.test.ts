@@ -186,6 +186,27 @@ describe('await', () => {
     expect(first).toMatchObject({ code: 3, stderr: expect.stringContaining('a was rejected') as string });
   });
 
+  test('--fail-fast counts with --blocking, too', async () => {
+    const client = {
+      clock: () => Promise.resolve(nowMs),
+      await: () => Promise.reject(new FutureRejectedError('a', { code: 'NO', message: '' }, 1)),
+    };
+    const outcome = await runCommand(['await', 'a', 'c', '--any', '--fail-fast', '--owes', 'x'], { client });
+    expect(outcome.code).toBe(3);
+    expect(outcome.calls[0]).toMatchObject([
+      'await',
+      { anyOf: [['a'], ['c']] },
+      { blocking: { owes: ['x'] } },
+    ]);
+  });
+
+  test('--owes says that a relay does not pass it on', async () => {
+    const client = { await: () => Promise.resolve({ futures: [future('a')] }) };
+    const outcome = await runCommand(['await', 'a', '--owes', 'x'], { client, relay: '/run/relay.sock' });
+    expect(outcome).toMatchObject({ code: 0, stdout: 'value of a' });
+    expect(outcome.stderr).toContain('--owes has no effect through a relay');
+  });
+
   test('--at-least waits for some of the keys, and prints all that have values', async () => {
     const futures = [future('a'), future('c')];
     const client = { awaitMany: () => Promise.resolve(futures.map((one) => ({ futures: [one] }))) };
