@@ -178,6 +178,11 @@ describe('check-config', () => {
     expect(await check('relay.yaml')).toMatchObject({ code: 2, stderr: expect.stringContaining(problem) });
   });
 
+  test('reads a certificate with spaces at the ends of its lines, as TLS does', async () => {
+    writeFileSync(at('pasted.pem'), readFileSync(at('admin.pem'), 'utf8').replaceAll('\n', ' \t\n'));
+    expect(await check('pasted.pem')).toMatchObject({ code: 0, stderr: '' });
+  });
+
   test("warns if a realm's revocation list has ended or is none, since nobody gets in then", async () => {
     const policies = readFileSync(at('policy.yaml'), 'utf8');
     writeFileSync(at('listed.yaml'), policies.replace('identity: cn', 'identity: cn, crl: list.pem'));

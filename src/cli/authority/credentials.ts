@@ -29,8 +29,8 @@ export interface PemCredential {
 /** All certificates and revocation lists in the text, which may also be a YAML file that contains them. */
 export const credentialsIn = (text: string): readonly PemCredential[] =>
   [...text.matchAll(pemPattern)].map(([block, label]) => {
-    // In a YAML file each line is indented.
-    const pem = block.replaceAll(/^[ \t]+/gm, '');
+    // In a YAML file each line is indented, and text from a terminal can have spaces at the ends.
+    const pem = block.replaceAll(/^[ \t]+|(?<![ \t])[ \t]+$/gm, '');
     const isCertificate = label === 'CERTIFICATE';
     const kind = isCertificate ? 'certificate' : 'revocation list';
     try {
