@@ -142,7 +142,11 @@ export const withVerbs = async (
   use: (client: VerbClient) => Promise<void>,
 ): Promise<void> => {
   const socket = await relaySocket(environment, options);
-  if (socket !== undefined) return use(await environment.connectToRelay(socket));
+  if (socket !== undefined) {
+    if (options.tokenFile !== undefined)
+      warningTo(environment)('--token-file has no effect through a relay: name a profile with --profile');
+    return use(await environment.connectToRelay(socket));
+  }
   await withClient(environment, options, async (client) => {
     try {
       await use(client);

@@ -4,7 +4,7 @@ import { request as httpRequest } from 'node:http';
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import { FutureRejectedError } from '../client/index.ts';
-import { FuturestoreError, isErrorCode } from '../protocol/index.ts';
+import { FuturestoreError, isErrorCode, timerMsMax } from '../protocol/index.ts';
 import type {
   ClusterStatus,
   Future,
@@ -408,7 +408,7 @@ export class RelayClient implements VerbClient {
                 'content-length': Buffer.byteLength(text),
               },
         ...(signal !== undefined && { signal }),
-        ...(timeoutMs !== undefined && { timeout: timeoutMs + slackMs }),
+        ...(timeoutMs !== undefined && { timeout: Math.min(timeoutMs + slackMs, timerMsMax) }),
       });
       request.once('response', resolve);
       request.once('timeout', () => {

@@ -573,6 +573,17 @@ describe('the relay', () => {
     expect(outcome).toMatchObject({ code: 0, relays: ['/run/x/relay.sock'], profiles: [] });
   });
 
+  test('has its own identity, so a token gets a warning', async () => {
+    const outcome = await runCommand(['get', 'a', '--token-file', 't'], {
+      client: get,
+      relay: '/run/r.sock',
+    });
+    expect([outcome.code, outcome.stderr]).toEqual([
+      0,
+      expect.stringContaining('--token-file has no effect'),
+    ]);
+  });
+
   test('is used where the profile says so', async () => {
     const outcome = await runCommand(['get', 'a'], { client: get, relay: '/run/relay.sock' });
     expect(outcome).toMatchObject({ code: 0, relays: ['/run/relay.sock'], profiles: [] });
