@@ -45,6 +45,11 @@ beforeAll(async () => {
   for (const name of ['later', 'resting'])
     await done('schedule', 'add', name, 'shop.yaml', '--at', '2099-01-01 03:00');
   await done('schedule', 'pause', 'resting');
+  await done('resolve', 'schedules/secret', await done('get', 'schedules/later'), '--sensitive');
+  writeFileSync(cluster.path('ask.yaml'), 'steps: [{ name: ask, approve: Ready? }]');
+  const asking = (await done('plan', 'run', 'ask.yaml', '--no-wait')).trim();
+  await done('resolve', 'plans/secret/runs/1', await done('get', `plans/ask/runs/${asking}`), '--sensitive');
+  await done('plan', 'cancel', asking);
   const ended = done('plan', 'run', 'shop.yaml');
   await eventually('the migration has begun', () => Promise.resolve(work().includes('migrate')));
   await done('snapshot', 'save', 'backup');
@@ -78,7 +83,8 @@ const restore = async (name: string, ...options: readonly string[]): Promise<str
 // Promise: safe-restores
 test('a restore cancels the run and pauses the schedule, and a person lets both go on', async () => {
   const said = await restore('halted');
-  expect(said).toMatch(/runs are cancelled.*\n {2}shop \S+\n.*schedules are paused.*\n {2}later\nstart its/);
+  expect(said).toMatch(/runs are cancelled.*\n {2}secret 1\n {2}shop \S+\n.*schedules are paused/);
+  expect(said).toMatch(/schedules are paused.*\n {2}later\n {2}secret\nstart its/);
   expect((await asAdmin('plan', 'status', 'shop')).stdout).toContain('cancelled by a restore');
   expect(await done('schedule', 'list')).toMatch(/^later .* paused/m);
   // The node does one order after the other, so it has had its chance to do those of the run.

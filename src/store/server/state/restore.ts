@@ -12,7 +12,7 @@ export interface RestoredFutures {
   /** Cluster time as of the snapshot. */
   readonly timeMs: number;
   readonly get: (key: string) => Future | undefined;
-  /** With their values, unless these are sensitive. */
+  /** With their values, also sensitive ones: the servers act on those, too. */
   readonly list: (pattern: string) => readonly Future[];
   /** Does nothing if the rules of futures refuse it. */
   readonly write: (operation: Operation) => void;
@@ -116,7 +116,9 @@ const futuresOf = (store: Store): RestoredFutures => ({
     const parsed = parsePattern(text);
     if (!parsed.ok) throw new RangeError(`the pattern ${text} ${parsed.problem}`);
     const whole = { after: '', limit: Infinity, bytesMax: Infinity, visitMax: Infinity };
-    return store.list({ ...whole, pattern: parsed.pattern, values: true, nowMs: store.timeMs }).futures;
+    const nowMs = store.timeMs;
+    const { futures } = store.list({ ...whole, pattern: parsed.pattern, values: false, nowMs });
+    return futures.map((listed) => store.fresh(store.get(listed.key) ?? listed, nowMs));
   },
   write: (operation) => store.writeRestored(restoreName, operation),
 });
