@@ -1,5 +1,6 @@
 /** Puts the parts of the relay together, starts them, and stops them in the reverse order. */
 import type { Client } from '../client/index.ts';
+import type { Operation } from '../protocol/index.ts';
 import { Cache } from './cache.ts';
 import { ClusterClock, linuxClock } from './clock.ts';
 import type { Anchor, MachineClock } from './clock.ts';
@@ -117,8 +118,11 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   await sender.start();
   running.sender = sender;
   const write: QueueWrites = async (operations, signal = new AbortController().signal) => {
+    // Nobody would repeat the rejection of a dead program's promise. Each takes the place of a promise, so they can't pile up.
+    const accept = (operation: Operation): Promise<number> =>
+      queue.accept(operation, undefined, { evenIfFull: operation.kind === 'reject' });
     // All in one turn, so that no other write comes between them.
-    const ids = await Promise.all(operations.map((operation) => queue.accept(operation)));
+    const ids = await Promise.all(operations.map(accept));
     for (const id of ids) {
       const outcome = await queue.settled(id, signal);
       if (outcome.state === 'failed') throw outcome.error;

@@ -201,7 +201,7 @@ export class WriteQueue {
    * Takes a write and gives its number. From then on it is on disk, and will be sent whatever happens to this process.
    * The same write under the same request id is taken once. QUEUE_FULL, or what is wrong with the write.
    */
-  async accept(operation: Operation, requestId?: string): Promise<number> {
+  async accept(operation: Operation, requestId?: string, { evenIfFull = false } = {}): Promise<number> {
     const body = { kind: 'write', sequence: 1, answeredBelow: 1, operations: [operation] } as const;
     const problem = requestProblem({ id: 1, body });
     if (problem !== undefined) throw new FuturestoreError(problem.code, problem.message);
@@ -216,7 +216,7 @@ export class WriteQueue {
       return known.number;
     }
     const bytes = bytesOf(operation);
-    this.#checkRoom(bytes);
+    if (!evenIfFull) this.#checkRoom(bytes);
     const id = this.#next;
     this.#next += 1;
     const accepted = this.#write({

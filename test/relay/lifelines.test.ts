@@ -137,6 +137,20 @@ describe('a program with a lifeline', () => {
     expect(await stateOf('nodes/web1/waiting/relay-one')).toBe('absent');
   });
 
+  test('loses what it has announced also if the queue is full when it dies', async () => {
+    await relay.close();
+    relay = await site.relay({ limits: { queueEntriesMax: 1 } });
+    const { lifeline, die } = await startProgram();
+    await relay.post('/v1/declare', { key: 'nodes/a', lifeline });
+    await site.away();
+    await relay.connected(false);
+    await relay.post('/v1/resolve', { key: 'nodes/b', value: 'v', wait: 'queued' });
+    die();
+    await eventually('a will be rejected', async () => (await relay.status()).queue.entries === 2);
+    await site.back();
+    await eventually('a is rejected', async () => (await stateOf('nodes/a')) === 'PRODUCER_LOST');
+  });
+
   test('can leave it pending when it ends in order', async () => {
     const { lifeline, die } = await startProgram();
     const { lifeline: second, die: dieToo } = await startProgram();
