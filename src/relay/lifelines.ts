@@ -149,6 +149,7 @@ export class Lifelines {
     const { keys } = this.#get(id);
     if (!keys.has(key)) keys.set(key, { isOwed: false, generation: undefined, underWay: undefined });
     this.#promises.add(id, key);
+    this.#promises.offer(key, async () => !isRefused(await ending()));
     this.#follow(id, key, true, ending);
   }
 
@@ -244,6 +245,8 @@ export class Lifelines {
       // A write that the queue does not take has its end before earlier ones.
       const [outcome] = await Promise.all([ending(), before?.ended]);
       if (!isRefused(outcome)) {
+        // It may have gone back to an earlier program, after a write before this one was refused.
+        this.#promises.settled(key);
         promised.isOwed = declares;
         promised.generation = outcome?.state === 'committed' ? outcome.result.generation : undefined;
       }

@@ -19,6 +19,8 @@ interface Program {
 interface Earlier {
   readonly program: Program;
   readonly keys: Set<string>;
+  /** How many of its keys other programs are about to take over. They come back if the servers refuse that. */
+  offered: number;
 }
 
 const succeeds = (work: Promise<void>): Promise<boolean> =>
@@ -43,7 +45,7 @@ export class Promises {
 
   async load(): Promise<void> {
     for await (const [id, program] of this.#state.readAll(programPrefix))
-      this.#earlier.set(id, { program: program as Program, keys: new Set() });
+      this.#earlier.set(id, { program: program as Program, keys: new Set(), offered: 0 });
     for await (const [name] of this.#state.readAll(keyPrefix)) {
       const id = name.slice(0, name.indexOf('/'));
       this.#earlier.get(id)?.keys.add(name.slice(id.length + 1));
@@ -57,9 +59,22 @@ export class Promises {
   }
 
   add(id: string, key: string): void {
-    // It has come back with another lifeline.
-    for (const [earlier, { keys }] of this.#earlier) if (keys.has(key)) this.remove(earlier, key);
     this.#state.put(`${keyPrefix}${id}/${key}`, true);
+  }
+
+  /** A program announces the key, perhaps the same one with another lifeline. Whoever has promised it earlier owes it only if that fails. */
+  offer(key: string, isTaken: () => Promise<boolean>): void {
+    for (const [id, earlier] of this.#earlier) {
+      if (!earlier.keys.has(key)) continue;
+      this.remove(id, key);
+      earlier.offered += 1;
+      void isTaken().then((taken) => {
+        earlier.offered -= 1;
+        if (taken || !this.#earlier.has(id)) return;
+        earlier.keys.add(key);
+        this.add(id, key);
+      });
+    }
   }
 
   remove(id: string, key: string): void {
@@ -97,11 +112,12 @@ export class Promises {
    */
   async watch(lost: (keys: ReadonlySet<string>) => Promise<void>, signal: AbortSignal): Promise<void> {
     while (this.#earlier.size > 0 && !signal.aborted) {
-      for (const [id, { program, keys }] of this.#earlier) {
+      for (const [id, earlier] of this.#earlier) {
+        const { program, keys } = earlier;
         const fate = keys.size === 0 ? 'unknown' : this.#fateOf(program);
         if (fate === 'alive') continue;
         const isTold = fate === 'unknown' || (await succeeds(lost(keys)));
-        if (isTold && !signal.aborted) this.end(id, keys);
+        if (isTold && earlier.offered === 0 && !signal.aborted) this.end(id, keys);
       }
       await sleep(lookMs, undefined, { signal }).catch(() => undefined);
     }

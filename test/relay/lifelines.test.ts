@@ -342,6 +342,17 @@ describe('a program with a lifeline', () => {
       expect(await stateOf('nodes/a')).toBe('pending');
     });
 
+    test('loses what the next program has tried in vain to announce', async () => {
+      const { lifeline } = await startProgram();
+      await relay.post('/v1/declare', { key: 'nodes/a', lifeline });
+      await site.away();
+      await reboot();
+      const { lifeline: next } = await startProgram();
+      await relay.post('/v1/declare', { key: 'nodes/a', lifeline: next, if_absent: true, wait: 'queued' });
+      await site.back();
+      await eventually('a is rejected', async () => (await stateOf('nodes/a')) === 'PRODUCER_LOST');
+    });
+
     test('loses the other keys too, if one that must not be read has got a value meanwhile', async () => {
       const { lifeline } = await startProgram();
       for (const key of ['nodes/web1/runs/1', 'nodes/z']) await relay.post('/v1/declare', { key, lifeline });
