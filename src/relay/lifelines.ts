@@ -247,8 +247,10 @@ export class Lifelines {
       if (!isRefused(outcome)) {
         // It may have gone back to an earlier program, after a write before this one was refused.
         this.#promises.settled(key);
-        promised.isOwed = declares;
-        promised.generation = outcome?.state === 'committed' ? outcome.result.generation : undefined;
+        const result = outcome?.state === 'committed' ? outcome.result : undefined;
+        // Without `renew`, a declare leaves a settled future as it is.
+        promised.isOwed = declares && (result?.state ?? 'pending') === 'pending';
+        promised.generation = result?.generation;
       }
       if (promised.underWay !== underWay) return;
       promised.underWay = undefined;

@@ -123,6 +123,15 @@ describe('a program with a lifeline', () => {
     expect(states).toEqual(['pending', 'absent', 'pending']);
   });
 
+  test('leaves a rejection alone that was there before it has announced the key', async () => {
+    const { lifeline, die } = await startProgram();
+    await relay.post('/v1/reject', { key: 'nodes/a', code: 'OWN' });
+    for (const key of ['nodes/a', 'nodes/b']) await relay.post('/v1/declare', { key, lifeline });
+    die();
+    await eventually('b is rejected', async () => (await stateOf('nodes/b')) === 'PRODUCER_LOST');
+    expect(await stateOf('nodes/a')).toBe('OWN');
+  });
+
   test('loses what it announces in the moment of its death', async () => {
     const { lifeline, die } = await startProgram();
     await dyingDuringSync(die, () => relay.post('/v1/declare', { key: 'nodes/a', lifeline }));
