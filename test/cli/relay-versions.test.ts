@@ -1,8 +1,9 @@
-import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { packageVersion } from '../../src/cli/package-version.ts';
+import { packFiles } from '../../src/cli/relay-update/archive.ts';
 import { runChosenVersion, versionsOf } from '../../src/cli/relay-update/versions.ts';
 import { temporaryDirectory } from './support/command.ts';
 
@@ -27,6 +28,13 @@ afterEach(() => {
 
 test('the version that an operator has chosen is run', async () => {
   expect(await runChosenVersion(state)).toBe(true);
+});
+
+test("a version that can't run here is not left on the disk", async () => {
+  const script = Buffer.from('console.error("too old"); process.exit(1)');
+  const archive = await packFiles(new Map([['dist/cli/futurestore.js', script]]));
+  await expect(versionsOf(state).install(archive, 'def')).rejects.toThrow('too old');
+  expect(readdirSync(versions).sort()).toEqual(['abc', 'choice.json']);
 });
 
 test.each([

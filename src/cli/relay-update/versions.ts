@@ -87,9 +87,15 @@ export const versionsOf = (stateDirectory: string): Versions => {
       const place = join(directory, digest);
       rmSync(place, { recursive: true, force: true });
       mkdirSync(place, { recursive: true, mode: 0o700 });
-      await unpackFiles(archive, place);
-      // It says what is missing, for example a newer Node.js.
-      await promisify(execFile)(process.execPath, [scriptIn(place), '--version'], { timeout: 60_000 });
+      try {
+        await unpackFiles(archive, place);
+        // It says what is missing, for example a newer Node.js.
+        await promisify(execFile)(process.execPath, [scriptIn(place), '--version'], { timeout: 60_000 });
+      } catch (error) {
+        // Perhaps the disk is full, and the relay needs room on it.
+        rmSync(place, { recursive: true, force: true });
+        throw error;
+      }
     },
     choose: (digest) => {
       const before =
