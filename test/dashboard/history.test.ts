@@ -118,6 +118,20 @@ describe('an incident', () => {
     expect(times()).toMatchObject([{ sinceMs: 500, isLate: true }]);
   });
 
+  test.each(['the same', 'another'])(
+    'that has begun anew while nobody looked is another one to %s dashboard',
+    (which) => {
+      const first = new Chronicle();
+      look(first, [db9], minuteMs);
+      nowMs += 3600_000;
+      const sinceMs = nowMs - minuteMs;
+      const anew = [{ ...db9, sinceMs, wasOverBefore: true }];
+      look(which === 'another' ? new Chronicle() : first, anew, minuteMs);
+      look(new Chronicle(), anew, minuteMs);
+      expect(times()).toMatchObject([{ sinceMs }, { sinceMs: 500, untilMs: sinceMs, isLate: true }]);
+    },
+  );
+
   test('takes the place of the one that has been over longest, if 200 are kept', () => {
     const chronicle = new Chronicle();
     const many = (name: string, length: number) =>

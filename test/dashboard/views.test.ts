@@ -190,9 +190,65 @@ describe('what is wrong now', () => {
       ['b failed', 0],
       ['a failed', 1],
     ]);
-    // What was said about an earlier failure says nothing about this one.
-    facts.addRun('a', 'r2', { outcome: 'failed', cause: 'x' }, nowMs - 500);
+    // What was said about a failure before a good run says nothing about this one.
+    facts.addRun('a', 'r2', { outcome: 'changed' }, nowMs - 700);
+    facts.addRun('a', 'r3', { outcome: 'failed', cause: 'x' }, nowMs - 500);
     expect(nowView(painter, window).snoozed).toBe(0);
+  });
+});
+
+describe('a snoozed node that fails run after run', () => {
+  const firstMs = nowMs - 9000;
+  const fails = (id: string, atMs: number, cause = `no space at 02:4${id.slice(1)}`, node = 'a'): void =>
+    facts.addRun(node, id, { outcome: 'failed', cause }, atMs);
+  const shown = () => {
+    const { incidents, snoozed } = nowView(painter, window);
+    return { snoozed, since: incidents.rows.map(({ sinceMs }) => sinceMs) };
+  };
+  const goesOn = { snoozed: 1, since: [firstMs] };
+  let id: string;
+  beforeEach(() => {
+    fails('r1', firstMs);
+    id = nowView(painter, window).incidents.rows[0]?.id ?? '';
+    const note = { who: 'ann', atMs: firstMs + 1, isOnIt: true, text: '', snoozedUntilMs: nowMs + 1 };
+    facts.history = { ...facts.history, notes: new Map([[id, new Map([['ann', note]])]]) };
+  });
+  const isWrittenDown = (): void => {
+    const time = { sinceMs: firstMs, what: '', moment: 'at', effect: '', nodes: 1 } as const;
+    const record = { revision: 1, changedAtMs: firstMs, times: [{ ...time, said: [] }] };
+    facts.history = { ...facts.history, records: new Map([[id, record]]) };
+  };
+
+  test('is one incident, also while its next run goes on', () => {
+    facts.addRun('a', 'r2', undefined, nowMs - 8000);
+    expect(shown()).toEqual(goesOn);
+    fails('r2', nowMs - 7000);
+    expect(shown()).toEqual(goesOn);
+  });
+
+  test('has begun when the history says, after its first runs have been deleted', () => {
+    facts.runs.delete('a');
+    fails('r5', nowMs - 5000);
+    expect(shown().snoozed).toBe(0);
+    isWrittenDown();
+    expect(shown()).toEqual(goesOn);
+  });
+
+  test.each([{ outcome: 'changed' }, { outcome: 'failed', cause: 'another' }])(
+    'is a new incident after %j, also if no dashboard has seen that run',
+    (between) => {
+      isWrittenDown();
+      facts.addRun('a', 'r2', between, nowMs - 8000);
+      fails('r3', nowMs - 7000);
+      expect(shown()).toEqual({ snoozed: 0, since: [nowMs - 7000] });
+    },
+  );
+
+  test('is the same incident if it is repaired after another node has failed for the same cause', () => {
+    facts.addRun('b', 'r1', { outcome: 'changed' }, nowMs - 8500);
+    fails('r2', nowMs - 8000, undefined, 'b');
+    facts.addRun('a', 'r2', { outcome: 'changed' }, nowMs - 7000);
+    expect(shown()).toEqual(goesOn);
   });
 });
 

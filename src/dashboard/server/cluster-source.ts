@@ -206,7 +206,11 @@ export class ClusterSource implements Source {
       isWhole: this.#line.kind === 'live' && facts.isWhole,
       present: painter.incidents
         .filter(({ symptoms: [{ weight }] }) => weight === 'bad')
-        .map((incident) => ({ ...toldOf(incident), nodes: incident.broken.size + incident.held.size })),
+        .map((incident) => ({
+          ...toldOf(incident),
+          nodes: incident.broken.size + incident.held.size,
+          wasOverBefore: incident.symptoms[0].wasOverBefore === true,
+        })),
     };
   }
 

@@ -10,6 +10,8 @@ const effectLengthMax = 500;
 
 export interface PresentIncident extends ToldIncident {
   readonly nodes: number;
+  /** True if it is known that the incident was not there just before `sinceMs`. */
+  readonly wasOverBefore?: boolean;
 }
 
 export interface HistoryWrite {
@@ -22,6 +24,8 @@ export interface HistoryWrite {
 
 interface Seen {
   readonly firstMs: number;
+  /** Earlier times of this incident had ended by then. -Infinity if that is not known. */
+  readonly overByMs: number;
   lastMs: number;
   /** As it was when it concerned most nodes. */
   worst: PresentIncident;
@@ -51,7 +55,7 @@ export class Chronicle {
       const isOver = isWhole && nowMs - seen.lastMs >= patienceMs;
       if (isOver) this.#seen.delete(id);
       if (!isThere && !isOver) return [];
-      const times = timesAfter(seen, before?.times ?? [], isOver ? notesOf(id) : undefined);
+      const times = timesAfter(seen, timesBefore(seen, before), isOver ? notesOf(id) : undefined);
       return times === undefined ? [] : [{ id, before, times: kept(times, nowMs) }];
     });
     return withinLimit(isWhole ? [...writes, ...this.#leftBehind(records, nowMs)] : writes, records);
@@ -60,7 +64,10 @@ export class Chronicle {
   #look(present: readonly PresentIncident[], nowMs: number): void {
     for (const incident of present) {
       const seen = this.#seen.get(incident.id);
-      if (seen === undefined) this.#seen.set(incident.id, { firstMs: nowMs, lastMs: nowMs, worst: incident });
+      const { sinceMs = nowMs, wasOverBefore = false } = incident;
+      const overByMs = wasOverBefore ? Math.floor(Math.min(sinceMs, nowMs - 1)) : -Infinity;
+      if (seen === undefined || overByMs > seen.lastMs + patienceMs)
+        this.#seen.set(incident.id, { firstMs: nowMs, overByMs, lastMs: nowMs, worst: incident });
       else {
         seen.lastMs = nowMs;
         if (incident.nodes >= seen.worst.nodes) seen.worst = incident;
@@ -98,6 +105,15 @@ const withinLimit = (writes: readonly HistoryWrite[], records: Look['records']):
     .map(([id, before]) => ({ id, before }));
   const leftOut = new Set(added.slice(added.length - lacking + deleted.length));
   return [...deleted, ...writes.filter((write) => !leftOut.has(write))];
+};
+
+/** An incident can have ended and begun again while no dashboard looked. Then its record still says that the earlier time goes on. */
+const timesBefore = ({ overByMs }: Seen, record: IncidentRecord | undefined): readonly IncidentTime[] => {
+  if (record === undefined) return [];
+  const [latest, ...others] = record.times;
+  if (latest === undefined || latest.untilMs !== undefined || record.changedAtMs >= overByMs)
+    return record.times;
+  return [{ ...latest, untilMs: overByMs, isLate: true }, ...others];
 };
 
 /** Undefined if nothing has to be written. `notes`: what was said until its end; undefined if it goes on. */

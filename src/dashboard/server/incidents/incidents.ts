@@ -76,6 +76,8 @@ class Causes {
   }
 }
 
+export const incidentIdOf = (of: Thing): string => createHash('sha256').update(of).digest('hex').slice(0, 12);
+
 const incidentOf = (
   of: Thing,
   symptoms: readonly [Symptom, ...Symptom[]],
@@ -92,7 +94,7 @@ const incidentOf = (
   const [{ sinceMs }] = symptoms;
   const failsAtMs = earliest(symptoms.map((symptom) => symptom.failsAtMs));
   return {
-    id: createHash('sha256').update(of).digest('hex').slice(0, 12),
+    id: incidentIdOf(of),
     of,
     symptoms,
     broken,

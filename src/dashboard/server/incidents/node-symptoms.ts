@@ -3,7 +3,8 @@ import type { NodeState } from '../../../orchestration/waits/index.ts';
 import type { Window } from '../../models/index.ts';
 import { toldByPlans } from '../views/failed-targets.ts';
 import type { Picture } from '../views/picture.ts';
-import { byCause } from '../views/rows.ts';
+import { failingNodes, lastFailedRuns } from './failed-runs.ts';
+import { incidentIdOf } from './incidents.ts';
 import { failedPlans } from './plan-symptoms.ts';
 import type { Symptom } from './symptom.ts';
 import { rangesText, verb } from './texts.ts';
@@ -114,26 +115,32 @@ const unmissed = (away: readonly NodeState[], offers: Parts['offers']): readonly
   ];
 };
 
+/** A node keeps only its last few runs, so only the history knows when a long incident began. Infinity if it has none that goes on. */
+const writtenSinceMs = ({ history }: Parts['facts'], id: string): number => {
+  const latest = history.records.get(id)?.times[0];
+  return latest === undefined || latest.untilMs !== undefined ? Infinity : latest.sinceMs;
+};
+
 const failedNodes = ({ nodes, plans, facts, offers }: Parts): readonly Symptom[] => {
-  const told = toldByPlans(nodes.sorted, plans.runs, failedPlans(plans, facts.nowMs));
-  const failed = nodes.sorted.flatMap(({ node, tone, status, detail, sinceMs = 0 }) =>
-    tone === 'bad' && status !== 'away' && !told.has(node)
-      ? [{ node, status, detail, sinceMs, cause: `${status} ${detail}` }]
-      : [],
-  );
-  return byCause(failed).map(({ id, first: { status, detail }, all, sinceMs }): Symptom => {
-    const names = all.map(({ node }) => node);
+  const failed = lastFailedRuns(nodes.sorted);
+  const told = toldByPlans(failed, nodes.byName, plans.runs, failedPlans(plans, facts.nowMs));
+  const failing = failingNodes(nodes.sorted, (node) => failed.has(node) && !told.has(node));
+  return failing.map(({ cause, runs, sinceMs, wasOverBefore }): Symptom => {
+    const of = `failure ${cause}` as const;
+    const [{ status, detail }] = runs;
+    const names = runs.map(({ node }) => node);
     const [only = ''] = names;
     const { what, next } = wordsFor(status);
     return {
-      of: `failure ${id}`,
+      of,
       weight: 'bad',
       because: status === 'lost' ? names.map((node) => `node ${node}` as const) : [],
       broken: names,
       held: [],
       what: `${rangesText(names)} ${what}`,
       moment: 'at',
-      sinceMs,
+      sinceMs: wasOverBefore ? sinceMs : Math.min(sinceMs, writtenSinceMs(facts, incidentIdOf(of))),
+      wasOverBefore,
       effect: detail === '' ? `The last run ended with ${status}.` : detail,
       next: next(names.length === 1 ? 'it' : 'them'),
       more:

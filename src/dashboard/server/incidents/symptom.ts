@@ -31,6 +31,8 @@ export interface Symptom {
   readonly moment: 'since' | 'at';
   /** When the trouble began. */
   readonly sinceMs?: number;
+  /** True if it is known that this trouble was not there just before `sinceMs`. */
+  readonly wasOverBefore?: boolean;
   /** What follows from it, in whole sentences. */
   readonly effect: string;
   /** The same as a part of another incident, where the reader knows nothing of this symptom. Absent: `effect`. */

@@ -7,7 +7,7 @@ import {
   type StepView,
   type TargetView,
 } from '../../../orchestration/plans/index.ts';
-import type { NodeState } from '../../../orchestration/waits/index.ts';
+import type { NodeRun, NodeState } from '../../../orchestration/waits/index.ts';
 import type { RunState } from './plans-picture.ts';
 
 interface FailedTarget {
@@ -39,16 +39,14 @@ export const failedTargets = (facts: RunFacts, { name, targets }: StepView): rea
 
 /**
  * Those whose latest run has failed, but belonged to a plan, and the plan says how it went: with a line of its own, or because a later
- * try was ok. `failed`: the runs of plans that have ended and have a line.
+ * try was ok or goes on. `bad`: those runs, by node. `failed`: the runs of plans that have ended and have a line.
  */
 export const toldByPlans = (
-  nodes: readonly NodeState[],
+  bad: ReadonlyMap<string, NodeRun>,
+  nodes: ReadonlyMap<string, NodeState>,
   runs: readonly RunState[],
   failed: readonly RunState[],
 ): ReadonlySet<string> => {
-  const bad = new Map<string, NodeState['runs'][number]>();
-  for (const { tone, node, runs: latest } of nodes)
-    if (tone === 'bad' && latest[0] !== undefined) bad.set(node, latest[0]);
   const told = new Set<string>();
   for (const plan of runs) {
     const { startedAtMs, endedAtMs = Infinity, result, orders } = plan.facts;
@@ -62,7 +60,9 @@ export const toldByPlans = (
         if (run === undefined || !isDuring(run)) continue;
         // The orders of a run are deleted some time after its end. Then only the time tells.
         const isOwn = target.runs.includes(run.id) || (orders.size === 0 && result !== undefined);
-        if (isOwn && (saysAll || ['changed', 'unchanged'].includes(target.status))) told.add(target.node);
+        const runsAgain = nodes.get(target.node)?.runs[0] !== run;
+        if (isOwn && (saysAll || runsAgain || ['changed', 'unchanged'].includes(target.status)))
+          told.add(target.node);
       }
   }
   return told;

@@ -73,7 +73,7 @@ export class Painter implements Picture {
   }
 
   get incidents(): readonly Incident[] {
-    return this.#incidents.get(this.#parts, () => {
+    return this.#incidents.get([...this.#parts, this.facts.history], () => {
       const symptoms = [
         ...serverSymptoms(this.facts),
         ...this.#waitSymptoms.get([this.waits], () => waitSymptoms(this)),
