@@ -1,8 +1,8 @@
 /** The dashboard of a huge site. Counts bytes and rows, because times say little on a busy machine. */
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import type { ClientState } from '../../src/client/index.ts';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { FuturestoreError, type ClientState } from '../../src/client/index.ts';
 import type { ServerMessage, Topic } from '../../src/dashboard/models/index.ts';
-import { ClusterSource } from '../../src/dashboard/server/cluster-source.ts';
+import { ClusterSource, type ClusterSourceOptions } from '../../src/dashboard/server/cluster-source.ts';
 import { Visit } from '../../src/dashboard/server/visit.ts';
 import { HugeStore, runOfPlan } from './support/huge-store.ts';
 
@@ -119,4 +119,43 @@ test('what could not be answered is asked again as soon as the line is there aga
   expect(waits.mock.calls.length).toBeGreaterThan(asked);
   await source.close();
   vi.useRealTimers();
+});
+
+/** A dashboard that has had its first client, on a clock that the test moves. */
+const startedOn = async (store: HugeStore) => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'Date'] });
+  const connect = vi.fn<ClusterSourceOptions['connect']>((changed) => store.connect(changed));
+  const source = new ClusterSource({ connection: [], connect });
+  onTestFinished(async () => {
+    await source.close();
+    vi.useRealTimers();
+  });
+  await vi.advanceTimersByTimeAsync(3000);
+  return { source, connect, tell: (state: ClientState) => connect.mock.lastCall?.[0](state) };
+};
+
+test('a dashboard that the servers have refused tries again, and its open pages go on', async () => {
+  const { source, connect, tell } = await startedOn(new HugeStore(20, 5));
+  const nodes = source.follow({ kind: 'nodes', filter: '', window });
+  const value = source.follow({ kind: 'future', key: 'nodes/web25.example.com/out/service0', window });
+  const renewed = new HugeStore(30, 5);
+  connect.mockImplementationOnce(() => {
+    throw new Error('the key does not fit the certificate');
+  });
+  connect.mockImplementationOnce((changed) => renewed.connect(changed));
+  tell({ kind: 'closed', error: new FuturestoreError('UNAUTHENTICATED', 'revoked') });
+  await vi.advanceTimersByTimeAsync(15_000);
+  expect(source.line).toMatchObject({ kind: 'cut', reason: expect.stringContaining('does not fit') });
+  expect(nodes.view()).toMatchObject({ nodes: { total: 20 } });
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect([source.line.kind, connect.mock.calls.length]).toEqual(['live', 3]);
+  expect(nodes.view()).toMatchObject({ nodes: { total: 30 } });
+  await vi.waitFor(() => expect(JSON.stringify(value.view())).toContain('https://web25'));
+});
+
+test('a dashboard does not push out whoever has taken its connection', async () => {
+  const { connect, tell } = await startedOn(new HugeStore(20, 5));
+  tell({ kind: 'closed', error: new FuturestoreError('CONNECTION_CLOSED', 'replaced') });
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(connect).toHaveBeenCalledTimes(1);
 });

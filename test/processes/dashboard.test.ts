@@ -207,7 +207,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await tab.close();
   });
 
-  test('a dashboard that the servers have shut out says that it has to be started again', async () => {
+  test('a dashboard that the servers have shut out says so, and goes on when they let it in again', async () => {
     const own = await startDashboard(cluster.path('agents', 'db1.yaml'));
     onTestFinished(async () => void (await own.stop()));
     const tab = await context.newPage();
@@ -215,8 +215,12 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await expect.poll(() => tab.locator('main').innerText()).toContain('Has a value');
     const revoked = await run(['acl', 'revoke', 'agents:db1', '--profile', cluster.path('admin.yaml')]);
     expect(revoked).toMatchObject({ code: 0 });
-    await expect.poll(() => tab.locator('.line-notice').innerText()).toContain('start the dashboard again');
+    await expect.poll(() => tab.locator('.line-notice').innerText()).toContain('tries again');
     expect(await tab.locator('main').innerText()).toContain('Has a value');
+    const restored = await run(['acl', 'restore', 'agents:db1', '--profile', cluster.path('admin.yaml')]);
+    expect(restored).toMatchObject({ code: 0 });
+    await expect.poll(() => tab.locator('.line-notice').innerText()).toBe('');
+    await expect.poll(() => tab.locator('main').innerText()).toContain('Has a value');
     await tab.close();
   });
 

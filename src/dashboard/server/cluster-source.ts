@@ -26,6 +26,8 @@ import { planRunsView, planRunView } from './views/plans.ts';
 import { waitsView, waitView } from './views/waits.ts';
 
 const rightsPauseMs = 5000;
+/** A client that the servers refuse ends for good. Its certificate may be renewed, or its access given back. */
+const refusedPauseMs = 10_000;
 
 /** What the dashboard asks of its client. */
 export type ClusterClient = Actor['client'] &
@@ -34,25 +36,31 @@ export type ClusterClient = Actor['client'] &
   Pick<Client, 'access' | 'await' | 'rights' | 'close'>;
 
 export interface ClusterSourceOptions {
+  /** Called again after a refusal, and reads the profile anew. */
   readonly connect: (onStateChange: (state: ClientState) => void) => ClusterClient;
   /** The options by which the commands that the page shows find the cluster. */
   readonly connection: readonly string[];
 }
 
-/** What is there since the servers have said who the viewer is. */
+/** What is there since the servers have told a client who the viewer is. It stays until they let another client in. */
 interface Known {
+  readonly client: ClusterClient;
+  readonly end: AbortController;
+  readonly rightsReader: RightsReader;
   readonly facts: ClusterFacts;
   readonly painter: Painter;
 }
 
 export class ClusterSource implements Source {
-  readonly #client: ClusterClient;
+  readonly #connect: ClusterSourceOptions['connect'];
+  /** The latest one. */
+  #client: ClusterClient;
+  #refusedTimer: NodeJS.Timeout | undefined;
   readonly #connection: readonly string[];
-  readonly #end = new AbortController();
+  #isClosed = false;
   readonly #watchers = new Set<() => void>();
   readonly #followed = new Set<Topic>();
   #known: Known | undefined;
-  readonly #rightsReader: RightsReader;
   #rights: Rights = noRights;
   #offers: Offers;
   #line: Line = { kind: 'live' };
@@ -61,10 +69,8 @@ export class ClusterSource implements Source {
   constructor({ connect, connection }: ClusterSourceOptions) {
     this.#connection = connection;
     this.#offers = offersFor(noRights, connection);
-    // Everything that is followed ends with it.
-    setMaxListeners(0, this.#end.signal);
+    this.#connect = connect;
     this.#client = connect((state) => this.#stateChanged(state));
-    this.#rightsReader = new RightsReader(this.#client);
   }
 
   /** '' if nobody has named it. */
@@ -81,20 +87,44 @@ export class ClusterSource implements Source {
   }
 
   #stateChanged(state: ClientState): void {
+    if (this.#isClosed) return;
     if (state.kind === 'connected') {
       this.#line = { kind: 'live' };
-      if (this.#known === undefined) this.#begin(state.server.principal, state.server.clusterId);
+      if (this.#known?.client !== this.#client) this.#begin(state.server.principal, state.server.clusterId);
       // What could not be answered before is asked again at once.
       else this.#known.facts.hurry();
-    } else if (state.kind !== 'connecting') {
-      const sinceMs = this.#line.kind === 'cut' ? this.#line.sinceMs : this.nowMs();
-      const reason =
-        state.kind === 'waiting'
-          ? state.lastError.message
-          : `It does not come back by itself: repair the cause, and start the dashboard again. The cause: ${state.error.message}`;
-      this.#line = { kind: 'cut', sinceMs, reason };
+    } else if (state.kind === 'waiting') this.#cut(state.lastError.message);
+    else if (state.kind === 'closed') {
+      const { code, message } = state.error;
+      // Another client may have taken the principal's only connection. The two would push each other out for ever.
+      if (code === 'CONNECTION_CLOSED')
+        this.#cut(
+          `It does not come back by itself: repair the cause, and start the dashboard again. The cause: ${message}`,
+        );
+      else this.#tryAgainLater(message);
     }
     this.#changed();
+  }
+
+  #cut(reason: string): void {
+    const sinceMs = this.#line.kind === 'cut' ? this.#line.sinceMs : this.nowMs();
+    this.#line = { kind: 'cut', sinceMs, reason };
+  }
+
+  #tryAgainLater(cause: string): void {
+    this.#cut(
+      `Repair the cause: the dashboard tries again every ${refusedPauseMs / 1000} s. The cause: ${cause}`,
+    );
+    clearTimeout(this.#refusedTimer);
+    this.#refusedTimer = setTimeout(() => {
+      try {
+        this.#client = this.#connect((state) => this.#stateChanged(state));
+      } catch (error) {
+        // Perhaps only one file of the profile has been replaced yet.
+        this.#tryAgainLater(error instanceof Error ? error.message : 'unknown error');
+        this.#changed();
+      }
+    }, refusedPauseMs);
   }
 
   watch(changed: () => void): () => void {
@@ -103,22 +133,40 @@ export class ClusterSource implements Source {
   }
 
   async act(request: ActionRequest): Promise<string> {
-    if (this.#known === undefined) throw new Error('Nothing was done: no server has been reached yet.');
-    const actor = { client: this.#client, principal: this.principal, nowMs: () => this.nowMs() };
+    const known = this.#known;
+    if (known === undefined) throw new Error('Nothing was done: no server has been reached yet.');
+    const actor = { client: known.client, principal: this.principal, nowMs: () => this.nowMs() };
     try {
-      return await act(actor, this.#known.painter.plans, request);
+      return await act(actor, known.painter.plans, request);
     } finally {
-      void this.#askRights();
+      void this.#askRights(known);
     }
   }
 
   follow(topic: Topic): Followed {
+    let client = this.#known?.client ?? this.#client;
+    let followed = this.#followWith(client, topic);
+    return {
+      view: () => {
+        // The subscriptions of a refused client have ended with it.
+        if (this.#known !== undefined && this.#known.client !== client) {
+          followed.close();
+          ({ client } = this.#known);
+          followed = this.#followWith(client, topic);
+        }
+        return followed.view();
+      },
+      close: () => followed.close(),
+    };
+  }
+
+  #followWith(client: ClusterClient, topic: Topic): Followed {
     let known: KnownFuture | undefined;
     const end = new AbortController();
     if (topic.kind === 'future') {
       const { key } = topic;
       const future = new FollowedKeys({
-        client: this.#client,
+        client,
         patterns: [key],
         read: (future) => future,
         put: (_, future) => {
@@ -132,7 +180,7 @@ export class ClusterSource implements Source {
       });
     }
     const output = new FollowedOutput({
-      client: this.#client,
+      client,
       goesOn: (order) => this.#goesOn(order),
       changed: () => this.#changed(),
       signal: end.signal,
@@ -159,7 +207,9 @@ export class ClusterSource implements Source {
   }
 
   async close(): Promise<void> {
-    this.#end.abort();
+    this.#isClosed = true;
+    clearTimeout(this.#refusedTimer);
+    this.#known?.end.abort();
     this.#watchers.clear();
     await this.#client.close();
   }
@@ -176,26 +226,35 @@ export class ClusterSource implements Source {
   }
 
   #begin(principal: string, clusterId: string): void {
+    // The profile may name another principal or another cluster by now, so nothing is kept.
+    this.#known?.end.abort();
     this.principal = principal;
+    this.#rights = noRights;
+    this.#offers = offersFor(noRights, this.#connection);
+    const client = this.#client;
+    const end = new AbortController();
+    // Everything that is followed ends with it.
+    setMaxListeners(0, end.signal);
     const facts = new ClusterFacts({
-      client: this.#client,
+      client,
       clusterId,
       name: nameOf(principal),
       shownKeys: () => this.#shownKeys(),
       changed: () => this.#changed(),
       // The first picture takes longest, so it is made before somebody waits for it.
       ready: () => nowView(painter, { from: 0, count: 1 }),
-      signal: this.#end.signal,
+      signal: end.signal,
     });
     const painter = new Painter(facts, () => this.#offers);
-    this.#known = { facts, painter };
-    void this.#askRightsAgainAndAgain();
+    const known = { client, end, rightsReader: new RightsReader(client), facts, painter };
+    this.#known = known;
+    void this.#askRightsAgainAndAgain(known);
     void recordIncidents({
-      client: this.#client,
+      client,
       history: () => facts.history,
-      look: () => this.#look({ facts, painter }),
+      look: () => this.#look(known),
       nowMs: () => facts.nowMs,
-      signal: this.#end.signal,
+      signal: end.signal,
     });
   }
 
@@ -214,9 +273,9 @@ export class ClusterSource implements Source {
     };
   }
 
-  async #askRights(): Promise<void> {
+  async #askRights({ rightsReader }: Known): Promise<void> {
     try {
-      const rights = await this.#rightsReader.read(this.principal);
+      const rights = await rightsReader.read(this.principal);
       if (rights === this.#rights) return;
       this.#rights = rights;
       this.#offers = offersFor(rights, this.#connection);
@@ -227,12 +286,13 @@ export class ClusterSource implements Source {
   }
 
   /** Colleagues change policies and revoke, too. */
-  async #askRightsAgainAndAgain(): Promise<void> {
-    await this.#askRights();
-    while (!this.#end.signal.aborted) {
-      await pause(rightsPauseMs, this.#end.signal);
+  async #askRightsAgainAndAgain(known: Known): Promise<void> {
+    const { signal } = known.end;
+    await this.#askRights(known);
+    while (!signal.aborted) {
+      await pause(rightsPauseMs, signal);
       // Without its rights, a dashboard at which nobody looks writes no history.
-      if (this.#followed.size > 0 || this.#rights === noRights) await this.#askRights();
+      if (this.#followed.size > 0 || this.#rights === noRights) await this.#askRights(known);
     }
   }
 
