@@ -159,3 +159,15 @@ test('a dashboard does not push out whoever has taken its connection', async () 
   await vi.advanceTimersByTimeAsync(60_000);
   expect(connect).toHaveBeenCalledTimes(1);
 });
+
+test('what a dashboard saw before its line was cut is not written down as if it had lasted', async () => {
+  const store = new HugeStore(20, 5);
+  const batch = vi.spyOn(store, 'batch');
+  const { tell } = await startedOn(store);
+  tell({ kind: 'waiting', retryAtMs: 0, lastError: new FuturestoreError('UNAVAILABLE', 'no server') });
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(batch).not.toHaveBeenCalled();
+  store.connect(tell);
+  await vi.advanceTimersByTimeAsync(15_000);
+  expect(batch).toHaveBeenCalled();
+});

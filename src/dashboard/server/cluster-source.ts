@@ -261,9 +261,14 @@ export class ClusterSource implements Source {
   /** For the history. Who may not see everything would call over what it only doesn't see. */
   #look({ facts, painter }: Known): Pick<Look, 'present' | 'isWhole'> | undefined {
     if (facts.isLimited || !facts.history.isKnown || !this.#offers.mayRecord) return undefined;
+    // The last picture stays for the page, but what it shows may be over. The servers are asked for their status each time.
+    const isCurrent = this.#line.kind === 'live' && facts.isRead;
+    const incidents = painter.incidents.filter(
+      ({ of }) => isCurrent || of === 'the cluster' || of.startsWith('server '),
+    );
     return {
-      isWhole: this.#line.kind === 'live' && facts.isWhole,
-      present: painter.incidents
+      isWhole: isCurrent && facts.isWhole,
+      present: incidents
         .filter(({ symptoms: [{ weight }] }) => weight === 'bad')
         .map((incident) => ({
           ...toldOf(incident),

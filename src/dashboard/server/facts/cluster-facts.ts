@@ -236,13 +236,14 @@ export class ClusterFacts implements Facts {
     return this.#unread.length === 0 && this.#waits.silent.every(({ member }) => down.has(member));
   }
 
-  get #isRead(): boolean {
+  /** False while a subscription has failed, or has not brought everything yet. */
+  get isRead(): boolean {
     return [...this.#followed.values()].every(({ isComplete }) => isComplete);
   }
 
   get #unread(): readonly string[] {
     return [
-      ...(this.#isReady && this.#isRead ? [] : ['The dashboard is still reading what is in the store.']),
+      ...(this.#isReady && this.isRead ? [] : ['The dashboard is still reading what is in the store.']),
       ...this.#hidden,
       ...(this.#statusProblem === '' ? [] : [this.#statusProblem]),
       ...this.#unseen,
@@ -321,7 +322,7 @@ export class ClusterFacts implements Facts {
     while (!this.#signal.aborted) {
       this.#hurry = new AbortController();
       const startMs = performance.now();
-      const isRead = this.#isRead;
+      const { isRead } = this;
       const shownKeys = this.#shownKeys();
       await this.#survey(shownKeys ?? []);
       if (isRead && !this.#isReady) {
