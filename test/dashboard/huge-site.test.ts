@@ -3,6 +3,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { FuturestoreError, type ClientState } from '../../src/client/index.ts';
 import type { ServerMessage, Topic } from '../../src/dashboard/models/index.ts';
 import { ClusterSource, type ClusterSourceOptions } from '../../src/dashboard/server/cluster-source.ts';
+import { noteKey, weekMs } from '../../src/dashboard/server/history/records.ts';
+import { incidentIdOf } from '../../src/dashboard/server/incidents/incidents.ts';
 import { Visit } from '../../src/dashboard/server/visit.ts';
 import { HugeStore, runOfPlan } from './support/huge-store.ts';
 
@@ -170,4 +172,21 @@ test('what a dashboard saw before its line was cut is not written down as if it 
   store.connect(tell);
   await vi.advanceTimersByTimeAsync(15_000);
   expect(batch).toHaveBeenCalled();
+});
+
+test('a note is deleted when it is a week old and its incident is over, also if the history has no record of that', async () => {
+  const store = new HugeStore(20, 0);
+  const status = await store.status();
+  const members = status.members.map((member) => ({ ...member, warnings: ['its certificate ends soon'] }));
+  vi.spyOn(store, 'status').mockResolvedValue({ ...status, members });
+  const warning = incidentIdOf('server 1: its certificate ends soon');
+  const note = { isOnIt: true, text: '' };
+  for (const id of ['old', warning]) store.put(noteKey(id, 'ann'), 'ann', note, Date.now() - weekMs - 1);
+  store.put(noteKey('recent', 'ann'), 'ann', note, Date.now() - weekMs / 2);
+  const deleted = vi.spyOn(store, 'delete');
+  await startedOn(store);
+  await vi.advanceTimersByTimeAsync(30_000);
+  expect(new Set(deleted.mock.calls.flatMap((call: readonly unknown[]) => call[0]))).toEqual(
+    new Set([noteKey('old', 'ann')]),
+  );
 });

@@ -12,8 +12,7 @@ import { FollowedOutput } from './facts/followed-output.ts';
 import type { Surveying } from './facts/survey.ts';
 import type { Followed, Shown, Source } from './source.ts';
 import { clusterView } from './views/cluster.ts';
-import type { Look } from './history/chronicle.ts';
-import { recordIncidents } from './history/recorder.ts';
+import { recordIncidents, type Noticed } from './history/recorder.ts';
 import { toldOf } from './incidents/told.ts';
 import { futureView, type KnownFuture } from './views/future.ts';
 import { keysUsedBy, nodesView, nodeView } from './views/nodes.ts';
@@ -259,7 +258,7 @@ export class ClusterSource implements Source {
   }
 
   /** For the history. Who may not see everything would call over what it only doesn't see. */
-  #look({ facts, painter }: Known): Pick<Look, 'present' | 'isWhole'> | undefined {
+  #look({ facts, painter }: Known): Noticed | undefined {
     if (facts.isLimited || !facts.history.isKnown || !this.#offers.mayRecord) return undefined;
     // The last picture stays for the page, but what it shows may be over. The servers are asked for their status each time.
     const isCurrent = this.#line.kind === 'live' && facts.isRead;
@@ -268,6 +267,7 @@ export class ClusterSource implements Source {
     );
     return {
       isWhole: isCurrent && facts.isWhole,
+      ids: new Set(incidents.map(({ id }) => id)),
       present: incidents
         .filter(({ symptoms: [{ weight }] }) => weight === 'bad')
         .map((incident) => ({

@@ -60,9 +60,9 @@ export class HugeStore implements ClusterClient {
     const nowMs = Date.now();
     for (let index = 0; index < nodes; index += 1) {
       const node = nodeAt(index);
-      this.#put(`nodes/${node}/runs/1`, node, { outcome: 'unchanged' }, nowMs - (index % 3600) * 1000);
+      this.put(`nodes/${node}/runs/1`, node, { outcome: 'unchanged' }, nowMs - (index % 3600) * 1000);
       for (let value = 0; value < valuesPerNode; value += 1)
-        this.#put(`nodes/${node}/out/service${value}`, node, `https://${node}:${8000 + value}`);
+        this.put(`nodes/${node}/out/service${value}`, node, `https://${node}:${8000 + value}`);
     }
     for (let index = 0; index < waiting; index += 1) this.#waitInVain(index, nowMs - index * 1000);
     if (nodes > 0) this.#beginPlan(nowMs - 60_000);
@@ -122,7 +122,7 @@ export class HugeStore implements ClusterClient {
     this.#futures.set(key, { ...this.#future(key, producer, changedAtMs), state: 'resolved', value });
   }
 
-  #put(key: string, producer: string, value: unknown, changedAtMs = Date.now()): void {
+  put(key: string, producer: string, value: unknown, changedAtMs = Date.now()): void {
     this.#set(key, producer, Buffer.from(JSON.stringify(value)), changedAtMs);
   }
 
@@ -135,7 +135,7 @@ export class HugeStore implements ClusterClient {
     const node = nodeAt(this.waiting + ((change * 7919) % (this.nodes - this.waiting)));
     const status = change % 10 === 0 ? 'changed' : 'unchanged';
     const run = `nodes/${node}/runs/1`;
-    this.#put(run, node, { outcome: status });
+    this.put(run, node, { outcome: status });
     const result = orderResultKey(orderKey(node, runOfPlan, 'release.1'));
     this.#set(result, node, writeOrderResult({ outcome: status, runs: ['1'] }), Date.now());
     for (const follower of this.#followers)

@@ -2,7 +2,7 @@
 import { deleteOperation, FuturestoreError, resolveOperation, type Client } from '../../../client/index.ts';
 import { pause } from '../facts/followed-keys.ts';
 import { Chronicle, type HistoryWrite, type Look } from './chronicle.ts';
-import { noteKey, recordKey, type IncidentRecord, type Note } from './records.ts';
+import { noteKey, recordKey, weekMs, type IncidentRecord, type Note } from './records.ts';
 
 const lookEachMs = 2000;
 const timeoutMs = 10_000;
@@ -16,11 +16,16 @@ export interface HistoryFacts {
   readonly isKnown: boolean;
 }
 
+export interface Noticed extends Pick<Look, 'present' | 'isWhole'> {
+  /** The ids of all incidents that go on, also of questions and warnings, which are not written down. */
+  readonly ids: ReadonlySet<string>;
+}
+
 export interface RecorderOptions {
-  readonly client: Pick<Client, 'batch'>;
+  readonly client: Pick<Client, 'batch' | 'delete'>;
   readonly history: () => HistoryFacts;
   /** Undefined if the viewer may not see everything, or may not write. */
-  readonly look: () => Pick<Look, 'present' | 'isWhole'> | undefined;
+  readonly look: () => Noticed | undefined;
   /** Cluster time. */
   readonly nowMs: () => number;
   readonly signal: AbortSignal;
@@ -36,10 +41,25 @@ export const recordIncidents = async (options: RecorderOptions): Promise<void> =
       const notesOf = (id: string): readonly Note[] => [...(notes.get(id)?.values() ?? [])];
       for (const write of chronicle.next({ ...seen, records, notesOf, nowMs: nowMs() }))
         await record(client, write, notesOf(write.id));
+      if (seen.isWhole)
+        for (const key of oldNotes(notes, seen.ids, nowMs()))
+          await ifPossible(client.delete(key, { timeoutMs }));
     }
     await pause(lookEachMs, signal);
   }
 };
+
+/** Their keys. Questions, warnings and short incidents have no record with which their notes would be deleted. No snooze is longer than a week. */
+const oldNotes = (
+  notes: HistoryFacts['notes'],
+  goingOn: ReadonlySet<string>,
+  nowMs: number,
+): readonly string[] =>
+  [...notes].flatMap(([id, said]) =>
+    [...said.values()].flatMap(({ who, atMs }) =>
+      goingOn.has(id) || atMs >= nowMs - weekMs ? [] : [noteKey(id, who)],
+    ),
+  );
 
 /** Several dashboards notice the same. The first one writes, and the others read it. */
 const record = async (
@@ -53,8 +73,12 @@ const record = async (
     times === undefined
       ? [deleteOperation(key, condition), ...notes.map(({ who }) => deleteOperation(noteKey(id, who)))]
       : [resolveOperation(key, { json: { times } }, { ...condition, supersede: before !== undefined })];
+  await ifPossible(client.batch(operations, { timeoutMs }));
+};
+
+const ifPossible = async (write: Promise<unknown>): Promise<void> => {
   try {
-    await client.batch(operations, { timeoutMs });
+    await write;
   } catch (error) {
     // A cluster that can't be reached now is looked at again in a moment.
     if (!(error instanceof FuturestoreError)) throw error;
