@@ -341,12 +341,16 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     cluster.startServer(second);
     await serversAre(down);
 
+    await clientOf('lb1').resolve('nodes/lb1/runs/dark1', { json: { outcome: 'failed', cause: 'no power' } });
+    await incident('lb1 failed');
     await Promise.all([leader, second].map((id) => cluster.kill(id)));
     await expect.poll(() => page.locator('h1').innerText()).toBe('Nobody knows what is wrong now');
+    expect(await page.locator('main').innerText()).toContain('lb1 failed');
     for (const id of cluster.ids) cluster.startServer(id);
+    await cluster.ready();
+    await clientOf('lb1').resolve('nodes/lb1/runs/dark2', { json: { outcome: 'changed' } });
     await expect.poll(() => page.locator('h1').innerText()).toBe('Nothing waits in vain');
     await serversAre();
-    await cluster.ready();
   });
 
   test('shows colleagues who is on it, and later what it was and when it ended, also while a server is down', async () => {

@@ -22,7 +22,7 @@ export function NowPage(): JSX.Element {
     <Showing shown={shown} title="What is wrong now">
       {({ incidents, snoozed, past, calm, unseen }) => (
         <>
-          {incidents.total === snoozed ? (
+          {incidents.total === snoozed || !isLive ? (
             <Calm calm={calm} isLive={isLive} />
           ) : (
             <header class="summary">
@@ -36,9 +36,11 @@ export function NowPage(): JSX.Element {
           {incidents.total > 0 && (
             <>
               <LongList list={incidents} label="What is wrong" guess={200} look={look} draw={drawIncident} />
-              <p class="rest">
-                <Going calm={calm} />
-              </p>
+              {isLive && (
+                <p class="rest">
+                  <Going calm={calm} />
+                </p>
+              )}
             </>
           )}
           {past.length > 0 && (
@@ -60,7 +62,7 @@ export function NowPage(): JSX.Element {
 const countText = (count: number): string =>
   count === 1 ? 'One thing needs you' : `${count.toLocaleString('en')} things need you`;
 
-/** `isLive`: false while the line to the cluster is cut. What was calm before may be wrong by now. */
+/** `isLive`: false while the line to the cluster is cut. What was calm may be wrong by now, and what was wrong may be over. */
 const Calm = ({ calm, isLive }: Pick<NowView, 'calm'> & { readonly isLive: boolean }): JSX.Element => (
   <div class="calm">
     <SignOf sign={isLive ? 'good' : 'caution'} />
