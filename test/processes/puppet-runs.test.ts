@@ -1,5 +1,5 @@
 /** What a run does with manifests that are wrong, producers that fail, and runs that are cut short. */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { jsonOf, textOf, type Client } from '../../src/client/index.ts';
 import { eventually, ProcessCluster } from '../support/process-cluster.ts';
@@ -395,5 +395,47 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     ).ended;
     expect(output).toContain('took longer than 2 s');
     await expect.poll(() => content('a', 'ended')).toBe('');
+  });
+
+  test('a secret that a provider quotes does not get into the store, and what the module itself says does', async () => {
+    await admin.resolve('nodes/b/out/user', secret, { sensitive: true });
+    await admin.resolve('nodes/b/out/stranger', 'stranger');
+    await admin.resolve('nodes/b/out/level', 'notice');
+    const user = `Sensitive(${awaiting('nodes/b/out/user')})`;
+    const stranger = awaiting('nodes/b/out/stranger');
+    const late = `Sensitive(${awaiting('nodes/b/out/never', 'timeout => 0.1')})`;
+    const { output } = await agents.apply(
+      'c',
+      `notify { 'changed': } ~> futurestore_turn { 'quoted': }
+       ~> file { '${work('c', 'quoted')}': ensure => file, owner => ${user} }
+       -> futurestore_value { 'nodes/c/out/quoted': value => 'x' }
+       exec { '/bin/true': cwd => Sensitive('/${secret}') }
+       strict { 'literal': word => Sensitive('${secret}'), loglevel => ${awaiting('nodes/b/out/level')} }
+       file { '${work('c', 'open')}': ensure => file, owner => ${stranger} }
+       ${file('c', 'late', late)}
+       futurestore_value { 'nodes/c/out/false': command => '/bin/false', sensitive => true }`,
+    ).ended;
+    const outcome = textOf(await admin.await('nodes/c/run'));
+    const rejected = await admin.get('nodes/c/out/quoted');
+    const kept = await admin.get('nodes/c/turns/quoted/at_work');
+    expect(output).toContain(`Could not find user ${secret}`);
+    for (const text of [outcome, rejected?.rejection?.message, kept?.rejection?.message]) {
+      expect(text).not.toContain(secret);
+      expect(text).toMatch(/quoted\][^{}]*see the log of the run/);
+    }
+    for (const harmless of ['Could not find user stranger', 'nodes/b/out/never', 'ended with exit code 1'])
+      expect(outcome).toContain(harmless);
+  });
+
+  test('the outcome does not quote a secret that a resource in noop would have set', async () => {
+    await admin.resolve('nodes/b/out/mode', '0700', { sensitive: true });
+    mkdirSync(work('c', 'tree'), { mode: 0o700 });
+    writeFileSync(work('c', 'tree/leaf'), '');
+    const { output } = await agents.apply(
+      'c',
+      `file { '${work('c', 'tree')}': recurse => true, mode => Sensitive(${awaiting('nodes/b/out/mode')}), noop => true }`,
+    ).ended;
+    expect(output).toContain("should be '0700'");
+    expect(textOf(await admin.await('nodes/c/run'))).toContain('leaf]/mode: the message may quote');
   });
 });

@@ -2,6 +2,7 @@
 
 require 'puppet/agent'
 require_relative 'durations'
+require_relative 'messages'
 
 module PuppetX
   module Futurestore
@@ -29,15 +30,9 @@ module PuppetX
         { 'outcome' => outcome, 'cause' => cause }.compact
       end
 
-      # @return [String] what Puppet says of the resource's failure
-      def self.message(status)
-        failure = status.events.find { |event| event.status == 'failure' }
-        failure ? failure.message.to_s : ''
-      end
-
       # @return [String] what would have happened to the resource
       def self.noop_text(status, event)
-        "#{[status.resource, event.property].compact.join('/')}: #{event.message.to_s.sub(' (noop)', '')}"
+        "#{[status.resource, event.property].compact.join('/')}: #{Messages.of_event(status, event).sub(' (noop)', '')}"
       end
 
       private
@@ -79,7 +74,7 @@ module PuppetX
         return if @failed.empty?
 
         more = ", and #{@failed.size - 1} more" if @failed.size > 1
-        "#{@failed.first.resource} failed: #{self.class.message(@failed.first)[0, MESSAGE_MAX]}#{more}"
+        "#{@failed.first.resource} failed: #{Messages.of_failure(@failed.first, @run)[0, MESSAGE_MAX]}#{more}"
       end
 
       # The exception's message may quote a secret. Puppet's log has it.

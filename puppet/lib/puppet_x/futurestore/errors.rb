@@ -32,6 +32,13 @@ module PuppetX
       end
     end
 
+    # A resource refuses its parameters. The message is that of the resource's type, and may quote them.
+    class Unfit < Failure
+      def initialize(message)
+        super(message, code: 'INVALID_ARGUMENT')
+      end
+    end
+
     # In noop a resource cannot be shown when it needs a value that is not there yet.
     class NotShownInNoop < Puppet::Error
     end

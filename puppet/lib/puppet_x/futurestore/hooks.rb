@@ -8,6 +8,7 @@ require 'puppet/transaction/additional_resource_generator'
 require 'puppet/graph/relationship_graph'
 require 'puppet/pops/evaluator/deferred_resolver'
 require_relative 'graph'
+require_relative 'messages'
 require_relative 'outcome'
 require_relative 'relations'
 require_relative 'resolver'
@@ -45,6 +46,7 @@ module PuppetX
          %i[queue_events_for_resource process_events dequeue_events_for_resource]],
         [Puppet::Transaction::AdditionalResourceGenerator, Relations::Generator, %i[eval_generate]],
         [Puppet::Type, Relations::Automatic, %i[autorelation]],
+        [Puppet::Type, Messages::Sensitive, %i[set_sensitive_parameters]],
       ].freeze
 
       # Does its work once in a process. A Puppet that is not known is left as it is, and each await waits when its turn comes.

@@ -4,6 +4,7 @@ require 'json'
 require 'time'
 require_relative 'classes'
 require_relative 'conclusion'
+require_relative 'messages'
 require_relative 'record'
 require_relative 'relay'
 require_relative 'restarts'
@@ -33,7 +34,9 @@ module PuppetX
           'completed' => report.transaction_completed == true,
           'counts' => { 'total' => statuses.size, 'changed' => statuses.count(&:changed?), 'failed' => failed.size,
                         'skipped' => statuses.count(&:skipped?) },
-          'failed' => failed.first(FAILED_MAX).map { |one| { 'resource' => one.resource, 'message' => Conclusion.message(one)[0, MESSAGE_MAX] } },
+          'failed' => failed.first(FAILED_MAX).map do |one|
+            { 'resource' => one.resource, 'message' => Messages.of_failure(one, run)[0, MESSAGE_MAX] }
+          end,
           'catalog' => catalog(report),
           'partial' => [Puppet[:tags], Puppet[:skip_tags]].any? { |tags| !tags.to_s.empty? },
           'restarts_due' => Restarts.names,

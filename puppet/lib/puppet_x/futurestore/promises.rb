@@ -2,6 +2,7 @@
 
 require_relative 'deferreds'
 require_relative 'durations'
+require_relative 'messages'
 require_relative 'relay'
 
 module PuppetX
@@ -180,8 +181,8 @@ module PuppetX
       end
 
       def error_of(status)
-        failure = status.events.find { |event| event.status == 'failure' }
-        failure ? failure.message.to_s.sub(/\Achange from .*? failed: /, '') : 'see its log'
+        message = Messages.of_failure(status, @run)
+        message.empty? ? 'see its log' : message.sub(/\Achange from .*? failed: /, '')
       end
 
       # Queued writes may have reached the servers by now. Nobody else would hear that one was refused. The output of a command is

@@ -68,7 +68,7 @@ module PuppetX
         def noting(resource)
           yield
         rescue Failure => e
-          current&.failed(resource, e.code)
+          current&.failed(resource, e)
           raise
         end
 
@@ -100,7 +100,7 @@ module PuppetX
         @id = self.class.new_id
         @record = Record.new(@id)
         @faults = {}.compare_by_identity
-        @codes = {}
+        @failures = {}
       end
 
       # Read when it is first needed: wrong settings do not matter to a catalog without futures.
@@ -238,14 +238,19 @@ module PuppetX
         @resolving = nil
       end
 
-      # @param code [String] why the future that the resource needs could not be had
-      def failed(resource, code)
-        @codes[resource.to_s] = code
+      # @param failure [Failure] why the future that the resource needs could not be had
+      def failed(resource, failure)
+        @failures[resource.to_s] = failure
       end
 
       # @return [String, nil] nil: it has not failed because of a future
       def code_of(name)
-        @codes[name.to_s]
+        @failures[name.to_s]&.code
+      end
+
+      # Whether the resource has failed with a message that this module has written.
+      def own_failure?(name)
+        @failures.key?(name.to_s) && !@failures[name.to_s].is_a?(Unfit)
       end
 
       # Whether a resource has failed because an answer was missing. That says nothing about what it was to publish.

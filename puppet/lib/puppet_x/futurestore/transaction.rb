@@ -40,7 +40,7 @@ module PuppetX
         resource_status(resource).skipped = true
         futurestore_leave(resource)
       rescue Failure => e
-        Run.current&.failed(resource, e.code)
+        Run.current&.failed(resource, e)
         resource.err(e.message)
         resource_status(resource).fail_with_event(e.message)
         futurestore_leave(resource)
@@ -63,7 +63,7 @@ module PuppetX
         rescue StandardError => e
           raise NotShownInNoop, "not shown in noop: #{futurestore_unfit(places, e)}" if resource.noop?
 
-          raise Failure.new(futurestore_unfit(places, e), code: 'INVALID_ARGUMENT')
+          raise Unfit, futurestore_unfit(places, e)
         end
       end
 

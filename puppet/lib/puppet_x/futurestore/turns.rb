@@ -1,6 +1,6 @@
 # frozen_string_literal: true
 
-require_relative 'conclusion'
+require_relative 'messages'
 require_relative 'turn'
 require_relative 'turn_span'
 
@@ -153,7 +153,7 @@ module PuppetX
 
       def reason(missing, error)
         failed = missing.filter_map { |one| @run.promises.culprit(one) }.first
-        return "#{failed.resource} failed: #{Conclusion.message(failed)}" if failed
+        return "#{failed.resource} failed: #{Messages.of_failure(failed, @run)}" if failed
         return "the run ended early (#{error.class.name})" if error
 
         "#{missing.first} was not applied"

@@ -1,0 +1,56 @@
+# frozen_string_literal: true
+
+require_relative 'deferreds'
+require_relative 'values'
+
+module PuppetX
+  module Futurestore
+    # What Puppet has said of a resource, as far as it may go into the store, where other nodes read it. A provider may quote a
+    # secret, also a part of one or in another spelling. So of a resource with a secret, only this module's own words are passed on.
+    module Messages
+      WITHHELD = 'the message may quote a sensitive value: see the log of the run'
+      OWN_TYPES = %i[futurestore_value futurestore_wait futurestore_turn].freeze
+
+      # Prepended to Puppet::Type. Puppet marks a property that is Sensitive, but forgets it of any other parameter.
+      module Sensitive
+        attr_reader :futurestore_sensitive
+
+        protected
+
+        def set_sensitive_parameters(names) # rubocop:disable Naming/AccessorMethodName
+          @futurestore_sensitive = names.any?
+          super
+        end
+      end
+
+      class << self
+        # @param status [Puppet::Resource::Status] of a resource that has failed
+        # @param run [Run, nil]
+        # @return [String] why it has failed. Empty if Puppet does not say
+        def of_failure(status, run)
+          failure = status.events.find { |event| event.status == 'failure' }
+          return '' unless failure
+
+          run&.own_failure?(status.resource) ? failure.message.to_s : of_event(status, failure)
+        end
+
+        # @param event [Puppet::Transaction::Event]
+        def of_event(status, event)
+          resource = status.instance_variable_get(:@real_resource)
+          OWN_TYPES.include?(resource.class.name) || !secret_in?(resource) ? event.message.to_s : WITHHELD
+        end
+
+        private
+
+        def secret_in?(resource)
+          return true if resource.respond_to?(:futurestore_sensitive) && resource.futurestore_sensitive
+          return true if resource.parameters.each_value.any?(&:sensitive)
+
+          # Puppet does not mark a Sensitive inside an array, or the files that a recursive one has made with its parameters.
+          given = resource.original_parameters.values
+          Values.revealed(given).last || Deferreds.in_value(given).any?(&:sensitive)
+        end
+      end
+    end
+  end
+end
