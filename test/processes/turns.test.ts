@@ -423,4 +423,14 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     );
     expect(await isKept(), output).toBe(true);
   });
+
+  test('a turn does not wait for a resource of the class that its schedule leaves out', async () => {
+    const { note, apply, isKept } = scene('scheduled');
+    const { notes, output } = await apply(
+      `schedule { 'never': period => never }
+       class mysql { ${note('restart')} ${note('backup', 'schedule => never')} } include mysql
+       futurestore_turn { 'scheduled': } ~> Class['mysql']`,
+    );
+    expect([notes, await isKept()], output).toEqual([['restart'], false]);
+  });
 });

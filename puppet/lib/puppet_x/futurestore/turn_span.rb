@@ -41,6 +41,11 @@ module PuppetX
         @work.reject { |one| mark?(one) || self.class.turn?(one) }
       end
 
+      # Whether the turn reaches the resource only by way of a class or of another resource.
+      def indirect?(resource)
+        !(mark?(resource) || self.class.turn?(resource) || resource.equal?(@last) || @targets.include?(resource))
+      end
+
       # @return [Array<Puppet::Type>] the turn ends when these have been applied
       def ends
         @last ? [@last] : [@turn, *@work]

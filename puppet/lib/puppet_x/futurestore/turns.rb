@@ -1,5 +1,6 @@
 # frozen_string_literal: true
 
+require 'set'
 require_relative 'messages'
 require_relative 'turn'
 require_relative 'turn_span'
@@ -41,7 +42,7 @@ module PuppetX
         return unless (need = need_of(resource))
 
         need.wait(@run.relay)
-        @left[resource] = @spans[resource].ends
+        @left[resource] = @spans[resource].ends.to_set
         resource.notice("it is this node's turn")
         # If the run is killed from here on, the next one must know what was to be restarted.
         @run.restarts.save
@@ -70,9 +71,7 @@ module PuppetX
 
       # A resource has been applied, has failed, or was skipped.
       def applied(resource)
-        return if @left.empty? || !done?(resource)
-
-        over = @left.select { |_, left| left.reject! { |one| one.equal?(resource) }&.empty? }
+        over = @left.select { |turn, left| left.include?(resource) && done?(resource, turn) && left.delete(resource).empty? }
         over.each_key { |turn| give_back(turn) }
       end
 
@@ -118,9 +117,12 @@ module PuppetX
         @run.transaction.event_manager.queue_events_for_resource(turn, target, :refresh, [event])
       end
 
-      def done?(resource)
+      # A class may have resources that a schedule leaves out of most runs. If the turn waited for one, each run would restart again.
+      def done?(resource, turn)
         status = @run.transaction.resource_status(resource)
-        !(status.failed? || status.failed_to_restart? || status.skipped?)
+        return false if status.failed? || status.failed_to_restart? || status.dependency_failed?
+
+        !status.skipped? || @spans[turn].indirect?(resource)
       end
 
       # Nothing that the turn notifies was begun, so this node is as healthy as before.
