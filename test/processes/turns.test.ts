@@ -433,4 +433,27 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     );
     expect([notes, await isKept()], output).toEqual([['restart'], false]);
   });
+
+  test('a turn can follow the check of another one whose restart notifies both checks', async () => {
+    const { note, apply } = scene('early');
+    const { notes, output } = await apply(
+      `${note('restart')} ${note('one')} ${note('reload')} ${note('two')}
+       futurestore_turn { 'early': until => Exec['one'] } ~> Exec['restart'] ~> Exec['one', 'two']
+       Exec['one'] ~> futurestore_turn { 'late': until => Exec['two'] } ~> Exec['reload']`,
+    );
+    expect(notes, output).toEqual(['restart', 'one', 'reload', 'two']);
+  });
+
+  test('two turns of one restart are not taken again once a failed check has passed', async () => {
+    const { note, apply, sicken, repair } = scene('upper');
+    const rest = `${note('restart')} ${note('one')} ${note('two')}
+      futurestore_turn { 'upper': until => Exec['one'] } ~> futurestore_turn { 'lower': until => Exec['two'] }
+      ~> Exec['restart'] ~> Exec['one', 'two']`;
+    sicken('two');
+    await apply(rest);
+    repair('two');
+    await apply(rest);
+    const { notes, output } = await apply(rest);
+    expect(notes, output).toEqual([]);
+  });
 });

@@ -22,18 +22,22 @@ module PuppetX
         @graph = graph
         @targets = notified_by(turn)
         @first, @last = bounds(turn.check) if turn.check
-        @work = reached - (@last ? graph.dependents(@last) - @targets : [])
+        @work = reached
       end
 
-      # The check comes after the work, also where the manifest does not say so.
-      def order
-        return unless @first
+      # The check comes after the turn and its targets, also where the manifest does not say so.
+      def order_targets
+        put_before_check([@turn, *@targets]) if @first
+      end
 
-        # The check of another turn can be part of the work, and may have been put after this one.
-        before = [@turn, *@targets] | (@work - @graph.dependents(@first))
-        (before - checks - marks_in_check).each do |one|
-          @graph.add_edge(Puppet::Relationship.new(one, @first)) unless @graph.edge?(one, @first)
-        end
+      # The check comes after the rest of the work, where that makes no cycle.
+      def order_work
+        put_before_check(@work - @graph.dependents(@first)) if @first
+      end
+
+      # The turn is over when its check is, so what comes later is not its work.
+      def limit_work
+        @work -= @graph.dependents(@last) if @last
       end
 
       # @return [Array<Puppet::Type>] the work without what only passes the notification on
@@ -57,6 +61,12 @@ module PuppetX
       end
 
       private
+
+      def put_before_check(resources)
+        (resources - checks - marks_in_check).each do |one|
+          @graph.add_edge(Puppet::Relationship.new(one, @first)) unless @graph.edge?(one, @first)
+        end
+      end
 
       def bounds(check)
         @graph.vertex?(check) ? [check, check] : [mark("admissible_#{check.ref}"), mark("completed_#{check.ref}")]

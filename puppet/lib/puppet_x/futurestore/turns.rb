@@ -22,7 +22,10 @@ module PuppetX
       # Called before the first resource.
       def order(graph)
         graph.vertices.each { |one| @spans[one] = TurnSpan.new(one, graph) if TurnSpan.turn?(one) }
-        @spans.each_value(&:order)
+        # The check of one turn can be the work of another. So each step needs the edges that the one before has added for all turns.
+        @spans.each_value(&:order_targets)
+        @spans.each_value(&:order_work)
+        @spans.each_value(&:limit_work)
       end
 
       # Called when everything before the resource is done.
