@@ -456,4 +456,16 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const { notes, output } = await apply(rest);
     expect(notes, output).toEqual([]);
   });
+
+  test('a restart that has failed is tried again also if another turn can notify it, too', async () => {
+    const { note, apply, sicken, repair } = scene('shared');
+    const rest = `${note('restart')} ${note('healthy')}
+      futurestore_turn { 'shared': until => Exec['healthy'] } ~> Exec['restart']
+      futurestore_turn { 'idle': } ~> Exec['restart']`;
+    sicken('restart');
+    await apply(rest);
+    repair('restart');
+    const { notes, output } = await apply(rest);
+    expect(notes, output).toEqual(['restart', 'healthy']);
+  });
 });

@@ -105,8 +105,11 @@ module PuppetX
       # Notifies a resource whose turn it is for what an earlier run has left. If the resource is skipped again, or in noop,
       # the restart stays due.
       def deliver(resource, event_manager)
-        return if @earlier.empty? || resource.noop? || @run.turns.holds_back?(resource)
-        return unless (restart = @earlier.delete(name_of(resource))) && resource.respond_to?(:refresh)
+        restart = @earlier[name_of(resource)]
+        return if restart.nil? || resource.noop? || held_back?(resource, restart)
+
+        @earlier.delete(name_of(resource))
+        return unless resource.respond_to?(:refresh)
 
         resource.info("was to be refreshed for #{restart['from']} in an earlier run")
         event = resource.event(name: :futurestore_restart, status: 'success')
@@ -125,6 +128,11 @@ module PuppetX
       end
 
       private
+
+      # A restart that has failed asks for no turn, so the turn that the node has kept is enough for it.
+      def held_back?(resource, restart)
+        @run.turns.holds_back?(resource) && !(restart['failed'] && @run.turns.guards?(resource))
+      end
 
       # A resource that is no longer in the node's catalog needs no restart. A catalog without futures may be another one, which
       # an administrator applies by hand in between.
