@@ -468,4 +468,20 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const { notes, output } = await apply(rest);
     expect(notes, output).toEqual(['restart', 'healthy']);
   });
+
+  test('a long chain of resources can follow a check and a wait', async () => {
+    const { note } = scene('long');
+    const { code, output } = await agents.apply(
+      'db1',
+      `${note('healthy')} futurestore_turn { 'long': until => Exec['healthy'] }
+       futurestore_wait { 'nodes/db1/out/never': timeout => 2 }
+       700.each |$at| { schedule { "\${$at + 1}": require => Schedule["\${at}"] } }
+       schedule { '0': require => [Exec['healthy'], Futurestore_wait['nodes/db1/out/never']] }
+       futurestore_value { 'nodes/db1/out/last': value => 'x', require => Schedule['700'] }`,
+      // With an eighth of Ruby's stack, this chain is as deep as one of 5,600.
+      { env: { RUBY_THREAD_VM_STACK_SIZE: String(128 * 1024) } },
+    ).ended;
+    expect(code, output.slice(0, 2000)).toBe(4);
+    expect(output).toContain('no value for nodes/db1/out/never');
+  });
 });

@@ -13,7 +13,7 @@ module PuppetX
 
       # @return [Array<Puppet::Type>] what the turn itself notifies in the manifest
       attr_reader :targets
-      # @return [Array<Puppet::Type>] the targets and whatever these notify, as far as the check
+      # @return [Set<Puppet::Type>] the targets and whatever these notify, as far as the check
       attr_reader :work
 
       # @param graph [Puppet::Graph::RelationshipGraph] as the manifest has it
@@ -32,12 +32,12 @@ module PuppetX
 
       # The check comes after the rest of the work, where that makes no cycle.
       def order_work
-        put_before_check(@work - @graph.dependents(@first)) if @first
+        put_before_check((@work - after(@first)).to_a) if @first
       end
 
       # The turn is over when its check is, so what comes later is not its work.
       def limit_work
-        @work -= @graph.dependents(@last) if @last
+        @work -= after(@last) if @last
       end
 
       # @return [Array<Puppet::Type>] the work without what only passes the notification on
@@ -61,6 +61,10 @@ module PuppetX
       end
 
       private
+
+      def after(resource)
+        @graph.futurestore_reach([resource], :out)
+      end
 
       def put_before_check(resources)
         (resources - checks - marks_in_check).each do |one|
@@ -93,7 +97,7 @@ module PuppetX
           # Turns in a row guard the same restart. One that comes after a restart guards another one.
           coming.concat(notified_by(one).reject { |target| self.class.turn?(target) && !self.class.turn?(one) })
         end
-        found.to_a
+        found
       end
 
       # Each resource also notifies the end of the class that it stands in.

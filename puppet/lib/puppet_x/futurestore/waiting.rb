@@ -91,7 +91,7 @@ module PuppetX
       def later_key(need, resource, owed)
         return if need.is_a?(ManyNeed) || (need.keys & owed.keys).empty?
 
-        after = @run.transaction.relationship_graph.dependents(resource) << resource
+        after = @run.transaction.relationship_graph.futurestore_reach([resource], :out) << resource
         late = owed.select { |_, publisher| after.include?(publisher) }.keys
         found = need.alternatives.map { |keys| (keys & late).first }
         found.first if found.all?
@@ -141,10 +141,10 @@ module PuppetX
       # A key can be published when all waits have ended that its resource depends on.
       def owed(waits)
         graph = @run.transaction.relationship_graph
-        later = waits.map { |resource, _| graph.dependents(resource) << resource }
         values = @run.promises.owed.map { |key, publisher| [key, publisher, [publisher]] }
         (values + @run.turns.owed).map do |key, publisher, last|
-          after = later.each_index.select { |index| last.any? { |one| later[index].include?(one) } }
+          before = graph.futurestore_reach(last, :in).merge(last)
+          after = waits.each_index.select { |index| before.include?(waits[index].first) }
           { 'key' => key, 'after' => after, **place(publisher) }
         end
       end
