@@ -484,4 +484,16 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect(code, output.slice(0, 2000)).toBe(4);
     expect(output).toContain('no value for nodes/db1/out/never');
   });
+
+  test('a check that begins before its turn fails that turn, and the restart waits for the repair', async () => {
+    const { note, apply, isKept } = scene('around');
+    const until = (check: string): string => `${note('other', '')}
+      class mysql { ${note('healthy')} futurestore_turn { 'around': until => ${check} } ~> ${note('restart')} }
+      include mysql`;
+    const wrong = await apply(until("Class['mysql']"));
+    expect([wrong.notes, await isKept()], wrong.output).toEqual([['other'], false]);
+    expect(wrong.output).toContain('until names Class[Mysql], which begins before this turn');
+    const { notes, output } = await apply(until("Exec['healthy']"));
+    expect(notes, output).toEqual(['other', 'restart', 'healthy']);
+  });
 });

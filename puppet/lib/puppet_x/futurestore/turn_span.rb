@@ -25,6 +25,11 @@ module PuppetX
         @work = reached
       end
 
+      # Whether the check begins before the turn, as a class does that has the turn in it. Then it can't come after the work.
+      def early_check?
+        !@first.nil? && after(@first).include?(@turn)
+      end
+
       # The check comes after the turn and its targets, also where the manifest does not say so.
       def order_targets
         put_before_check([@turn, *@targets]) if @first

@@ -22,17 +22,17 @@ module PuppetX
       # Called before the first resource.
       def order(graph)
         graph.vertices.each { |one| @spans[one] = TurnSpan.new(one, graph) if TurnSpan.turn?(one) }
+        @spans.each { |turn, span| refuse(turn) if span.early_check? }
+        sound = @spans.reject { |turn, _| @run.fault(turn) }.values
         # The check of one turn can be the work of another. So each step needs the edges that the one before has added for all turns.
-        @spans.each_value(&:order_targets)
-        @spans.each_value(&:order_work)
-        @spans.each_value(&:limit_work)
+        sound.each(&:order_targets).each(&:order_work).each(&:limit_work)
       end
 
       # Called when everything before the resource is done.
       # @return [TurnNeed, nil] nil: it needs no turn
       def need_of(resource)
         return @needs[resource] if @needs.key?(resource)
-        return if !@spans.key?(resource) || resource.noop? || @run.skipped?(resource)
+        return if !@spans.key?(resource) || resource.noop? || @run.skipped?(resource) || @run.fault(resource)
 
         what = (@spans[resource].targets - [resource.check]).map(&:to_s).join(', ')
         turn = Turn.new(@run, resource[:name], 'at_most' => resource[:at_most], 'what' => what)
@@ -95,6 +95,11 @@ module PuppetX
       end
 
       private
+
+      def refuse(turn)
+        @run.add_fault(turn, "until names #{turn.check.ref}, which begins before this turn, so it cannot check the restart: " \
+                             "name a resource that can come after it, such as Exec['healthy']")
+      end
 
       def turns_of(resource)
         @spans.select { |_, span| span.work.include?(resource) }.keys
