@@ -438,4 +438,19 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     expect(output).toContain("should be '0700'");
     expect(textOf(await admin.await('nodes/c/run'))).toContain('leaf]/mode: the message may quote');
   });
+
+  test('an ordered class gets its parameters also if its name begins with ::', async () => {
+    const sections = [{ kind: 'class', name: '::shop', parameters: { version: '2' } }];
+    await admin.resolve('nodes/c/orders/r1/shop', { json: { work: { kind: 'apply', sections } } });
+    await admin.declare('nodes/c/orders/r1/shop/result');
+    // Only a Puppet server gets as far in futurestore::orders().
+    const compile = `require "${agents.modules}/futurestore/lib/puppet_x/futurestore/ordered_class"
+      PuppetX::Futurestore::OrderedClass.compile(scope.compiler, "r1/shop/1", nil)`;
+    const { output } = await agents.apply(
+      'c',
+      `inline_template('<% ${compile} %>')
+       class shop ($version = '1') { notify { "version \${version}": } }`,
+    ).ended;
+    expect(output).toContain('Notice: version 2');
+  });
 });

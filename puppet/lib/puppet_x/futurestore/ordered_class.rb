@@ -137,7 +137,8 @@ module PuppetX
         [topscope, scope].each { |one| one.resource.delete(:require) }
         @futurestore_declares = true
         @catalog.tag(TAG)
-        evaluate_classes({ @futurestore_section['name'] => @futurestore_section['parameters'] }, scope, false)
+        # Puppet finds a class also as ::name, but its parameters only without these colons.
+        evaluate_classes({ @futurestore_section['name'].delete_prefix('::') => @futurestore_section['parameters'] }, scope, false)
       end
     end
   end
