@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { resolve as resolvePath } from 'node:path';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, resolve as resolvePath } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { jsonOf, textOf, type Client } from '../../src/client/index.ts';
 import { eventually, ProcessCluster, sleep } from '../support/process-cluster.ts';
@@ -147,5 +147,23 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
       outcome: 'failed',
       cause: 'the new catalog did not compile, so the old one was applied',
     });
+  });
+
+  test('the class of an order leaves the restarts alone that are due in the ordinary catalog', async () => {
+    const file = agents.path(db, 'var', 'state', 'futurestore_restarts.json');
+    const due = { 'Service[mysql]': { from: 'File[/etc/my.cnf]', since: new Date().toISOString() } };
+    const left = (): unknown => JSON.parse(readFileSync(file, 'utf8'));
+    const manifest = `futurestore_value { 'nodes/${db}/out/ordered': value => 'x' }`;
+    const catalog = JSON.parse(readFileSync(await agents.compile(db, manifest), 'utf8')) as object;
+    server.setCatalog(db, JSON.stringify({ ...catalog, tags: ['futurestore_order'] }));
+    mkdirSync(dirname(file), { recursive: true });
+    writeFileSync(file, JSON.stringify(due));
+
+    const served = await agents.runServed(db, { env: { FUTURESTORE_CLASS: 'r1/step/1' } }).ended;
+    expect([served.code, left()], served.output).toEqual([2, due]);
+    const applied = await agents.apply(db, manifest, { env: { FUTURESTORE_RUN: 'r2' } }).ended;
+    expect([applied.code, left()], applied.output).toEqual([0, due]);
+    await agents.runServed(db).ended;
+    expect(left()).toEqual({});
   });
 });

@@ -34,11 +34,17 @@ module PuppetX
         Puppet.info("Futurestore: nobody can choose this node by its classes: #{e.message}#{hint}")
       end
 
+      # Whether this run applies a class or a catalog of an order, and not the node's own catalog.
+      def self.ordered?
+        Puppet.run_mode.agent? ? defined?(OrderedRun) && !OrderedRun::WANTED.nil? : BY_ORDER
+      end
+
       # Not for the class of an order alone, and not for a manifest that somebody tries where an agent has the node's own.
       def self.ordinary?
-        return !BY_ORDER && !File.exist?(Puppet[:classfile]) unless Puppet.run_mode.agent?
+        return false if ordered?
+        return !File.exist?(Puppet[:classfile]) unless Puppet.run_mode.agent?
 
-        !defined?(OrderedRun) || (OrderedRun::WANTED.nil? && !OrderedRun::ONLY_COMPILE)
+        !defined?(OrderedRun) || !OrderedRun::ONLY_COMPILE
       end
       private_class_method :ordinary?
     end

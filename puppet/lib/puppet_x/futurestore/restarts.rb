@@ -3,6 +3,7 @@
 require 'json'
 require 'puppet/util'
 require 'time'
+require_relative 'classes'
 
 module PuppetX
   module Futurestore
@@ -135,12 +136,12 @@ module PuppetX
       end
 
       # A resource that is no longer in the node's catalog needs no restart. A catalog without futures may be another one, which
-      # an administrator applies by hand in between.
+      # an administrator applies by hand in between. That of an order is another one.
       def forget_missing
         return if @due.empty?
 
         present = @run.transaction.relationship_graph.vertices.map { |one| name_of(one) }
-        whole = @run.futures? || Puppet.run_mode.agent?
+        whole = !Classes.ordered? && (@run.futures? || Puppet.run_mode.agent?)
         @due = @due.select { |name, restart| present.include?(name) || !(whole || outdated?(restart)) }
       end
 
