@@ -398,32 +398,31 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
   });
 
   test('a secret that a provider quotes does not get into the store, and what the module itself says does', async () => {
-    await admin.resolve('nodes/b/out/user', secret, { sensitive: true });
-    await admin.resolve('nodes/b/out/stranger', 'stranger');
+    await admin.resolve('nodes/b/out/hidden', `/${secret}/awaited`, { sensitive: true });
+    await admin.resolve('nodes/b/out/nowhere', '/nowhere');
     await admin.resolve('nodes/b/out/level', 'notice');
-    const user = `Sensitive(${awaiting('nodes/b/out/user')})`;
-    const stranger = awaiting('nodes/b/out/stranger');
+    const hidden = `Sensitive(${awaiting('nodes/b/out/hidden')})`;
     const late = `Sensitive(${awaiting('nodes/b/out/never', 'timeout => 0.1')})`;
     const { output } = await agents.apply(
       'c',
       `notify { 'changed': } ~> futurestore_turn { 'quoted': }
-       ~> file { '${work('c', 'quoted')}': ensure => file, owner => ${user} }
+       ~> exec { 'quoted': command => '/bin/true', cwd => ${hidden} }
        -> futurestore_value { 'nodes/c/out/quoted': value => 'x' }
        exec { '/bin/true': cwd => Sensitive('/${secret}') }
        strict { 'literal': word => Sensitive('${secret}'), loglevel => ${awaiting('nodes/b/out/level')} }
-       file { '${work('c', 'open')}': ensure => file, owner => ${stranger} }
+       exec { 'open': command => '/bin/true', cwd => ${awaiting('nodes/b/out/nowhere')} }
        ${file('c', 'late', late)}
        futurestore_value { 'nodes/c/out/false': command => '/bin/false', sensitive => true }`,
     ).ended;
     const outcome = textOf(await admin.await('nodes/c/run'));
     const rejected = await admin.get('nodes/c/out/quoted');
     const kept = await admin.get('nodes/c/turns/quoted/at_work');
-    expect(output).toContain(`Could not find user ${secret}`);
+    expect(output).toContain(`/${secret}/awaited does not exist`);
     for (const text of [outcome, rejected?.rejection?.message, kept?.rejection?.message]) {
       expect(text).not.toContain(secret);
       expect(text).toMatch(/quoted\][^{}]*see the log of the run/);
     }
-    for (const harmless of ['Could not find user stranger', 'nodes/b/out/never', 'ended with exit code 1'])
+    for (const harmless of ['/nowhere does not exist', 'nodes/b/out/never', 'ended with exit code 1'])
       expect(outcome).toContain(harmless);
   });
 
@@ -435,7 +434,7 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
       'c',
       `file { '${work('c', 'tree')}': recurse => true, mode => Sensitive(${awaiting('nodes/b/out/mode')}), noop => true }`,
     ).ended;
-    expect(output).toContain("should be '0700'");
+    expect(output).toMatch(/leaf\]\/mode: .*'0700'/);
     expect(textOf(await admin.await('nodes/c/run'))).toContain('leaf]/mode: the message may quote');
   });
 
