@@ -428,8 +428,10 @@ describe('what is available', () => {
       await relay.post('/v1/available', { alternatives: [['nodes/a']], timeout_ms: 20 });
       return performance.now() - startMs;
     };
+    // The first state of the key would wake the request, too.
+    await relay.post('/v1/available', { alternatives: [['nodes/a']], timeout_ms: 0 });
     // A busy machine gets further tries.
-    await expect.poll(tookMs).toBeLessThan(900);
+    await expect.poll(async () => Math.max(await tookMs(), await tookMs())).toBeLessThan(900);
   });
 
   test('include a followed key whose value the cache had no room for', async () => {
