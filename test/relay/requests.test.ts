@@ -532,11 +532,14 @@ describe('the sockets', () => {
     await expect(site.relay({ socket: path })).rejects.toMatchObject({ code: 'DATA_IN_USE' });
   });
 
-  test('are refused if the system would cut their path short', async () => {
+  test('are refused only if the system would cut their path short', async () => {
     await relay.close();
-    await expect(site.relay({ socket: join(site.directory, 'é'.repeat(54)) })).rejects.toThrow(
-      /has \d+ bytes, and that of a socket can have 107: choose a shorter one/,
+    const longest = join(site.directory, 'a').padEnd(108, 'a');
+    await expect(site.relay({ socket: `${longest.slice(0, -1)}é` })).rejects.toThrow(
+      'has 109 bytes, and that of a socket can have 108: choose a shorter one',
     );
+    await site.relay({ socket: longest });
+    expect(statSync(longest).isSocket()).toBe(true);
   });
 });
 

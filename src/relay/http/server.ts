@@ -25,8 +25,8 @@ const requestMs = 15_000;
 const keepAliveMs = 30_000;
 /** Owner and group may connect. */
 const socketMode = 0o660;
-/** Linux has room for 108, and most programs end a path with a zero. Node.js cuts a longer one short without a word. */
-const pathBytesMax = 107;
+/** Linux has no room for more. Node.js cuts a longer path short without a word. */
+const pathBytesMax = 108;
 
 export class LocalServer {
   readonly #relay: Interface;
