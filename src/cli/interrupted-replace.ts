@@ -2,9 +2,9 @@
  * Finds what an interrupted `member replace` has left: the cluster has the new server in the place of the old one, but the
  * command did not get the answer, and has made no files. Repeated, it must go on, although the old server is no member any more.
  */
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import type { Member, MemberList } from '../protocol/index.ts';
-import { serverDirectoryOf } from './authority/files.ts';
+import { serverDirectoryOf, serverIdsIn } from './authority/files.ts';
 import { findSettings } from './authority/taken-settings.ts';
 
 /** As the server's own server.yaml describes it. Undefined if there is none that does. */
@@ -35,8 +35,7 @@ export const replacedBefore = async (
       !joined && wanted !== 'removed' && !existsSync(serverDirectoryOf(directory, id)),
   );
   if (unfinished.length === 0 || !existsSync(directory)) return undefined;
-  const ids = readdirSync(directory).flatMap((name) => /^server-([0-9]{1,10})$/.exec(name)?.[1] ?? []);
-  for (const id of ids.map(Number).sort((a, b) => b - a)) {
+  for (const id of await serverIdsIn(directory)) {
     if (members.some((member) => member.id === id)) continue;
     const gone = await describedIn(directory, id);
     if (gone === undefined || (who !== String(id) && who !== gone.name)) continue;

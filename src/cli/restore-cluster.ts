@@ -9,7 +9,7 @@ import type { Restored, RestoreOptions } from '../store/index.ts';
 import { canonicalJson } from '../protocol/scopes/index.ts';
 import type { InitializedCluster, InitOptions } from './authority/cluster-directory.ts';
 import { initCluster, readEndpoints } from './authority/cluster-directory.ts';
-import { adminProfileOf, serverDirectoryOf } from './authority/files.ts';
+import { adminProfileOf, serverDirectoryOf, serverIdsIn } from './authority/files.ts';
 import { findSettings } from './authority/taken-settings.ts';
 import { leaveMark } from './data-marks.ts';
 import { admitAdministrator } from './restored-access.ts';
@@ -31,9 +31,8 @@ const takeOver = async (old: string, made: string): Promise<void> => {
 
 /** Agents may know the servers by any name in their certificates, such as a load balancer's. */
 const namesOfServers = async (old: string): Promise<string[]> => {
-  const entries = await readdir(old).catch(() => []);
-  const ids = entries.flatMap((name) => /^server-([0-9]+)$/.exec(name)?.[1] ?? []);
-  const servers = await Promise.all(ids.map((id) => findSettings(old, [Number(id)])));
+  const ids = await serverIdsIn(old).catch(() => []);
+  const servers = await Promise.all(ids.map((id) => findSettings(old, [id])));
   return servers.flatMap((server) => server?.names ?? []);
 };
 

@@ -1,6 +1,6 @@
 /** Reads and writes the files of a cluster's directory. */
 import { existsSync } from 'node:fs';
-import { chmod, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import process from 'node:process';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -53,3 +53,10 @@ export const uselessDirectoryOf = (directory: string, member: number): string | 
   const path = serverDirectoryOf(directory, member);
   return existsSync(path) ? path : undefined;
 };
+
+/** Those that have a directory there, also servers that have left. The highest id comes first: it is the newest. */
+export const serverIdsIn = async (directory: string): Promise<number[]> =>
+  (await readdir(directory))
+    .flatMap((name) => /^server-([1-9][0-9]{0,9})$/.exec(name)?.[1] ?? [])
+    .map(Number)
+    .sort((a, b) => b - a);

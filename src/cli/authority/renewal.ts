@@ -11,7 +11,7 @@ import { certificatesIn } from './certificate-facts.ts';
 import { renewAuthority, renewLeaf } from './certificates.ts';
 import type { Credentials, Renewal } from './certificates.ts';
 import { administratorName } from './cluster-directory.ts';
-import { readClusterFile, serverDirectoryOf, writePrivate, writePublic } from './files.ts';
+import { readClusterFile, serverDirectoryOf, serverIdsIn, writePrivate, writePublic } from './files.ts';
 import { findCredentials } from './inventory.ts';
 import { hasSigned, parseRevocationList, renewRevocationList } from './revocation-lists.ts';
 import { shellWord } from '../output.ts';
@@ -79,9 +79,8 @@ interface ServerFiles {
 
 /** The highest id comes first: a replacement has the name of the old server, whose directory may still be there. */
 const serversIn = async (directory: string): Promise<ServerFiles[]> => {
-  const ids = (await readdir(directory)).flatMap((one) => /^server-([1-9][0-9]*)$/.exec(one)?.[1] ?? []);
   const servers: ServerFiles[] = [];
-  for (const id of ids.map(Number).sort((a, b) => b - a)) {
+  for (const id of await serverIdsIn(directory)) {
     const folder = serverDirectoryOf(directory, id);
     const files = (await readdir(folder))
       .filter((file) => file.endsWith('.pem'))

@@ -280,6 +280,9 @@ export interface NodeCard {
 /** Those on a card if nobody has chosen others. */
 export const usualFacts = ['os.family', 'os.name', 'os.release.major'] as const;
 
+/** A longer value of a fact is left off the card. */
+export const factLengthMax = 256;
+
 /** The first relays did not say it. */
 const firstKinds: readonly string[] = ['apply', 'agent', 'restart', 'update'];
 

@@ -1,5 +1,5 @@
 /** What PuppetDB tells, as its documentation of the query API describes it. Nothing in an answer is taken on trust. */
-import { usualFacts } from '../plans/index.ts';
+import { factLengthMax, usualFacts } from '../plans/index.ts';
 import { PuppetDbError } from './connection.ts';
 
 /** A node that is neither deactivated nor expired. */
@@ -107,9 +107,6 @@ export const agentOf = (row: Row): KnownAgent => ({
   name: row.text('certname'),
   ...(row.optionalText('report_timestamp') !== undefined && { lastReportMs: row.time('report_timestamp') }),
 });
-
-/** As with a relay. */
-const factLengthMax = 256;
 
 /** A node can send anything as a fact. What does not fit a card is left out, so that one node does not stop the bridge for all. */
 export const factsOf = (row: Row): AgentFacts => ({

@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs';
 import process from 'node:process';
 import { promisify } from 'node:util';
 import { sectionOfProfile } from '../../client/index.ts';
-import { usualFacts } from '../../orchestration/plans/index.ts';
+import { factLengthMax, usualFacts } from '../../orchestration/plans/index.ts';
 import { Bell } from '../bell.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import type { RelayLogger } from '../uplink.ts';
@@ -18,7 +18,6 @@ type Facts = Readonly<Record<string, string>>;
 
 /** All nodes' facts are read whenever somebody chooses nodes, so there must be few. */
 const factsMax = 32;
-const valueLengthMax = 256;
 
 /** From `facts` in the profile. Throws CONFIGURATION_INVALID with all problems at once. */
 export const readFactNames = (profile: string): readonly string[] => {
@@ -142,7 +141,7 @@ export class NodeFacts {
     if (missing.length > 0)
       this.#options.logger.warn(
         { facts: missing },
-        `this node has no such facts, or they are no single values of at most ${valueLengthMax} characters`,
+        `this node has no such facts, or they are no single values of at most ${factLengthMax} characters`,
       );
     if (this.#set({ ...told, ...readSystemFacts() }) && this.#others.length > 0)
       this.#options.state.put(recordName, told);
@@ -181,6 +180,6 @@ const factsIn = (json: unknown): Facts =>
   Object.fromEntries(
     Object.entries(typeof json === 'object' && json !== null ? json : {}).flatMap(([name, value]) => {
       const text = ['string', 'number', 'boolean'].includes(typeof value) ? String(value) : '';
-      return text === '' || text.length > valueLengthMax ? [] : [[name, text]];
+      return text === '' || text.length > factLengthMax ? [] : [[name, text]];
     }),
   );
