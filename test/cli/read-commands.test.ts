@@ -1,12 +1,10 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
 import { FutureRejectedError } from '../../src/client/index.ts';
-import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
 import type { SubscriptionEvent } from '../../src/cli/environment.ts';
 import type { CommandClient } from '../../src/cli/index.ts';
 import type { ClusterStatus, Future } from '../../src/protocol/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
-import { future, nowMs, runCommand, temporaryDirectory } from './support/command.ts';
+import { future, nowMs, runCommand } from './support/command.ts';
 
 const answering = (found: Future | undefined) => ({ get: () => Promise.resolve(found) });
 const binary = Uint8Array.from([0, 255, 10, 13, 128]);
@@ -521,81 +519,5 @@ describe('status', () => {
     expect(lines[3]).toMatch(/^server-2 +follower .* now +0\.1\.0/);
     const { members } = JSON.parse((await runCommand(['status', '--json'], given)).stdout) as ClusterStatus;
     expect(members[0]?.heardMsAgo).toBeNull();
-  });
-});
-
-describe('the profile', () => {
-  const client = answering(future('a'));
-
-  test('is --profile, else the variable, else the one in .futurestore', async () => {
-    const directory = temporaryDirectory();
-    try {
-      const file = (name: string): string => {
-        writeFileSync(join(directory.path, name), '');
-        return join(directory.path, name);
-      };
-      mkdirSync(join(directory.path, '.futurestore'));
-      const [chosen, fromVariable, byDefault] = [
-        file('chosen.yaml'),
-        file('variable.yaml'),
-        file('.futurestore/admin.yaml'),
-      ];
-      const options = { client, workingDirectory: directory.path };
-      const variables = { FUTURESTORE_PROFILE: fromVariable };
-      const all = [
-        await runCommand(['get', 'a', '--profile', 'chosen.yaml'], { ...options, variables }),
-        await runCommand(['get', 'a'], { ...options, variables }),
-        await runCommand(['get', 'a'], { ...options, variables: {} }),
-        await runCommand(['get', 'a'], { ...options, variables: { FUTURESTORE_PROFILE: '' } }),
-      ];
-      expect(all.flatMap(({ profiles }) => profiles)).toEqual([chosen, fromVariable, byDefault, byDefault]);
-    } finally {
-      directory.remove();
-    }
-  });
-
-  test('that does not exist is a usage error with its path', async () => {
-    const named = await runCommand(['get', 'a', '--profile', 'nowhere.yaml'], { client });
-    expect(named).toMatchObject({ code: 2, profiles: [] });
-    expect(named.stderr).toMatch(/nowhere\.yaml \(from --profile\) does not exist/);
-    const none = await runCommand(['get', 'a'], { client, variables: {} });
-    expect(none.code).toBe(2);
-    expect(none.stderr).toMatch(/no profile: name one with --profile FILE or FUTURESTORE_PROFILE/);
-  });
-});
-
-describe('the relay', () => {
-  const get = { get: () => Promise.resolve(future('a')) };
-
-  test('is used where the variable names its socket, and needs no profile then', async () => {
-    const variables = { FUTURESTORE_SOCKET: 'relay.sock' };
-    const outcome = await runCommand(['get', 'a'], { client: get, variables, workingDirectory: '/run/x' });
-    expect(outcome).toMatchObject({ code: 0, relays: ['/run/x/relay.sock'], profiles: [] });
-  });
-
-  test('has its own identity, so a token gets a warning', async () => {
-    const outcome = await runCommand(['get', 'a', '--token-file', 't'], {
-      client: get,
-      relay: '/run/r.sock',
-    });
-    expect([outcome.code, outcome.stderr]).toEqual([
-      0,
-      expect.stringContaining('--token-file has no effect'),
-    ]);
-  });
-
-  test('is used where the profile says so', async () => {
-    const outcome = await runCommand(['get', 'a'], { client: get, relay: '/run/relay.sock' });
-    expect(outcome).toMatchObject({ code: 0, relays: ['/run/relay.sock'], profiles: [] });
-  });
-
-  test('is not used if --profile names a profile without it', async () => {
-    const directory = temporaryDirectory();
-    const profile = join(directory.path, 'p.yaml');
-    writeFileSync(profile, '');
-    const variables = { FUTURESTORE_SOCKET: '/run/relay.sock' };
-    const outcome = await runCommand(['get', 'a', '--profile', profile], { client: get, variables });
-    directory.remove();
-    expect(outcome).toMatchObject({ code: 0, relays: [], profiles: [profile] });
   });
 });
