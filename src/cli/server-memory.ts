@@ -51,7 +51,8 @@ const mebibyte = 1024 * 1024;
 const noticedBytes = 80 * mebibyte;
 /** Stored bytes may grow by this much, or by half if that is more, before garbage is collected. */
 const growthBytesMin = 128 * mebibyte;
-const checkMs = 500;
+/** Memory grows unseen between two looks: by 50 MB if 200 MB of values are written each second. */
+const checkMs = 250;
 /** Less new memory than this is not worth a look, which takes as long as a few heartbeats. */
 const lookedAtBytesMin = 16 * mebibyte;
 
