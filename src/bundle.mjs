@@ -38,6 +38,7 @@ const groups = [
   { name: 'profile', test: /\/src\/client\/profile\.ts$/ },
   // Servers need these, but not the client.
   { name: 'messages', test: /\/src\/protocol\/(protobuf-codec|waiting\/(record|turns))\.ts$/ },
+  { name: 'websockets', test: /\/node_modules\/ws\// },
   // What seals values is loaded only with a sealed value.
   { name: 'client', test: /\/src\/client\/(?!seal)/ },
   { name: 'command', test: /\/src\/cli\/(program|command-options|output|member-changes)\.ts$/ },
@@ -91,7 +92,7 @@ const plainNodeModules = {
   renderChunk: (code) =>
     code
       .replace(
-        /^import (?:(\w+|\{.*?\}|\* as \w+)(?:, (\{.*?\}))? from )?"(node:[\w/]+)";$/gm,
+        /^import (?:([\w$]+|\{.*?\}|\* as [\w$]+)(?:, (\{.*?\}))? from )?"(node:[\w/]+)";$/gm,
         (_, first = '', second = '', name) =>
           first === ''
             ? `${nodeModule(name)};`

@@ -63,11 +63,11 @@ export {
   retryAfterSeconds,
 } from './retry-after.ts';
 export { readPem, readPemText, type PemKind } from './pem-files.ts';
-export { decodeTextFile, encodingProblem, readTokenText } from './text-files.ts';
+export { decodeTextFile, encodingProblem, placeOfPath, readTokenText } from './text-files.ts';
 /** @internal */
 export { openAwaitFromMessage, openAwaitToMessage } from './wait-messages.ts';
 export { UnidentifiedSockets } from './unidentified-sockets.ts';
-export { parseYaml, placeOfPath, YamlError, type YamlFile } from './yaml-files.ts';
+export { parseYaml, YamlError, type YamlFile } from './yaml-files.ts';
 export { helloProblem, isPlaceAmongWaits, operationProblem, requestProblem } from './request-checks.ts';
 export { denied, writeRefusal, type Refusal } from './write-permissions.ts';
 export { parseSize } from './scopes/index.ts';

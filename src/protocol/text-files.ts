@@ -63,3 +63,10 @@ export const readTokenText = (bytes: Uint8Array): string => {
   if (bare.startsWith('{')) throw new Error('has JSON, where only the token (JWT) itself belongs');
   throw new Error('has no token (JWT): that is three parts with dots between them');
 };
+
+/** The place of a setting in such a file, as in `cluster.members[1].name`. */
+export const placeOfPath = (path: readonly (string | number)[]): string =>
+  path.reduce<string>((place, step) => {
+    if (typeof step === 'number') return `${place}[${step}]`;
+    return place === '' ? step : `${place}.${step}`;
+  }, '');

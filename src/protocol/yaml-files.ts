@@ -1,6 +1,7 @@
 /** YAML files that people write: one reader for all of them, which finds what an editor, a chat or a web page has changed. */
 import { isAlias, isCollection, isMap, isPair, isScalar, LineCounter, parseDocument, visit } from 'yaml';
 import type { Document, Node, YAMLError } from 'yaml';
+import { placeOfPath } from './text-files.ts';
 
 /** Larger than any real one. A wrong path could name a huge file. */
 const charactersMax = 1024 * 1024;
@@ -27,13 +28,6 @@ export class YamlError extends Error {
     this.problems = problems;
   }
 }
-
-/** The place of a setting, such as `cluster.members[1].name`. */
-export const placeOfPath = (path: readonly (string | number)[]): string =>
-  path.reduce<string>((place, step) => {
-    if (typeof step === 'number') return `${place}[${step}]`;
-    return place === '' ? step : `${place}.${step}`;
-  }, '');
 
 /**
  * YAML that was copied from a page or a chat. Other kinds of spaces become plain ones, and a Markdown fence around the whole

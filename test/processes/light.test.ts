@@ -12,11 +12,11 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-/** `use` gets a directory for NODE_V8_COVERAGE, where Node.js writes which scripts it has run. */
+/** The files of each thread. `use` gets a directory for NODE_V8_COVERAGE, where Node.js writes which scripts it has run. */
 const filesLoaded = async (
   name: string,
   use: (directory: string) => Promise<void>,
-): Promise<readonly string[]> => {
+): Promise<readonly (readonly string[])[]> => {
   const directory = cluster.path(`loaded-by-${name}`);
   mkdirSync(directory);
   await use(directory);
@@ -26,13 +26,13 @@ const filesLoaded = async (
     };
     return result.map(({ url }) => url).filter((url) => url.startsWith('file:'));
   };
-  const urls = [...new Set(readdirSync(directory).flatMap(urlsIn))];
-  expect(urls.length).toBeGreaterThan(3);
-  return urls;
+  const threads = readdirSync(directory).map(urlsIn);
+  expect(threads.flat().length).toBeGreaterThan(3);
+  return threads;
 };
 
 test('a server loads few files', async () => {
-  const loaded = await filesLoaded('server', async (directory) => {
+  const threads = await filesLoaded('server', async (directory) => {
     await cluster.signal(1, 'SIGTERM');
     cluster.startServer(1, { prefix: ['env', `NODE_V8_COVERAGE=${directory}`] });
     await cluster.ready();
@@ -40,21 +40,32 @@ test('a server loads few files', async () => {
   });
   cluster.startServer(1);
   await cluster.ready();
+  const loaded = [...new Set(threads.flat())];
   expect(loaded.length).toBeLessThanOrEqual(100);
-  expect(loaded).toContainEqual(expect.stringContaining('/gateway-thread.js'));
+  const gateway = threads.find((urls) => urls.some((url) => url.endsWith('/gateway-thread.js')));
+  // The profile comes with the parser for YAML.
+  expect(gateway?.filter((url) => /\/chunks\/(client|profile)-[\w-]{8}\.js$/.test(url))).toEqual([]);
   // The library for certificates is the largest file, and only for revocation lists.
   expect(loaded.filter((url) => url.includes('/x509'))).toEqual([]);
 });
 
 test('get loads few files', async () => {
   await (await cluster.connect()).resolve('a/key', 'value');
-  const loaded = await filesLoaded('get', async (directory) => {
+  const threads = await filesLoaded('get', async (directory) => {
     const got = await run(['get', 'a/key', '--profile', cluster.path('admin.yaml')], {
       env: { NODE_V8_COVERAGE: directory },
     });
     expect(got).toMatchObject({ code: 0, stdout: 'value' });
   });
-  expect(loaded.length).toBeLessThanOrEqual(12);
+  expect(threads.flat().length).toBeLessThanOrEqual(12);
+});
+
+test('no file imports a module of Node.js, which takes longer than asking for it', () => {
+  const chunks = new URL('../../dist/chunks/', import.meta.url);
+  const imports = readdirSync(chunks).flatMap(
+    (file) => readFileSync(new URL(file, chunks), 'utf8').match(/^import .*"node:.*/gm) ?? [],
+  );
+  expect(imports).toEqual([]);
 });
 
 describe('a relay at rest, after orders and thousands of requests', () => {

@@ -14,7 +14,7 @@ import {
 } from '../../../protocol/scopes/index.ts';
 import type { GatewayEvent } from '../../server/index.ts';
 import { Realms, type Identity } from '../identity/identity.ts';
-import { checkPolicyDocument } from './policy-file.ts';
+import { checkPolicyDocument } from './policy-form.ts';
 
 type AccessEvent = Extract<GatewayEvent, { readonly kind: 'access' }>;
 

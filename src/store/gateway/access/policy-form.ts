@@ -1,0 +1,127 @@
+/** The form of a policy document, whether it comes from a file or from an administrator's request. */
+import * as v from 'valibot';
+import { FuturestoreError, nearestName, placeOfPath } from '../../../protocol/index.ts';
+import type { YamlFile } from '../../../protocol/index.ts';
+import { problemsText, tlsIdentities, type PolicyDocument } from '../../../protocol/scopes/index.ts';
+
+const text = v.pipe(v.string(), v.nonEmpty('must not be empty'));
+const names = v.array(text);
+
+const tlsSchema = v.strictObject({
+  issuer: text,
+  identity: v.picklist(tlsIdentities),
+  crl: v.exactOptional(text),
+});
+
+/**
+ * EdDSA by its newer name (RFC 9864). Servers of the first release know only the older one, and all servers must judge
+ * applied policies alike.
+ */
+const algorithm = v.pipe(
+  text,
+  v.transform((name) => (name === 'Ed25519' ? 'EdDSA' : name)),
+);
+
+const jwtSchema = v.strictObject({
+  issuer: text,
+  audience: text,
+  algorithms: v.array(algorithm),
+  keys: text,
+  identity: text,
+});
+
+const realmSchema = v.strictObject({
+  tls: v.exactOptional(tlsSchema),
+  jwt: v.exactOptional(jwtSchema),
+  vars: v.exactOptional(v.record(v.string(), text)),
+});
+
+const limitSchema = v.strictObject({
+  pending: v.exactOptional(v.number()),
+  keys: v.exactOptional(v.number()),
+  subscriptions: v.exactOptional(v.number()),
+  requests_in_flight: v.exactOptional(v.number()),
+  requests_per_second: v.exactOptional(v.number()),
+  stored: v.exactOptional(text),
+  connections: v.exactOptional(v.number()),
+});
+
+const ruleSchema = v.strictObject({
+  allow: v.exactOptional(names),
+  deny: v.exactOptional(names),
+  limit: v.exactOptional(limitSchema),
+  on: v.exactOptional(v.union([text, names], 'must be a pattern or a list of patterns')),
+  value_max: v.exactOptional(text),
+  ttl_max: v.exactOptional(text),
+});
+
+const bindingSchema = v.strictObject({
+  realm: v.exactOptional(text),
+  principal: v.exactOptional(text),
+  where: v.exactOptional(v.record(v.string(), text)),
+  policies: names,
+});
+
+const documentSchema = v.strictObject({
+  realms: v.record(v.string(), realmSchema),
+  policies: v.record(v.string(), v.array(ruleSchema)),
+  bindings: v.array(bindingSchema),
+});
+
+/** All settings of a policy file, to suggest the right one for a wrong name. */
+const knownNames = [
+  documentSchema,
+  realmSchema,
+  tlsSchema,
+  jwtSchema,
+  ruleSchema,
+  limitSchema,
+  bindingSchema,
+].flatMap((schema) => Object.keys(schema.entries));
+
+/** Checks the form of a policy document. Throws CONFIGURATION_INVALID, with the place of every problem. */
+export function checkPolicyDocument(
+  data: unknown,
+  name: string,
+  located: YamlFile['located'] = (place) => place,
+): PolicyDocument {
+  const checked = v.safeParse(documentSchema, data);
+  if (checked.success) return checked.output;
+  throw invalidPolicyFile(
+    name,
+    checked.issues.map((issue) => describeIssue(issue, located)),
+  );
+}
+
+export function invalidPolicyFile(fileName: string, problems: readonly string[]): FuturestoreError {
+  return new FuturestoreError(
+    'CONFIGURATION_INVALID',
+    `The policy file ${fileName} is not valid: ${problemsText(problems)}`,
+  );
+}
+
+function describeIssue(issue: v.BaseIssue<unknown>, located: YamlFile['located']): string {
+  const steps = issue.path ?? [];
+  const place = located(placeOfPath(steps.map(({ key }) => (typeof key === 'number' ? key : String(key)))));
+  const last = steps.at(-1)?.key;
+  const name = typeof last === 'string' ? last : '';
+  if (issue.type !== 'strict_object') return `${place}: ${describeValue(issue)}`;
+  if (issue.expected === 'never') {
+    const nearest = nearestName(name, knownNames);
+    const suggestion = nearest === undefined ? '' : `; did you mean '${nearest}'?`;
+    return `${place}: there is no setting '${name}'${suggestion}`;
+  }
+  if (issue.received === 'undefined') return `${place}: is missing`;
+  return `${place === '' ? 'the file' : place}: must be a mapping, not ${issue.received}`;
+}
+
+function describeValue(issue: v.BaseIssue<unknown>): string {
+  const expected: Readonly<Record<string, string>> = {
+    string: 'a text',
+    number: 'a number',
+    Array: 'a list',
+    Object: 'a mapping',
+  };
+  if (issue.type === 'non_empty' || issue.type === 'union') return issue.message;
+  return `must be ${expected[issue.expected ?? ''] ?? issue.expected ?? 'something else'}, not ${issue.received}`;
+}
