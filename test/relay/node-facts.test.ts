@@ -85,13 +85,20 @@ describe.skipIf(!puppetVersion)('a relay', () => {
     // The first one also names what is no single value, what is not there, and what fails.
     const first = await site.relay(node.with({ facts: [...names, 'os', 'nothing', 'broken'] }));
     await expect.poll(() => cards.at(-1)?.facts).toEqual(facts);
+    // Facter does not say which fact has failed.
+    expect(cards.at(-1)?.lacks).toBeUndefined();
     await first.close();
+
+    const working = node.with({ facts: [...names, 'os', 'nothing'] });
+    const second = await site.relay(working);
+    await expect.poll(() => cards.at(-1)?.lacks).toEqual(['nothing']);
+    await second.close();
     const before = cards.length;
 
-    const second = await site.relay(node.with({ facts: names }));
+    const third = await site.relay(working);
     await expect.poll(() => cards.length).toBe(before + 1);
-    expect(cards.at(-1)?.facts).toEqual(facts);
-    await second.close();
+    expect(cards.at(-1)).toMatchObject({ facts, lacks: ['nothing'] });
+    await third.close();
     expect(cards).toHaveLength(before + 1);
     await client.close();
     await following;

@@ -264,6 +264,8 @@ export interface NodeCard {
   readonly variables: Readonly<Record<string, string>>;
   /** What Facter calls `os.family`, for example: those that the profile of the relay names. Absent: the relay is older, or tells none. */
   readonly facts?: Readonly<Record<string, string>>;
+  /** Facts that the profile names, and that the node is known not to have. */
+  readonly lacks?: readonly string[];
   /** Changes with each start of the relay. */
   readonly start: string;
   /** How long the servers keep the session of the relay without a connection. Absent: the relay is older. */

@@ -9,11 +9,13 @@ import process from 'node:process';
 import { promisify } from 'node:util';
 import { sectionOfProfile } from '../../client/index.ts';
 import { factLengthMax, usualFacts } from '../../orchestration/plans/index.ts';
+import type { NodeCard } from '../../orchestration/plans/index.ts';
 import { Bell } from '../bell.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import type { RelayLogger } from '../uplink.ts';
 import { puppetPath } from './puppet-settings.ts';
 
+/** An empty text: the node has no such fact. */
 type Facts = Readonly<Record<string, string>>;
 
 /** All nodes' facts are read whenever somebody chooses nodes, so there must be few. */
@@ -75,7 +77,8 @@ const capitalised = (text: string): string => `${text.slice(0, 1).toUpperCase()}
 
 const readSystemFacts = (): Facts => {
   try {
-    return systemFacts(readFileSync('/etc/os-release', 'utf8'));
+    // Arch Linux has no releases.
+    return { 'os.release.major': '', ...systemFacts(readFileSync('/etc/os-release', 'utf8')) };
   } catch {
     return {};
   }
@@ -93,7 +96,7 @@ const facterTimeoutMs = 60_000;
 const dayMs = 24 * 3600 * 1000;
 
 export class NodeFacts {
-  /** Rings when `values` are others than before. */
+  /** Rings when `onCard` changes. */
   readonly changed = new Bell();
   readonly #options: NodeFactsOptions;
   readonly #others: readonly string[];
@@ -105,8 +108,11 @@ export class NodeFacts {
     this.#others = options.facts.filter((name) => !usualFacts.some((usual) => usual === name));
   }
 
-  get values(): Facts {
-    return this.#values;
+  get onCard(): Pick<NodeCard, 'facts' | 'lacks'> {
+    const all = Object.entries(this.#values);
+    const lacks = all.filter(([, value]) => value === '').map(([name]) => name);
+    const facts = Object.fromEntries(all.filter(([, value]) => value !== ''));
+    return { facts, ...(lacks.length > 0 && { lacks }) };
   }
 
   /**
@@ -136,8 +142,8 @@ export class NodeFacts {
   }
 
   async #ask(signal: AbortSignal): Promise<void> {
-    const told = this.#others.length === 0 ? {} : factsIn(await askFacter(this.#others, signal));
-    const missing = this.#others.filter((name) => told[name] === undefined);
+    const told = this.#others.length === 0 ? {} : await askFacter(this.#others, signal);
+    const missing = this.#others.filter((name) => (told[name] ?? '') === '');
     if (missing.length > 0)
       this.#options.logger.warn(
         { facts: missing },
@@ -162,24 +168,29 @@ export class NodeFacts {
 }
 
 /** With the site's own facts, which come with Puppet's plugins. */
-const askFacter = async (names: readonly string[], signal: AbortSignal): Promise<unknown> => {
+const askFacter = async (names: readonly string[], signal: AbortSignal): Promise<Facts> => {
   const options = { signal, timeout: facterTimeoutMs, env: { ...process.env, PATH: puppetPath() } };
+  let hasFailed = false;
   const { stdout } = await promisify(execFile)('facter', ['--json', '--puppet', ...names], options).catch(
     (error: ExecFileException & { readonly stdout?: string }) => {
       // If one fact fails, Facter still tells the others.
-      if (error.code === 1 && error.stdout !== undefined) return { stdout: error.stdout };
-      throw error;
+      if (error.code !== 1 || error.stdout === undefined) throw error;
+      hasFailed = true;
+      return { stdout: error.stdout };
     },
   );
   // With --puppet, its warnings and errors come before the answer.
-  return JSON.parse(stdout.slice(Math.max(0, stdout.search(/^\{/m)))) as unknown;
+  const told = factsIn(JSON.parse(stdout.slice(Math.max(0, stdout.search(/^\{/m)))));
+  // A fact that has failed looks like one that the node does not have.
+  return Object.fromEntries(Object.entries(told).filter(([, value]) => value !== '' || !hasFailed));
 };
 
 /** Only single values: a person has to type them. */
 const factsIn = (json: unknown): Facts =>
   Object.fromEntries(
     Object.entries(typeof json === 'object' && json !== null ? json : {}).flatMap(([name, value]) => {
-      const text = ['string', 'number', 'boolean'].includes(typeof value) ? String(value) : '';
-      return text === '' || text.length > factLengthMax ? [] : [[name, text]];
+      if (typeof value === 'object' && value !== null) return [];
+      const text = String(value ?? '');
+      return text.length > factLengthMax ? [] : [[name, text]];
     }),
   );

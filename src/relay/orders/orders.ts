@@ -109,7 +109,7 @@ export class Orders {
       ...(catalogKey !== undefined && { catalogKey }),
     };
     const facts = this.#facts;
-    const card = (): Omit<NodeCard, 'variables'> => ({ ...about, facts: facts.values });
+    const card = (): Omit<NodeCard, 'variables'> => ({ ...about, ...facts.onCard });
     const write = (operation: Operation): ReturnType<Results['write']> =>
       this.#relay.results.write(operation);
     await keepCard(uplink, write, card, signal, { news: [facts.changed] });

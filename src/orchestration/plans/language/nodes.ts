@@ -59,9 +59,9 @@ const matcher = (pattern: string): ((text: string) => boolean) => {
 const ownValue = (values: Readonly<Record<string, string>> | undefined, name: string): string | undefined =>
   values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
 
-/** The card of a node without a relay has only a few of its facts. So it may well have one that is not there. */
+/** A card has only a few of the node's facts. So the node may well have one that is not there. */
 const hasTold = ({ card }: KnownNode, fact: string): boolean =>
-  card?.facts !== undefined && (card.ownSchedule === undefined || ownValue(card.facts, fact) !== undefined);
+  ownValue(card?.facts, fact) !== undefined || card?.lacks?.includes(fact) === true;
 
 const factPrefix = 'facts.';
 type Names = ReadonlySet<string>;

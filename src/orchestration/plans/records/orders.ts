@@ -304,6 +304,7 @@ function cardOf(place: string, json: Json): NodeCard {
     ...(fields.optional('classes', textOf) === 'server' && { classes: 'server' }),
     variables: fields.get('variables', recordOf(textOf)),
     ...fields.given('facts', recordOf(textOf)),
+    ...fields.given('lacks', listOf(textOf)),
     start: fields.get('start', textOf),
     ...fields.given('sessionGraceMs', integerFrom(0)),
     ...fields.given('catalogKey', recordOf(textOf)),

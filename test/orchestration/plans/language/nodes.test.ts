@@ -198,24 +198,20 @@ test('if not leaves nobody, the mistake names the nodes that have not told', () 
   ]);
 });
 
-test('not does not guess a fact of a node without a relay, whose card has only a few', () => {
-  const card = {
-    version: '1',
-    takes: ['agent'],
-    variables: {},
-    start: 's',
-    facts: debian,
-    ownSchedule: {},
-  } as const;
+test('not does not guess a fact that a card does not have, unless it says that the node lacks it', () => {
+  const relay = { version: '1', takes: ['agent'], variables: {}, start: 's' } as const;
+  const card = { ...relay, facts: debian, ownSchedule: {} };
   const all = [
     node('web1', {}, { ...redHat, site: 'oslo' }),
-    node('web2', {}, redHat),
+    { name: 'web2', card: { ...relay, facts: redHat, lacks: ['site'] } },
+    // Its profile does not name the fact yet.
+    node('web3', {}, redHat),
     { name: 'plain', card },
   ];
   expect(selectNodes('facts.site!=oslo', all)).toEqual({
     ok: true,
     nodes: ['web2'],
-    warning: expect.stringMatching(/: plain$/) as string,
+    warning: expect.stringMatching(/: web3, plain$/) as string,
   });
   expect(selectNodes('facts.os.family!=RedHat', all)).toEqual({ ok: true, nodes: ['plain'] });
 });
