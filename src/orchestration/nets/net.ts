@@ -51,3 +51,13 @@ export const tokensMax = 2 ** 30 - 1;
 export class NetError extends Error {
   override readonly name = 'NetError';
 }
+
+/** The most that a marking can count in one place. */
+export const countedTokensMax = 2 ** 31 - 1;
+
+/** A 32-bit count would begin again at its lowest value, and whatever followed from it would be wrong. */
+export class TooManyTokens extends NetError {
+  constructor() {
+    super(`a place would get more than ${countedTokensMax} tokens, which cannot be counted`);
+  }
+}

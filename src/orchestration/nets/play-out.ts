@@ -1,7 +1,7 @@
 /** The token game from the beginning to the end of a run, for somebody who chooses. */
 import { transitionsByPlace } from './incidence.ts';
 import type { Incidence, TransitionsByPlace } from './incidence.ts';
-import { enabledTransitions, fire, isEnabled } from './token-game.ts';
+import { enabledTransitions, fireExactly, isEnabled } from './token-game.ts';
 import type { Marking } from './token-game.ts';
 
 /** After the transition has fired: only those that need one of its places can have changed. */
@@ -34,7 +34,7 @@ export const playOut = (
   const enabled = new Set(enabledTransitions(net, marking));
   const trace: number[] = [];
   for (let next = choose(enabled); next !== undefined; next = choose(enabled)) {
-    fire(net, marking, next);
+    fireExactly(net, marking, next);
     trace.push(next);
     updateEnabled(net, marking, next, consumers, enabled);
   }

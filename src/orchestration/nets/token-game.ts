@@ -1,5 +1,6 @@
 /** The token game: which transitions are enabled in a marking, and what firing one makes of it. */
 import type { Arcs, Incidence } from './incidence.ts';
+import { countedTokensMax, TooManyTokens } from './net.ts';
 
 /** Tokens by place. */
 export type Marking = Int32Array;
@@ -34,9 +35,23 @@ export const enabledTransitions = (net: Incidence, marking: Marking): number[] =
   return enabled.filter((transition) => priorities[transition] === highest);
 };
 
+const hasRoom = (marking: Marking, { start, place, weight }: Arcs, transition: number): boolean => {
+  for (let at = start[transition] ?? 0; at < (start[transition + 1] ?? 0); at += 1) {
+    if ((marking[place[at] ?? 0] ?? 0) + (weight[at] ?? 0) > countedTokensMax) return false;
+  }
+  return true;
+};
+
 /** Changes the marking. The transition must be enabled. */
 export const fire = (net: Incidence, marking: Marking, transition: number): void => {
   add(marking, net.inputs, transition, -1);
+  add(marking, net.outputs, transition, 1);
+};
+
+/** `fire` for proofs: throws TooManyTokens where a count would overflow. The marking is of no use after that. */
+export const fireExactly = (net: Incidence, marking: Marking, transition: number): void => {
+  add(marking, net.inputs, transition, -1);
+  if (!hasRoom(marking, net.outputs, transition)) throw new TooManyTokens();
   add(marking, net.outputs, transition, 1);
 };
 
@@ -54,7 +69,7 @@ export const replay = (
   const marking = net.initial.slice();
   for (const [step, transition] of trace.entries()) {
     if (!isEnabled(net, marking, transition)) return { stuckAt: step, marking };
-    fire(net, marking, transition);
+    fireExactly(net, marking, transition);
   }
   return { marking };
 };

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { reduced } from '../../../src/orchestration/nets/analysis/reduction.ts';
 import {
   check,
   enabledTransitions,
@@ -156,5 +157,46 @@ describe('a workflow with many choices', () => {
       deadTransitions: [],
       isSound: true,
     });
+  });
+});
+
+describe('a net with more tokens than 32 bits count', () => {
+  /** Eight steps in a row put 2^32 tokens and one more on place 2. The last step takes only one of them. */
+  const steps = Array.from({ length: 8 }, (_, step): TransitionArcs => ({
+    inputs: [[step === 0 ? 0 : 2 + step, 1]],
+    outputs: [
+      [3 + step, 1],
+      [2, 2 ** 29 + (step === 7 ? 1 : 0)],
+    ],
+  }));
+  const last: TransitionArcs = {
+    inputs: [
+      [10, 1],
+      [2, 1],
+    ],
+    outputs: [[1, 1]],
+  };
+  const initial = Array.from({ length: 11 }, (_, place) => (place === 0 ? 1 : 0));
+
+  test.each([
+    ['without choices', [...steps, last]],
+    ['with a choice', [...steps, last, last]],
+  ])('is not called sound: %s', (_, transitions) => {
+    const { isSound, hasDeadlock } = check(incidenceOf(initial, transitions), options);
+    expect(isSound).not.toBe(true);
+    expect(hasDeadlock).not.toBe(false);
+  });
+
+  test('is not played on with a wrong count', () => {
+    expect(() => replay(incidenceOf(initial, steps), [0, 1, 2, 3])).toThrow(/more than 2147483647 tokens/);
+  });
+
+  test('is not reduced to one with wrong weights', () => {
+    // As one step, the eight would give 2^32 + 1 tokens, and in 32 bits one: too few for the step that could then fire for ever.
+    const forEver: TransitionArcs = {
+      inputs: [[2, 2]],
+      outputs: [[2, 2]],
+    };
+    expect(() => reduced(incidenceOf(initial, [...steps, forEver]))).toThrow(/more than 2147483647 tokens/);
   });
 });

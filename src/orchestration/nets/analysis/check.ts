@@ -4,7 +4,8 @@
  * as far as time and memory allow. An answer is proven, or it is `undefined`.
  */
 import type { Incidence } from '../incidence.ts';
-import { enabledTransitions, fire, replay } from '../token-game.ts';
+import { TooManyTokens } from '../net.ts';
+import { enabledTransitions, fireExactly, replay } from '../token-game.ts';
 import type { Marking } from '../token-game.ts';
 import { onlyRun } from './conflict-free.ts';
 import { searchDeadlock } from './deadlock-search.ts';
@@ -75,6 +76,16 @@ const bitsMax = 31;
 /** A state takes 16 bytes at least. */
 const bytesPerStateMin = 16;
 
+/** A method that comes to a marking which it cannot count has no answer. The others may still find one. */
+const unlessTooManyTokens = <Answer>(method: () => Answer): Answer | undefined => {
+  try {
+    return method();
+  } catch (error) {
+    if (error instanceof TooManyTokens) return undefined;
+    throw error;
+  }
+};
+
 const isEnd = (marking: Marking, workflow: Workflow | undefined): boolean =>
   workflow?.end.every((tokens, place) => tokens === marking[place]) === true;
 
@@ -83,17 +94,13 @@ const finish = (net: Incidence, marking: Marking, trace: number[]): boolean => {
   for (let steps = 0; steps <= 4 * net.transitionCount; steps += 1) {
     const [next] = enabledTransitions(net, marking);
     if (next === undefined) return true;
-    fire(net, marking, next);
+    fireExactly(net, marking, next);
     trace.push(next);
   }
   return false;
 };
 
-/**
- * The trace to some deadlock, by reductions and stubborn sets; false: there is none; undefined: undecided. `end`: a marking
- * that is no deadlock.
- */
-export const findDeadlock = (
+const traceToDeadlock = (
   net: Incidence,
   { memoryBytes, timeUsed }: CheckOptions,
   end?: Marking,
@@ -115,6 +122,16 @@ export const findDeadlock = (
 };
 
 /**
+ * The trace to some deadlock, by reductions and stubborn sets; false: there is none; undefined: undecided. `end`: a marking
+ * that is no deadlock.
+ */
+export const findDeadlock = (
+  net: Incidence,
+  options: CheckOptions,
+  end?: Marking,
+): readonly number[] | false | undefined => unlessTooManyTokens(() => traceToDeadlock(net, options, end));
+
+/**
  * Transitions that are enabled together, each with a place that only itself takes from: any selection of them can fire, and each
  * one leads to another marking. So there are at least 2 to the power of their number.
  */
@@ -131,7 +148,7 @@ const independentAtFirst = (net: Incidence): number => {
     if (places.some((place) => touched[place] === 1)) continue;
     for (const place of places) touched[place] = 1;
     const after = net.initial.slice();
-    fire(net, after, transition);
+    fireExactly(net, after, transition);
     if (after.some((tokens, place) => tokens !== net.initial[place])) count += 1;
   }
   return count;
@@ -185,7 +202,7 @@ const growthOnTheWayTo = (net: Incidence, space: StateSpace, state: number): Tro
   const way: Marking[] = [];
   for (const [step, transition] of trace.entries()) {
     way.push(marking.slice());
-    fire(net, marking, transition);
+    fireExactly(net, marking, transition);
     const repeatsFrom = growsFrom(way, marking);
     if (repeatsFrom >= 0)
       return { kind: 'growth', trace: trace.slice(0, step + 1), repeatsFrom, isShortest: false };
@@ -221,7 +238,7 @@ const findingsOfSpace = (space: StateSpace, workflow: Workflow | undefined): Fin
 
 /** All that one run says of a net without choices. */
 const findingsOfOnlyRun = (net: Incidence, workflow: Workflow | undefined): Findings | undefined => {
-  const run = onlyRun(net);
+  const run = unlessTooManyTokens(() => onlyRun(net));
   if (run === undefined) return undefined;
   const fired = new Uint8Array(net.transitionCount);
   for (const transition of run.trace) fired[transition] = 1;
@@ -248,7 +265,8 @@ const findingsOfEndingRuns = (
   { timeUsed }: CheckOptions,
 ): Findings | undefined => {
   if (workflow === undefined || !alwaysEnds(net)) return undefined;
-  if (firedInRuns(net, () => timeUsed() > 2 * searchShare).includes(0)) return undefined;
+  const fired = unlessTooManyTokens(() => firedInRuns(net, () => timeUsed() > 2 * searchShare));
+  if (fired === undefined || fired.includes(0)) return undefined;
   return {
     states: undefined,
     statesAtLeastLog2: 0,
@@ -306,7 +324,9 @@ export const check = (net: Incidence, options: CheckOptions): Findings => {
   const bounds = placeBounds(net, () => options.timeUsed() > boundsShare);
   const isBounded = run !== undefined || bounds.every((bound) => bound < unknownBound) || undefined;
   const growth =
-    isBounded === undefined ? findGrowth(net, () => options.timeUsed() > searchShare) : undefined;
+    isBounded === undefined
+      ? unlessTooManyTokens(() => findGrowth(net, () => options.timeUsed() > searchShare))
+      : undefined;
   if (growth !== undefined)
     return unboundedFindings({ kind: 'growth', ...growth, isShortest: false }, workflow);
   const deadlock = run === undefined ? findDeadlock(net, options, workflow?.end) : undefined;

@@ -4,7 +4,7 @@
  */
 import { transitionsByPlace } from '../incidence.ts';
 import type { Incidence, TransitionsByPlace } from '../incidence.ts';
-import { fire, isEnabled } from '../token-game.ts';
+import { fireExactly, isEnabled } from '../token-game.ts';
 import type { Marking } from '../token-game.ts';
 
 export interface OnlyRun {
@@ -49,7 +49,7 @@ export const onlyRun = (net: Incidence): OnlyRun | undefined => {
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
     while (isEnabled(net, marking, next)) {
       if (trace.length > stepsMax) return undefined;
-      fire(net, marking, next);
+      fireExactly(net, marking, next);
       trace.push(next);
       const end = net.outputs.start[next + 1] as number;
       for (let at = net.outputs.start[next] as number; at < end; at += 1) {

@@ -4,7 +4,7 @@
  */
 import { transitionsByPlace } from '../incidence.ts';
 import type { Arcs, Incidence } from '../incidence.ts';
-import { fire, isEnabled, unfire } from '../token-game.ts';
+import { fireExactly, isEnabled, unfire } from '../token-game.ts';
 import type { Marking } from '../token-game.ts';
 import { walkIntoDeadlock } from './hasty-walk.ts';
 import { MarkingTable } from './marking-table.ts';
@@ -206,7 +206,7 @@ export const searchDeadlock = (
       if (last !== undefined) unfire(net, marking, last);
       continue;
     }
-    fire(net, marking, transition);
+    fireExactly(net, marking, transition);
     if (!isNew()) {
       unfire(net, marking, transition);
       continue;

@@ -2,7 +2,7 @@
  * Looks for a way in which a net grows without end: a trace that comes to a marking with at least as many tokens everywhere, and
  * more somewhere, than one that it has passed. Whatever happened in between can then happen again and again.
  */
-import { enabledTransitions, fire } from '../token-game.ts';
+import { enabledTransitions, fireExactly } from '../token-game.ts';
 import type { Marking } from '../token-game.ts';
 import type { Incidence } from '../incidence.ts';
 
@@ -72,7 +72,7 @@ export const findGrowth = (net: Incidence, isTimeOver: () => boolean): Growth | 
       continue;
     }
     const marking = step.marking.slice();
-    fire(net, marking, transition);
+    fireExactly(net, marking, transition);
     const name = marking.join();
     if (seen.has(name)) continue;
     seen.add(name);

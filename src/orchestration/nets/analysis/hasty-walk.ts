@@ -3,7 +3,7 @@
  * it fails, but finds the deadlock of 200 dining philosophers in 200 steps where a search would be lost among 2^200 markings.
  */
 import type { Incidence } from '../incidence.ts';
-import { enabledTransitions, fire, isEnabled, unfire } from '../token-game.ts';
+import { enabledTransitions, fireExactly, isEnabled, unfire } from '../token-game.ts';
 import type { Marking } from '../token-game.ts';
 
 /** Each walk prefers other transitions among those that are equally good. */
@@ -38,7 +38,7 @@ const enabledMore = (
 ): number => {
   let more = 0;
   for (const other of affected) if (isEnabled(net, marking, other)) more -= 1;
-  fire(net, marking, transition);
+  fireExactly(net, marking, transition);
   for (const other of affected) if (isEnabled(net, marking, other)) more += 1;
   unfire(net, marking, transition);
   return more;
@@ -69,7 +69,7 @@ export const walkIntoDeadlock = (
         fewest = more;
         best = transition;
       }
-      fire(net, marking, best);
+      fireExactly(net, marking, best);
       trace.push(best);
     }
   }

@@ -10,6 +10,7 @@
  */
 import { incidenceOf, transitionsOf } from '../incidence.ts';
 import type { Incidence } from '../incidence.ts';
+import { countedTokensMax, TooManyTokens } from '../net.ts';
 
 type Weights = Map<number, number>;
 
@@ -192,10 +193,10 @@ class Reduction {
     const kept = [...this.#tokens.keys()].filter((place) => this.#removed[place] !== true);
     const numbers = new Map(kept.map((place, index) => [place, index]));
     const listOf = (weights: Weights) =>
-      [...weights].map(([place, weight]): [number, number] => [numbers.get(place) ?? 0, weight]);
+      [...weights].map(([place, weight]): [number, number] => [numbers.get(place) ?? 0, counted(weight)]);
     return {
       net: incidenceOf(
-        kept.map((place) => this.#tokens[place] ?? 0),
+        kept.map((place) => counted(this.#tokens[place] ?? 0)),
         this.#parts.map(({ inputs, outputs }) => ({ inputs: listOf(inputs), outputs: listOf(outputs) })),
       ),
       steps: this.#parts.map(({ steps }) => steps),
@@ -204,6 +205,12 @@ class Reduction {
     };
   }
 }
+
+/** Merged transitions have the sums of their weights, which a net's arrays may be unable to hold. */
+const counted = (tokens: number): number => {
+  if (tokens > countedTokensMax) throw new TooManyTokens();
+  return tokens;
+};
 
 const isWorthMerging = (producers: readonly Part[], consumers: readonly Part[]): boolean => {
   const merged = producers.length * consumers.length;
