@@ -75,6 +75,16 @@ describe('the same net is read from what each tool writes', () => {
         <arc id="y" source="t" target="q"/></net></pnml>`,
     ],
     [
+      'by hand: numbers without <text>',
+      inNet(`<place id="p"><initialMarking> 2 </initialMarking></place><place id="q"/><transition id="t"/>
+        <arc id="x" source="p" target="t"><inscription>2</inscription></arc><arc id="y" source="t" target="q"/>`),
+    ],
+    [
+      'by hand: a weight as an attribute',
+      inNet(`<place id="p"><initialMarking><text>2</text></initialMarking></place><place id="q"/><transition id="t"/>
+        <arc id="x" source="p" target="t" weight="2"/><arc id="y" source="t" target="q"/>`),
+    ],
+    [
       'TINA: delays without an end',
       inNet(
         `<page id="a"><place id="p"><initialMarking><text>2</text></initialMarking></place><place id="q"/>
@@ -152,6 +162,22 @@ describe('what is no place/transition net is refused, with its line', () => {
       "PIPE's inhibitor arc",
       inNet(`${place}${transition}<arc id="a" source="p" target="t"><type value="inhibitor"/></arc>`),
       /inhibitor/,
+    ],
+    ...[
+      '<type><text>inhibitor</text></type>',
+      '<type text="inhibitor"/>',
+      '<type>inhibitor</type>',
+      '<arctype>inhibitor</arctype>',
+      '<arctype value="inhibitor"/>',
+    ].map((type): [string, string, RegExp] => [
+      `an arc with ${type}`,
+      inNet(`${place}${transition}<arc id="a" source="p" target="t">${type}</arc>`),
+      /line 3: this is an arc of type "inhibitor"/,
+    ]),
+    [
+      'a capacity without <text>',
+      inNet('<place id="p"><capacity>2</capacity></place>'),
+      /line 3: the place p has a capacity/,
     ],
     [
       "ProM's reset arc",

@@ -193,7 +193,7 @@ class PnmlParser {
   }
 
   #openItem(name: string, tag: SaxesTagPlain): void {
-    const { id, ref, source, target, type } = tag.attributes;
+    const { id, ref, source, target, type, weight } = tag.attributes;
     const page = this.#pages.at(-1)?.number ?? 0;
     const { line } = this.#parser;
     if (name === 'page') {
@@ -220,6 +220,7 @@ class PnmlParser {
       const arc: ArcElement = { id: id ?? '', line, page, source, target };
       this.#net?.arcs.push(arc);
       this.#beginItem(arc);
+      if (weight !== undefined) this.#label('inscription', weight);
     } else if (otherArcs[name] !== undefined)
       throw this.#refuse(`this is ${otherArcs[name]}: place/transition nets have none`);
     else if (otherLabels[name] !== undefined) throw this.#refuse(`<${name}>: ${otherLabels[name]}`);
@@ -244,11 +245,11 @@ class PnmlParser {
     const inItem = depth - this.#itemDepth;
     if (inItem === 0) {
       if (otherLabels[name] !== undefined) throw this.#refuse(`<${name}>: ${otherLabels[name]}`);
-      if (name !== 'type') return;
+      if (name !== 'type' && name !== 'arctype') return;
       // Some tools say here what kind of arc it is; a place has a type only where tokens have colours.
       if (this.#item !== undefined && 'kind' in this.#item)
         throw this.#refuse('a place with a type belongs to a high-level net, which has colours');
-      this.#checkArcType(tag.attributes['value'] ?? '');
+      this.#checkArcType(tag.attributes['value'] ?? tag.attributes['text'] ?? '');
     } else if (label === 'delay' && (name === 'cn' || name === 'ci')) this.#checkDelay(name);
     else if (inItem > 1) return;
     else if (name === 'interval') this.#bounds = 0;
@@ -275,6 +276,14 @@ class PnmlParser {
 
   #read(part: string): void {
     if (this.#text !== undefined) this.#text += part;
+    // A label without <text> around its value. If it were passed over, the answers would be about another net.
+    else if (
+      this.#item !== undefined &&
+      this.#open.length === this.#itemDepth + 1 &&
+      this.#skippedBelow === Infinity &&
+      part.trim() !== ''
+    )
+      this.#label(this.#open.at(-1) ?? '', part);
   }
 
   #closed(): void {
@@ -316,7 +325,7 @@ class PnmlParser {
       if (text.trim() === '') return;
       item.weight ??= numberIn(text, line, `the weight of the arc ${item.id}`);
       if (item.weight === 0) throw refusal(line, `the arc ${item.id} has the weight 0: leave it out`);
-    } else if (label === 'arctype') this.#checkArcType(text);
+    } else if (label === 'arctype' || label === 'type') this.#checkArcType(text);
   }
 }
 
