@@ -134,6 +134,16 @@ describe('a large net', () => {
 });
 
 describe('a workflow with many choices', () => {
+  test('all in one marking has its markings counted', () => {
+    const count = 2500;
+    const ways = Array.from({ length: count }, (_, way): TransitionArcs[] => [
+      { inputs: [[0, 1]], outputs: [[way + 2, 1]] },
+      { inputs: [[way + 2, 1]], outputs: [[1, 1]] },
+    ]).flat();
+    const net = incidenceOf([1, 0, ...ways.slice(count).map(() => 0)], ways);
+    expect(check(net, options)).toMatchObject({ states: count + 2, isSound: true });
+  });
+
   /** Each of so many jobs can go well or fail. Then all have ended. */
   const jobs = (count: number): Incidence => {
     const all = Array.from({ length: count }, (_, job) => job);

@@ -111,7 +111,8 @@ export class MarkingTable {
   grow(more: number): void {
     const wanted = this.#count + more;
     if (wanted * this.#width > this.#states.length) this.#growStates(wanted);
-    if (wanted > this.#slots.length * fullShare) this.#growSlots();
+    // One marking can lead to thousands of new ones, and in a full table the search for a free slot has no end.
+    while (wanted > this.#slots.length * fullShare) this.#growSlots();
   }
 
   #growStates(wanted: number): void {
