@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { reduced } from '../../../src/orchestration/nets/analysis/reduction.ts';
+import { StateSpace } from '../../../src/orchestration/nets/analysis/state-space.ts';
 import {
   check,
   enabledTransitions,
@@ -159,6 +160,19 @@ describe('a workflow with many choices', () => {
       ],
     );
   };
+
+  test('is not explored for long after the time is over', () => {
+    const net = jobs(1000);
+    let looks = 0;
+    const space = StateSpace.of(net, {
+      tokensMax: net.initial.map(() => 1),
+      isProven: true,
+      memoryBytes: 2 ** 26,
+      isTimeOver: () => (looks += 1) > 1,
+    });
+    // Each marking leads to a thousand others, so the memory would be full before a few thousand are done.
+    expect(space?.explore()).toEqual({ kind: 'time' });
+  });
 
   test('is proven sound without a look at all 2^40 markings', () => {
     expect(check(jobs(40), { ...options, memoryBytes: 2 ** 22 })).toMatchObject({

@@ -19,7 +19,10 @@ export type Exploration =
   | { readonly kind: 'memory' };
 
 /** Asked once for so many markings, since a clock costs more than a marking. */
-const statesPerLook = 4096;
+const statesPerLookMax = 4096;
+
+/** In a large net it is asked sooner: one marking can cost a copy of all its words for each transition. */
+const wordsPerLook = 2 ** 22;
 
 export interface StateSpaceOptions {
   /** By place: how many tokens its field has to hold. */
@@ -97,6 +100,7 @@ export class StateSpace {
     const { transitions, markings } = this.#moves;
     const { words } = this.#layout;
     const slots = new Int32Array(this.#net.transitionCount);
+    const statesPerLook = Math.min(statesPerLookMax, Math.ceil(wordsPerLook / markings.length));
     const { fired } = this;
     const table = this.#table;
     for (; this.#next < table.count; this.#next += 1) {
