@@ -44,12 +44,23 @@ const fileCommand = (parent: Command, name: string): Command =>
     .argument('<file>', 'a net as PNML, from ePNK, ProM, WoPeD, PIPE, TAPAAL and others')
     .option('--net <id>', 'which net, where the file has several');
 
+/** What is wrong with a net is wrong usage, and the message names its file. */
+const fromFile = async <Result>(file: string, make: () => Result): Promise<Result> => {
+  const { NetError } = await import('../orchestration/nets/index.ts');
+  try {
+    return make();
+  } catch (error) {
+    if (error instanceof NetError) throw new UsageError(`${file}: ${error.message}`);
+    throw error;
+  }
+};
+
 export const readNet = async (
   environment: CommandEnvironment,
   file: string,
   { net }: FileOptions,
 ): Promise<Net> => {
-  const { NetError, readPnml } = await import('../orchestration/nets/index.ts');
+  const { readPnml } = await import('../orchestration/nets/index.ts');
   const bytes = await readFile(resolve(environment.workingDirectory, file)).catch(
     (error: NodeJS.ErrnoException) => {
       throw new UsageError(
@@ -57,12 +68,7 @@ export const readNet = async (
       );
     },
   );
-  try {
-    return readPnml(bytes, net === undefined ? {} : { net });
-  } catch (error) {
-    if (error instanceof NetError) throw new UsageError(`${file}: ${error.message}`);
-    throw error;
-  }
+  return fromFile(file, () => readPnml(bytes, net === undefined ? {} : { net }));
 };
 
 const check = async (environment: CommandEnvironment, file: string, options: CheckOptions): Promise<void> => {
@@ -72,7 +78,8 @@ const check = async (environment: CommandEnvironment, file: string, options: Che
   const net = await readNet(environment, file, options);
   const nets = await import('../orchestration/nets/index.ts');
   const { isInTrouble, reportJson, reportText, undecidedOf } = await import('./net-report.ts');
-  const findings = nets.check(nets.incidenceOfNet(net), {
+  const incidence = await fromFile(file, () => nets.incidenceOfNet(net));
+  const findings = nets.check(incidence, {
     memoryBytes,
     timeUsed: () => (environment.now() - startMs) / timeMs,
   });

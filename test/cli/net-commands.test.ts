@@ -45,6 +45,13 @@ describe('net check', () => {
     expect([code, stderr]).toEqual([2, expect.stringMatching(/none\.pnml: it does not exist\n$/)]);
   });
 
+  test('arcs that are too heavy together are wrong usage', async () => {
+    const heavy =
+      '<arc source="start" target="work"><inscription><text>1073741823</text></inscription></arc>';
+    const { code, stderr } = await runCommand(['net', 'check', fileWith('heavy', good + heavy)]);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/heavy: arc .* the limit is/)]);
+  });
+
   test('ends with 0 for a sound workflow', async () => {
     const { code, stdout } = await runCommand(['net', 'check', fileWith('good', good)]);
     expect(stdout).toMatch(/sound +yes/);
