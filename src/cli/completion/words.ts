@@ -10,7 +10,7 @@ interface NextWords {
 const nothing: NextWords = { words: [], files: false };
 
 /** By the names that `--help` shows, such as `--config <file>`. */
-const isPath = (name: string): boolean => /^(file|dir|socket)$/.test(name);
+const isPath = (name: string): boolean => /^(file|dirs?|path)$/.test(name);
 
 const wordsOf = ({ name, choices }: OutlinedValue): NextWords =>
   choices === undefined
@@ -30,8 +30,11 @@ interface Standing {
 
 const after = (standing: Standing, word: string): Standing => {
   const { command, awaiting, used, ended } = standing;
-  if (awaiting !== undefined)
-    return { ...standing, awaiting: awaiting.value.variadic ? awaiting : undefined };
+  if (awaiting !== undefined) {
+    if (!awaiting.value.variadic) return { ...standing, awaiting: undefined };
+    // A list of values ends with the next option.
+    return word.startsWith('-') ? after({ ...standing, awaiting: undefined }, word) : standing;
+  }
   if (ended) return { ...standing, arguments: standing.arguments + 1 };
   if (word === '--') return { ...standing, ended: true };
   if (word.startsWith('-')) {
