@@ -24,7 +24,8 @@ beforeAll(() => {
   const script = resolve(import.meta.dirname, '../../dist/cli/futurestore.js');
   writeFileSync(command, `#!/bin/sh\nexec '${process.execPath}' '${script}' "$@"\n`);
   chmodSync(command, 0o755);
-  writeFileSync(join(directory, 'profile-of-web1.yaml'), '');
+  for (const file of ['profile-of-web1.yaml', 'at-home.yaml', 'two words.yaml'])
+    writeFileSync(join(directory, file), '');
 });
 afterEach(() => {
   terminal?.kill('SIGKILL');
@@ -75,6 +76,8 @@ for (const [name, { start, install }] of Object.entries(shells)) {
       await type('\u0015futurestore await --any --fail\t', /--fail-fast /);
       await type('\u0015futurestore check-config --kind sn\t', /--kind snapshot /);
       await type('\u0015futurestore get --profile profile-of\t', /profile-of-?web1\.yaml|web1\.yaml/);
+      await type('\u0015futurestore get --profile ~/at-h\t', /ome\.yaml/);
+      await type('\u0015futurestore get --profile two\\ w\t', /ords\.yaml/);
       expect(terminal?.exitCode).toBeNull();
     });
   });

@@ -37,7 +37,8 @@ function __futurestore_words
     test (commandline -ct | count) -eq 0; and set -a typed ''
     for line in (futurestore complete-words -- $typed 2>/dev/null)
         if test "$line" = \\t
-            __fish_complete_path (commandline -ct)
+            # As for a command that fish does not know: so ~, variables, quotes and backslashes keep their meaning.
+            complete -C "__futurestore_path $typed[-1]"
         else
             echo $line
         end
