@@ -34,7 +34,7 @@ interface Lifeline {
   readonly records: Set<string>;
 }
 
-/** Puts writes into the relay's queue, which sends them in order. Resolves when the last one has happened. */
+/** Puts writes into the relay's queue, which sends them in order. It takes all or none. Resolves when the last one has happened. */
 export type QueueWrites = (operations: readonly Operation[], signal?: AbortSignal) => Promise<void>;
 
 /** Waits for the outcome of a write. Undefined if the queue has not taken it. */
@@ -183,15 +183,21 @@ export class Lifelines {
   ): Promise<string> {
     const key = waitingRecordKey(nameOf(principal), `${recordPrefix}${name}`);
     const value = writeWaitingRecord(record);
+    const { records } = this.#get(id);
+    const isNew = !records.has(key);
     // Noted first: the program may die before the servers have answered.
-    this.#get(id).records.add(key);
+    records.add(key);
     await this.#write(
       [
         declareOperation(verdictKey(key)),
         resolveOperation(key, value, { contentType: waitingRecordContentType }),
       ],
       signal,
-    );
+    ).catch((error: unknown) => {
+      // Nothing was written, so its removal must not make the full queue longer.
+      if (isNew && error instanceof FuturestoreError && error.code === 'QUEUE_FULL') records.delete(key);
+      throw error;
+    });
     return key;
   }
 

@@ -118,9 +118,11 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   await sender.start();
   running.sender = sender;
   const write: QueueWrites = async (operations, signal = new AbortController().signal) => {
-    // Nobody would repeat the rejection of a dead program's promise. Each takes the place of a promise, so they can't pile up.
+    // Nobody would repeat the writes that clear up after a program. Each undoes one that the queue has taken, so they can't pile up.
+    const clearsUp = operations.every(({ kind }) => kind === 'reject' || kind === 'delete');
+    if (!clearsUp) queue.checkRoom(operations);
     const accept = (operation: Operation): Promise<number> =>
-      queue.accept(operation, undefined, { evenIfFull: operation.kind === 'reject' });
+      queue.accept(operation, undefined, { evenIfFull: true });
     // All in one turn, so that no other write comes between them.
     const ids = await Promise.all(operations.map(accept));
     for (const id of ids) {

@@ -216,7 +216,7 @@ export class WriteQueue {
       return known.number;
     }
     const bytes = bytesOf(operation);
-    if (!evenIfFull) this.#checkRoom(bytes);
+    if (!evenIfFull) this.checkRoom([operation]);
     const id = this.#next;
     this.#next += 1;
     const accepted = this.#write({
@@ -231,6 +231,16 @@ export class WriteQueue {
     this.#remember(request, id, accepted);
     await accepted;
     return id;
+  }
+
+  /** Throws QUEUE_FULL unless there is room for all of these writes. */
+  checkRoom(operations: readonly Operation[]): void {
+    const { queueEntriesMax, queueBytesMax } = this.#limits;
+    const count = this.#entries.size + this.#accepting;
+    const bytes = operations.reduce((sum, operation) => sum + bytesOf(operation), this.#bytes);
+    if (count + operations.length <= queueEntriesMax && bytes <= queueBytesMax) return;
+    const text = `the relay holds ${count} writes (${this.#bytes} bytes) that the servers have not taken, and may hold ${queueEntriesMax} (${queueBytesMax} bytes): try again when it reaches them`;
+    throw new FuturestoreError('QUEUE_FULL', text);
   }
 
   /** The write has ended, one way or the other. */
@@ -274,14 +284,6 @@ export class WriteQueue {
 
   #remember(request: RequestMark | undefined, number: number, accepted: Promise<unknown>): void {
     if (request !== undefined) this.#requests.set(request.id, { number, content: request.content, accepted });
-  }
-
-  #checkRoom(bytes: number): void {
-    const { queueEntriesMax, queueBytesMax } = this.#limits;
-    const count = this.#entries.size + this.#accepting;
-    if (count < queueEntriesMax && this.#bytes + bytes <= queueBytesMax) return;
-    const text = `the relay holds ${count} writes (${this.#bytes} bytes) that the servers have not taken, and may hold ${queueEntriesMax} (${queueBytesMax} bytes): try again when it reaches them`;
-    throw new FuturestoreError('QUEUE_FULL', text);
   }
 
   #loadEntry(id: number, record: unknown): void {

@@ -160,6 +160,43 @@ describe('a program with a lifeline', () => {
     await eventually('a is rejected', async () => (await stateOf('nodes/a')) === 'PRODUCER_LOST');
   });
 
+  test('leaves no record behind if the queue is full when it dies', async () => {
+    await relay.close();
+    relay = await site.relay({ limits: { queueEntriesMax: 2 } });
+    await relay.connected();
+    const { lifeline, die } = await startProgram();
+    await relay.post('/v1/waiting', { lifeline, id: 'one', waits: [{ sets: [['nodes/x']] }] });
+    await site.away();
+    await relay.connected(false);
+    for (const key of ['nodes/a', 'nodes/b'])
+      await relay.post('/v1/resolve', { key, value: 'v', wait: 'queued' });
+    die();
+    await eventually('the record will be deleted', async () => (await relay.status()).queue.entries === 4);
+    await site.back();
+    await eventually('all is sent', async () => (await relay.status()).queue.entries === 0);
+    expect(await stateOf('nodes/web1/waiting/relay-one')).toBe('absent');
+  });
+
+  test('leaves nothing of a record that the queue has no room for', async () => {
+    await relay.close();
+    relay = await site.relay({ limits: { queueEntriesMax: 1 } });
+    await relay.connected();
+    const { lifeline, die } = await startProgram();
+    const refused = await relay.post('/v1/waiting', {
+      lifeline,
+      id: 'one',
+      waits: [{ sets: [['nodes/x']] }],
+    });
+    expect(refused).toMatchObject({ body: { error: { code: 'QUEUE_FULL' } } });
+    await eventually('all is sent', async () => (await relay.status()).queue.entries === 0);
+    expect(await stateOf('nodes/web1/waiting/relay-one/verdict')).toBe('absent');
+    await relay.post('/v1/declare', { key: 'nodes/a', lifeline });
+    await site.away();
+    await relay.connected(false);
+    die();
+    await eventually('only a rejection is queued', async () => (await relay.status()).queue.entries === 1);
+  });
+
   test('can leave it pending when it ends in order', async () => {
     const { lifeline, die } = await startProgram();
     const { lifeline: second, die: dieToo } = await startProgram();
