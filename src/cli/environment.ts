@@ -142,7 +142,7 @@ export interface CommandClient extends VerbClient {
 export interface CommandEnvironment {
   readonly stdout: OutputStream;
   readonly stderr: OutputStream;
-  readonly stdin: AsyncIterable<Uint8Array> & { readonly isTTY?: boolean };
+  readonly stdin: AsyncIterable<Uint8Array> & { readonly isTTY?: boolean; readonly fd?: number };
   readonly variables: Readonly<Record<string, string | undefined>>;
   readonly workingDirectory: string;
   /** Milliseconds since 1970. */

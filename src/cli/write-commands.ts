@@ -1,4 +1,5 @@
 /** The commands declare, resolve, reject, delete and touch. */
+import { fstatSync } from 'node:fs';
 import type { Command } from 'commander';
 import { defaultContentType, limits, rejectionCodes, resolveTo } from '../protocol/index.ts';
 import type { Operation, OperationResult, Preconditions } from '../protocol/index.ts';
@@ -68,6 +69,13 @@ const readValue = async (environment: CommandEnvironment, argument: string): Pro
     throw await failure('INVALID_ARGUMENT', text);
   }
   if (argument !== '-') return Buffer.from(argument);
+  const { fd } = environment.stdin;
+  const source = fd === undefined ? undefined : fstatSync(fd);
+  // Node.js does not read these, and gives an empty stream in their place.
+  if (source !== undefined && (source.isDirectory() || source.isBlockDevice())) {
+    const what = source.isDirectory() ? 'a directory' : 'a block device';
+    throw await failure('INVALID_ARGUMENT', `standard input is ${what}: give the value in a file or a pipe`);
+  }
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of environment.stdin) {

@@ -198,3 +198,15 @@ describe('the output of a command', () => {
     ]);
   });
 });
+
+test('a directory as standard input is refused, not stored as an empty value', async () => {
+  const directory = openSync(cluster.path(), 'r');
+  const child = spawn(process.execPath, [command, 'resolve', 'quick/directory', '-', '--profile', relayed], {
+    stdio: [directory, 'ignore', 'pipe'],
+  });
+  closeSync(directory);
+  expect(await Promise.all([once(child, 'exit'), child.stderr && text(child.stderr)])).toEqual([
+    [2, null],
+    expect.stringContaining('standard input is a directory'),
+  ]);
+});
