@@ -17,7 +17,7 @@ import { UsageError } from '../exit-codes.ts';
 import { hasErrorCode } from '../member-changes.ts';
 import { visible } from '../output.ts';
 import { listAll } from '../wait-facts.ts';
-import { findRun, listRuns } from './find-run.ts';
+import { findRun, listRuns, runWithId } from './find-run.ts';
 import { FollowedRun, type RunAddress } from './followed-run.ts';
 
 interface CancelOptions {
@@ -83,17 +83,20 @@ export const cancelAndTell = async (
   stdout.write(`${visible(found.plan)} ${visible(found.run)} ${how}\n`);
 };
 
-/** Throws if one of these names, which no node has, is that of a plan. It is not cancelled: a node that is gone could be meant. */
+/** Throws if one of these names, which no node has, is that of a plan or a run. It is not cancelled: a node that is gone could be meant. */
 export const refusePlans = async (
   client: VerbClient,
   names: readonly string[],
   timeoutMs: number,
 ): Promise<void> => {
-  for (const name of names.filter((one) => isSegment(one)))
+  for (const name of names.filter((one) => isSegment(one))) {
     if ((await listRuns(client, name, { timeoutMs })).length > 0)
       throw new UsageError(
         `${name} is a plan, and no node. This ends its newest run: futurestore plan cancel ${name}`,
       );
+    if ((await runWithId(client, name, timeoutMs)) !== undefined)
+      throw new UsageError(`${name} is a run, and no node. This ends it: futurestore plan cancel ${name}`);
+  }
 };
 
 /** Gives how many orders of the node are cancelled: those that it works on, and those that it has not begun. */

@@ -3,6 +3,7 @@ import { isRunId, planResultKey, planRunKey, planRunsPattern } from '../../orche
 import type { Future } from '../../protocol/index.ts';
 import { failure } from '../command-options.ts';
 import type { VerbClient } from '../environment.ts';
+import { UsageError } from '../exit-codes.ts';
 import { listAll } from '../wait-facts.ts';
 import type { RunAddress } from './followed-run.ts';
 
@@ -40,17 +41,32 @@ export const listRuns = async (
     .sort((a, b) => b.future.changedAtMs - a.future.changedAtMs);
 };
 
-/** Without a text, the newest run of all; those that go on come first. */
+/** A program that writes a run can give it any id, also one that looks like a name, or that a run of another plan has. */
+export const runWithId = async (
+  client: VerbClient,
+  id: string,
+  timeoutMs: number,
+): Promise<KnownRun | undefined> => {
+  const runs = (await listRuns(client, '*', { timeoutMs })).filter(({ run }) => run === id);
+  if (runs.length <= 1) return runs[0];
+  const plans = runs
+    .map(({ plan }) => plan)
+    .sort()
+    .join(', ');
+  throw new UsageError(
+    `the plans ${plans} each have a run ${id}: give the name of a plan for its newest run`,
+  );
+};
+
+/** Without a text, the newest run of all; those that go on come first. The name of a plan counts before an id with the same text. */
 export const findRun = async (
   client: VerbClient,
   text: string | undefined,
   timeoutMs: number,
 ): Promise<KnownRun> => {
-  const runs = await listRuns(client, text === undefined || isRunId(text) ? '*' : text, { timeoutMs });
-  const found =
-    text !== undefined && isRunId(text)
-      ? runs.find(({ run }) => run === text)
-      : (runs.find(({ result }) => result === undefined) ?? runs[0]);
+  const runs = text !== undefined && isRunId(text) ? [] : await listRuns(client, text ?? '*', { timeoutMs });
+  const newest = runs.find(({ result }) => result === undefined) ?? runs[0];
+  const found = newest ?? (text === undefined ? undefined : await runWithId(client, text, timeoutMs));
   if (found !== undefined) return found;
   const problem =
     text === undefined

@@ -1,6 +1,6 @@
 /** Follows a run until it ends, and ends the command as the run has ended. */
 import { OutputReader } from '../../orchestration/outputs/index.ts';
-import type { Plan, PlanView } from '../../orchestration/plans/index.ts';
+import { isRunId, type Plan, type PlanView } from '../../orchestration/plans/index.ts';
 import type { CommandEnvironment, VerbClient } from '../environment.ts';
 import { failure, writeJson } from '../command-options.ts';
 import { EndedWith, exitCodes } from '../exit-codes.ts';
@@ -19,8 +19,11 @@ const clusterClock = async (
   return () => environment.now() + ahead;
 };
 
-const howToGoOn = ({ argument }: FollowedRun): string =>
-  `the run goes on: see it with futurestore plan status ${argument}, end it with futurestore cancel ${argument}`;
+const howToGoOn = ({ address, argument }: FollowedRun): string => {
+  // `cancel` takes an id that a program has chosen for the name of a node.
+  const cancel = isRunId(address.run) ? 'cancel' : 'plan cancel';
+  return `the run goes on: see it with futurestore plan status ${argument}, end it with futurestore ${cancel} ${argument}`;
+};
 
 const missing = (run: string): Promise<Error> =>
   failure('NOT_FOUND', `the run ${run} is no longer there, or was written by a newer version of futurestore`);

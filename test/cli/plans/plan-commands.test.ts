@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { OrderResult, WorkKind } from '../../../src/orchestration/plans/index.ts';
 import type { CommandClient } from '../../../src/cli/index.ts';
-import { runCommand, temporaryDirectory, type Outcome, type RunOptions } from '../support/command.ts';
+import { nowMs, runCommand, temporaryDirectory, type Outcome, type RunOptions } from '../support/command.ts';
 import { cardOf, FakeCluster } from './support.ts';
 
 const release = `
@@ -302,6 +302,31 @@ describe('a run that has ended', () => {
     ]);
     const again = await plan(cluster, ['resume', second]);
     expect([again.code, again.stderr]).toEqual([2, expect.stringContaining('has ended ok')]);
+  });
+
+  test('is found by an id that a program has chosen, unless two plans have it', async () => {
+    const cluster = new FakeCluster(nodes, failing);
+    await plan(cluster, ['run', 'simple.yaml']);
+    const value = cluster.matching('plans/*/runs/*')[0]?.value ?? new Uint8Array();
+    cluster.resolve('plans/simple/runs/build-7', value, { changedAtMs: nowMs + 1 });
+    cluster.go();
+    expect((await plan(cluster, ['status', 'simple'])).stdout).toContain('futurestore plan resume build-7\n');
+    expect((await plan(cluster, ['status', 'build-7'])).stdout).toContain('simple build-7 has failed');
+    expect(await plan(cluster, ['resume', 'build-7'])).toMatchObject({
+      code: 3,
+      stderr: expect.not.stringContaining('futurestore:') as string,
+    });
+    const cancelled = await runCommand(['cancel', 'build-7'], { client: cluster.client });
+    expect([cancelled.code, cancelled.stderr]).toEqual([
+      2,
+      expect.stringContaining('futurestore plan cancel build-7\n'),
+    ]);
+    cluster.resolve('plans/other/runs/build-7', value);
+    const { code, stderr } = await plan(cluster, ['cancel', 'build-7']);
+    expect([code, stderr]).toEqual([
+      2,
+      expect.stringContaining('the plans other, simple each have a run build-7'),
+    ]);
   });
 
   test('is listed with its outcome', async () => {
