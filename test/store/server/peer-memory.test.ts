@@ -253,7 +253,12 @@ describe('the earlier runs of a disk', () => {
     expect(memory.refusalOf(peer, known(run(2)), other)).toMatchObject({ outdated: false });
     expect(memory.refusalOf(peer, known(run(2)), otherLater)).toMatchObject({ outdated: false });
     expect(memory.refusalOf(peer, known(run(3, 2)), otherLater)).toBeUndefined();
-    expect(memory.refusalOf(peer, known(run(3, 2)), one)).toMatchObject({ outdated: true });
+    expect(memory.refusalOf(peer, known(run(3, 2)), one)).toMatchObject({
+      outdated: true,
+      reason: expect.stringContaining(
+        '(start 3, but the cluster has seen a start 3 from another copy)',
+      ) as string,
+    });
   });
 
   test('are compared with the log first, so a wrong copy that was accepted earlier does not matter', () => {

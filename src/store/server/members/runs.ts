@@ -88,7 +88,9 @@ const refusalBy = (member: number, known: KnownRun | undefined, now: DiskOfRun):
       const why =
         starts > knownStarts
           ? `start ${starts}, but not after the start ${knownStarts} that the cluster has seen`
-          : `start ${starts}, the cluster has seen start ${knownStarts}`;
+          : starts === knownStarts
+            ? `start ${starts}, but the cluster has seen a start ${starts} from another copy`
+            : `start ${starts}, the cluster has seen start ${knownStarts}`;
       const reason = `member ${member} has come back with an older copy of its data (${why}): ${advice}`;
       return { reason, forGood: true };
     }
