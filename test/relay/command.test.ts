@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { join } from 'node:path';
 import { writeFileSync } from 'node:fs';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { RelayClient } from '../../src/cli/relay-client.ts';
 import { run } from '../../src/cli/index.ts';
 import type { CommandEnvironment } from '../../src/cli/index.ts';
@@ -281,4 +281,24 @@ test('a watch that its user ends is cancelled, with and without the relay', asyn
     };
     await expect(watch()).rejects.toMatchObject({ code: 'CANCELLED' });
   }
+});
+
+test('a time limit that is too long for a timer does not end a request at once', async () => {
+  // Node.js warns of such a timer, and fires it after 1 ms.
+  const warnings: string[] = [];
+  const note = ({ name }: Error): void => void warnings.push(name);
+  process.on('warning', note);
+  onTestFinished(() => void process.off('warning', note));
+  const long = (...words: string[]): Promise<Ran> => command('relay', [...words, '--timeout', '30d']);
+  const awaited = long('await', 'nodes/a');
+  await site.away();
+  await relay.connected(false);
+  const written = long('resolve', 'nodes/a', 'one');
+  await eventually('it is queued', async () => (await relay.status()).queue.entries === 1);
+  await site.back();
+  expect(await written).toMatchObject({ code: 0, stderr: '' });
+  expect(await awaited).toMatchObject({ code: 0, stdout: 'one' });
+  for (const words of [['get', 'nodes/a'], ['list', 'nodes/*'], ['claim', 'nodes/b'], ['status']])
+    expect(await long(...words)).toMatchObject({ code: 0 });
+  expect(warnings).not.toContain('TimeoutOverflowWarning');
 });
