@@ -43,6 +43,16 @@ const interruption = (): AbortSignal => {
   return controller.signal;
 };
 
+const workingDirectory = (): string => {
+  try {
+    return process.cwd();
+  } catch (error) {
+    const { code = '' } = error as NodeJS.ErrnoException;
+    process.stderr.write(`futurestore: the working directory is gone (${code}): change to another one\n`);
+    return process.exit(2);
+  }
+};
+
 /** Undefined until a command uses it. */
 let standardError: NodeJS.WriteStream | undefined;
 
@@ -59,7 +69,7 @@ const environment: CommandEnvironment = {
     return process.stdin;
   },
   variables: process.env,
-  workingDirectory: process.cwd(),
+  workingDirectory: workingDirectory(),
   now: () => Date.now(),
   pause: (ms) => pause(ms),
   connect: async (profileFile, tokenFile) => {
@@ -86,8 +96,8 @@ const lingerMs = 1000;
 const endSoon = (): void => void setTimeout(() => process.exit(), lingerMs).unref();
 
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  // A reader such as `head` may close the pipe early. That is not an error, but a command that is about to fail keeps its exit code.
-  if (error.code === 'EPIPE') return endSoon();
+  // A reader such as `head` may close the pipe early. The command still does its work, so that its exit code is true. A watch has no other end.
+  if (error.code === 'EPIPE') return process.argv[2] === 'watch' ? endSoon() : undefined;
   environment.stderr.write(`futurestore: cannot write to standard output: ${error.message}\n`);
   process.exit(1);
 });

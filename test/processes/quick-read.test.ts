@@ -186,6 +186,20 @@ describe('the output of a command', () => {
     expect(await exitCodeOf(child)).toBe(code);
   });
 
+  test('that nobody reads does not end a command before its result', async () => {
+    const file = cluster.path('asks.yaml');
+    writeFileSync(file, 'steps: [{ name: sure, approve: Go on }]');
+    const child = spawn(process.execPath, commandLine('plan', 'run', file));
+    const code = exitCodeOf(child);
+    child.stdout.destroy();
+    const ask = (verb: string) => run(['plan', verb, 'asks', '--profile', relayed]);
+    await eventually('the run has begun', async () => (await ask('status')).code === 0);
+    // Longer than a process lingers after its command.
+    await pause(3000);
+    await ask('cancel');
+    expect(await code).toBe(10);
+  });
+
   test('that cannot be written is a failure, told in one line', async () => {
     const full = openSync('/dev/full', 'w');
     const child = spawn(process.execPath, commandLine('get', 'quick/text'), {
@@ -208,5 +222,14 @@ test('a directory as standard input is refused, not stored as an empty value', a
   expect(await Promise.all([once(child, 'exit'), child.stderr && text(child.stderr)])).toEqual([
     [2, null],
     expect.stringContaining('standard input is a directory'),
+  ]);
+});
+
+test('a working directory that was deleted is told in one line', async () => {
+  const script = 'mkdir gone && cd gone && rmdir ../gone && exec "$@"';
+  const child = spawn('sh', ['-c', script, 'sh', process.execPath, command, 'list'], { cwd: cluster.path() });
+  expect(await Promise.all([once(child, 'exit'), text(child.stderr)])).toEqual([
+    [2, null],
+    'futurestore: the working directory is gone (ENOENT): change to another one\n',
   ]);
 });
