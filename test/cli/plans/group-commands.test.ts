@@ -101,6 +101,24 @@ describe('a file with nodes', () => {
     expect([code, stderr]).toEqual([2, expect.stringContaining(problem)]);
   });
 
+  test.each([
+    ['my nodes.txt', '@my nodes.txt'],
+    ['my nodes.txt', '@my nodes.txt and role=web'],
+    ['nodes (1).txt', '@"nodes (1).txt"'],
+  ])('can be called %s: %s', async (name, word) => {
+    writeFileSync(join(directory.path, name), 'web1\n');
+    expect(await ranOn(site(), word)).toEqual(['web1']);
+  });
+
+  test('with two names on a line says what belongs between them', async () => {
+    writeFileSync(join(directory.path, 'nodes.txt'), 'web1 web2\n');
+    const { code, stderr } = await asked(site(), 'run', '@nodes.txt');
+    expect([code, stderr]).toEqual([
+      2,
+      expect.stringContaining('write a comma, and, or or between the names'),
+    ]);
+  });
+
   test('that is not there', async () => {
     const { stderr } = await asked(site(), 'run', '@none.txt');
     expect(stderr).toContain('there is no file none.txt with nodes');

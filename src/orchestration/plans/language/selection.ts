@@ -47,7 +47,7 @@ const or = /or(?=[\s(]|$)/iy;
 const comparison = /([^\s,()=!"']+)\s*(!?=)=?\s*/y;
 /** Several words can be one value: role=web server. */
 const words = /[^\s,()]+(?:\s+(?!(?:and|or)(?:[\s(]|$))[^\s,()]+)*/iy;
-const file = /@([^\s,()]+)/y;
+const file = /@(?=[^\s,()])/y;
 /** What PuppetDB is asked for, and which fields: `inventory[certname] {`. */
 const queryStart = /([a-z_]+)\s*(\[[^\]]*\])?\s*\{/y;
 
@@ -105,8 +105,7 @@ class SelectionReader {
       if (!this.#takeMark(')')) throw this.#wrong('a ) is missing');
       return found;
     }
-    const [, path] = this.#take(file) ?? [];
-    if (path !== undefined) return { kind: 'file', path };
+    if (this.#take(file) !== undefined) return { kind: 'file', path: this.#value('the path of a file') };
     const query = this.#query();
     if (query !== undefined) return { kind: 'query', query };
     const [, subject, sign] = this.#take(comparison) ?? [];
