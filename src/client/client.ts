@@ -330,7 +330,9 @@ export class Client {
     let operations: readonly Operation[];
     if (typeof make === 'function') {
       const builder = new BatchBuilder();
-      make(builder);
+      const made = make(builder);
+      // Otherwise the batch would lack what an async function adds after its first await. Any other batch keeps its place among the writes.
+      if (made instanceof Promise) await made;
       operations = builder.operations;
     } else operations = make;
     return this.#write([...operations], written, options);

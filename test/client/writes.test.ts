@@ -350,6 +350,22 @@ describe('writes', () => {
     });
   });
 
+  test('a batch that an async function makes has all of its operations, or is not sent', async () => {
+    const world = new World();
+    const server = world.server('wss://a');
+    server.handle = serves;
+    const client = world.client();
+    const batchWith = (second: () => Promise<string>) =>
+      watch(client.batch(async (b) => b.resolve('a', 'x').resolve('b', await second())));
+    batchWith(() => Promise.resolve('y'));
+    await world.settle();
+    expect(server.connection.of('write')[0]?.body.operations).toMatchObject([{ key: 'a' }, { key: 'b' }]);
+    const broken = batchWith(() => Promise.reject(new Error('no value for b')));
+    await world.settle();
+    expect(broken.error).toMatchObject({ message: 'no value for b' });
+    expect(server.connection.of('write')).toHaveLength(1);
+  });
+
   test('with an invalid argument are refused before they are sent, and the error does not show the value', async () => {
     const world = new World();
     world.server('wss://a');
