@@ -43,15 +43,18 @@ export async function claimKey(
     // A read is cheaper than a write, and nearly all of those who claim a key come too late.
     const present = await port.get();
     const name = as ?? nameOf(key, port.principal());
-    if (present?.state === 'resolved') {
-      const winner = textOf(present);
-      if (winner !== name) return { won: false, winner };
-    }
+    const held = present?.state === 'resolved' ? present : undefined;
+    const winner = held === undefined ? name : textOf(held);
+    if (winner !== name) return { won: false, winner };
+    // For the store, the same text with another content type or sensitivity is another value.
+    const form = held && { contentType: held.contentType, sensitive: held.sensitive };
     try {
-      await port.write(resolveOperation(key, name, ttlMs === undefined ? {} : { ttlMs }));
+      await port.write(resolveOperation(key, name, { ...form, ...(ttlMs !== undefined && { ttlMs }) }));
       return { won: true, winner: name };
     } catch (error) {
       if (!(error instanceof FuturestoreError) || error.code !== 'ALREADY_SETTLED') throw error;
+      // No write repeats a sealed value, so another round would end in the same way.
+      if (held?.sealed !== undefined) throw error;
     }
   }
 }

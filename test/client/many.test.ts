@@ -1,5 +1,6 @@
 /** Awaits for many, and claims. */
 import { describe, expect, test } from 'vitest';
+import { FuturestoreError, claimKey } from '../../src/client/index.ts';
 import type { AnswerBody, Future, Request } from '../../src/protocol/index.ts';
 import { World, failed, futureOf, watch, welcome, written } from './support/world.ts';
 
@@ -130,6 +131,48 @@ describe('claim', () => {
       expect(claim.value).toEqual({ won: true, winner: 'web1' });
     }
     expect(state.ttls).toEqual([1_000, 2_000]);
+  });
+
+  /** A server whose key has the claimant's name in this form. As the real store, it takes only the same form again. */
+  const withName = (form: Partial<Future>) => {
+    const world = new World();
+    const server = world.server('wss://a');
+    const future = { ...futureOf('primary', 1, 'web1'), ...form };
+    server.handle = ({ body }): AnswerBody | undefined => {
+      if (body.kind === 'open_session') return { kind: 'session_opened' };
+      if (body.kind === 'get') return { kind: 'got', revision: 1, future };
+      const [operation] = body.kind === 'write' ? body.operations : [];
+      // A claim that asks again and again gets no answer in the end.
+      if (operation?.kind !== 'resolve' || server.connection.of('write').length > 5) return undefined;
+      const isSame = operation.contentType === future.contentType && operation.sensitive === future.sensitive;
+      return isSame ? written(1) : failed('ALREADY_SETTLED');
+    };
+    return world;
+  };
+
+  test.each([{ contentType: 'application/octet-stream' }, { sensitive: true }])(
+    'is won by the one whose name a resolve has put there with %o',
+    async (form) => {
+      const world = withName(form);
+      const claim = watch(world.client().claim('primary'));
+      await world.settle();
+      expect(claim.value).toEqual({ won: true, winner: 'web1' });
+    },
+  );
+
+  test('fails if the key has the own name as a sealed value, which no write can repeat', async () => {
+    const future = { ...futureOf('primary', 1, 'web1'), sensitive: true, sealed: { for: ['web1'] } };
+    const errors = [new FuturestoreError('ALREADY_SETTLED', 'it has a value')];
+    const claim = claimKey(
+      'primary',
+      {},
+      {
+        get: () => Promise.resolve(future),
+        write: () => Promise.reject(errors.shift() ?? new Error('it was written again')),
+        principal: () => 'puppet:web1',
+      },
+    );
+    await expect(claim).rejects.toMatchObject({ code: 'ALREADY_SETTLED' });
   });
 
   test('ends in time if nobody answers', async () => {
