@@ -114,6 +114,8 @@ export class BlockingAwaits {
     } catch (error) {
       if (error instanceof FuturestoreError && (error.retryable || lostWithSession.has(error.code)))
         return 'again';
+      // The await has ended with the client, and no policy is to blame.
+      if (error instanceof FuturestoreError && error.code === 'CONNECTION_CLOSED') return 'refused';
       if (!this.#warned)
         logger?.warn(
           { err: error },

@@ -117,11 +117,11 @@ export class Client {
   readonly #engine: Engine;
   readonly #timeoutMs: number | undefined;
   readonly #blocking: BlockingAwaits;
-  /** Without the client's own timeout, which is for the requests of callers. */
+  /** Without the client's own timeout, which is for the requests of callers. Async, because the engine throws at once if it is closed. */
   readonly #announcing: AnnouncingClient = {
-    write: (operations) => this.#engine.request({ kind: 'write', operations }, written, {}),
-    settled: (key, signal) => this.#engine.request(awaitOf([[key]], {}), awaitedOne, { signal }),
-    get: (key, signal) => this.#engine.request({ kind: 'get', key, stale: false }, gotten, { signal }),
+    write: async (operations) => this.#engine.request({ kind: 'write', operations }, written, {}),
+    settled: async (key, signal) => this.#engine.request(awaitOf([[key]], {}), awaitedOne, { signal }),
+    get: async (key, signal) => this.#engine.request({ kind: 'get', key, stale: false }, gotten, { signal }),
   };
 
   constructor(options: ClientOptions, environment: ClientEnvironment) {

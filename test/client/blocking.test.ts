@@ -178,6 +178,35 @@ describe('a blocking await', () => {
     expect(waiting.value).toMatchObject({ key: 'b' });
   });
 
+  test.each(['is written', 'has no answer'])(
+    'leaves no timer and no warning if the client is closed when its record %s',
+    async (how) => {
+      const warnings: string[] = [];
+      const logger = { debug() {}, info() {}, warn: (_: object, text: string) => void warnings.push(text) };
+      const { world, server, client: unused } = start();
+      await unused.close();
+      if (how === 'has no answer')
+        server.handle = ({ body }) => (body.kind === 'open_session' ? { kind: 'session_opened' } : undefined);
+      const client = world.client({ logger });
+      const waiting = watch(client.await('b', { blocking: true }));
+      await world.advance(500);
+      const closed = watch(client.close());
+      await world.advance(3500);
+      expect([closed.state, waiting.error]).toMatchObject(['fulfilled', { code: 'CONNECTION_CLOSED' }]);
+      expect([world.timerCount, warnings]).toEqual([0, []]);
+    },
+  );
+
+  test('returns a value that came just before the client was closed', async () => {
+    const { world, server, client } = start();
+    const waiting = watch(client.await('b', { blocking: true }));
+    await world.advance(500);
+    answerAwait(server, 'b');
+    watch(client.close());
+    await world.advance(3500);
+    expect(waiting.value).toMatchObject({ key: 'b' });
+  });
+
   test('times out although the servers never say whether its record was written', async () => {
     const { world, server, client } = start();
     server.handle = ({ body }) => (body.kind === 'open_session' ? { kind: 'session_opened' } : undefined);
