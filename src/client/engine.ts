@@ -22,7 +22,7 @@ import type { SubscriptionEvent } from './change-buffer.ts';
 import { Connection } from './connection.ts';
 import type { ConnectionState } from './connection-state.ts';
 import type { ClientEnvironment, ClientLogger } from './environment.ts';
-import { CancelledError, clientClosed, errorOf, outcomeUnknown } from './errors.ts';
+import { CancelledError, UnansweredError, clientClosed, errorOf, outcomeUnknown } from './errors.ts';
 import type { ClientIdentity, Link } from './link.ts';
 import { notAnswered } from './not-answered.ts';
 import { openedEvent } from './opened-values.ts';
@@ -289,9 +289,9 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   }
 
   #finalErrorFor(pending: Pending, error: FuturestoreError): FuturestoreError {
-    if (pending.sequence === 0) return error;
-    // The caller must know first of all that the write may have happened.
-    return new FuturestoreError(
+    if (!pending.mayHaveHappened) return error;
+    // The caller must know first of all that the write or change may have happened.
+    return new UnansweredError(
       error.code,
       `${error.message} (${describe(pending.content)} was sent, and may have happened)`,
       { cause: error },

@@ -70,6 +70,11 @@ export class CancelledError extends FuturestoreError {
   }
 }
 
+/** A write or change was sent, and has ended without an answer. The code says why there was none. */
+export class UnansweredError extends FuturestoreError {
+  readonly mayHaveHappened = true;
+}
+
 /** A write failed because of one of its operations. None of its operations happened. */
 export class OperationFailedError extends FuturestoreError {
   /** The index of the operation. */

@@ -1,7 +1,7 @@
 /** The error of a request whose timeout has passed. It says why there was no answer, and whether a write may still happen. */
 import { FuturestoreError } from '../protocol/index.ts';
 import type { ConnectionState } from './connection-state.ts';
-import { TimedOutError } from './errors.ts';
+import { TimedOutError, UnansweredError } from './errors.ts';
 import { describe } from './requests.ts';
 import type { Pending } from './requests.ts';
 
@@ -27,7 +27,10 @@ export function notAnswered(
   }
   const what = `${describe(content)} was not answered${after}`;
   if (lastFailure?.code === 'UNAVAILABLE') {
-    return new FuturestoreError('UNAVAILABLE', `${what}: ${lastFailure.message}${doubt}`);
+    const text = `${what}: ${lastFailure.message}${doubt}`;
+    return pending.mayHaveHappened
+      ? new UnansweredError('UNAVAILABLE', text)
+      : new FuturestoreError('UNAVAILABLE', text);
   }
   const why = state.kind === 'waiting' ? `: ${state.lastError.message}` : '';
   return new TimedOutError(`${what}${why}${doubt}`, pending.mayHaveHappened);

@@ -315,6 +315,26 @@ describe('writes', () => {
     expect(server.connection.of('write').at(-1)?.body).toMatchObject({ sequence: 2, answeredBelow: 2 });
   });
 
+  test('say that they may have happened also if they end with another code than TIMED_OUT', async () => {
+    const world = new World();
+    const server = world.server('wss://a');
+    server.handle = (request) =>
+      request.body.kind === 'write' && server.connection.of('write').length === 1
+        ? failed('UNAVAILABLE')
+        : opensSessions(request);
+    const client = world.client();
+    const repeated = watch(client.resolve('a', 'x', { timeoutMs: 1_000 }));
+    await world.advance(1_000);
+    expect(repeated.error).toMatchObject({ code: 'UNAVAILABLE', mayHaveHappened: true });
+    const [write, change] = [watch(client.resolve('b', 'x')), watch(client.removeMember(2))];
+    const read = watch(client.get('a'));
+    watch(client.close());
+    await world.advance(5_000);
+    expect(write.error).toMatchObject({ code: 'CONNECTION_CLOSED', mayHaveHappened: true });
+    expect(change.error).toMatchObject({ code: 'CONNECTION_CLOSED', mayHaveHappened: true });
+    expect(read.error).not.toHaveProperty('mayHaveHappened');
+  });
+
   test('are held back when as many are unanswered as the server remembers answers', async () => {
     const world = new World();
     const server = world.server('wss://a');
