@@ -141,17 +141,17 @@ function stringify(key: string, value: unknown): string | undefined {
     // Without the cause, which may quote the value.
     throw invalid(`the value for ${key} cannot be written as JSON`);
   }
-  if (text?.includes('null') === true) checkNulls(key, value);
+  if (text !== undefined && (text.includes('null') || text.includes('{}'))) checkNothingLost(key, value);
   return text;
 }
 
-/** `JSON.stringify` writes null for what JSON does not have, so readers would get another value. */
-function checkNulls(key: string, value: unknown): void {
+/** `JSON.stringify` writes null or {} for what JSON does not have, so readers would get another value. */
+function checkNothingLost(key: string, value: unknown): void {
   JSON.stringify(value, function (this: Record<string, unknown>, name: string, member: unknown) {
     const lost = lostMember(this, this[name], member);
     if (lost === undefined) return member;
     throw invalid(
-      `the value for ${key} contains ${lost}, which JSON does not have: give null or a text instead`,
+      `the value for ${key} contains ${lost}, which JSON does not have: give null, a text, an array or a plain object instead`,
     );
   });
 }
@@ -160,6 +160,9 @@ function checkNulls(key: string, value: unknown): void {
 function lostMember(holder: object, original: unknown, member: unknown): string | undefined {
   if (typeof member === 'number' && !Number.isFinite(member)) return String(member);
   if (member === null && original instanceof Date) return 'an invalid date';
+  if (member instanceof Map) return 'a Map';
+  if (member instanceof Set) return 'a Set';
+  if (member instanceof Promise) return 'a Promise';
   const isLeftOut = ['undefined', 'function', 'symbol'].includes(typeof member);
   return isLeftOut && Array.isArray(holder) ? `${typeof member} in an array` : undefined;
 }

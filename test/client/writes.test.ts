@@ -407,13 +407,21 @@ describe('writes', () => {
     ['-Infinity', -Infinity],
     ['undefined in an array', [1, undefined]],
     ['an invalid date', { at: new Date('never') }],
-  ])('with JSON that would silently get a null for %s are refused', async (what, json) => {
+    ['a Map', { ports: new Map([['web', 80]]) }],
+    ['a Set', new Set(['web1'])],
+    ['a Promise', [Promise.resolve(1)]],
+  ])('with JSON that would silently get a null or {} for %s are refused', async (what, json) => {
     const world = new World();
     world.server('wss://a');
     await expect(world.client().resolve('x', { json })).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       message: expect.stringContaining(what) as string,
     });
+  });
+
+  test('keep an empty object, and a Map that says how it is written', () => {
+    const json = [{}, Object.assign(new Map([['web', 80]]), { toJSON: () => ({ web: 80 }) })];
+    expect(resolveOperation('x', { json })).toMatchObject({ value: Buffer.from('[{},{"web":80}]') });
   });
 
   test('keep what JSON has, null too', () => {
