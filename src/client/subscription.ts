@@ -55,6 +55,8 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
   readonly #waiters: Waiter[] = [];
   #phase: Phase = { kind: 'detached' };
   #caughtUpOnce = false;
+  /** The reader has ended the subscription, so it does not want what is still in the buffer. */
+  #isLeft = false;
   /**
    * `early`: cancelled because of a full buffer before the present state was complete. `no_more`: after that the server had to
    * start again, so the subscription must not be cancelled again before it has caught up.
@@ -207,6 +209,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
 
   #leave(error: FuturestoreError | undefined): void {
     if (this.#phase.kind === 'over') return;
+    this.#isLeft = true;
     this.#owner.unsubscribe(this, true);
     this.end(error);
   }
@@ -216,7 +219,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     for (;;) {
       const waiter = this.#waiters[taken];
       if (waiter === undefined) break;
-      const event = this.#buffer.shift();
+      const event = this.#isLeft ? undefined : this.#buffer.shift();
       if (event !== undefined) this.#handOut(event, waiter);
       else if (this.#phase.kind === 'over') this.#serveEnd(waiter);
       else break;

@@ -233,6 +233,17 @@ describe('pitfall 45: the reader learns of every end of a subscription', () => {
     expect(server.connection.of('cancel')[0]?.body.request).toBe(id);
   });
 
+  test('ended by its signal at once, and its position is before the changes that were not taken', async () => {
+    const controller = new AbortController();
+    const { server, subscription, id } = await subscribed({ signal: controller.signal });
+    server.connection.push({ subscription: id, revision: 2, changes: [change('k/a', 1), change('k/b', 2)] });
+    await subscription.next();
+    controller.abort();
+    await expect(subscription.next()).rejects.toMatchObject({ code: 'CANCELLED' });
+    await expect(subscription.next()).resolves.toEqual({ done: true, value: undefined });
+    expect(subscription.position).toEqual(position(1));
+  });
+
   test('after a retryable error it is subscribed again from its position', async () => {
     const { world, server, subscription, id } = await subscribed();
     const followed = follow(subscription);
