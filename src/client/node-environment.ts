@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
+import { resolve } from 'node:path';
 import { connect as connectTls, createSecureContext } from 'node:tls';
 import type { SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
@@ -75,7 +76,9 @@ export function connectWithProfile(file: string, options: ProfileOptions = {}): 
   const { tokenFile, ...rest } = options;
   const hasToken = tokenFile !== undefined;
   const first = loadProfile(file, hasToken);
-  const path = tokenFile ?? first.tokenFile;
+  // The files are read again later, when the program may have another working directory.
+  const profile = resolve(file);
+  const path = tokenFile === undefined ? first.tokenFile : resolve(tokenFile);
   const token = path === undefined ? rest.token : (): Promise<string> => readToken(path);
   const credentialsOf = ({ ca, cert, key }: Profile): Credentials => ({
     ca,
@@ -88,7 +91,7 @@ export function connectWithProfile(file: string, options: ProfileOptions = {}): 
     let secureContext = secureContextOf(credentialsOf(first));
     const renewed = (): SecureContext => {
       try {
-        const present = loadProfile(file, hasToken);
+        const present = loadProfile(profile, hasToken);
         if (JSON.stringify(present) === used) return secureContext;
         secureContext = secureContextOf(credentialsOf(present));
         used = JSON.stringify(present);
@@ -100,7 +103,7 @@ export function connectWithProfile(file: string, options: ProfileOptions = {}): 
     };
     const { endpoints } = first;
     return connectWith({ ...rest, endpoints, ...(token !== undefined && { token }) }, renewed, async () =>
-      (await import('./seal-files.ts')).sealsOfProfile(file),
+      (await import('./seal-files.ts')).sealsOfProfile(profile),
     );
   } catch (error) {
     if (!(error instanceof FuturestoreError)) throw error;

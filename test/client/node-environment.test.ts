@@ -156,6 +156,28 @@ describe('over real TLS', () => {
     rmSync(directory, { recursive: true });
   });
 
+  test('a profile with a relative path is still found after the program has changed its directory', async () => {
+    const server = await listen();
+    const directory = mkdtempSync(join(tmpdir(), 'futurestore-client-'));
+    const write = (name: string, text: string): void => writeFileSync(join(directory, name), text);
+    write('profile.yaml', `{ endpoints: ['${server.endpoint}'], ca: ca.pem, cert: cert.pem, key: key.pem }`);
+    write('ca.pem', serversCa.cert);
+    write('cert.pem', agent.cert);
+    write('key.pem', agent.key);
+    write('token', 'a.b.c');
+    const renewed = await issue(agentsCa, { cn: 'renewed', client: true });
+    const before = process.cwd();
+    process.chdir(directory);
+    const made = connectWithProfile('profile.yaml', { tokenFile: 'token' });
+    process.chdir(before);
+    clients.push(made);
+    write('cert.pem', renewed.cert);
+    write('key.pem', renewed.key);
+    await made.get('a');
+    expect(server.names).toEqual(['renewed']);
+    rmSync(directory, { recursive: true });
+  });
+
   test("a client's certificate from an unknown CA ends the client, with what to check", async () => {
     const { endpoint } = await listen();
     const stranger = await issue(await makeCa('strangers'), { cn: 'web1', client: true });
