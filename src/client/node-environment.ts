@@ -74,7 +74,7 @@ export interface ProfileOptions extends Omit<ClientOptions, 'endpoints'> {
  */
 export function connectWithProfile(file: string, options: ProfileOptions = {}): Client {
   const { tokenFile, ...rest } = options;
-  const hasToken = tokenFile !== undefined;
+  const hasToken = tokenFile !== undefined || rest.token !== undefined;
   const first = loadProfile(file, hasToken);
   // The files are read again later, when the program may have another working directory.
   const profile = resolve(file);

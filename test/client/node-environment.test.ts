@@ -178,6 +178,16 @@ describe('over real TLS', () => {
     rmSync(directory, { recursive: true });
   });
 
+  test('a profile needs no certificate if the options have a token', () => {
+    const directory = mkdtempSync(join(tmpdir(), 'futurestore-client-'));
+    writeFileSync(join(directory, 'profile.yaml'), `{ endpoints: ['wss://127.0.0.1:1'], ca: ca.pem }`);
+    writeFileSync(join(directory, 'ca.pem'), serversCa.cert);
+    // It is closed before it begins to connect.
+    const closed = connectWithProfile(join(directory, 'profile.yaml'), { token: () => 'a.b.c' }).close();
+    rmSync(directory, { recursive: true });
+    return expect(closed).resolves.toBeUndefined();
+  });
+
   test("a client's certificate from an unknown CA ends the client, with what to check", async () => {
     const { endpoint } = await listen();
     const stranger = await issue(await makeCa('strangers'), { cn: 'web1', client: true });
