@@ -2,6 +2,7 @@
  * Awaits of a program that settles nothing until they end. So the cluster can find the programs and Puppet runs that wait for each
  * other. It fails the await that closed the circle.
  */
+import { recordLimits } from '../protocol/waiting/index.ts';
 import type { Place, Wait, WaitingRecord } from '../protocol/waiting/index.ts';
 import { FuturestoreError, type Operation } from '../protocol/index.ts';
 import { announceWait } from './announced-wait.ts';
@@ -19,6 +20,12 @@ export interface BlockingOptions extends Place {
 const soonMs = 100;
 /** How long an await that has ended waits for the deletion of its record. The deletion then goes on without it. */
 const withdrawalMs = 5000;
+
+/**
+ * As many keys as a waiting record can owe. The client does not hear when a deadline or somebody else settles what it has declared,
+ * so it forgets the oldest keys beyond this number.
+ */
+const declaredMax = recordLimits.owesMax;
 
 /** A write in the next session can succeed. */
 const lostWithSession: ReadonlySet<string> = new Set(['SESSION_EXPIRED', 'OUTCOME_UNKNOWN', 'STALE_REQUEST']);
@@ -50,8 +57,14 @@ export class BlockingAwaits {
   /** Call it for each write that has happened. */
   written(operations: readonly Operation[]): void {
     for (const { kind, key } of operations) {
+      // Deleted first, so that a key that is declared again is the newest one.
+      this.#declared.delete(key);
       if (kind === 'declare') this.#declared.add(key);
-      else this.#declared.delete(key);
+    }
+    if (this.#declared.size <= declaredMax) return;
+    for (const oldest of this.#declared) {
+      this.#declared.delete(oldest);
+      if (this.#declared.size <= declaredMax) return;
     }
   }
 

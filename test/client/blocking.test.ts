@@ -1,5 +1,6 @@
 /** Awaits of programs that settle nothing until they end: what the cluster learns about them, and when it forgets it. */
 import { describe, expect, test } from 'vitest';
+import { declareOperation } from '../../src/client/index.ts';
 import type { AnswerBody, Operation, Request } from '../../src/protocol/index.ts';
 import { failed, futureOf, watch, World, written, type Server } from './support/world.ts';
 
@@ -67,6 +68,19 @@ describe('a blocking await', () => {
       `delete ${verdictOf(server)}`,
     ]);
     expect(waiting.value).toMatchObject({ key: 'b' });
+  });
+
+  test('is still announced after the client has declared more keys than a record can name', async () => {
+    const { world, server, client } = start();
+    // Others settle these futures, or their deadlines do, and this client does not hear of it.
+    for (let job = 0; job < 5000; job += 250) {
+      watch(client.batch(Array.from({ length: 250 }, (_, at) => declareOperation(`j/${String(job + at)}`))));
+    }
+    await world.settle();
+    watch(client.await('b', { blocking: true }));
+    await world.advance(500);
+    const [record] = writes(server).at(-1) ?? [];
+    expect(record?.kind === 'resolve' && Buffer.from(record.value).toString()).toContain('"j/4999"');
   });
 
   test('fails when the cluster finds a circle', async () => {
