@@ -117,6 +117,7 @@ export class Client {
   readonly #engine: Engine;
   readonly #timeoutMs: number | undefined;
   readonly #blocking: BlockingAwaits;
+  #hasToldClosed = false;
   /** Without the client's own timeout, which is for the requests of callers. Async, because the engine throws at once if it is closed. */
   readonly #announcing: AnnouncingClient = {
     write: async (operations) => this.#engine.request({ kind: 'write', operations }, written, {}),
@@ -598,6 +599,9 @@ export class Client {
     onStateChange: ((state: ClientState) => void) | undefined,
     logger: ClientLogger | undefined,
   ): void {
+    // For the caller, `closing` and `closed` are one state.
+    if (this.#hasToldClosed) return;
+    this.#hasToldClosed = stateOf(state).kind === 'closed';
     if (stateOf(state).kind === 'connected') this.#blocking.connected();
     try {
       onStateChange?.(stateOf(state));

@@ -586,6 +586,16 @@ describe('close', () => {
     await client.close();
   });
 
+  test('is told to onStateChange once', async () => {
+    const world = new World();
+    world.server('wss://a');
+    const states: string[] = [];
+    const client = world.client({ onStateChange: ({ kind }) => states.push(kind) });
+    await world.settle();
+    await Promise.all([client.close(), world.settle()]);
+    expect(states).toEqual(['connecting', 'connected', 'closed']);
+  });
+
   test('is immediate without a connection and requests', async () => {
     const world = new World();
     world.server('wss://a').failure = refused;
