@@ -9,6 +9,7 @@ import type {
   RequestWith,
 } from '../protocol/index.ts';
 import { errorOf } from './errors.ts';
+import { listenForAbort, stopListening } from './signals.ts';
 import type { Timed } from './timers.ts';
 
 /** A request as the caller made it. */
@@ -91,7 +92,7 @@ export abstract class Pending implements Timed {
     this.deadlineAtMs = options.timeoutMs === undefined ? Infinity : nowMs + options.timeoutMs;
     this.#owner = owner;
     this.#signal = options.signal;
-    this.#signal?.addEventListener('abort', this);
+    listenForAbort(this.#signal, this);
   }
 
   get abortReason(): unknown {
@@ -115,7 +116,7 @@ export abstract class Pending implements Timed {
   /** Called once, before its promise settles. */
   finish(): void {
     this.phase = 'done';
-    this.#signal?.removeEventListener('abort', this);
+    stopListening(this.#signal, this);
   }
 
   abstract succeed(body: AnswerBody): void;

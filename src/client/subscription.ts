@@ -7,6 +7,7 @@ import type { Failure, Position, Push, RequestBody, SubscriptionStart } from '..
 import { ChangeBuffer } from './change-buffer.ts';
 import type { SubscriptionEvent } from './change-buffer.ts';
 import { CancelledError } from './errors.ts';
+import { listenForAbort, stopListening } from './signals.ts';
 import type { Timed } from './timers.ts';
 
 /**
@@ -78,7 +79,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
     this.#owner = owner;
     this.#signal = signal;
     this.#buffer = new ChangeBuffer(start.kind === 'after' ? start.position : undefined);
-    signal?.addEventListener('abort', this);
+    listenForAbort(signal, this);
   }
 
   /**
@@ -166,7 +167,7 @@ export class Subscription implements AsyncIterableIterator<SubscriptionEvent, un
   end(error: FuturestoreError | undefined): void {
     if (this.#phase.kind === 'over') return;
     this.#phase = { kind: 'over', error };
-    this.#signal?.removeEventListener('abort', this);
+    stopListening(this.#signal, this);
     this.#serve();
   }
 

@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
 import type { AnswerBody, Request } from '../../src/protocol/index.ts';
 import { World, failed, futureOf, watch } from './support/world.ts';
@@ -115,6 +116,25 @@ describe('reads', () => {
     expect(listeners).toBe(0);
     expect(server.connection.of('cancel')[0]?.body.request).toBe(server.connection.of('await')[0]?.id);
     await expect(client.get('c', { signal })).rejects.toMatchObject({ code: 'CANCELLED' });
+  });
+
+  test('share one listener on a signal with subscriptions, because Node.js warns of a leak at eleven', async () => {
+    const world = new World();
+    world.server('wss://a');
+    const client = world.client();
+    const controller = new AbortController();
+    const { signal } = controller;
+    await client.subscribe('left/**', { signal }).return();
+    expect(getEventListeners(signal, 'abort')).toHaveLength(0);
+    const waiting = ['a', 'b', 'c'].flatMap((key) => [
+      watch<unknown>(client.await(key, { signal })),
+      watch<unknown>(client.subscribe(key, { signal }).next()),
+    ]);
+    expect(getEventListeners(signal, 'abort')).toHaveLength(1);
+    controller.abort();
+    await world.settle();
+    for (const { error } of waiting) expect(error).toMatchObject({ code: 'CANCELLED' });
+    expect(getEventListeners(signal, 'abort')).toHaveLength(0);
   });
 
   test('listAll reads all pages', async () => {

@@ -1,0 +1,36 @@
+/**
+ * One listener on an AbortSignal for all requests and subscriptions that have it. Programs often have one signal for everything, and
+ * Node.js warns of a leak at the eleventh listener.
+ */
+
+interface AbortListener {
+  handleEvent(): void;
+}
+
+class Listeners extends Set<AbortListener> {
+  handleEvent(): void {
+    for (const listener of this) listener.handleEvent();
+  }
+}
+
+const listenersOf = new WeakMap<AbortSignal, Listeners>();
+
+export function listenForAbort(signal: AbortSignal | undefined, listener: AbortListener): void {
+  if (signal === undefined) return;
+  let listeners = listenersOf.get(signal);
+  if (listeners === undefined) {
+    listeners = new Listeners();
+    signal.addEventListener('abort', listeners);
+    listenersOf.set(signal, listeners);
+  }
+  listeners.add(listener);
+}
+
+export function stopListening(signal: AbortSignal | undefined, listener: AbortListener): void {
+  if (signal === undefined) return;
+  const listeners = listenersOf.get(signal);
+  listeners?.delete(listener);
+  if (listeners?.size !== 0) return;
+  listenersOf.delete(signal);
+  signal.removeEventListener('abort', listeners);
+}
