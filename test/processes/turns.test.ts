@@ -496,4 +496,19 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const { notes, output } = await apply(until("Exec['healthy']"));
     expect(notes, output).toEqual(['other', 'restart', 'healthy']);
   });
+
+  /** A run as the relay starts it for an order, whose catalog is only a part of the node's own. */
+  const ordered = (part: string) => agents.apply('db1', part, { env: { FUTURESTORE_RUN: 'order' } }).ended;
+
+  test('an ordered class that lacks the turn leaves a restart due', async () => {
+    const { note, apply, sicken, repair } = scene('lacking');
+    const rest = `${note('prepare', "before => Exec['restart']")} ${note('restart')}
+      futurestore_turn { 'lacking': } ~> Exec['restart']`;
+    sicken('prepare');
+    await apply(rest);
+    repair('prepare');
+    expect((await ordered(note('restart'))).output).not.toContain('Triggered');
+    const { output } = await apply(rest);
+    expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered/s);
+  });
 });

@@ -45,7 +45,8 @@ module PuppetX
           File.join(Puppet[:statedir], FILE)
         end
 
-        # @return [Hash] name of a resource => `from`: who notified it, `since`, `failed`: it was tried in a turn
+        # @return [Hash] name of a resource => `from`: who notified it, `since`, `failed`: it was tried in a turn,
+        #   `turns`: the names of those that guard it
         def read
           kept = File.exist?(file) ? JSON.parse(File.read(file, encoding: 'utf-8')) : {}
           kept.is_a?(Hash) ? kept : {}
@@ -78,8 +79,11 @@ module PuppetX
       def due(source, target)
         return unless @run.futures? && leads_to_refresh?(target)
 
-        done(target) if @due.dig(name_of(target), 'failed')
-        @due[name_of(target)] ||= { 'from' => source.to_s, 'since' => Time.now.getutc.iso8601 }
+        known = @due.fetch(name_of(target), {})
+        restart = { 'from' => source.to_s, 'since' => Time.now.getutc.iso8601 }
+        restart = restart.merge(known) unless known['failed']
+        guards = { 'turns' => Array(known['turns']) | @run.turns.names_of(target) }
+        @due[name_of(target)] = restart.merge(guards.reject { |_, names| names.empty? })
       end
 
       def done(target)
@@ -92,7 +96,7 @@ module PuppetX
         name = name_of(resource)
         if @due.key?(name) && @run.turns.guards?(resource) && @run.transaction.resource_status(resource).failed_to_restart?
           @due[name] = @due[name].merge('failed' => true)
-        elsif !(left?(resource) && @run.turns.holds_back?(resource))
+        elsif !stays_due?(resource)
           done(resource)
         end
       end
@@ -132,17 +136,40 @@ module PuppetX
 
       # A restart that has failed asks for no turn, so the turn that the node has kept is enough for it.
       def held_back?(resource, restart)
-        @run.turns.holds_back?(resource) && !(restart['failed'] && @run.turns.guards?(resource))
+        return false if restart['failed'] && @run.turns.guards?(resource)
+
+        @run.turns.holds_back?(resource) || lacks_turn?(resource, restart)
       end
 
-      # A resource that is no longer in the node's catalog needs no restart. A catalog without futures may be another one, which
-      # an administrator applies by hand in between. That of an order is another one.
+      def stays_due?(resource)
+        restart = @earlier[name_of(resource)]
+        return false if restart.nil?
+
+        lacks_turn?(resource, restart) || (left?(resource) && @run.turns.holds_back?(resource))
+      end
+
+      # Whether a turn guards the restart in the node's own catalog, but not in this one.
+      def lacks_turn?(resource, restart)
+        !whole_catalog? && (Array(restart['turns']) - @run.turns.names_of(resource)).any?
+      end
+
+      # A catalog without futures may not be the node's own: an administrator applies it by hand in between. That of an order never is.
+      def whole_catalog?
+        !Classes.ordered? && (@run.futures? || Puppet.run_mode.agent?)
+      end
+
+      # A resource that is no longer in the node's catalog needs no restart.
       def forget_missing
         return if @due.empty?
 
-        present = @run.transaction.relationship_graph.vertices.map { |one| name_of(one) }
-        whole = !Classes.ordered? && (@run.futures? || Puppet.run_mode.agent?)
-        @due = @due.select { |name, restart| present.include?(name) || !(whole || outdated?(restart)) }
+        present = resources_by_name
+        @due = @due.select do |name, restart|
+          (present.key?(name) && !lacks_turn?(present[name], restart)) || !(whole_catalog? || outdated?(restart))
+        end
+      end
+
+      def resources_by_name
+        @run.transaction.relationship_graph.vertices.to_h { |one| [name_of(one), one] }
       end
 
       def outdated?(restart)

@@ -57,6 +57,11 @@ module PuppetX
         @left.key?(resource)
       end
 
+      # @return [Array<String>] the turns whose work the resource is
+      def names_of(resource)
+        turns_of(resource).map { |turn| turn[:name] }
+      end
+
       # Whether the resource is the work of a turn that this run has.
       def guards?(resource)
         turns_of(resource).any? { |turn| has?(turn) }
