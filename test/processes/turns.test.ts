@@ -511,4 +511,19 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const { output } = await apply(rest);
     expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered/s);
   });
+
+  test('a restart that has failed stays due in a run that does not learn of the kept turn', async () => {
+    const { note, apply, sicken, repair } = scene('unknown');
+    const rest = `${note('restart')} ${note('healthy')}
+      futurestore_turn { 'unknown': until => Exec['healthy'] } ~> Exec['restart']`;
+    sicken('restart');
+    await apply(rest);
+    repair('restart');
+    await agents.stopRelay('db1', 'SIGTERM');
+    await apply(rest);
+    agents.startRelay('db1');
+    await agents.connected('db1');
+    const { notes, output } = await apply(rest);
+    expect(notes, output).toEqual(['restart', 'healthy']);
+  });
 });

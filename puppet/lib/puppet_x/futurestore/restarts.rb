@@ -144,8 +144,9 @@ module PuppetX
       def stays_due?(resource)
         restart = @earlier[name_of(resource)]
         return false if restart.nil?
+        return true if lacks_turn?(resource, restart)
 
-        lacks_turn?(resource, restart) || (left?(resource) && @run.turns.holds_back?(resource))
+        restart['failed'] ? @run.turns.may_keep?(resource) : @run.turns.holds_back?(resource)
       end
 
       # Whether a turn guards the restart in the node's own catalog, but not in this one.

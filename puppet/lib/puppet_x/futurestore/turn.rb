@@ -29,11 +29,19 @@ module PuppetX
 
       # Whether an earlier run has left it over, because it was killed, or something has failed.
       def left_over?
-        future = relay.status['connected'] ? relay.future(key('granted')) : nil
-        !future.nil? && future['state'] == 'resolved' && !plans?(future)
+        return false unless relay.status['connected']
+
+        future = relay.future(key('granted'))
+        @free = future.nil? || future['state'] != 'resolved'
+        !@free && !plans?(future)
       rescue Failure
         # Without a server nobody knows. The next run looks again.
         false
+      end
+
+      # Whether `left_over?` has learnt that the node does not have the turn.
+      def known_free?
+        @free == true
       end
 
       # Whether this run goes on with the turn of an earlier one.

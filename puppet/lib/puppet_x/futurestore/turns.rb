@@ -17,6 +17,8 @@ module PuppetX
         @needs = {}.compare_by_identity
         # The resources whose turn it is, with those that are still to be applied before it ends.
         @left = {}.compare_by_identity
+        # The resources whose turn the node is known not to have.
+        @free = Set.new.compare_by_identity
       end
 
       # Called before the first resource.
@@ -36,7 +38,9 @@ module PuppetX
 
         what = (@spans[resource].targets - [resource.check]).map(&:to_s).join(', ')
         turn = Turn.new(@run, resource[:name], 'at_most' => resource[:at_most], 'what' => what)
-        @needs[resource] = (TurnNeed.new(turn, resource[:timeout]) if notified?(resource) || turn.left_over?)
+        needed = notified?(resource) || turn.left_over?
+        @free << resource if turn.known_free?
+        @needs[resource] = (TurnNeed.new(turn, resource[:timeout]) if needed)
       end
 
       # Called just before the resource is applied.
@@ -70,6 +74,11 @@ module PuppetX
       # Whether the resource is the work of a turn that this run does not have.
       def holds_back?(resource)
         turns_of(resource).any? { |turn| !has?(turn) }
+      end
+
+      # Whether the resource is the work of a turn that the node may have kept. A run can't tell without a server, or if it skips the turn.
+      def may_keep?(resource)
+        turns_of(resource).any? { |turn| !@free.include?(turn) }
       end
 
       # @return [Array<Array>] for each turn that the run has: the key that ends with it, the resource, and what is to be applied before
