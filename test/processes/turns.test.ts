@@ -526,4 +526,19 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const { notes, output } = await apply(rest);
     expect(notes, output).toEqual(['restart', 'healthy']);
   });
+
+  test('an ordered class that lacks the failed restart does not give the turn back', async () => {
+    const { note, apply, sicken, repair, isKept } = scene('part');
+    const turn = "futurestore_turn { 'part': }";
+    const rest = `${note('restart')} ${turn} ~> Exec['restart']`;
+    sicken('restart');
+    await apply(rest);
+    const idle = await ordered(turn);
+    expect([idle.code, await isKept()], idle.output).toEqual([0, true]);
+    const notified = await ordered(`notify { 'changed': } ~> ${turn}`);
+    expect(notified.output).toContain('Exec[restart] is still due in this turn');
+    repair('restart');
+    const { notes, output } = await apply(rest);
+    expect([notes, await isKept()], output).toEqual([['restart'], false]);
+  });
 });

@@ -46,7 +46,7 @@ module PuppetX
         end
 
         # @return [Hash] name of a resource => `from`: who notified it, `since`, `failed`: it was tried in a turn,
-        #   `turns`: the names of those that guard it
+        #   `turns`: the names of those that guard it, `targets`: what it notifies, if it is a turn itself
         def read
           kept = File.exist?(file) ? JSON.parse(File.read(file, encoding: 'utf-8')) : {}
           kept.is_a?(Hash) ? kept : {}
@@ -55,9 +55,14 @@ module PuppetX
           {}
         end
 
-        # @return [Array<String>] as they are shown to people: a class in place of Puppet's marks for its begin and end
+        # @return [Array<String>] as they are shown to people
         def names
-          read.keys.map { |name| name.sub(/\AWhit\[(?:admissible|completed)_(.*)\]\z/m, '\1') }.uniq
+          read.keys.map { |name| shown(name) }.uniq
+        end
+
+        # A class in place of Puppet's marks for its begin and end.
+        def shown(name)
+          name.sub(/\AWhit\[(?:admissible|completed)_(.*)\]\z/m, '\1')
         end
       end
 
@@ -82,8 +87,9 @@ module PuppetX
         known = @due.fetch(name_of(target), {})
         restart = { 'from' => source.to_s, 'since' => Time.now.getutc.iso8601 }
         restart = restart.merge(known) unless known['failed']
-        guards = { 'turns' => Array(known['turns']) | @run.turns.names_of(target) }
-        @due[name_of(target)] = restart.merge(guards.reject { |_, names| names.empty? })
+        around = { 'turns' => Array(known['turns']) | @run.turns.names_of(target),
+                   'targets' => Array(known['targets']) | @run.turns.targets_of(target).map { |one| name_of(one) } }
+        @due[name_of(target)] = restart.merge(around.reject { |_, names| names.empty? })
       end
 
       def done(target)
@@ -105,6 +111,18 @@ module PuppetX
       def left?(target)
         restart = @earlier[name_of(target)]
         !restart.nil? && !restart['failed']
+      end
+
+      # @return [String, nil] a restart that is due in the turn, and that only the node's own catalog can deliver
+      def out_of_reach(turn)
+        return if @earlier.empty? || whole_catalog?
+
+        names = @earlier.select { |_, restart| Array(restart['turns']).include?(turn[:name]) }.keys
+        present = resources_by_name
+        name = (names + Array(@earlier.dig(name_of(turn), 'targets'))).find do |one|
+          !@run.turns.names_of(present[one]).include?(turn[:name])
+        end
+        Restarts.shown(name) if name
       end
 
       # Notifies a resource whose turn it is for what an earlier run has left. If the resource is skipped again, or in noop,

@@ -38,6 +38,8 @@ module PuppetX
 
         what = (@spans[resource].targets - [resource.check]).map(&:to_s).join(', ')
         turn = Turn.new(@run, resource[:name], 'at_most' => resource[:at_most], 'what' => what)
+        return @needs[resource] = nil if put_off?(resource, turn)
+
         needed = notified?(resource) || turn.left_over?
         @free << resource if turn.known_free?
         @needs[resource] = (TurnNeed.new(turn, resource[:timeout]) if needed)
@@ -64,6 +66,11 @@ module PuppetX
       # @return [Array<String>] the turns whose work the resource is
       def names_of(resource)
         turns_of(resource).map { |turn| turn[:name] }
+      end
+
+      # @return [Array<Puppet::Type>] none unless the resource is a turn
+      def targets_of(resource)
+        @spans.key?(resource) ? @spans[resource].targets : []
       end
 
       # Whether the resource is the work of a turn that this run has.
@@ -113,6 +120,16 @@ module PuppetX
       def refuse(turn)
         @run.add_fault(turn, "until names #{turn.check.ref}, which begins before this turn, so it cannot check the restart: " \
                              "name a resource that can come after it, such as Exec['healthy']")
+      end
+
+      # The class of an order may have the turn without its restart. It can't finish what an earlier run has left of that turn.
+      def put_off?(resource, turn)
+        restart = @run.restarts.out_of_reach(resource)
+        return false unless restart && (@run.restarts.left?(resource) || turn.left_over?)
+
+        problem = "#{restart} is still due in this turn, which does not notify it in this catalog: run the node's own catalog"
+        @run.add_fault(resource, problem) if notified?(resource)
+        true
       end
 
       def turns_of(resource)
