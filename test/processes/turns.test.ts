@@ -541,4 +541,17 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const { notes, output } = await apply(rest);
     expect([notes, await isKept()], output).toEqual([['restart'], false]);
   });
+
+  test.each([
+    ['schedule', 'schedule => never'],
+    ['noop', 'noop => true'],
+  ])('a run takes no turn for a restart that its %s leaves out', async (turn, parameter) => {
+    const { note, apply } = scene(turn);
+    const rest = `schedule { 'never': period => never } ${note('restart', `refreshonly => true, ${parameter}`)}
+      futurestore_turn { '${turn}': } ~> Exec['restart']`;
+    await apply(rest);
+    expect((await apply(rest)).output).not.toContain("this node's turn");
+    const { output } = await apply(rest.replace(parameter, ''));
+    expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered/s);
+  });
 });

@@ -40,7 +40,7 @@ module PuppetX
         turn = Turn.new(@run, resource[:name], 'at_most' => resource[:at_most], 'what' => what)
         return @needs[resource] = nil if put_off?(resource, turn)
 
-        needed = notified?(resource) || turn.left_over?
+        needed = wanted?(resource) || turn.left_over?
         @free << resource if turn.known_free?
         @needs[resource] = (TurnNeed.new(turn, resource[:timeout]) if needed)
       end
@@ -138,8 +138,19 @@ module PuppetX
 
       # Whether there is something to do, also from an earlier run.
       def notified?(resource)
-        return true if [resource, *@spans[resource].work].any? { |one| @run.restarts.left?(one) }
+        left_of(resource).any? || notified_now?(resource)
+      end
 
+      # Whether this run can do any of it. A restart can stay due for weeks, and each run would wait for a turn in which nothing happens.
+      def wanted?(resource)
+        left_of(resource).any? { |one| !one.noop? && !@run.transaction.futurestore_left_out?(one) } || notified_now?(resource)
+      end
+
+      def left_of(resource)
+        [resource, *@spans[resource].work].select { |one| @run.restarts.left?(one) }
+      end
+
+      def notified_now?(resource)
         @run.transaction.event_manager.enum_for(:queued_events, resource).any? do |_, events|
           events.any? { |event| event.status != 'noop' }
         end
