@@ -554,4 +554,14 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const { output } = await apply(rest.replace(parameter, ''));
     expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered/s);
   });
+
+  test('a check that comes before the restart fails its turn, and not the whole run', async () => {
+    const { note, apply } = scene('before');
+    const { notes, output } = await apply(
+      `${note('other', '')} ${note('healthy', "refreshonly => true, before => Exec['restart']")} ${note('restart')}
+       futurestore_turn { 'before': until => Exec['healthy'] } ~> Exec['restart']`,
+    );
+    expect(notes, output).toEqual(['other']);
+    expect(output).toContain('until names Exec[healthy], which begins before Exec[restart]');
+  });
 });

@@ -25,9 +25,13 @@ module PuppetX
         @work = reached
       end
 
-      # Whether the check begins before the turn, as a class does that has the turn in it. Then it can't come after the work.
-      def early_check?
-        !@first.nil? && after(@first).include?(@turn)
+      # A check that begins before the turn, as a class does that has the turn in it, or before a target, can't come after the work.
+      # @return [Puppet::Type, nil] the turn or the target
+      def after_check
+        return unless @first
+
+        later = after(@first)
+        [@turn, *outside_check(@targets)].find { |one| later.include?(one) }
       end
 
       # The check comes after the turn and its targets, also where the manifest does not say so.
@@ -72,9 +76,13 @@ module PuppetX
       end
 
       def put_before_check(resources)
-        (resources - checks - marks_in_check).each do |one|
+        outside_check(resources).each do |one|
           @graph.add_edge(Puppet::Relationship.new(one, @first)) unless @graph.edge?(one, @first)
         end
+      end
+
+      def outside_check(resources)
+        resources - checks - marks_in_check
       end
 
       def bounds(check)

@@ -24,7 +24,7 @@ module PuppetX
       # Called before the first resource.
       def order(graph)
         graph.vertices.each { |one| @spans[one] = TurnSpan.new(one, graph) if TurnSpan.turn?(one) }
-        @spans.each { |turn, span| refuse(turn) if span.early_check? }
+        @spans.each { |turn, span| refuse_early_check(turn, span.after_check) }
         sound = @spans.reject { |turn, _| @run.fault(turn) }.values
         # The check of one turn can be the work of another. So each step needs the edges that the one before has added for all turns.
         sound.each(&:order_targets).each(&:order_work).each(&:limit_work)
@@ -117,8 +117,11 @@ module PuppetX
 
       private
 
-      def refuse(turn)
-        @run.add_fault(turn, "until names #{turn.check.ref}, which begins before this turn, so it cannot check the restart: " \
+      def refuse_early_check(turn, later)
+        return unless later
+
+        what = later.equal?(turn) ? 'this turn' : later
+        @run.add_fault(turn, "until names #{turn.check.ref}, which begins before #{what}, so it cannot check the restart: " \
                              "name a resource that can come after it, such as Exec['healthy']")
       end
 
