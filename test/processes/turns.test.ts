@@ -564,4 +564,16 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect(notes, output).toEqual(['other']);
     expect(output).toContain('until names Exec[healthy], which begins before Exec[restart]');
   });
+
+  test.each([
+    ['wrapped', ''],
+    ['checked', "until => Exec['healthy']"],
+  ])('a turn guards what the defined type around it notifies (%s)', async (turn, until) => {
+    const { note, apply } = scene(turn);
+    const { output } = await apply(
+      `define inner { futurestore_turn { $title: ${until} } } define outer { inner { $title: } }
+       ${note('healthy')} outer { '${turn}': } ~> ${note('restart')}`,
+    );
+    expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered.*the other nodes may go on/s);
+  });
 });

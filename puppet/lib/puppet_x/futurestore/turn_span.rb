@@ -11,7 +11,7 @@ module PuppetX
         resource.is_a?(Puppet::Type) && resource.class.name == :futurestore_turn
       end
 
-      # @return [Array<Puppet::Type>] what the turn itself notifies in the manifest
+      # @return [Array<Puppet::Type>] what the turn itself notifies in the manifest, or else the class or defined type around it
       attr_reader :targets
       # @return [Set<Puppet::Type>] the targets and whatever these notify, as far as the check
       attr_reader :work
@@ -20,9 +20,10 @@ module PuppetX
       def initialize(turn, graph)
         @turn = turn
         @graph = graph
-        @targets = notified_by(turn)
+        ways = wrappers
+        @targets = [turn, *ways].flat_map { |one| notified_by(one) }.uniq
         @first, @last = bounds(turn.check) if turn.check
-        @work = reached
+        @work = reached.merge(ways)
       end
 
       # A check that begins before the turn, as a class does that has the turn in it, or before a target, can't come after the work.
@@ -113,10 +114,30 @@ module PuppetX
         found
       end
 
+      # A turn that nothing follows can stand in a class or a defined type, which passes the notification on in its place.
+      # @return [Array<Puppet::Type>] the marks for their ends, as far out as the first one that notifies something
+      def wrappers
+        level = @graph.adjacent(@turn, direction: :out)
+        return [] unless level.all? { |one| end_mark?(one) }
+
+        found = []
+        until level.empty?
+          found |= level
+          return found if level.any? { |one| notified_by(one).any? }
+
+          level = level.flat_map { |one| @graph.adjacent(one, direction: :out) }.select { |one| end_mark?(one) } - found
+        end
+        []
+      end
+
       # Each resource also notifies the end of the class that it stands in.
       def notified_by(resource)
         edges = @graph.adjacent(resource, direction: :out, type: :edges).select { |edge| edge.callback == :refresh }
-        edges.map(&:target).uniq.reject { |one| mark?(one) && one.name.start_with?('completed_') }
+        edges.map(&:target).uniq.reject { |one| end_mark?(one) }
+      end
+
+      def end_mark?(resource)
+        mark?(resource) && resource.name.start_with?('completed_')
       end
 
       def mark(name)
