@@ -1,5 +1,5 @@
 /** What a run does with manifests that are wrong, producers that fail, and runs that are cut short. */
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { jsonOf, textOf, type Client } from '../../src/client/index.ts';
 import { eventually, ProcessCluster } from '../support/process-cluster.ts';
@@ -451,5 +451,39 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
        class shop ($version = '1') { notify { "version \${version}": } }`,
     ).ended;
     expect(output).toContain('Notice: version 2');
+  });
+
+  test('an ordered class can use the defaults of site.pp that name other resources', async () => {
+    const sections = [{ kind: 'class', name: 'shop', parameters: {} }];
+    await admin.resolve('nodes/c/orders/r2/shop', { json: { work: { kind: 'apply', sections } } });
+    await admin.declare('nodes/c/orders/r2/shop/result');
+    writeFileSync(work('c', 'shop.conf'), 'old');
+    const compile = `require "${agents.modules}/futurestore/lib/puppet_x/futurestore/ordered_class"
+      PuppetX::Futurestore::OrderedClass.compile(scope.compiler, "r2/shop/1", nil)`;
+    const { code, output } = await agents.apply(
+      'c',
+      `inline_template('<% ${compile} %>')
+       filebucket { 'main': path => '${work('c', 'bucket')}' }
+       stage { 'first': } -> Stage['main']
+       notify { 'not ordered': }
+       File { backup => 'main', require => [Notify['not ordered'], Notify['before the file']] }
+       node default {
+         schedule { 'closed': period => never, require => Notify['not ordered'] }
+         Exec { schedule => 'closed', subscribe => Class['base'] }
+         include base
+       }
+       class base { }
+       class early { notify { 'first stage': } }
+       class shop {
+         file { '${work('c', 'shop.conf')}': content => 'new' }
+         notify { 'before the file': }
+         exec { '/bin/false': }
+         class { 'early': stage => 'first' }
+       }`,
+    ).ended;
+    expect(code, output).toBe(2);
+    expect(output).toMatch(/first stage.*before the file.*content changed/s);
+    expect(output).not.toContain('not ordered');
+    expect(readdirSync(work('c', 'bucket'))).toHaveLength(1);
   });
 });

@@ -11,10 +11,15 @@ module PuppetX
     # that nobody has ordered for it.
     #
     # The catalog has the ordered class alone. Of site.pp, node blocks and the node classifier, only the variables and the defaults of
-    # resources hold: classes and Hiera may depend on them. So one compiler is extended, for this catalog.
+    # resources hold, and the resources that only serve others: classes and Hiera may depend on them. So one compiler is extended, for
+    # this catalog.
     module OrderedClass
       # By this tag the agent knows that it has got what it asked for.
       TAG = 'futurestore_order'
+      # Resources that change nothing on a node. Others name them, often by a default such as File { backup => 'main' }.
+      PASSIVE = %w[Filebucket Schedule Stage].freeze
+      # Without `notify`: if that were dropped, a restart would be lost, and nothing would say so.
+      ORDERING = %i[require before subscribe].freeze
 
       class << self
         # @param wanted [String] RUN/ORDER/NUMBER, where the number is that of the class in the order. Equal orders are carried out
@@ -111,11 +116,15 @@ module PuppetX
       attr_writer :futurestore_section
 
       def add_resource(scope, resource)
-        super if @futurestore_declares
+        return super if @futurestore_declares
+
+        # A node block is not in the catalog, so it can't contain the resource.
+        super(topscope, resource) if PASSIVE.include?(resource.type)
       end
 
       def add_relationship(relationship)
-        super if @futurestore_declares
+        ends = [relationship.source, relationship.target].flatten
+        super if @futurestore_declares || ends.all? { |one| one.is_a?(Puppet::Resource) && one.stage? && findresource(one.ref) }
       end
 
       def add_collection(collection)
@@ -139,6 +148,21 @@ module PuppetX
         @catalog.tag(TAG)
         # Puppet finds a class also as ::name, but its parameters only without these colons.
         evaluate_classes({ @futurestore_section['name'].delete_prefix('::') => @futurestore_section['parameters'] }, scope, false)
+      end
+
+      protected
+
+      # A default such as Package { require => Exec['apt-update'] } can name a resource that is left out.
+      def finish
+        site = [topscope, @node_scope].compact.map(&:source)
+        resources.each do |resource|
+          resource.parameters.values_at(*ORDERING).compact.each do |parameter|
+            next unless site.include?(parameter.source)
+
+            parameter.value = [parameter.value].flatten.compact.select { |other| findresource(other.to_s) }
+          end
+        end
+        super
       end
     end
   end
