@@ -576,4 +576,14 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     );
     expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered.*the other nodes may go on/s);
   });
+
+  test('an ordered class that lacks the restart leaves its turn due', async () => {
+    const { note, apply } = scene('postponed');
+    const turn = "futurestore_turn { 'postponed': }";
+    const rest = `${note('restart')} ${turn} ~> Exec['restart']`;
+    await apply(rest, '--skip_tags', 'futurestore_turn');
+    await ordered(turn);
+    const { notes, output } = await apply(rest);
+    expect(notes, output).toEqual(['restart']);
+  });
 });
