@@ -586,4 +586,14 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const { notes, output } = await apply(rest);
     expect(notes, output).toEqual(['restart']);
   });
+
+  test('a turn is kept if the run leaves out the check inside the class in until', async () => {
+    const { note, apply, isKept } = scene('skipped');
+    const rest = `class healthy { ${note('healthy', 'refreshonly => true, tag => slow')} } include healthy
+      futurestore_turn { 'skipped': until => Class['healthy'] } ~> ${note('restart')}`;
+    const unchecked = await apply(rest, '--skip_tags', 'slow');
+    expect(await isKept(), unchecked.output).toBe(true);
+    const { notes, output } = await apply(rest);
+    expect([notes, await isKept()], output).toEqual([['healthy'], false]);
+  });
 });

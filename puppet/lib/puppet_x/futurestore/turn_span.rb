@@ -70,6 +70,13 @@ module PuppetX
         checks.select { |one| one.class.validattr?(:refreshonly) && one[:refreshonly].to_s == 'true' }
       end
 
+      # @return [Array<Puppet::Type>] if the resource is the end of a class in `until`: those in it that do the checking
+      def checks_before(resource)
+        return [] unless resource.equal?(@last) && mark?(resource)
+
+        refresh_only.any? ? refresh_only : checks.select { |one| @graph.vertex?(one) }
+      end
+
       private
 
       def after(resource)

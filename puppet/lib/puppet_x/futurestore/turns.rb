@@ -175,6 +175,10 @@ module PuppetX
         status = @run.transaction.resource_status(resource)
         return false if status.failed? || status.failed_to_restart? || status.dependency_failed?
 
+        # The end of a class is applied also if tags or a schedule have left out what is in it.
+        checks = @spans[turn].checks_before(resource)
+        return false if checks.any? && checks.all? { |one| @run.transaction.resource_status(one).skipped? }
+
         !status.skipped? || @spans[turn].indirect?(resource)
       end
 
