@@ -2,7 +2,7 @@
 #   `futurestore::servers` names the node.
 #
 # @param settings
-#   More settings of `server.yaml`.
+#   More settings of `server.yaml`. Those in a section, such as `agents`, are added to what the module writes there.
 class futurestore::server (
   Hash[String[1], Data] $settings = {},
 ) {
@@ -42,6 +42,9 @@ class futurestore::server (
       'admin'         => { 'listen' => '127.0.0.1:7441' },
       'policy'        => 'policy.yaml',
     }
+    $added = Hash($settings.map |$key, $value| {
+      [$key, [$configuration[$key], $value] ? { [Hash, Hash] => $configuration[$key] + $value, default => $value }]
+    })
 
     # The server runs as a user of its own, which may not read Puppet's files. It takes up new ones without a restart.
     file {
@@ -66,7 +69,7 @@ class futurestore::server (
         content => epp('futurestore/policy.yaml.epp', { 'administrators' => $futurestore::administrators }),
         notify  => Service['futurestore-server'];
       '/etc/futurestore/server.yaml':
-        content => futurestore::yaml($configuration + $settings),
+        content => futurestore::yaml($configuration + $added),
         notify  => Service['futurestore-server'];
     }
     service { 'futurestore-server':

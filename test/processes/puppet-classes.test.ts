@@ -1,0 +1,71 @@
+/** What an administrator changes after the first run: the module's classes and the package's scripts, on a machine that is its own cluster. */
+import { spawnSync } from 'node:child_process';
+import { cpSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { packageParts } from '../../src/cli/packaging/contents.ts';
+import { debOf } from '../../src/cli/packaging/deb.ts';
+import { Machines, missingForMachines, type Machine } from '../support/machines.ts';
+
+const missing =
+  ['puppet', 'apt-get'].find((program) => spawnSync('which', [program]).status !== 0) ?? missingForMachines();
+if (missing !== undefined)
+  console.warn(`SKIPPED: the module's classes are not applied, because this machine lacks ${missing}`);
+
+const name = 'fs1.site';
+const architecture = process.arch === 'arm64' ? 'arm64' : 'amd64';
+const environment = '/etc/puppet/code/environments/production';
+const module = `${environment}/modules/futurestore`;
+const archive = `${module}/files/futurestore_0.1.0_${architecture}.deb`;
+
+describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => {
+  let machines: Machines;
+  let machine: Machine;
+
+  /** `code`: 0 if there is nothing to do, 2 after changes, 4 and 6 after failures, 1 without a catalog. Returns what Puppet prints. */
+  const apply = async (code: number, data: Readonly<Record<string, unknown>> = {}): Promise<string> => {
+    machine.write(
+      `${environment}/data/common.yaml`,
+      JSON.stringify({ 'futurestore::servers': [name], ...data }),
+    );
+    const { output, ...ran } = await machine.run(
+      `puppet apply --certname ${name} --color=false --detailed-exitcodes -e 'include futurestore'`,
+    );
+    expect(ran.code, output).toBe(code);
+    return output;
+  };
+
+  beforeAll(async () => {
+    machines = await Machines.start([name]);
+    machine = await machines.add(name);
+    cpSync(resolve('puppet'), machine.path(module), { recursive: true });
+    machine.write(`${environment}/hiera.yaml`, 'version: 5\n');
+    // The machine's own Node.js as a script, because the real one would only take long to pack.
+    const node = { program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`), license: '' };
+    machine.write(archive, await debOf(packageParts(resolve('.'), node), architecture, 0));
+    // There is no Puppet server, so the machine makes its own certificate and revocation list.
+    machine.write(
+      `${module}/lib/puppet/functions/futurestore/revocation_list.rb`,
+      "Puppet::Functions.create_function(:'futurestore::revocation_list') { def revocation_list; File.read(Puppet[:hostcrl]); end }",
+    );
+    machine.write(
+      '/root/ca.conf',
+      '[ca]\ndefault_ca = own\n[own]\ndatabase = /dev/null\ndefault_md = sha256\n',
+    );
+    await machine.ask(`rm -rf /var/lib/puppet/ssl && mkdir -p /var/lib/puppet/ssl/{certs,private_keys} && cd /var/lib/puppet/ssl &&
+      openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=ca -keyout ca.key -out certs/ca.pem &&
+      openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=${name} -CA certs/ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE \
+        -addext subjectAltName=DNS:${name} -keyout private_keys/${name}.pem -out certs/${name}.pem &&
+      openssl ca -config /root/ca.conf -gencrl -crldays 30 -cert certs/ca.pem -keyfile ca.key -out crl.pem`);
+    await apply(2);
+  });
+  afterAll(() => machines?.close());
+
+  test('a setting is added to those of its section', async () => {
+    const settings = { agents: { advertise: ['wss://agents.site:443'] } };
+    await apply(2, { 'futurestore::server::settings': settings });
+    expect(await machine.ask('futurestore check-config /etc/futurestore/server.yaml')).toContain(
+      'wss://agents.site:443',
+    );
+  });
+});
