@@ -61,7 +61,9 @@ class futurestore::relay (
         require => Package['futurestore'],
         notify  => Service['futurestore-relay'];
       '/etc/futurestore/relay.yaml':
-        content => futurestore::yaml($profile + $section + $told);
+        content      => futurestore::yaml($profile + $section + $told),
+        # With a wrong setting, the relays of all nodes would end, and no order could mend that.
+        validate_cmd => '/usr/bin/futurestore check-config --kind profile %';
       # /etc/default/futurestore stays the administrator's, who may have set up a server by hand.
       '/etc/systemd/system/futurestore-relay.service.d/options.conf':
         content => "# Puppet writes this file.\n[Service]\nExecStart=\nExecStart=${command}\n",
@@ -73,14 +75,16 @@ class futurestore::relay (
     if $futurestore::ca {
       file { '/etc/futurestore/servers.pem':
         content => $futurestore::ca,
+        before  => File['/etc/futurestore/relay.yaml'],
         notify  => Service['futurestore-relay'],
       }
     }
 
     # A relay that takes orders has to change the node, so it can have no sandbox.
     file { '/etc/systemd/system/futurestore-relay.service.d/sandbox.conf':
-      ensure => $orders.empty ? { true => absent, default => link },
-      target => '/dev/null',
+      ensure  => $orders.empty ? { true => absent, default => link },
+      target  => '/dev/null',
+      require => File['/etc/futurestore/relay.yaml'],
     }
     ~> exec { '/bin/systemctl daemon-reload # futurestore-relay':
       refreshonly => true,

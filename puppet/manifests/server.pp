@@ -52,8 +52,7 @@ class futurestore::server (
         owner   => 'futurestore',
         group   => 'futurestore',
         mode    => '0640',
-        require => Package['futurestore'],
-        before  => Service['futurestore-server'];
+        require => Package['futurestore'];
       '/etc/futurestore/server.pem':
         source => $puppet['certificate'];
       '/etc/futurestore/server.key':
@@ -68,11 +67,16 @@ class futurestore::server (
       '/etc/futurestore/policy.yaml':
         content => epp('futurestore/policy.yaml.epp', { 'administrators' => $futurestore::administrators }),
         notify  => Service['futurestore-server'];
-      '/etc/futurestore/server.yaml':
-        content => futurestore::yaml($configuration + $added),
-        notify  => Service['futurestore-server'];
     }
-    service { 'futurestore-server':
+    # Puppet goes on to the next server also if this one has not started again. So a wrong setting must not get into the file.
+    -> file { '/etc/futurestore/server.yaml':
+      owner        => 'futurestore',
+      group        => 'futurestore',
+      mode         => '0640',
+      content      => futurestore::yaml($configuration + $added),
+      validate_cmd => '/usr/bin/futurestore check-config --kind server %',
+    }
+    ~> service { 'futurestore-server':
       ensure => running,
       enable => true,
     }

@@ -34,6 +34,8 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
     expect(ran.code, output).toBe(code);
     return output;
   };
+  const processOf = (service: string): Promise<string> =>
+    machine.ask(`systemctl show --property MainPID futurestore-${service}`);
 
   beforeAll(async () => {
     machines = await Machines.start([name]);
@@ -67,5 +69,17 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
     expect(await machine.ask('futurestore check-config /etc/futurestore/server.yaml')).toContain(
       'wss://agents.site:443',
     );
+  });
+
+  test('a wrong setting fails the run, and the server and the relay go on as they are', async () => {
+    await apply(2);
+    const before = [await processOf('server'), await processOf('relay')];
+    const output = await apply(4, {
+      'futurestore::server::settings': { election_timout: '2s' },
+      'futurestore::relay::orders': { take: ['agents'] },
+    });
+    expect(output).toContain('election_timout');
+    expect(output).toContain('orders.take');
+    expect([await processOf('server'), await processOf('relay')]).toEqual(before);
   });
 });
