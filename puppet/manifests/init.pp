@@ -23,9 +23,10 @@ class futurestore (
   Optional[Pattern[/-----BEGIN CERTIFICATE-----/]] $ca = undef,
   Enum['present', 'absent'] $ensure = 'present',
 ) {
+  # Certnames have no capitals. Puppet's `in` ignores that, but the keys of a hash and the servers do not.
   $members = $servers ? {
-    Hash    => $servers,
-    default => Hash($servers.map |$index, $name| { [$name, $index + 1] }),
+    Hash    => Hash($servers.map |$name, $number| { [$name.downcase, $number] }),
+    default => Hash($servers.map |$index, $name| { [$name.downcase, $index + 1] }),
   }
 
   # Where the node's own Puppet has its certificate.

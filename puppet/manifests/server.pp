@@ -65,7 +65,7 @@ class futurestore::server (
       '/etc/futurestore/puppet-crl.pem':
         content => Deferred('futurestore::revocation_list');
       '/etc/futurestore/policy.yaml':
-        content => epp('futurestore/policy.yaml.epp', { 'administrators' => $futurestore::administrators }),
+        content => epp('futurestore/policy.yaml.epp', { 'administrators' => $futurestore::administrators.downcase }),
         notify  => Service['futurestore-server'];
     }
     # Puppet goes on to the next server also if this one has not started again. So a wrong setting must not get into the file.

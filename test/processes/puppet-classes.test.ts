@@ -82,4 +82,8 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
     expect(output).toContain('orders.take');
     expect([await processOf('server'), await processOf('relay')]).toEqual(before);
   });
+
+  test('certnames may be written with capitals, as names of hosts often are', async () => {
+    await apply(0, { 'futurestore::servers': ['FS1.site'], 'futurestore::administrators': ['FS1.site'] });
+  });
 });
