@@ -4,6 +4,8 @@ class futurestore::package {
   include futurestore
 
   if $futurestore::ensure == 'absent' {
+    $data = '/var/lib/futurestore-server'
+    $is_empty_disk = "(mountpoint -q ${data} && test -z \"$(ls -A ${data})\")"
     # The node leaves patterns such as `web*` at once. The package goes also if the servers are gone or refuse the node.
     exec { "/usr/bin/futurestore delete --timeout 5s nodes/${trusted['certname']}/relay || true":
       environment => ['FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock'],
@@ -14,11 +16,17 @@ class futurestore::package {
     -> file { [
         '/etc/futurestore', '/etc/default/futurestore.rpmsave', '/etc/default/futurestore.rpmnew',
         '/etc/systemd/system/futurestore-relay.service.d',
-        '/var/lib/futurestore-relay', '/var/lib/futurestore-server', '/var/lib/futurestore-server-marks',
+        '/var/lib/futurestore-relay', '/var/lib/futurestore-server-marks',
       ]:
         ensure => absent,
         force  => true,
         backup => false,
+    }
+    # If a disk is mounted there, the directory can only be emptied.
+    -> exec { "rm -rf ${data} || ${is_empty_disk}":
+      provider => shell,
+      path     => ['/usr/bin', '/bin'],
+      unless   => "test ! -e ${data} || ${is_empty_disk}",
     }
     -> user { 'futurestore': ensure => absent }
   } else {

@@ -86,4 +86,13 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
   test('certnames may be written with capitals, as names of hosts often are', async () => {
     await apply(0, { 'futurestore::servers': ['FS1.site'], 'futurestore::administrators': ['FS1.site'] });
   });
+
+  test('it can be taken out although its data has a disk of its own', async () => {
+    const data = '/var/lib/futurestore-server';
+    await machine.ask(`mount -t tmpfs tmpfs ${data} && mkdir ${data}/data && touch ${data}/data/secret`);
+    await apply(2, { 'futurestore::ensure': 'absent' });
+    expect(await machine.ask(`ls -A ${data}`)).toBe('');
+    expect(await machine.ask('getent passwd futurestore || true')).toBe('');
+    await apply(0, { 'futurestore::ensure': 'absent' });
+  });
 });

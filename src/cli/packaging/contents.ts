@@ -48,7 +48,9 @@ fi
 fi
 `,
   purged: `rm -rf /etc/futurestore /etc/systemd/system/futurestore-relay.service.d \\
-  /var/lib/futurestore-relay /var/lib/futurestore-server /var/lib/futurestore-server-marks
+  /var/lib/futurestore-relay /var/lib/futurestore-server-marks
+# If a disk is mounted there, the directory can only be emptied.
+rm -rf /var/lib/futurestore-server || [ -z "$(ls -A /var/lib/futurestore-server)" ]
 if getent passwd futurestore >/dev/null; then
   userdel futurestore
 fi
