@@ -95,4 +95,9 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
     expect(await machine.ask('getent passwd futurestore || true')).toBe('');
     await apply(0, { 'futurestore::ensure': 'absent' });
   });
+
+  test('the package can be installed where its group is there already', async () => {
+    await machine.ask(`userdel futurestore; groupadd --force futurestore && dpkg --install ${archive}`);
+    expect(await machine.ask('id --group --name futurestore')).toBe('futurestore');
+  });
 });

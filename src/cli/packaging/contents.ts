@@ -30,8 +30,9 @@ const command = '/usr/bin/futurestore';
 const unitDirectory = 'usr/lib/systemd/system';
 
 const scripts: PackageParts['scripts'] = {
-  installed: `getent passwd futurestore >/dev/null ||
-  useradd --system --user-group --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin futurestore
+  installed: `getent group futurestore >/dev/null || groupadd --system futurestore
+getent passwd futurestore >/dev/null ||
+  useradd --system --gid futurestore --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin futurestore
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
   # A run of Puppet that waits goes on with the new relay. A server is ready again when this ends.
