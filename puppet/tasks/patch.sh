@@ -63,8 +63,17 @@ if command -v apt-get >/dev/null; then
     apt-get -q -y --no-remove -o DPkg::Lock::Timeout=600 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
   }
   # New kernels are new packages. Nothing is removed.
-  update() {
+  upgrade() {
     if [ -z "$names" ]; then apt --with-new-pkgs "$@" upgrade; else apt --only-upgrade "$@" install $names; fi
+  }
+  # apt takes a package that is named for one that somebody wants, and `autoremove` would then keep it for ever.
+  update() {
+    automatic=
+    [ -z "$names" ] || automatic=$(apt-mark showauto $names)
+    upgrade
+    code=$?
+    [ -z "$automatic" ] || apt-mark auto $automatic >/dev/null
+    return "$code"
   }
   # Of the planned updates, those that bring a fix for security. A newer ordinary update can have overtaken the fix, and has it, too.
   with_fixes() {
@@ -80,10 +89,10 @@ if command -v apt-get >/dev/null; then
       done
   }
   plan() {
-    update --simulate >"$work/planned" || return
+    upgrade --simulate >"$work/planned" || return
     [ "$updates" = security ] || return 0
     names=$(with_fixes | sort -u)
-    if [ -z "$names" ]; then : >"$work/planned"; else update --simulate >"$work/planned"; fi
+    if [ -z "$names" ]; then : >"$work/planned"; else upgrade --simulate >"$work/planned"; fi
   }
   would() {
     sed -n -e 's/^Inst \([^ ]*\) \[\([^]]*\)\] (\([^ ]*\) .*/\1 \2 -> \3/p' -e 's/^Inst \([^ ]*\) (\([^ ]*\) .*/\1 new \2/p' "$work/planned"

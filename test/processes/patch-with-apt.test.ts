@@ -148,4 +148,14 @@ describe.skipIf(!isPossible)('with apt, the task patch', () => {
     expect(patch({ PT_packages: '[]' })).toBe('nothing to update\n');
     expect(patch({ PT_packages: '["held","free","absent"]' })).toBe('free 1 -> 2\n');
   });
+
+  test('leaves a package that came only as a dependency to autoremove', () => {
+    for (const name of ['lib', 'app']) install({ name, version: '1' });
+    offer('stable-security', ...['lib', 'app'].map((name) => ({ name, version: '2' })));
+    const mark = (...words: readonly string[]): string =>
+      execFileSync('apt-mark', words, { env: { APT_CONFIG: at('apt.conf') }, encoding: 'utf8' });
+    mark('auto', 'lib');
+    expect(patch({ PT_updates: 'security' })).toBe('app 1 -> 2\nlib 1 -> 2\n');
+    expect(mark('showauto')).toBe('lib\n');
+  });
 });
