@@ -62,13 +62,16 @@ export const flatten = (plan: Group): readonly Step[] => {
     }
     const { draft } = content;
     const { when, noop, catchErrors } = around;
+    const said = {
+      ...(only.length > 0 && { only: named(only) }),
+      ...(draft.values !== undefined && { values: named(draft.values) }),
+    };
     const step: Step = {
       name: full,
       ...draft,
-      ...fewestNeeds(around.needs, draft, steps),
+      ...fewestNeeds(around.needs, { ...draft, ...said }, steps),
       when,
-      ...(only.length > 0 && { only: named(only) }),
-      ...(draft.values !== undefined && { values: named(draft.values) }),
+      ...said,
       noop: noop || draft.noop,
       catchErrors: catchErrors || draft.catchErrors,
     };

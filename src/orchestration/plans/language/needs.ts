@@ -8,10 +8,12 @@ export type Needs = ReadonlyMap<string, 'ok' | 'ended'>;
 /** `earlier`: all steps above, in the order of the plan. */
 export const fewestNeeds = (
   needs: Needs,
-  step: Pick<Step, 'targets' | 'waitForAll'>,
+  step: Pick<Step, 'targets' | 'waitForAll' | 'only' | 'values'>,
   earlier: ReadonlyMap<string, Step>,
 ): Pick<Step, 'require' | 'after'> => {
   const targets = goesOnAlone(step) ? step.targets : [];
+  // A resumed run asks these steps again, although the steps in between are done.
+  const speakers = new Set([...(step.only ?? []), ...(step.values ?? [])].map((value) => value.step));
   const implied = new Map<string, 'ok' | 'ended'>();
   const require: string[] = [];
   const after: string[] = [];
@@ -19,7 +21,8 @@ export const fewestNeeds = (
     const need = needs.get(before.name);
     const known = implied.get(before.name);
     const isImplied = known === 'ok' || (known === 'ended' && need === 'ended');
-    if (need !== undefined && !isImplied) (need === 'ok' ? require : after).push(before.name);
+    if (need !== undefined && (!isImplied || speakers.has(before.name)))
+      (need === 'ok' ? require : after).push(before.name);
     if (known !== 'ok' && need !== 'ok') continue;
     for (const name of before.require) {
       const other = earlier.get(name);
@@ -39,6 +42,8 @@ export const fewestNeeds = (
  * itself. A target that all three have in common goes on alone, so this depends on the targets.
  */
 const implies = (targets: readonly string[], step: Step, earlier: Step): boolean => {
+  // A resumed run does `earlier` again, while `step` is done from the beginning.
+  if (earlier.repeatOnResume === true && step.repeatOnResume !== true) return false;
   const own = new Set(step.targets);
   if (targets.length > 0 && targets.every((target) => own.has(target))) return true;
   // Some targets need the whole step. That says enough only if none of its failures is tolerated.

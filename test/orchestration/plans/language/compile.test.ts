@@ -1,10 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { compilePlan, planOfWork, planProblemText } from '../../../../src/orchestration/plans/index.ts';
 import type { KnownNode, NodeCard, ParameterValue, Plan } from '../../../../src/orchestration/plans/index.ts';
+import { ModelRun } from '../engine/support/model.ts';
 
 const card = (variables: Record<string, string>): NodeCard => ({
   version: '1',
-  takes: ['apply', 'agent', 'restart'],
+  takes: ['apply', 'agent', 'restart', 'command', 'reboot'],
   variables,
   start: 's',
 });
@@ -223,4 +224,22 @@ steps:
       'rollback.yaml:5: step stop, targets: no node has role=wep: did you mean web?',
     ]);
   });
+});
+
+test.each([
+  ['is repeated on resume', ', repeat_on_resume: true', ''],
+  ['says something that it asks for', '', ', when: first.output != primary'],
+])('in a resumed run, a step waits for an earlier one that %s', (_, first, last) => {
+  const plan = planOf({
+    release: `
+steps:
+  - { name: first, command: a, targets: web1${first} }
+  - { name: between, command: b, targets: web1 }
+  - { name: last, command: c, targets: web1${last} }`,
+  });
+  const resumes = { run: 'r0', done: { between: ['web1'] } };
+  const model = new ModelRun({ plan, noop: false, skip: [], resumes });
+  expect(model.go()).toEqual(['web1/first.1']);
+  model.end('web1/first.1');
+  expect(model.go()).toEqual(['web1/last.1']);
 });
