@@ -52,6 +52,10 @@ export const compilePlan = (
     steps: flatten({ items, noop: false, catchErrors: false }),
     timeoutMs,
   };
+  if (plan.steps.length === 0) {
+    const message = 'the plan has nothing to do, because none of its commands has a value';
+    return { ok: false, problems: [{ file, message }], wanted };
+  }
   // Patterns are no names, so such a plan can't be stored anyway.
   if (nodes === nodesAsNamed) return { ok: true, plan, warnings, secrets };
   try {

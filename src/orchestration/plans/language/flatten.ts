@@ -28,19 +28,20 @@ export const flatten = (plan: Group): readonly Step[] => {
 
   const addGroup = ({ items, noop }: Group, around: Surroundings): readonly Placed[] => {
     const placed = new Map<string, readonly Placed[]>();
+    /** What a step needs that requires the item. An item without steps passes on what it needs itself, so that there is no gap. */
+    const standsFor = new Map<string, readonly Placed[]>();
     for (const item of items) {
       const needs = new Map(around.needs);
-      for (const name of requiredBy(item, items))
-        for (const other of placed.get(name) ?? []) needs.set(other.name, other.isCaught ? 'ended' : 'ok');
+      const required = new Set(requiredBy(item, items).flatMap((name) => standsFor.get(name) ?? []));
+      for (const other of required) needs.set(other.name, other.isCaught ? 'ended' : 'ok');
       const when = item.when.map(({ step, is }) => conditionOn(placed.get(step) ?? [], is));
-      placed.set(
-        item.name,
-        addItem(
-          item,
-          { ...around, needs, when: [...around.when, ...when], noop: around.noop || noop },
-          (step) => placed.get(step)?.[0]?.name ?? step,
-        ),
+      const own = addItem(
+        item,
+        { ...around, needs, when: [...around.when, ...when], noop: around.noop || noop },
+        (step) => placed.get(step)?.[0]?.name ?? step,
       );
+      placed.set(item.name, own);
+      standsFor.set(item.name, own.length > 0 ? own : [...required]);
     }
     return [...placed.values()].flat();
   };
@@ -53,7 +54,7 @@ export const flatten = (plan: Group): readonly Step[] => {
     const named = <T extends ValuePath>(values: readonly T[] | undefined): readonly T[] =>
       (values ?? []).map((value) => ({ ...value, step: fullNameOf(value.step) }));
     const full = `${around.prefix}${name}`;
-    if (content === undefined) return [];
+    if (content === undefined || content.kind === 'nothing') return [];
     if (content.kind === 'plan') {
       const { group } = content;
       const catchErrors = around.catchErrors || group.catchErrors;

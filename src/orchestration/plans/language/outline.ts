@@ -13,7 +13,10 @@ export interface Item {
   readonly part: Part;
   /** Absent if something is wrong with it. The others can still name the step. */
   readonly content?:
-    { readonly kind: 'step'; readonly draft: Draft } | { readonly kind: 'plan'; readonly group: Group };
+    | { readonly kind: 'step'; readonly draft: Draft }
+    | { readonly kind: 'plan'; readonly group: Group }
+    /** Its command is an optional parameter that has no value. */
+    | { readonly kind: 'nothing' };
   /** Absent if the file says nothing: then it is all steps above, or those that it asks about. */
   readonly require?: readonly string[];
   readonly when: readonly Question[];
@@ -77,7 +80,10 @@ const checkNames = (items: readonly Item[]): void => {
       if (other === undefined) asking.problem(`there is no step ${shown(step)}: ${advice(step, others)}`);
       else if (other.index >= index)
         asking.problem(`step ${step} does not stand above this one: move it there`);
-      else if (said.includes(step) && other.content !== undefined) checkSpeaker(asking, item, other);
+      else if (other.content?.kind === 'nothing' && item.content?.kind !== 'nothing')
+        asking.problem(`step ${step} is left out, because its command has no value: give it one`);
+      else if (said.includes(step) && other.content !== undefined && other.content.kind !== 'nothing')
+        checkSpeaker(asking, item, other);
     }
   }
 };

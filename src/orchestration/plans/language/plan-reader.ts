@@ -85,8 +85,10 @@ export class PlanReader {
       if (!isMap(step.value))
         return step.problem('must be a map that begins with its name, as - name: web') ?? [];
       const ready = step.as({ value: filled(step, values, declared, names) });
-      if (hasNoCommand(step, ready)) return [];
-      return this.#item(ready, index, timeoutMs, [...outer, name]) ?? [];
+      const item = hasNoCommand(step, ready)
+        ? emptyItem(ready, index)
+        : this.#item(ready, index, timeoutMs, [...outer, name]);
+      return item ?? [];
     });
     return {
       file: root.file,
@@ -201,6 +203,24 @@ export class PlanReader {
 /** Its command is an optional parameter that has no value. So there is nothing to do. */
 const hasNoCommand = (written: Part, { value }: Part): boolean =>
   written.field('command') !== undefined && isMap(value) && value['command'] === null;
+
+/** It does nothing, but keeps its place in the order: other steps may require it. */
+const emptyItem = (part: Part, index: number): Item | undefined => {
+  const name = stepName(part, index + 1);
+  if (name === undefined) return undefined;
+  const require = part.field('require')?.texts();
+  const { questions } = questionsOf(part.field('when'));
+  return {
+    name,
+    index,
+    part,
+    content: { kind: 'nothing' },
+    ...(require !== undefined && { require }),
+    when: questions,
+    only: [],
+    said: [],
+  };
+};
 
 /** The reader of YAML names the line at the beginning or at the end of its sentence. */
 const yamlProblem = (file: string, message: string): PlanProblem => {

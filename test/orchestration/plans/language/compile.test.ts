@@ -243,3 +243,35 @@ steps:
   model.end('web1/first.1');
   expect(model.go()).toEqual(['web1/last.1']);
 });
+
+describe('a step whose command has no value', () => {
+  const parameters = 'parameters: { hook: { type: "Optional[String]" } }';
+  const hook = `${parameters}\nsteps: [{ name: hook, command: $hook, targets: web1 }]`;
+  const around = (middle: string, last: string): Files => ({
+    hook,
+    release: `${parameters}
+steps:
+  - { name: backup, command: a, targets: db1 }
+  - { name: hook, ${middle} }
+  - { name: wipe, command: b, targets: web1, ${last} }`,
+  });
+
+  test.each(['command: $hook, targets: web1', 'plan: hook'])('leaves no gap in the order: %s', (middle) => {
+    expect(planOf(around(middle, 'require: hook')).steps).toMatchObject([
+      { name: 'backup' },
+      { name: 'wipe', require: ['backup'] },
+    ]);
+  });
+
+  test('can not be asked about', () => {
+    expect(problemsOf(around('command: $hook, targets: web1', 'when: hook.failed'))).toEqual([
+      'release.yaml:5: step wipe, when: step hook is left out, because its command has no value: give it one',
+    ]);
+  });
+
+  test('can not be all that a plan has', () => {
+    expect(problemsOf({ release: hook })).toEqual([
+      'release.yaml: the plan has nothing to do, because none of its commands has a value',
+    ]);
+  });
+});
