@@ -39,17 +39,18 @@ export const compilePlan = (
   const reader = new PlanReader(sources, nodes, further);
   const given = { values: new Map(Object.entries(parameters)) };
   const found = reader.plan(name, given, []);
+  const steps = flatten({ items: found?.items ?? [], noop: false, catchErrors: false });
   const problems = reader.problems.filter(({ isWarning }) => isWarning !== true);
   const { wanted } = reader;
   if (found === undefined || problems.length > 0 || wanted.length > 0)
     return { ok: false, problems: unique(problems), wanted };
   const warnings = unique(reader.problems);
   const { secrets } = reader;
-  const { description, timeoutMs, items, file } = found;
+  const { description, timeoutMs, file } = found;
   const plan: Plan = {
     name,
     ...(description !== undefined && { description }),
-    steps: flatten({ items, noop: false, catchErrors: false }),
+    steps,
     timeoutMs,
   };
   if (plan.steps.length === 0) {

@@ -22,7 +22,7 @@ interface Placed {
   readonly isCaught: boolean;
 }
 
-/** Each step stands after those that it needs. */
+/** Each step stands after those that it needs. A condition that the engine can't decide is reported. */
 export const flatten = (plan: Group): readonly Step[] => {
   const steps = new Map<string, Step>();
 
@@ -34,7 +34,18 @@ export const flatten = (plan: Group): readonly Step[] => {
       const needs = new Map(around.needs);
       const required = new Set(requiredBy(item, items).flatMap((name) => standsFor.get(name) ?? []));
       for (const other of required) needs.set(other.name, other.isCaught ? 'ended' : 'ok');
-      const when = item.when.map(({ step, is }) => conditionOn(placed.get(step) ?? [], is));
+      const when = item.when.map(({ step, is }) => {
+        const condition = conditionOn(placed.get(step) ?? [], is);
+        const asked = items.find(({ name }) => name === step)?.content;
+        const isCaught = around.catchErrors || (asked?.kind === 'plan' && asked.group.catchErrors);
+        if (isCaught && overlooksCaughtFailures(condition))
+          item.part
+            .field('when')
+            ?.problem(
+              `the sub-plan ${step} would count as ok also if it fails, because of catch_errors on it or around it: remove catch_errors, or write its steps here`,
+            );
+        return condition;
+      });
       const own = addItem(
         item,
         { ...around, needs, when: [...around.when, ...when], noop: around.noop || noop },
@@ -83,6 +94,10 @@ export const flatten = (plan: Group): readonly Step[] => {
   addGroup(plan, { prefix: '', needs: new Map(), when: [], noop: false, catchErrors: false });
   return [...steps.values()];
 };
+
+/** In a condition about several steps, the engine takes none for failed that has `catchErrors`: see `voiceOf`. */
+const overlooksCaughtFailures = ({ steps, is }: Condition): boolean =>
+  steps.length > 1 && (is === 'ok' || is === 'failed');
 
 /** A sub-plan has failed if a step has whose errors it does not catch itself. */
 const conditionOn = (steps: readonly Placed[], is: Condition['is']): Condition => {

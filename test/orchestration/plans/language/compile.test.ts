@@ -275,3 +275,24 @@ steps:
     ]);
   });
 });
+
+test.each([
+  ['ok', 'steps: [{ name: web, plan: two, catch_errors: true }, ASKS]', ''],
+  ['failed', 'steps: [{ name: web, plan: two, catch_errors: true }, ASKS]', ''],
+  [
+    'failed',
+    'steps: [{ name: all, plan: inner, catch_errors: true }]',
+    'steps: [{ name: web, plan: two }, ASKS]',
+  ],
+])('a step can not ask whether a sub-plan is %s if its failures are caught: %s', (word, outer, inner) => {
+  const asks = `{ name: next, command: c, targets: web1, when: web.${word} }`;
+  const files = {
+    release: outer.replace('ASKS', asks),
+    inner: inner.replace('ASKS', asks),
+    two: 'steps: [{ name: a, command: a, targets: web1 }, { name: b, command: b, targets: web1 }]',
+  };
+  expect(problemsOf(files)).toEqual([
+    expect.stringContaining('step next, when: the sub-plan web would count as ok also if it fails'),
+  ]);
+  expect(problemsOf({ ...files, release: files.release.replace(', catch_errors: true', '') })).toEqual([]);
+});
