@@ -279,6 +279,9 @@ export interface Question {
 
 const comparison = /^([\w-]+)\.(output|data(?:\.[\w-]+)+) *([=!])= *(\S[^]*)$/;
 const quoted = /^(['"])([^]*)\1$/;
+const wholeQuoted = /^(?:'[^']*'|"[^"]*")$/;
+/** The rest of `===`, or a second condition behind the text. */
+const moreThanText = /^=|(?:\s(?:and|or)\s|&&|\|\|)\s*(?:['"]|(?:not |[!(])*[\w-]+\.[a-z])/i;
 
 /** What decides about a step: how others have ended, and what they have said. */
 export const questionsOf = (
@@ -293,6 +296,10 @@ export const questionsOf = (
     const [step = '', word = '', ...others] = written.split('.');
     const is = conditionWords.find((each) => each === word);
     if (speaker !== undefined) {
+      if (moreThanText.test(value) && !wholeQuoted.test(value))
+        item.problem(
+          `${shown(value)} would be compared as one text: write conditions that must all hold as a list, each with == or !=, or put the text in quotation marks`,
+        );
       const text = quoted.exec(value)?.[2] ?? value;
       comparisons.push({ step: speaker, path: saidPath(path), isEqual: sign === '=', text });
     } else if (is !== undefined && others.length === 0) questions.push({ step, is });

@@ -296,3 +296,28 @@ test.each([
   ]);
   expect(problemsOf({ ...files, release: files.release.replace(', catch_errors: true', '') })).toEqual([]);
 });
+
+describe('a comparison', () => {
+  const asking = (step: string): Files => ({
+    release: `steps:\n  - { name: role, command: a, targets: db1 }\n  - { name: next, ${step} }`,
+  });
+  const comparing = (when: string): Files => asking(`command: b, targets: db1, when: "${when}"`);
+
+  test.each([
+    'role.output != primary and role.output != standby',
+    "role.output == 'a' or role.output == 'b'",
+    'role.output != primary && role.ok',
+    "role.output != 'primary' || 'standby'",
+    'role.output !== primary',
+  ])('is refused if more than its text would be compared: %s', (when) => {
+    expect(problemsOf(comparing(when))).toEqual([expect.stringContaining('would be compared as one text')]);
+  });
+
+  test.each([
+    ['up and running', 'up and running'],
+    ["'a.ok or b.ok'", 'a.ok or b.ok'],
+    ["'=a'", '=a'],
+  ])('can have the text %s', (written, text) => {
+    expect(planOf(comparing(`role.output == ${written}`)).steps[1]?.only).toMatchObject([{ text }]);
+  });
+});
