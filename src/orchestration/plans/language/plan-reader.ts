@@ -150,6 +150,10 @@ export class PlanReader {
     const values = content?.kind === 'step' ? (content.draft.values ?? []) : [];
     if (kind === 'plan' && comparisons.length > 0)
       part.field('when')?.problem('what a step says can decide about a step, and not about a whole plan');
+    if (kind === 'approve' && comparisons.length > 0)
+      part
+        .field('when')
+        ?.problem('what a step says can decide about a step with nodes, and not whether a person is asked');
     return {
       name,
       index,

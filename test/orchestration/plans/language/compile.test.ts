@@ -313,6 +313,12 @@ describe('a comparison', () => {
     expect(problemsOf(comparing(when))).toEqual([expect.stringContaining('would be compared as one text')]);
   });
 
+  test('can not decide whether a person is asked', () => {
+    expect(problemsOf(asking('approve: Go on?, when: role.output == primary'))).toEqual([
+      'release.yaml:3: step next, when: what a step says can decide about a step with nodes, and not whether a person is asked',
+    ]);
+  });
+
   test.each([
     ['up and running', 'up and running'],
     ["'a.ok or b.ok'", 'a.ok or b.ok'],
