@@ -47,10 +47,18 @@ const declaredBy = (part: Part): ReadonlyMap<string, Declared> => {
       found.set(name, { part: own, type });
       continue;
     }
+    warnOfReferences(byDefault, part);
     const value = valueFor(type, byDefault);
     found.set(name, { part: own, type, byDefault: value === undefined ? {} : { value } });
   }
   return found;
+};
+
+/** In a command, the shell would put nothing in the place of such a name. */
+const warnOfReferences = (byDefault: Part, { value: declared }: Part): void => {
+  for (const [written, bare, braced] of JSON.stringify(byDefault.value).matchAll(reference))
+    if (isMap(declared) && Object.hasOwn(declared, bare ?? braced ?? ''))
+      byDefault.warning(`${written} stays as it is written: parameters are put in only in steps`);
 };
 
 /** YAML takes 2.4 for a number. */

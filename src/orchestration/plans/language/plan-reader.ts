@@ -84,6 +84,7 @@ export class PlanReader {
       const step = part.as({ where: `step ${typeof called === 'string' ? shown(called) : index + 1}` });
       if (!isMap(step.value))
         return step.problem('must be a map that begins with its name, as - name: web') ?? [];
+      warnOfEmptyWords(step);
       const ready = step.as({ value: filled(step, values, declared, names) });
       const item = hasNoCommand(step, ready)
         ? emptyItem(ready, index)
@@ -203,6 +204,15 @@ export class PlanReader {
     return found && { kind: 'plan', group: { items: found.items, noop, catchErrors } };
   }
 }
+
+/** An optional parameter may leave a word without a value. If the file itself does, the value was forgotten or has become a comment. */
+const warnOfEmptyWords = (written: Part): void => {
+  for (const [word, part] of written.fields()) {
+    if (['description', 'parameters', 'arguments'].includes(word)) continue;
+    if (part.value === null) part.warning('there is nothing behind it, so it has no effect');
+    else if (word !== 'apply' && isMap(part.value)) warnOfEmptyWords(part);
+  }
+};
 
 /** Its command is an optional parameter that has no value. So there is nothing to do. */
 const hasNoCommand = (written: Part, { value }: Part): boolean =>

@@ -1,4 +1,5 @@
 /** The words of one step. */
+import { formatDuration } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import { defaultBeginWithinMs, defaultTimeoutMs } from '../default-limits.ts';
 import { knowsKind, type Work } from '../order.ts';
@@ -147,6 +148,12 @@ export const draftOf = (
   if (work === undefined || targets === undefined) return undefined;
   const works = [work, reboot, check?.work].filter((one) => one !== undefined);
   refuseOthers(step, works, targets, nodes);
+  const limit = limitOf({ work, ...(check !== undefined && { check }) });
+  if (works.some((one) => one.kind === 'reboot' && one.backWithinMs > limit.timeoutMs))
+    step
+      .field('reboot')
+      ?.field('back_within')
+      ?.warning(`the step ends after ${formatDuration(limit.timeoutMs)} already: give it a longer timeout`);
   return {
     work,
     targets,
@@ -158,7 +165,7 @@ export const draftOf = (
     ...(reboot !== undefined && { reboot }),
     ...(check !== undefined && { check }),
     ...(maxFailures !== undefined && { maxFailures }),
-    ...limitOf({ work, ...(check !== undefined && { check }) }),
+    ...limit,
     ...rest,
   };
 };

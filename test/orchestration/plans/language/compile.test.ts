@@ -327,3 +327,36 @@ describe('a comparison', () => {
     expect(planOf(comparing(`role.output == ${written}`)).steps[1]?.only).toMatchObject([{ text }]);
   });
 });
+
+test.each([
+  ['when:', 'step a, when: there is nothing behind it, so it has no effect'],
+  ['concurrency: # 1', 'step a, concurrency: there is nothing behind it, so it has no effect'],
+  ['check: { command: }', 'step a, check, command: there is nothing behind it, so it has no effect'],
+  [
+    'reboot: { back_within: 2h }',
+    'step a, reboot, back_within: the step ends after 1h already: give it a longer timeout',
+  ],
+  ['parameters: { x: }', undefined],
+  ['concurrency: $most', undefined],
+  ['reboot: { back_within: 30m }', undefined],
+])('a step is warned of a word that has no effect: %s', (line, message) => {
+  const result = compiled({
+    release: `parameters: { most: { type: "Optional[Integer]" } }
+steps:
+  - name: a
+    apply: a
+    targets: web1
+    ${line}`,
+  });
+  expect(result).toMatchObject({ ok: true, warnings: message === undefined ? [] : [{ line: 6, message }] });
+});
+
+test('a default that names another parameter is warned of', () => {
+  const result = compiled({
+    release: `parameters: { version: { default: a }, path: { default: /opt/$version }, home: { default: $HOME } }
+steps: [{ name: a, command: rm -r $path, targets: web1 }]`,
+  });
+  const message =
+    'parameter path, default: $version stays as it is written: parameters are put in only in steps';
+  expect(result).toMatchObject({ ok: true, warnings: [{ message }] });
+});
