@@ -33,7 +33,8 @@ export const flatten = (plan: Group): readonly Step[] => {
     for (const item of items) {
       const needs = new Map(around.needs);
       const required = new Set(requiredBy(item, items).flatMap((name) => standsFor.get(name) ?? []));
-      for (const other of required) needs.set(other.name, other.isCaught ? 'ended' : 'ok');
+      for (const { name, isCaught } of required)
+        if (needs.get(name) !== 'ok') needs.set(name, isCaught ? 'ended' : 'ok');
       const when = item.when.map(({ step, is }) => {
         const condition = conditionOn(placed.get(step) ?? [], is);
         const asked = items.find(({ name }) => name === step)?.content;
@@ -52,7 +53,8 @@ export const flatten = (plan: Group): readonly Step[] => {
         (step) => placed.get(step)?.[0]?.name ?? step,
       );
       placed.set(item.name, own);
-      standsFor.set(item.name, own.length > 0 ? own : [...required]);
+      const ended = when.flatMap((condition) => condition.steps.map((name) => ({ name, isCaught: true })));
+      standsFor.set(item.name, own.length > 0 ? own : [...required, ...ended]);
     }
     return [...placed.values()].flat();
   };

@@ -263,6 +263,13 @@ steps:
     ]);
   });
 
+  test('passes on that it waits for the step that it asks about', () => {
+    const files = around('command: $hook, targets: web1, when: backup.changed', 'require: hook');
+    expect(planOf(files).steps[1]).toMatchObject({ require: [], after: ['backup'] });
+    const both = around('command: $hook, targets: web1, when: backup.changed', 'require: [backup, hook]');
+    expect(planOf(both).steps[1]).toMatchObject({ require: ['backup'], after: [] });
+  });
+
   test('can not be asked about', () => {
     expect(problemsOf(around('command: $hook, targets: web1', 'when: hook.failed'))).toEqual([
       'release.yaml:5: step wipe, when: step hook is left out, because its command has no value: give it one',
