@@ -11,7 +11,7 @@ import { UsageError } from '../exit-codes.ts';
 import { catalogIn } from './catalog-text.ts';
 
 export interface CatalogOptions {
-  /** A directory with STEP/NODE.json, or NODE.json for all steps of a node. */
+  /** A directory with STEP/NODE.json, or NODE.json for all steps in which a node runs Puppet. */
   readonly catalogs?: string;
   /** Where the classes are, for the Puppet on this machine. */
   readonly modulepath?: string;
@@ -41,10 +41,13 @@ const isMissing = (error: unknown): boolean =>
 
 const fromFiles = async (
   directory: string,
-  step: string,
+  { name, work }: Step,
   node: string,
 ): Promise<CatalogValues | undefined> => {
-  for (const file of [join(directory, step, `${node}.json`), join(directory, `${node}.json`)]) {
+  const files = [join(directory, name, `${node}.json`)];
+  // A command or a restart publishes nothing of what the node's catalog has.
+  if (work.kind === 'apply' || work.kind === 'agent') files.push(join(directory, `${node}.json`));
+  for (const file of files) {
     try {
       return await readValues(catalogIn(await readFile(file, 'utf8')), file);
     } catch (error) {
@@ -129,9 +132,7 @@ export const valuesOfCatalogs = async (
     const manifest = modulepath === undefined ? undefined : await manifestOfStep(step);
     for (const node of step.targets) {
       const found =
-        catalogs === undefined
-          ? undefined
-          : await fromFiles(resolve(workingDirectory, catalogs), step.name, node);
+        catalogs === undefined ? undefined : await fromFiles(resolve(workingDirectory, catalogs), step, node);
       if (found !== undefined) add({ step: step.name, node }, found);
       // Without a cluster, a pattern stands for the nodes that it matches.
       else if (manifest !== undefined && !/[*=]/.test(node)) tasks.push({ step: step.name, node, manifest });

@@ -157,6 +157,25 @@ If a step fails:
     `);
   });
 
+  test('does not take the catalog of a node for that of its commands', async () => {
+    mkdirSync(join(directory.path, 'whole'));
+    writeFileSync(join(directory.path, 'whole', 'db1.json'), catalog('db1', 'shared/a', 'nodes/db1/out/url'));
+    writeFileSync(
+      join(directory.path, 'whole', 'web1.json'),
+      catalog('web1', 'nodes/db1/out/url', 'shared/b'),
+    );
+    writeFileSync(
+      join(directory.path, 'late.yaml'),
+      `steps:
+  - { name: stop, command: stop, targets: db1 }
+  - { name: web, apply: shop, targets: web1 }
+  - { name: database, apply: db, targets: db1 }`,
+    );
+    const line = ['check', 'late.yaml', '--offline', '--catalogs', 'whole'];
+    const { code, stdout } = await plan(new FakeCluster(nodes), ...line);
+    expect([code, stdout]).toEqual([3, expect.stringContaining('which db1 in step database publishes')]);
+  });
+
   test('knows the keys that have a value already', async () => {
     const cluster = new FakeCluster(nodes);
     cluster.resolve('nodes/db1/out/ulr', new Uint8Array(1));
