@@ -4,9 +4,10 @@
  */
 import type { OrderFacts, StateFacts } from '../engine/facts.ts';
 import { preparedRun } from '../engine/prepared-run.ts';
-import { earlierOf, limitsOf, voiceOf } from '../engine/rules.ts';
+import { earlierOf, limitsOf, voiceOf, withTurnAsLimit } from '../engine/rules.ts';
 import { runStateOf, type RunState } from '../engine/run-state.ts';
-import type { Plan, Step } from '../plan.ts';
+import type { Plan, Step, StepTurn } from '../plan.ts';
+import { sharingTurns } from './turns.ts';
 import { PlanValues, type KnownValues, type SupplyNeed, type TargetValues } from './values.ts';
 
 /** The node of a step that asks a person. */
@@ -21,6 +22,8 @@ export interface Part {
   readonly values: TargetValues;
   /** The node has other orders, too. It carries out one at a time. */
   readonly isBusy: boolean;
+  /** Nodes of other steps need it, too. A turn of one step alone is only a limit of that step. */
+  readonly turn: StepTurn | undefined;
 }
 
 /** A byte for each part, and one for each value that somebody waits for: 1 if it is published. */
@@ -70,7 +73,7 @@ const orderFacts: readonly (OrderFacts | undefined)[] = [
  * Nobody knows what nodes will say, so all of them take part.
  */
 const simplified = (step: Step, nameOf: (node: string) => string): Step => {
-  const { reboot: _reboot, check: _check, only: _only, values: _values, ...rest } = step;
+  const { reboot: _reboot, check: _check, only: _only, values: _values, ...rest } = withTurnAsLimit(step);
   return { ...rest, targets: step.targets.map(nameOf), tries: 1 };
 };
 
@@ -110,6 +113,9 @@ export class Play {
     };
     this.values = new PlanValues(plan, known);
     const busy = this.values.busyNodes(plan);
+    const sharing = sharingTurns(plan, ({ name, targets }) =>
+      targets.some((node) => this.values.of(name, node).needs.length > 0),
+    );
     const parts: Part[] = [];
     const byOrder = new Map<string, Part>();
     const byStep = new Map<string, readonly Part[]>();
@@ -119,7 +125,8 @@ export class Play {
       if (step === undefined) continue;
       const own = (step.work.kind === 'approve' ? [person] : step.targets).map((node, at): Part => {
         const place = parts.length + at;
-        return { step, node, place, values: this.values.of(step.name, node), isBusy: busy.has(node) };
+        const turn = sharing.has(step.name) ? step.turn : undefined;
+        return { step, node, place, values: this.values.of(step.name, node), isBusy: busy.has(node), turn };
       });
       for (const [at, key] of firstOrders.entries()) {
         const part = own[at];
@@ -134,7 +141,7 @@ export class Play {
     const keys = new Set(this.values.supplies.flatMap((supply) => [...supply.keys]));
     this.#keys = new Map([...keys].map((key, index) => [key, parts.length + index]));
     this.#askedForChanges = askedForChanges(steps);
-    this.#racing = racingSteps(steps, busy);
+    this.#racing = racingSteps(steps, busy, sharing);
     const asked = new Set([...steps.flatMap(earlierOf), ...this.#racing]);
     this.#unasked = parts.filter(({ step }) => !asked.has(step.name));
     this.#alike = this.#groupsOfAlike();
@@ -185,7 +192,7 @@ export class Play {
     return moment[place] === atWork;
   }
 
-  /** The node has the order, and something else to do first. */
+  /** The node has the order, and something else to do first. Or it waits for its turn. */
   isOrdered(moment: Moment, { place }: Part): boolean {
     return moment[place] === ordered;
   }
@@ -240,7 +247,7 @@ export class Play {
         const part = parts[index];
         if (part === undefined) continue;
         if (next !== undefined) due.push(part);
-        else if (this.isOrdered(moment, part) && !this.#isNodeAtWork(moment, part.node))
+        else if (this.isOrdered(moment, part) && this.#canStart(moment, part))
           progress.push({ event: { kind: 'starts', part }, next: changed(moment, [part], atWork) });
         else if (this.isAtWork(moment, part)) {
           failures.push(this.#ends(moment, part, 'failed'));
@@ -253,7 +260,7 @@ export class Play {
         event: { kind: 'orders', parts: due },
         next: changed(
           changed(moment, due, atWork),
-          due.filter(({ isBusy }) => isBusy),
+          due.filter(({ isBusy, turn }) => isBusy || turn !== undefined),
           ordered,
         ),
       });
@@ -261,8 +268,16 @@ export class Play {
     return { state, isOver, progress, failures };
   }
 
-  #isNodeAtWork(moment: Moment, node: string): boolean {
-    return this.parts.some((part) => part.node === node && this.isAtWork(moment, part));
+  /** The parts that have the turn, if they leave no room for this one. */
+  holdersBefore(moment: Moment, { turn }: Part): readonly Part[] {
+    if (turn === undefined) return [];
+    const holders = this.parts.filter((part) => part.turn?.name === turn.name && this.isAtWork(moment, part));
+    return holders.length < turn.atMost ? [] : holders;
+  }
+
+  #canStart(moment: Moment, part: Part): boolean {
+    const isNodeAtWork = this.parts.some((other) => other.node === part.node && this.isAtWork(moment, other));
+    return !isNodeAtWork && this.holdersBefore(moment, part).length === 0;
   }
 
   #workOf(moment: Moment, part: Part, state: RunState): readonly Move[] {
@@ -341,13 +356,17 @@ const askedForChanges = (steps: readonly Step[]): ReadonlySet<string> => {
   return asked;
 };
 
-/** Who is first decides who else begins where a step has limits, or a node several things to do. */
-const racingSteps = (steps: readonly Step[], busy: ReadonlySet<string>): ReadonlySet<string> => {
+/** Who is first decides who else begins where a step has limits or shares its turn, or a node has several things to do. */
+const racingSteps = (
+  steps: readonly Step[],
+  busy: ReadonlySet<string>,
+  sharingTurn: ReadonlySet<string>,
+): ReadonlySet<string> => {
   const racing = new Set<string>();
   for (const step of steps.toReversed()) {
     const { atOnce, failuresToGoOn } = limitsOf(step);
     const count = step.targets.length;
-    const isLimited = atOnce < count || failuresToGoOn < count - 1;
+    const isLimited = atOnce < count || failuresToGoOn < count - 1 || sharingTurn.has(step.name);
     if (isLimited || step.targets.some((node) => busy.has(node))) racing.add(step.name);
     if (racing.has(step.name)) for (const earlier of earlierOf(step)) racing.add(earlier);
   }

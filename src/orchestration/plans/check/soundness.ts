@@ -35,7 +35,9 @@ export const soundnessOfPlan = (
   known: KnownValues,
   options: Omit<SearchOptions, 'isEnough'>,
 ): PlanSoundness => {
-  const folded = foldedPlan({ ...plan, steps: plan.steps.map(withTurnAsLimit) }, known);
+  // Folding changes the limit. The turn stays, because other steps may take it, too.
+  const steps = plan.steps.map((step) => ({ ...step, ...withTurnAsLimit(step) }));
+  const folded = foldedPlan({ ...plan, steps }, known);
   const play = new Play(folded.plan, folded.known);
   const tried = tryFailures(play, folded.plan.steps, () => options.timeUsed() > tryShare);
   const { ifFails, untried } = tried;
@@ -52,8 +54,8 @@ export const soundnessOfPlan = (
   });
   if (found.stuck !== undefined) {
     const { way, moment } = found.stuck;
-    const { sentences, steps } = stuckStory(played, moment);
-    const trouble = { way: way.flatMap((event) => eventTexts(event, steps)), because: sentences };
+    const story = stuckStory(played, moment);
+    const trouble = { way: way.flatMap((event) => eventTexts(event, story.steps)), because: story.sentences };
     return { isSound: false, trouble, neverRun: [], ...rest };
   }
   const neverRun = found.isDone ? unseen.filter((name) => !found.carriedOut.has(name)) : [];

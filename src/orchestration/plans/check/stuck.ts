@@ -80,6 +80,12 @@ class StuckRun {
           text: `${partText(part)} can't begin while ${part.node} is busy in step ${busy.step.name}`,
           part: busy,
         };
+      const [holder] = this.#play.holdersBefore(this.#moment, part);
+      if (holder !== undefined)
+        return {
+          text: `${partText(part)} can't begin while ${partText(holder)} has the turn ${holder.turn?.name}`,
+          part: holder,
+        };
     }
     const turn = others.find((other) => other.step === part.step && isAtWork(other));
     if (turn !== undefined) return { text: `${partText(part)} begins only after ${turn.node}`, part: turn };

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { soundnessOfPlan } from '../../../../src/orchestration/plans/index.ts';
+import { soundnessOfPlan, type Step } from '../../../../src/orchestration/plans/index.ts';
 import { everyRun } from './support/every-run.ts';
 import { knownValues } from './support/known-values.ts';
 import { plan, step } from '../support/small-plans.ts';
@@ -86,6 +86,20 @@ describe('a plan that gets stuck says who waits for what', () => {
         ],
       });
     expect(soundnessOfPlan(plan(step('etcd', peers)), known, options).isSound).toBe(true);
+  });
+
+  test('where a node waits in its turn for a node of another step that needs the same turn', () => {
+    const known = knownValues({ one: { a: { waits: ['x'] } }, two: { b: { publishes: ['x'] } } });
+    const checked = (first: Partial<Step>, second: Partial<Step>) =>
+      soundnessOfPlan(plan(step('one', ['a'], first), step('two', ['b'], second)), known, options);
+    const turn = { name: 'galera', atMost: 1 };
+    expect(checked({ turn }, { turn }).trouble?.because).toEqual([
+      'a in step one waits at File[/etc/x] for x, which b in step two publishes',
+      "b in step two can't begin while a in step one has the turn galera",
+    ]);
+    expect(checked({ turn }, { turn: { name: 'etcd', atMost: 1 } }).isSound).toBe(true);
+    expect(checked({ turn }, { turn, noop: true }).isSound).toBe(true);
+    expect(checked({ turn: { ...turn, atMost: 2 } }, { turn: { ...turn, atMost: 2 } }).isSound).toBe(true);
   });
 
   test('where a node has two things to do', () => {
