@@ -1,5 +1,6 @@
 /** The part of `plan check` that is about runs: whether the plan always comes to its end, and who publishes what others wait for. */
 import {
+  heldUpByKeptTurns,
   isShutOut,
   keysOfPlan,
   someOf,
@@ -26,6 +27,8 @@ export interface PlanFindings {
   /** One for each node of each step that applies any. Only the known ones could be checked for waits. */
   readonly catalogs: { readonly known: number; readonly all: number };
   readonly keys: KeyReport;
+  /** The steps in which nodes can wait for a turn that a failed node keeps. */
+  readonly heldUp: readonly string[];
   /** The steps that begin also when the window of a run has closed. */
   readonly afterWindow: readonly string[];
   /** Without a cluster. */
@@ -90,6 +93,7 @@ export const findingsOf = async (
   return {
     keys,
     catalogs: { known: catalogs.filter(Boolean).length, all: catalogs.length },
+    heldUp: heldUpByKeptTurns(plan),
     afterWindow: plan.steps.filter((step) => !isShutOut(step, 'closing')).map(({ name }) => name),
     notAsked: earlier === undefined ? notAskedOf(plan) : [],
     soundness: soundnessOfPlan(plan, known, { memoryBytes: memoryBytesMax, timeUsed }),
@@ -112,18 +116,33 @@ const writeList = (output: OutputStream, heading: string, lines: readonly string
   for (const line of lines) output.write(`  ${visible(line)}\n`);
 };
 
-const soundText = ({ soundness, catalogs: { known, all } }: PlanFindings): string => {
+const checkedText = ({ known, all }: PlanFindings['catalogs']): string => {
+  if (all === 0) return '';
+  if (known === all)
+    return `\nChecked: the order of its steps, and ${all === 1 ? 'its one catalog' : `all ${all} catalogs`}.`;
+  const checked = known === 0 ? 'only the order' : `the order of its steps, and ${known} of ${all} catalogs`;
+  return `\nChecked: ${checked}. --catalogs or --modulepath gives the ${known === 0 ? '' : 'other '}catalogs.`;
+};
+
+const problemsOf = ({ keys, heldUp }: PlanFindings): readonly string[] => [
+  ...keys.problems,
+  ...heldUp.map(
+    (step) =>
+      `step ${step} can wait for a turn that a failed node keeps, until that node is repaired or released, or the plan times out`,
+  ),
+];
+
+const soundText = ({ soundness, catalogs, heldUp }: PlanFindings): string => {
   const { isSound, neverRun, trouble, ifFails } = soundness;
   if (trouble !== undefined) return 'The plan can get stuck:';
   if (neverRun.length > 0) return `Never carried out, whatever happens: ${neverRun.join(', ')}`;
   if (isSound === true) {
     const ends = 'the plan comes to its end, however its steps end';
-    const catalogs = all === 1 ? 'its one catalog' : `all ${all} catalogs`;
-    if (known === all)
-      return `Sound: ${ends}.${all === 0 ? '' : `\nChecked: the order of its steps, and ${catalogs}.`}`;
-    const checked =
-      known === 0 ? 'only the order' : `the order of its steps, and ${known} of ${all} catalogs`;
-    return `In this order, ${ends}, unless a node waits for a value that comes too late.\nChecked: ${checked}. --catalogs or --modulepath gives the ${known === 0 ? '' : 'other '}catalogs.`;
+    const unless = [
+      ...(catalogs.known < catalogs.all ? ['a node waits for a value that comes too late'] : []),
+      ...(heldUp.length > 0 ? ['a node that has failed keeps its turn'] : []),
+    ].join(', or ');
+    return `${unless === '' ? `Sound: ${ends}` : `In this order, ${ends}, unless ${unless}`}.${checkedText(catalogs)}`;
   }
   return `Undecided: no way into trouble was found in ${timeMsMax / 1000} s, also not in ${ifFails.length} failures that were tried.`;
 };
@@ -159,29 +178,26 @@ export const writeFindings = async (output: OutputStream, findings: PlanFindings
       `\nWhen the window of a run has closed, only these still begin: ${afterWindow.join(', ')}\n`,
     );
   writeKeys(output, keys.awaited, someOf);
-  writeList(output, 'To look at:', keys.problems);
+  writeList(output, 'To look at:', problemsOf(findings));
   // Without any catalog, everything about values would be unknown.
   if (keys.awaited.length > 0 || keys.problems.length > 0) writeList(output, 'Not known:', keys.unknown);
   writeList(output, 'Not known without a cluster:', notAsked);
 };
 
-export const findingsJson = ({
-  soundness,
-  catalogs,
-  keys,
-  afterWindow,
-  notAsked,
-}: PlanFindings): Record<string, unknown> => ({
-  sound: soundness.isSound ?? null,
-  catalogs,
-  trouble: soundness.trouble === undefined ? null : { isShortest: true, ...soundness.trouble },
-  neverRun: soundness.neverRun,
-  ifFails: soundness.ifFails,
-  afterWindow,
-  keys: keys.awaited,
-  problems: keys.problems,
-  unknown: [...keys.unknown, ...notAsked],
-});
+export const findingsJson = (findings: PlanFindings): Record<string, unknown> => {
+  const { soundness, catalogs, keys, afterWindow, notAsked } = findings;
+  return {
+    sound: soundness.isSound ?? null,
+    catalogs,
+    trouble: soundness.trouble === undefined ? null : { isShortest: true, ...soundness.trouble },
+    neverRun: soundness.neverRun,
+    ifFails: soundness.ifFails,
+    afterWindow,
+    keys: keys.awaited,
+    problems: problemsOf(findings),
+    unknown: [...keys.unknown, ...notAsked],
+  };
+};
 
 /** Ends the command with the exit codes of `net check` if the plan is not sound. */
 export const endWith = ({ soundness: { isSound } }: PlanFindings): void => {

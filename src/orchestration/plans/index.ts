@@ -51,6 +51,7 @@ export { readCatalog } from './check/catalog-values.ts';
 export type { CatalogValues, ReadCatalog } from './check/catalog-values.ts';
 export { soundnessOfPlan } from './check/soundness.ts';
 export type { PlanSoundness } from './check/soundness.ts';
+export { heldUpByKeptTurns } from './check/turns.ts';
 export type { KnownValues } from './check/values.ts';
 export { keysOfPlan, someOf } from './check/key-report.ts';
 export type { AwaitedKey, EarlierValues, KeyReport } from './check/key-report.ts';

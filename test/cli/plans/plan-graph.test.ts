@@ -176,6 +176,28 @@ If a step fails:
     expect([code, stdout]).toEqual([3, expect.stringContaining('which db1 in step database publishes')]);
   });
 
+  const verdictOn = async (steps: string, ...options: readonly string[]): Promise<string> => {
+    writeFileSync(join(directory.path, 'verdict.yaml'), `steps: [${steps}]`);
+    return (await plan(new FakeCluster(nodes), 'check', 'verdict.yaml', '--offline', ...options)).stdout;
+  };
+
+  test.each([
+    ['turn: galera', true],
+    ['turn: galera, max_failures: 1', true],
+    ['turn: galera, max_failures: 0', false],
+    ['turn: { name: galera, at_most: 2 }, max_failures: 1', false],
+    ['turn: { name: galera, at_most: 3 }', false],
+    ['turn: galera, noop: true', false],
+    [
+      'turn: galera, max_failures: 0 }, { name: undo, command: b, targets: db2, when: up.failed, turn: galera',
+      true,
+    ],
+  ])('says whether a node that has failed holds up others with %s', async (words, holdsUp) => {
+    const stdout = await verdictOn(`{ name: up, command: a, targets: [db1, db2, db3], ${words} }`);
+    expect(stdout.includes('Sound: ')).toBe(!holdsUp);
+    expect(stdout.includes('can wait for a turn that a failed node keeps')).toBe(holdsUp);
+  });
+
   test('knows the keys that have a value already', async () => {
     const cluster = new FakeCluster(nodes);
     cluster.resolve('nodes/db1/out/ulr', new Uint8Array(1));

@@ -1,4 +1,5 @@
 /** What the turns of a plan mean beyond the limit of each step. */
+import { limitsOf } from '../engine/rules.ts';
 import type { Plan, Step, StepTurn } from '../plan.ts';
 
 /** Whoever only asks what would change needs no turn. */
@@ -19,3 +20,20 @@ export const sharingTurns = (plan: Plan, waits: (step: Step) => boolean): Readon
   });
   return new Set(sharing.map(({ name }) => name));
 };
+
+/**
+ * A node that fails keeps its turn. The names of the steps in which other nodes can then wait for it. That is meant to be so, and a person
+ * can end it, so the search does not count it as stuck.
+ */
+export const heldUpByKeptTurns = (plan: Plan): readonly string[] =>
+  plan.steps.flatMap((step) => {
+    const turn = turnOf(step);
+    if (turn === undefined) return [];
+    const others = takersOf(plan, step).filter((other) => other !== step);
+    const own = Math.min(limitsOf(step).failuresToGoOn, step.targets.length - 1);
+    const keeping = own + new Set(others.flatMap(({ targets }) => targets)).size;
+    return keeping >= turn.atMost && hasOtherNode([step, ...others]) ? [step.name] : [];
+  });
+
+const hasOtherNode = (steps: readonly Step[]): boolean =>
+  new Set(steps.flatMap(({ targets }) => targets)).size > 1;
