@@ -26,6 +26,8 @@ export interface PlanFindings {
   readonly soundness: PlanSoundness;
   /** One for each node of each step that applies any. Only the known ones could be checked for waits. */
   readonly catalogs: { readonly known: number; readonly all: number };
+  /** Waits that no catalog tells. */
+  readonly unchecked: readonly string[];
   readonly keys: KeyReport;
   /** The steps in which nodes can wait for a turn that a failed node keeps. */
   readonly heldUp: readonly string[];
@@ -93,12 +95,21 @@ export const findingsOf = async (
   return {
     keys,
     catalogs: { known: catalogs.filter(Boolean).length, all: catalogs.length },
+    unchecked: uncheckedOf(plan, all),
     heldUp: heldUpByKeptTurns(plan),
     afterWindow: plan.steps.filter((step) => !isShutOut(step, 'closing')).map(({ name }) => name),
     notAsked: earlier === undefined ? notAskedOf(plan) : [],
     soundness: soundnessOfPlan(plan, known, { memoryBytes: memoryBytesMax, timeUsed }),
   };
 };
+
+const uncheckedOf = ({ steps }: Plan, catalogs: KnownCatalogs): readonly string[] =>
+  steps.flatMap(({ name, check }) => [
+    ...([...(catalogs.get(name)?.values() ?? [])].some(({ unknown }) => unknown.length > 0)
+      ? [`the keys that step ${name} works out only when it runs`]
+      : []),
+    ...(check?.work.kind === 'apply' ? [`what the check of step ${name} waits for`] : []),
+  ]);
 
 /** What only a cluster knows. */
 const notAskedOf = ({ steps }: Plan): readonly string[] => {
@@ -132,14 +143,16 @@ const problemsOf = ({ keys, heldUp }: PlanFindings): readonly string[] => [
   ),
 ];
 
-const soundText = ({ soundness, catalogs, heldUp }: PlanFindings): string => {
+const soundText = ({ soundness, catalogs, unchecked, heldUp }: PlanFindings): string => {
   const { isSound, neverRun, trouble, ifFails } = soundness;
   if (trouble !== undefined) return 'The plan can get stuck:';
   if (neverRun.length > 0) return `Never carried out, whatever happens: ${neverRun.join(', ')}`;
   if (isSound === true) {
     const ends = 'the plan comes to its end, however its steps end';
     const unless = [
-      ...(catalogs.known < catalogs.all ? ['a node waits for a value that comes too late'] : []),
+      ...(catalogs.known < catalogs.all || unchecked.length > 0
+        ? ['a node waits for a value that comes too late']
+        : []),
       ...(heldUp.length > 0 ? ['a node that has failed keeps its turn'] : []),
     ].join(', or ');
     return `${unless === '' ? `Sound: ${ends}` : `In this order, ${ends}, unless ${unless}`}.${checkedText(catalogs)}`;
@@ -162,7 +175,7 @@ const writeKeys = (
 };
 
 export const writeFindings = async (output: OutputStream, findings: PlanFindings): Promise<void> => {
-  const { soundness, keys, afterWindow, notAsked } = findings;
+  const { soundness, catalogs, unchecked, keys, afterWindow, notAsked } = findings;
   const { trouble, ifFails, untried } = soundness;
   output.write(`\n${soundText(findings).split('\n').map(visible).join('\n')}\n`);
   if (trouble !== undefined)
@@ -181,6 +194,8 @@ export const writeFindings = async (output: OutputStream, findings: PlanFindings
   writeList(output, 'To look at:', problemsOf(findings));
   // Without any catalog, everything about values would be unknown.
   if (keys.awaited.length > 0 || keys.problems.length > 0) writeList(output, 'Not known:', keys.unknown);
+  // Otherwise the verdict says already that catalogs are missing.
+  if (catalogs.known === catalogs.all) writeList(output, 'Not checked:', unchecked);
   writeList(output, 'Not known without a cluster:', notAsked);
 };
 
@@ -195,7 +210,7 @@ export const findingsJson = (findings: PlanFindings): Record<string, unknown> =>
     afterWindow,
     keys: keys.awaited,
     problems: problemsOf(findings),
-    unknown: [...keys.unknown, ...notAsked],
+    unknown: [...keys.unknown, ...findings.unchecked, ...notAsked],
   };
 };
 

@@ -198,6 +198,20 @@ If a step fails:
     expect(stdout.includes('can wait for a turn that a failed node keeps')).toBe(holdsUp);
   });
 
+  test('does not call a plan sound if it does not know all that its classes wait for', async () => {
+    const checked = await verdictOn('{ name: up, command: a, targets: db1, check: cluster::healthy }');
+    expect(checked).not.toContain('Sound: ');
+    expect(checked).toContain('Not checked:\n  what the check of step up waits for\n');
+    const key = { __ptype: 'Deferred', name: 'sprintf', arguments: ['shared/%s', 'a'] };
+    const content = { __ptype: 'Deferred', name: 'futurestore::await', arguments: [key] };
+    const resources = [{ type: 'File', title: '/etc/app', parameters: { content } }];
+    mkdirSync(join(directory.path, 'deferred'));
+    writeFileSync(join(directory.path, 'deferred', 'db1.json'), JSON.stringify({ name: 'db1', resources }));
+    const deferred = await verdictOn('{ name: up, apply: a, targets: db1 }', '--catalogs', 'deferred');
+    expect(deferred).not.toContain('Sound: ');
+    expect(deferred).toContain('Not checked:\n  the keys that step up works out only when it runs\n');
+  });
+
   test('knows the keys that have a value already', async () => {
     const cluster = new FakeCluster(nodes);
     cluster.resolve('nodes/db1/out/ulr', new Uint8Array(1));
