@@ -7,16 +7,18 @@ import type { CatalogValues } from './catalog-values.ts';
 /** By step and node, as far as it is known: what the work waits for and publishes. */
 export type KnownValues = ReadonlyMap<string, ReadonlyMap<string, CatalogValues>>;
 
-/** Without the waits for keys that have a value already: they end at once. */
+/** Without the keys that have a value already: nobody waits for them. */
 export const withValuesThere = (known: KnownValues, there: ReadonlySet<string>): KnownValues => {
-  const isOver = (wait: Wait): boolean =>
-    wait.kind === 'sets' &&
-    wait.leastGeneration === undefined &&
-    wait.sets.flat().every((key) => there.has(key));
+  const restOf = (wait: Wait): Wait => {
+    if (wait.kind !== 'sets' || wait.leastGeneration !== undefined) return wait;
+    const sets = wait.sets.map((set) => set.filter((key) => !there.has(key))).filter((set) => set.length > 0);
+    const atLeast = (wait.atLeast ?? 1) - (wait.sets.length - sets.length);
+    return atLeast > 0 ? { ...wait, sets, atLeast } : { ...wait, sets: [] };
+  };
   const left = ({ waits, ...rest }: CatalogValues): CatalogValues => ({
     ...rest,
     // What comes after a wait names it by its number.
-    waits: waits.map((wait) => (isOver(wait) ? { ...wait, kind: 'sets', sets: [] } : wait)),
+    waits: waits.map(restOf),
   });
   return new Map(
     [...known].map(([step, byNode]) => [

@@ -1,6 +1,11 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { soundnessOfPlan, type Step } from '../../../../src/orchestration/plans/index.ts';
+import {
+  soundnessOfPlan,
+  withValuesThere,
+  type CatalogValues,
+  type Step,
+} from '../../../../src/orchestration/plans/index.ts';
 import { everyRun } from './support/every-run.ts';
 import { knownValues } from './support/known-values.ts';
 import { plan, step } from '../support/small-plans.ts';
@@ -194,4 +199,37 @@ test('few targets get into the same trouble as many that are alike', () => {
     { numRuns: 10, seed: 20_261_220 },
   );
   expect(stuck).toBeGreaterThan(1);
+});
+
+test.each([
+  [1, ['a'], true],
+  [2, ['a'], true],
+  [2, [], false],
+  [3, ['a'], false],
+])('a wait for %i of three values counts those that are there already: %j', (atLeast, there, isSound) => {
+  const known = knownValues({
+    early: { db1: { publishes: ['b'] } },
+    web: { web1: { waits: ['a', 'b', 'c'], atLeast } },
+    late: { db2: { publishes: ['a', 'c'] } },
+  });
+  const steps = plan(
+    step('early', ['db1']),
+    step('web', ['web1'], { require: ['early'] }),
+    step('late', ['db2'], { require: ['web'] }),
+  );
+  expect(soundnessOfPlan(steps, withValuesThere(known, new Set(there)), options).isSound).toBe(isSound);
+});
+
+test('a wait for several keys does not wait for one that is there already', () => {
+  const both: CatalogValues = { waits: [{ kind: 'sets', sets: [['a', 'b']] }], owes: [], unknown: [] };
+  const known = new Map(
+    knownValues({ early: { db1: { publishes: ['b'] } }, late: { db2: { publishes: ['a'] } } }),
+  );
+  known.set('web', new Map([['web1', both]]));
+  const steps = plan(
+    step('early', ['db1']),
+    step('web', ['web1']),
+    step('late', ['db2'], { require: ['web'] }),
+  );
+  expect(soundnessOfPlan(steps, withValuesThere(known, new Set(['a'])), options).isSound).toBe(true);
 });
