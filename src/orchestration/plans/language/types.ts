@@ -25,7 +25,13 @@ export type ParsedType =
 /** Only thrown and caught in this file. */
 class TypeProblem extends Error {}
 
-type Token = string | number | { readonly quoted: string } | { readonly pattern: RegExp };
+interface Expression {
+  readonly pattern: RegExp;
+  /** As it stands in the type, for messages. */
+  readonly written: string;
+}
+
+type Token = string | number | { readonly quoted: string } | Expression;
 
 const typeLengthMax = 1000;
 const depthMax = 8;
@@ -63,7 +69,8 @@ class TypeReader {
       const [, word, number, single, double, expression, mark] = found;
       const quoted = single ?? double;
       if (quoted !== undefined) tokens.push({ quoted });
-      else if (expression !== undefined) tokens.push({ pattern: this.#expression(expression) });
+      else if (expression !== undefined)
+        tokens.push({ pattern: this.#expression(expression), written: expression });
       else tokens.push(number === undefined ? (word ?? mark ?? '') : Number(number));
     }
     return tokens;
@@ -71,7 +78,13 @@ class TypeReader {
 
   /** Ruby writes the beginning and the end of a text in another way, and `^` and `$` are those of a line there. */
   #expression(ruby: string): RegExp {
-    const source = ruby.replaceAll(/\\([AzZ])/g, (_, name) => (name === 'A' ? '(?<![^])' : '(?![^])'));
+    const source = ruby.replaceAll(/\\.|\[:\^?[a-z]+:\]/g, (part) => {
+      // JavaScript takes these for plain letters, and would refuse what Puppet takes.
+      if (/^(?:\[|\\[hHpP])/.test(part))
+        throw new TypeProblem(`${part} is known only to Ruby: write the characters out, as [a-z]`);
+      if (part === '\\A') return '(?<![^])';
+      return part === '\\z' || part === '\\Z' ? '(?![^])' : part;
+    });
     try {
       return new RegExp(source, 'm');
     } catch {
@@ -125,7 +138,7 @@ class TypeReader {
   }
 }
 
-type Argument = number | { readonly quoted: string } | { readonly pattern: RegExp } | ParameterType;
+type Argument = number | { readonly quoted: string } | Expression | ParameterType;
 
 const jsonOfText = (text: string): ParameterValue => {
   const read = readParameter(text, 'it');
@@ -250,13 +263,11 @@ const types: Readonly<Record<string, MakeType>> = {
     return { ...type, take: (value) => (value === null ? null : type.take(value)), isOptional: true };
   },
   Pattern: (given) => {
-    const patterns = given.flatMap((one) =>
-      typeof one === 'object' && 'pattern' in one ? [one.pattern] : [],
-    );
+    const patterns = given.flatMap((one) => (typeof one === 'object' && 'pattern' in one ? [one] : []));
     if (patterns.length === 0 || patterns.length < given.length) return undefined;
     return {
-      what: `a text like ${patterns.map((one) => `/${one.source}/`).join(' or ')}`,
-      take: takeIf((value) => isText(value) && patterns.some((one) => one.test(value))),
+      what: `a text like ${patterns.map((one) => `/${one.written}/`).join(' or ')}`,
+      take: takeIf((value) => isText(value) && patterns.some((one) => one.pattern.test(value))),
     };
   },
   Sensitive: (given) => (given.length === 0 ? anything : typeIn(given)),

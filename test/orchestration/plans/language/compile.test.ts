@@ -367,3 +367,17 @@ steps: [{ name: a, command: rm -r $path, targets: web1 }]`,
     'parameter path, default: $version stays as it is written: parameters are put in only in steps';
   expect(result).toMatchObject({ ok: true, warnings: [{ message }] });
 });
+
+test.each([
+  [
+    'Pattern[/\\A[[:alpha:]]+\\z/]',
+    'type: [:alpha:] is known only to Ruby: write the characters out, as [a-z]',
+  ],
+  ['Pattern[/\\A\\h+\\z/]', 'type: \\h is known only to Ruby: write the characters out, as [a-z]'],
+  ['Pattern[/\\A\\p{Alpha}+\\z/]', 'type: \\p is known only to Ruby: write the characters out, as [a-z]'],
+  ['Pattern[/\\A\\d+\\z/]', 'default: must be a text like /\\A\\d+\\z/'],
+  ['Pattern[/\\\\home\\\\Admin/]', 'default: must be a text like /\\\\home\\\\Admin/'],
+])('%s is not read in another way than Puppet reads it', (type, problem) => {
+  const release = `parameters: { p: { type: '${type}', default: abc } }\nsteps: [{ name: a, agent: true, targets: web1 }]`;
+  expect(problemsOf({ release })).toEqual([`release.yaml:1: parameter p, ${problem}`]);
+});
