@@ -14,6 +14,8 @@ export interface Condition {
   readonly steps: readonly string[];
   /** 'ok' is 'changed' or 'unchanged' for all of them; each other word is for any of them. */
   readonly is: 'ok' | 'changed' | 'unchanged' | 'failed' | 'skipped';
+  /** The steps have `catchErrors` only from a plan around them, so their failures count. */
+  readonly withCaught?: boolean;
 }
 
 /** What a target has said in an earlier step. */

@@ -48,11 +48,11 @@ export type Voice = 'for' | 'against' | 'neither';
  * catches its errors has not failed.
  */
 export const voiceOf = (
-  { steps, is }: Condition,
+  { steps, is, withCaught = false }: Condition,
   { catchErrors }: Pick<Step, 'catchErrors'>,
   { outcome, isLeftOut }: StepEnd,
 ): Voice => {
-  const hasFailed = !isOk(outcome) && !isLeftOut && !(catchErrors && steps.length > 1);
+  const hasFailed = !isOk(outcome) && !isLeftOut && !(catchErrors && steps.length > 1 && !withCaught);
   if (is === 'failed') return hasFailed ? 'for' : 'neither';
   if (is === 'ok' && hasFailed) return 'against';
   return (is === 'ok' ? !isLeftOut : outcome === is) ? 'for' : 'neither';

@@ -16,37 +16,32 @@ interface Surroundings {
 }
 
 /** A step as those see it that need it. */
-interface Placed {
+interface Needed {
   readonly name: string;
   /** Its failure stops nobody. */
   readonly isCaught: boolean;
 }
 
-/** Each step stands after those that it needs. A condition that the engine can't decide is reported. */
+/** A step that has come from an item of a plan. */
+interface Placed extends Needed {
+  /** If it fails, the item has failed. */
+  readonly failsItem: boolean;
+}
+
+/** Each step stands after those that it needs. */
 export const flatten = (plan: Group): readonly Step[] => {
   const steps = new Map<string, Step>();
 
   const addGroup = ({ items, noop }: Group, around: Surroundings): readonly Placed[] => {
     const placed = new Map<string, readonly Placed[]>();
     /** What a step needs that requires the item. An item without steps passes on what it needs itself, so that there is no gap. */
-    const standsFor = new Map<string, readonly Placed[]>();
+    const standsFor = new Map<string, readonly Needed[]>();
     for (const item of items) {
       const needs = new Map(around.needs);
       const required = new Set(requiredBy(item, items).flatMap((name) => standsFor.get(name) ?? []));
       for (const { name, isCaught } of required)
         if (needs.get(name) !== 'ok') needs.set(name, isCaught ? 'ended' : 'ok');
-      const when = item.when.map(({ step, is }) => {
-        const condition = conditionOn(placed.get(step) ?? [], is);
-        const asked = items.find(({ name }) => name === step)?.content;
-        const isCaught = around.catchErrors || (asked?.kind === 'plan' && asked.group.catchErrors);
-        if (isCaught && overlooksCaughtFailures(condition))
-          item.part
-            .field('when')
-            ?.problem(
-              `the sub-plan ${step} would count as ok also if it fails, because of catch_errors on it or around it: remove catch_errors, or write its steps here`,
-            );
-        return condition;
-      });
+      const when = item.when.map(({ step, is }) => conditionOn(placed.get(step) ?? [], is, steps));
       const own = addItem(
         item,
         { ...around, needs, when: [...around.when, ...when], noop: around.noop || noop },
@@ -72,7 +67,11 @@ export const flatten = (plan: Group): readonly Step[] => {
       const { group } = content;
       const catchErrors = around.catchErrors || group.catchErrors;
       const inner = addGroup(group, { ...around, prefix: `${full}.`, catchErrors });
-      return group.catchErrors ? inner.map((step) => ({ ...step, isCaught: true })) : inner;
+      return inner.map((step) => ({
+        ...step,
+        isCaught: step.isCaught || group.catchErrors,
+        failsItem: !step.isCaught,
+      }));
     }
     const { draft } = content;
     const { when, noop, catchErrors } = around;
@@ -90,19 +89,21 @@ export const flatten = (plan: Group): readonly Step[] => {
       catchErrors: catchErrors || draft.catchErrors,
     };
     steps.set(full, step);
-    return [{ name: full, isCaught: draft.catchErrors }];
+    return [{ name: full, isCaught: draft.catchErrors, failsItem: true }];
   };
 
   addGroup(plan, { prefix: '', needs: new Map(), when: [], noop: false, catchErrors: false });
   return [...steps.values()];
 };
 
-/** In a condition about several steps, the engine takes none for failed that has `catchErrors`: see `voiceOf`. */
-const overlooksCaughtFailures = ({ steps, is }: Condition): boolean =>
-  steps.length > 1 && (is === 'ok' || is === 'failed');
-
-/** A sub-plan has failed if a step has whose errors it does not catch itself. */
-const conditionOn = (steps: readonly Placed[], is: Condition['is']): Condition => {
-  const counted = is === 'ok' || is === 'failed' ? steps.filter(({ isCaught }) => !isCaught) : steps;
-  return { steps: (counted.length > 0 ? counted : steps).map(({ name }) => name), is };
+/** A sub-plan has failed if a step has whose errors it does not catch itself. That others catch the sub-plan's errors changes nothing. */
+const conditionOn = (
+  placed: readonly Placed[],
+  is: Condition['is'],
+  all: ReadonlyMap<string, Step>,
+): Condition => {
+  const counted = is === 'ok' || is === 'failed' ? placed.filter(({ failsItem }) => failsItem) : [];
+  const steps = (counted.length > 0 ? counted : placed).map(({ name }) => name);
+  const withCaught = counted.length > 1 && steps.some((name) => all.get(name)?.catchErrors);
+  return { steps, is, ...(withCaught && { withCaught }) };
 };

@@ -15,9 +15,11 @@ const isKnownStep = ({
   repeatOnResume,
   only,
   values,
+  when,
 }: Step): boolean =>
   knownKinds.has(work.kind) &&
   knownKinds.has(check?.work.kind ?? 'apply') &&
+  when.every(({ withCaught }) => withCaught === undefined) &&
   [reboot, turn, waitForAll, repeatOnResume, only, values].every((word) => word === undefined);
 
 export const isKnownToFirstServers = ({ plan, untilMs }: PlanRun): boolean =>

@@ -46,6 +46,7 @@ const stepWork: ReadField<Step['work']> = (place, json) =>
 const condition = onlyKnownFields((fields): Condition => ({
   steps: fields.get('steps', listOf(segmentOf, 1)),
   is: fields.get('is', oneOf(['ok', 'changed', 'unchanged', 'failed', 'skipped'])),
+  ...fields.given('withCaught', yesOrNoOf),
 }));
 
 const comparison = onlyKnownFields((fields): Comparison => ({

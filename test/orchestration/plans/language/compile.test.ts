@@ -283,25 +283,33 @@ steps:
   });
 });
 
-test.each([
-  ['ok', 'steps: [{ name: web, plan: two, catch_errors: true }, ASKS]', ''],
-  ['failed', 'steps: [{ name: web, plan: two, catch_errors: true }, ASKS]', ''],
-  [
-    'failed',
-    'steps: [{ name: all, plan: inner, catch_errors: true }]',
-    'steps: [{ name: web, plan: two }, ASKS]',
-  ],
-])('a step can not ask whether a sub-plan is %s if its failures are caught: %s', (word, outer, inner) => {
-  const asks = `{ name: next, command: c, targets: web1, when: web.${word} }`;
-  const files = {
-    release: outer.replace('ASKS', asks),
-    inner: inner.replace('ASKS', asks),
-    two: 'steps: [{ name: a, command: a, targets: web1 }, { name: b, command: b, targets: web1 }]',
-  };
-  expect(problemsOf(files)).toEqual([
-    expect.stringContaining('step next, when: the sub-plan web would count as ok also if it fails'),
-  ]);
-  expect(problemsOf({ ...files, release: files.release.replace(', catch_errors: true', '') })).toEqual([]);
+describe.each([
+  ['on it', 'steps: [{ name: web, plan: three, catch_errors: true }, ASKS]', ''],
+  ['around it', 'steps: [{ name: all, plan: inner, catch_errors: true }]', 'all.'],
+])('a sub-plan with catch_errors %s', (_, outer, prefix) => {
+  const asks = ['ok', 'failed'].map((is) => `{ name: if_${is}, command: c, targets: web1, when: web.${is} }`);
+  const plan = planOf({
+    release: outer.replace('ASKS', asks.join(', ')),
+    inner: `steps: [{ name: web, plan: three }, ${asks.join(', ')}]`,
+    three: `
+steps:
+  - { name: a, command: a, targets: web1, catch_errors: true }
+  - { name: b, command: b, targets: web1 }
+  - { name: c, command: c, targets: web1 }`,
+  });
+
+  test.each([
+    ['a', 'ok'],
+    ['c', 'failed'],
+  ])('whose step %s fails is %s', (failing, is) => {
+    const model = new ModelRun({ plan, noop: false, skip: [] });
+    for (const step of ['a', 'b', 'c']) {
+      const order = `web1/${prefix}web.${step}.1`;
+      expect(model.go()).toEqual([order]);
+      model.end(order, step === failing ? 'failed' : 'changed');
+    }
+    expect(model.go()).toEqual([`web1/${prefix}if_${is}.1`]);
+  });
 });
 
 describe('a comparison', () => {
