@@ -133,6 +133,9 @@ const unsafeNode = (
         `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`;
       if (hidden !== null)
         problem = `line ${lineOf(start + hidden.index)} has an invisible character (${code(hidden[0])}): type the line anew`;
+      // YAML drops it, and `! pgrep apt` would be the opposite of what it says.
+      else if (node.tag === '!' && node.type === 'PLAIN')
+        problem = `line ${lineOf(start)} has a value that begins with !: put the whole value in quotation marks`;
       else if (typographic.test(written))
         problem = `line ${lineOf(start)} has a typographic quotation mark (${written.slice(0, 1)}): write ' or "`;
     }
