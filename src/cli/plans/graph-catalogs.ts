@@ -1,5 +1,6 @@
 /** What the work of a plan waits for and publishes, as its compiled catalogs say: from files, from the plan itself, or from Puppet. */
 import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -124,6 +125,8 @@ export const valuesOfCatalogs = async (
   plan: Plan,
   { catalogs, modulepath }: CatalogOptions,
 ): Promise<KnownCatalogs> => {
+  if (catalogs !== undefined && !existsSync(`${resolve(workingDirectory, catalogs)}/`))
+    throw new UsageError(`there is no directory ${catalogs} with catalogs`);
   const known: KnownCatalogs = new Map();
   const add = ({ step, node }: Pick<Task, 'step' | 'node'>, values: CatalogValues): void =>
     addCatalog(known, step, node, values);

@@ -1,5 +1,5 @@
 /** Finds the file of a plan, and those of its sub-plans beside it. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, extname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { KnownTask, PlanSources } from '../../orchestration/plans/index.ts';
@@ -71,6 +71,8 @@ export const findPlan = (
   const pathOf = (plan: string): string | undefined =>
     plan === name && isPath ? file : (planIn(directory, plan) ?? planIn(ownPlans, plan));
   if (isPath && !existsSync(file)) throw new UsageError(`there is no file ${text}`);
+  if (isPath && statSync(file).isDirectory())
+    throw new UsageError(`${text} is a directory: give the file of a plan`);
   if (pathOf(name) === undefined) throw unknownPlan(text, workingDirectory);
   const files = new Map<string, Uint8Array>();
   const missing = new Set<string>();

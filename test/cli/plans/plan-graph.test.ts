@@ -67,6 +67,14 @@ If a step fails:
     expect(stdout).toContain('When the window of a run has closed, only these still begin: undo\n');
   });
 
+  test.each([
+    [['release.yaml', '--catalogs', 'catalgos'], 'there is no directory catalgos with catalogs'],
+    [['catalogs/'], 'catalogs/ is a directory: give the file of a plan'],
+  ])('refuses the wrong path in %s', async (line, problem) => {
+    const { code, stderr } = await plan(new FakeCluster(nodes), 'check', ...line);
+    expect([code, stderr]).toEqual([2, expect.stringContaining(problem)]);
+  });
+
   test('says how many catalogs it has checked', async () => {
     mkdirSync(join(directory.path, 'some'));
     const checked = async (node: string): Promise<string> => {
