@@ -12,8 +12,9 @@ export const defaultBackWithinMs = 10 * minuteMs;
 
 /** A relay is back within seconds, or never. The check of a step has the same limit as its work. */
 export const defaultTimeoutMs = ({ work, check }: Pick<Step, 'work' | 'check'>): number => {
-  if (check !== undefined) return 60 * minuteMs;
   // How long a machine may be away stands in the work.
-  if (endsRelay(work) && work.kind !== 'reboot') return 2 * minuteMs;
+  if (work.kind === 'reboot') return Math.max(60 * minuteMs, work.backWithinMs);
+  if (check !== undefined) return 60 * minuteMs;
+  if (endsRelay(work)) return 2 * minuteMs;
   return work.kind === 'update' ? 10 * minuteMs : 60 * minuteMs;
 };

@@ -41,6 +41,10 @@ const declaredBy = (part: Part): ReadonlyMap<string, Declared> => {
     const text = own.field('type')?.text();
     const parsed = text === undefined ? undefined : parseType(text);
     if (parsed?.ok === false) own.field('type')?.problem(parsed.problem);
+    if (text !== undefined && /\bSensitive\b/.test(text))
+      own
+        .field('type')
+        ?.warning('the value is stored in the clear, except where a task takes it as a sensitive parameter');
     const type = parsed?.ok === true ? parsed.type : anything;
     const byDefault = own.field('default');
     if (byDefault === undefined) {

@@ -389,3 +389,20 @@ test.each([
   const release = `parameters: { p: { type: '${type}', default: abc } }\nsteps: [{ name: a, agent: true, targets: web1 }]`;
   expect(problemsOf({ release })).toEqual([`release.yaml:1: parameter p, ${problem}`]);
 });
+
+test('a parameter of the type Sensitive is warned of, because a plan keeps no secret', () => {
+  const result = compiled({
+    release: `parameters: { word: { type: "Sensitive[String]", default: a } }
+steps: [{ name: a, command: echo $word, targets: web1 }]`,
+  });
+  expect(result).toMatchObject({
+    ok: true,
+    warnings: [{ message: expect.stringContaining('in the clear') }],
+  });
+});
+
+test('a reboot may take as long as its machine may be away', () => {
+  const backWithinMs = 2 * 3600 * 1000;
+  const { steps } = planOfWork('reboot', { kind: 'reboot', backWithinMs }, ['web1'], {});
+  expect(steps).toMatchObject([{ timeoutMs: backWithinMs }]);
+});
