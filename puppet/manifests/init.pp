@@ -29,6 +29,12 @@ class futurestore (
     default => Hash($servers.map |$index, $name| { [$name.downcase, $index + 1] }),
   }
 
+  if $members.length < $servers.length {
+    $names = ($servers ? { Hash => $servers.keys, default => $servers }).downcase
+    $repeated = $members.keys.filter |$name| { ($names - [$name]).length + 1 < $names.length }
+    fail("futurestore::servers names ${repeated.join(' and ')} twice: name each server once")
+  }
+
   # Where the node's own Puppet has its certificate.
   $puppet = $facts.get('futurestore.puppet')
   unless $puppet {

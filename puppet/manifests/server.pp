@@ -25,6 +25,15 @@ class futurestore::server (
         |-END
     }
 
+    # Nor does it start with the data of another cluster.
+    $running = $facts.dig('futurestore', 'cluster_id')
+    if $facts.dig('futurestore', 'connected') and $running != $cluster and $running in $facts.get('futurestore.numbers', {}) {
+      fail(@("END"/L))
+        futurestore::cluster has changed to ${futurestore::cluster}, but ${certname} is a server of a cluster that still runs. Write \
+        the old name there. To begin anew, first stop all servers and empty their disks
+        |-END
+    }
+
     $puppet = $futurestore::puppet
     $configuration = {
       'cluster'       => {
@@ -63,7 +72,7 @@ class futurestore::server (
       '/etc/futurestore/puppet-ca.pem':
         source => $puppet['authority'];
       '/etc/futurestore/puppet-crl.pem':
-        content => Deferred('futurestore::revocation_list');
+        content => Deferred('futurestore::revocation_list', ['/etc/futurestore/puppet-crl.pem']);
       '/etc/futurestore/policy.yaml':
         content => epp('futurestore/policy.yaml.epp', { 'administrators' => $futurestore::administrators.downcase }),
         notify  => Service['futurestore-server'];

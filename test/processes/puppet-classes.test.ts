@@ -29,7 +29,7 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
       JSON.stringify({ 'futurestore::servers': [name], ...data }),
     );
     const { output, ...ran } = await machine.run(
-      `puppet apply --certname ${name} --color=false --detailed-exitcodes -e 'include futurestore'`,
+      `puppet apply --certname ${name} --ca_server 127.0.0.1 --color=false --detailed-exitcodes -e 'include futurestore'`,
     );
     expect(ran.code, output).toBe(code);
     return output;
@@ -46,10 +46,6 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
     const node = { program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`), license: '' };
     machine.write(archive, await debOf(packageParts(resolve('.'), node), architecture, 0));
     // There is no Puppet server, so the machine makes its own certificate and revocation list.
-    machine.write(
-      `${module}/lib/puppet/functions/futurestore/revocation_list.rb`,
-      "Puppet::Functions.create_function(:'futurestore::revocation_list') { def revocation_list; File.read(Puppet[:hostcrl]); end }",
-    );
     machine.write(
       '/root/ca.conf',
       '[ca]\ndefault_ca = own\n[own]\ndatabase = /dev/null\ndefault_md = sha256\n',
@@ -85,6 +81,24 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
 
   test('certnames may be written with capitals, as names of hosts often are', async () => {
     await apply(0, { 'futurestore::servers': ['FS1.site'], 'futurestore::administrators': ['FS1.site'] });
+  });
+
+  test("while the CA is down, the agent's old revocation list does not replace a newer one", async () => {
+    const list = '/etc/futurestore/puppet-crl.pem';
+    const newer = await machine.ask(`cd /var/lib/puppet/ssl &&
+      openssl ca -config /root/ca.conf -gencrl -crldays 60 -cert certs/ca.pem -keyfile ca.key 2>/dev/null | tee ${list}`);
+    expect(await apply(0)).toContain('the CA gives no revocation list');
+    expect(await machine.ask(`cat ${list}`)).toBe(newer);
+  });
+
+  test.each([
+    ['a new name of the cluster', { 'futurestore::cluster': 'other' }, 'futurestore::cluster has changed'],
+    ['a server that is named twice', { 'futurestore::servers': [name, 'FS1.site'] }, 'fs1.site twice'],
+  ])('%s is refused before it stops the server', async (_, data, problem) => {
+    await machine.ask(
+      `FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock timeout 60 sh -c 'until futurestore list nodes/${name}/relay; do sleep 0.2; done'`,
+    );
+    expect(await apply(1, data)).toContain(problem);
   });
 
   test('it can be taken out although its data has a disk of its own', async () => {
