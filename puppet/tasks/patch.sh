@@ -16,12 +16,11 @@ quietly() {
   }
 }
 
-# A file with a line for each change becomes the result.
+# A file with a line for each change becomes the result. Packages that are kept back are no change, but somebody has to look at them.
 result() {
-  if [ -s "$1" ]; then changed=true; else
-    changed=false
-    echo 'nothing to update' >"$1"
-  fi
+  if [ -s "$1" ]; then changed=true; else changed=false; fi
+  [ ! -s "$work/kept" ] || sed 's/$/ is kept back by apt/' "$work/kept" >>"$1"
+  [ -s "$1" ] || echo 'nothing to update' >"$1"
   printf '{"_changed": %s, "_output": "%s"}\n' "$changed" "$(awk '{ printf "%s\\n", $0 }' "$1")"
   exit
 }
@@ -31,7 +30,7 @@ result() {
 #   updatable NAME…   the names of those that are installed, and not on hold
 #   unfinished        the names of packages whose installation has failed half way
 #   refresh           reads what the sources have
-#   plan              writes to the file `planned` what `update` would do
+#   plan              writes to the file `planned` what `update` would do, and to the file `kept` what apt would keep back
 #   would             what stands there, a line for each change
 #   update            updates the packages in $names, or all
 if command -v apt-get >/dev/null; then
@@ -75,22 +74,36 @@ if command -v apt-get >/dev/null; then
     [ -z "$automatic" ] || apt-mark auto $automatic >/dev/null
     return "$code"
   }
+  # Of the lines 'NAME VERSION' in a file, those for which there is a fix for security.
+  lacking_fixes() {
+    [ -s "$1" ] || return 0
+    # libssl3 | 3.0.15-1 | http://deb.debian.org/debian-security bookworm-security/main amd64 Packages
+    apt-cache madison $(cut -d ' ' -f 1 "$1") |
+      awk 'NR == FNR { present[$1] = $2; next } $6 ~ /-security\// && $NF == "Packages" { print $1, $3, present[$1] }' "$1" - |
+      while read -r name fixed present; do
+        if dpkg --compare-versions "$fixed" gt "$present"; then echo "$name $present"; fi
+      done
+  }
   # Of the planned updates, those that bring a fix for security. A newer ordinary update can have overtaken the fix, and has it, too.
   with_fixes() {
     # Inst libssl3 [3.0.14-1] (3.0.15-1 Debian-Security:12/stable-security [amd64])
     sed -n 's/^Inst \([^ ]*\) \[[^]]*\] ([^)]*-[Ss]ecurity.*/\1/p' "$work/planned"
     sed -n 's/^Inst \([^ ]*\) \[\([^]]*\)\].*/\1 \2/p' "$work/planned" >"$work/present"
-    [ -s "$work/present" ] || return 0
-    # libssl3 | 3.0.15-1 | http://deb.debian.org/debian-security bookworm-security/main amd64 Packages
-    apt-cache madison $(cut -d ' ' -f 1 "$work/present") |
-      awk 'NR == FNR { present[$1] = $2; next } $6 ~ /-security\// && $NF == "Packages" { print $1, $3, present[$1] }' "$work/present" - |
-      while read -r name fixed present; do
-        if dpkg --compare-versions "$fixed" gt "$present"; then echo "$name"; fi
-      done
+    lacking_fixes "$work/present" | cut -d ' ' -f 1
+  }
+  # A line 'NAME VERSION' for each package that the plan keeps back. apt also lists those on hold, but that is what somebody wants.
+  kept_back() {
+    for name in $(awk '/^[^ ]/ { is_list = /have been kept back:$/; next } is_list' "$work/planned"); do
+      dpkg-query -W -f '${db:Status-Want} ${Version}\n' "$name" |
+        awk -v name="$name" '$1 == "install" { print name, $2; exit }'
+    done
   }
   plan() {
     upgrade --simulate >"$work/planned" || return
+    kept_back >"$work/kept"
     [ "$updates" = security ] || return 0
+    cp "$work/kept" "$work/all-kept"
+    lacking_fixes "$work/all-kept" | sort -u >"$work/kept"
     names=$(with_fixes | sort -u)
     if [ -z "$names" ]; then : >"$work/planned"; else upgrade --simulate >"$work/planned"; fi
   }

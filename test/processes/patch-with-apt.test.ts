@@ -106,6 +106,18 @@ describe.skipIf(!isPossible)('with apt, the task patch', () => {
     expect(dpkg('--status', 'app')).toContain('install ok installed');
   });
 
+  test('names the packages that apt keeps back, but none that is on hold', () => {
+    for (const name of ['ssl', 'lib', 'held', 'editor']) install({ name, version: '1' });
+    install({ name: 'app', version: '1', more: 'Depends: ssl (= 1), lib (= 1)\n' });
+    execFileSync(at('bin', 'dpkg'), ['--set-selections'], { input: 'held hold\n' });
+    offer('stable-security', ...['ssl', 'held'].map((name) => ({ name, version: '2' })));
+    offer('stable', ...['lib', 'editor'].map((name) => ({ name, version: '2' })));
+    expect(patch({ PT_updates: 'security' })).toBe('ssl 1 is kept back by apt\n');
+    const kept = 'lib 1 is kept back by apt\nssl 1 is kept back by apt\n';
+    expect(patch({ PT__noop: 'true' })).toBe(`would update editor 1 -> 2\n${kept}`);
+    expect(patch()).toBe(`editor 1 -> 2\n${kept}`);
+  });
+
   test('does not take an update that has failed for a success at the next try', () => {
     install({ name: 'db', version: '1' });
     offer('stable', { name: 'db', version: '2', postinst: 'exit 1' });

@@ -99,6 +99,15 @@ test('a package that is not installed is not updated, and a source that can not 
   expect(patch({})).toMatchObject({ status: 1, said: 'E: Failed to fetch http://deb.example.com' });
 });
 
+test('a package that apt keeps back is no change', () => {
+  program('apt-get', "printf 'The following packages have been kept back:\\n  a b\\n  c\\n0 upgraded\\n'");
+  program('dpkg-query', 'case "$3" in *Version*) echo install 1;; esac');
+  expect(patch({}).said).toEqual({
+    _changed: false,
+    _output: ['a', 'b', 'c'].map((name) => `${name} 1 is kept back by apt\n`).join(''),
+  });
+});
+
 test('dnf gets the same parameters', () => {
   program(
     'rpm',
