@@ -50,7 +50,44 @@ export const addressOf = (name: string, { plan }: Schedule, atMs: number): Sched
 
 const noBytes = new Uint8Array(0);
 
-/** If the window of the last run has closed too early, this one goes on from there, unless the schedule has changed since. */
+type Resumes = PlanRun['resumes'];
+
+const hasGotFurther = (before: Resumes, after: NonNullable<Resumes>): boolean => {
+  const earlier = new Map(Object.entries(before?.done ?? {}));
+  return Object.entries(after.done).some(([step, nodes]) => {
+    const done = new Set(earlier.get(step));
+    return nodes.some((node) => !done.has(node));
+  });
+};
+
+/** Whether the window of the run has closed too early. */
+export const isUnfinished = ({ result }: LastRun): boolean => {
+  const ended = readPlanResult(result?.value ?? noBytes);
+  return ended.ok && ended.value.isUnfinished === true;
+};
+
+/** Whether somebody has resumed the run, maybe several times, until nothing was left. `runs` and `results` are those of its plan. */
+export const wasFinished = (
+  { id, result }: LastRun,
+  runs: readonly Future[],
+  results: readonly Future[],
+): boolean => {
+  const ids = new Set([id]);
+  const later = runs.filter(({ revision }) => revision > (result?.revision ?? 0));
+  for (const { key, value = noBytes } of later.toSorted((one, other) => one.revision - other.revision)) {
+    const run = readPlanRun(value);
+    if (!run.ok || !ids.has(run.value.resumes?.run ?? '')) continue;
+    const ended = readPlanResult(results.find((one) => one.key === resultKeyOfRun(key))?.value ?? noBytes);
+    if (ended.ok && ended.value.outcome === 'ok') return true;
+    ids.add(key.split('/').at(-1) ?? '');
+  }
+  return false;
+};
+
+/**
+ * If the window of the last run has closed too early, this one goes on from there, unless the schedule has changed since. Not after a run
+ * that has got no further: one node that is away for good, or an approval that nobody gives, would keep all others from their runs.
+ */
 const leftBy = (last: LastRun | undefined, schedule: Future): Pick<PlanRun, 'resumes'> => {
   const { id = '', begun, result } = last ?? {};
   if (begun === undefined || begun.revision < schedule.revision || !isUnchanged(begun, result)) return {};
@@ -58,7 +95,7 @@ const leftBy = (last: LastRun | undefined, schedule: Future): Pick<PlanRun, 'res
   const ended = readPlanResult(result?.value ?? noBytes);
   if (!run.ok || !ended.ok || ended.value.isUnfinished !== true) return {};
   const { resumes } = resumedRun(run.value, id, ended.value);
-  return resumes === undefined ? {} : { resumes };
+  return resumes !== undefined && hasGotFurther(run.value.resumes, resumes) ? { resumes } : {};
 };
 
 const writeIfAbsent = (key: string, value: Uint8Array): Operation =>

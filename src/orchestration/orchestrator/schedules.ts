@@ -36,7 +36,15 @@ import type { Tools, Work } from './part.ts';
 import { withPresentTasks } from './present-tasks.ts';
 import { mayPass } from './run-at-work.ts';
 import { judgeWrite } from './run-rights.ts';
-import { addressOf, planned, runWrites, type LastRun, type PresentFacts } from './scheduled-run.ts';
+import {
+  addressOf,
+  isUnfinished,
+  planned,
+  runWrites,
+  wasFinished,
+  type LastRun,
+  type PresentFacts,
+} from './scheduled-run.ts';
 import type { Logger, Timer } from './server-port.ts';
 
 /**
@@ -172,6 +180,19 @@ export class Schedules implements Work {
     }
     // Two runs of one schedule would do the same work twice.
     if (goesOn) return this.#tryLater(known.entry);
+    if (last === undefined || !isUnfinished(last)) return this.#prepare(known, atMs, undefined);
+    const { client } = this.#options;
+    const pattern = planRunKey(known.schedule.plan, '*');
+    client.listAll(pattern, (runs) =>
+      client.listAll(resultKeyOfRun(pattern), (results) => {
+        if (runs === undefined || results === undefined) this.#tryLater(known.entry);
+        else this.#prepare(known, atMs, wasFinished(last, runs, results) ? undefined : last);
+      }),
+    );
+  }
+
+  /** `last`: the run that has left something to do. */
+  #prepare(known: Known, atMs: number, last: LastRun | undefined): void {
     this.#plan(known.schedule, (made, facts) => {
       if (made === undefined) return this.#tryLater(known.entry);
       if (!('plan' in made)) return this.#begin(known, atMs, last, made);

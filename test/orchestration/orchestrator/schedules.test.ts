@@ -6,8 +6,10 @@ import {
   nodeClassesKey,
   readOrder,
   readPlanResult,
+  readPlanRun,
   readScheduleState,
   resultKeyOfRun,
+  resumedRun,
   runPartOf,
   scheduleKey,
   stateKeyOfSchedule,
@@ -17,6 +19,7 @@ import {
   writeSchedule,
   writeScheduleState,
   writeTaskAnswer,
+  type PlanResult,
   type Schedule,
   type ScheduleState,
   type TaskDescription,
@@ -120,6 +123,17 @@ const pass = async (minutes: number): Promise<void> => {
     cluster.nodes.work();
   }
 };
+
+const taskWith = (sum: string): TaskDescription => ({
+  files: ['init.sh'],
+  sums: { 'package/tasks/init.sh': sum.repeat(64) },
+});
+
+const sumsOrdered = (): unknown[] =>
+  [...cluster.nodes.futures].flatMap(([key, { value = new Uint8Array() }]) => {
+    const read = runPartOf(key)?.kind === 'order' ? readOrder(value) : undefined;
+    return read?.ok === true && read.value.work.kind === 'task' ? Object.values(read.value.work.sums) : [];
+  });
 
 describe('a schedule', () => {
   afterEach(() => expect(cluster.servers.fatal).toEqual([]));
@@ -317,26 +331,41 @@ describe('a schedule', () => {
     expect(cluster.nodes.orders.slice(before + 1)).toEqual(['web1/web.1', 'web2/web.1', 'web3/web.1']);
   });
 
+  test('begins with all nodes again if a run has got no further than the one before it', async () => {
+    await begin();
+    await addNodes('web1', 'web2');
+    cluster.nodes.behave = (node) => (node === 'web2' ? undefined : { outcome: 'changed', runs: [] });
+    await schedule('often', { windowMs: 20_000 });
+    await cluster.until('three runs have ended', () => runs().filter(resultOf).length === 3, 4 * minuteMs);
+    expect(cluster.nodes.orders.filter((order) => order.startsWith('web1'))).toHaveLength(2);
+  });
+
+  test('begins with all nodes again if somebody has resumed its run, and nothing is left', async () => {
+    await begin();
+    await addNodes('web1', 'web2');
+    cluster.nodes.behave = (node) => (node === 'web2' ? undefined : { outcome: 'changed', runs: [] });
+    await schedule('often', { windowMs: 20_000 });
+    await cluster.until('the window has closed', () => runs().some(resultOf), 2 * minuteMs);
+    cluster.nodes.behave = () => ({ outcome: 'changed', runs: [] });
+    const [first] = runs();
+    const read = readPlanRun(first?.value ?? new Uint8Array());
+    if (first === undefined || !read.ok) throw new Error('no run has begun');
+    await cluster.start(resumedRun(read.value, first.key.split('/')[3] ?? '', resultOf(first) as PlanResult));
+    await cluster.end();
+    const before = cluster.nodes.orders.length;
+    await pass(1);
+    expect(cluster.nodes.orders.slice(before)).toEqual(['web1/web.1', 'web2/web.1']);
+  });
+
   test('runs the tasks that the nodes have now, and not those from when it was written', async () => {
     await begin();
     await addNodesThatTake('task', ['web1']);
-    const taskWith = (sum: string): TaskDescription => ({
-      files: ['init.sh'],
-      sums: { 'package/tasks/init.sh': sum.repeat(64) },
-    });
     const text = 'steps: [{ name: web, task: package, targets: web1 }]';
     await schedule('often', {
       files: { release: { file: 'release.yaml', text } },
       tasks: { package: taskWith('a') },
     });
     const question = taskQuestionKey('web1', 'package', 'schedules');
-    const sumsOrdered = (): unknown[] =>
-      [...cluster.nodes.futures].flatMap(([key, { value = new Uint8Array() }]) => {
-        const read = runPartOf(key)?.kind === 'order' ? readOrder(value) : undefined;
-        return read?.ok === true && read.value.work.kind === 'task'
-          ? Object.values(read.value.work.sums)
-          : [];
-      });
     await cluster.until('the node is asked', () => cluster.nodes.futures.has(question), 2 * minuteMs);
     await cluster.write([resolveOperation(question, textOf(writeTaskAnswer({ task: taskWith('b') })))]);
     await cluster.until('the task is ordered', () => sumsOrdered().length === 1);
