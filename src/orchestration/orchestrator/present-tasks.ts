@@ -15,12 +15,14 @@ import type { Tools } from './part.ts';
 /** A relay that is connected answers within a second, unless it has to ask its Puppet server. */
 const answerWithinMs = 10_000;
 const lookEachMs = 100;
+/** For each task. A node that is away holds up the run for `answerWithinMs`. */
+const nodesAskedMax = 3;
 
 interface Asking extends Pick<Tools, 'client' | 'setTimer'> {
   readonly write: (operations: readonly Operation[], done: (answer: AnswerBody) => void) => void;
 }
 
-/** Asks the first node of each task in the plan. Tasks without an answer stay as the schedule knows them. */
+/** Asks the first nodes of each task in the plan, until one answers. Tasks without an answer stay as the schedule knows them. */
 export const withPresentTasks = (
   asking: Asking,
   schedule: Schedule,
@@ -28,19 +30,24 @@ export const withPresentTasks = (
   done: (schedule: Schedule) => void,
 ): void => {
   const nodes = new Map(
-    steps.flatMap(({ work, targets: [node] }) =>
-      work.kind === 'task' && node !== undefined ? [[work.name, node] as const] : [],
+    steps.flatMap(({ work, targets }) =>
+      work.kind === 'task' && targets.length > 0
+        ? [[work.name, targets.slice(0, nodesAskedMax)] as const]
+        : [],
     ),
   );
   if (nodes.size === 0) return done(schedule);
   const tasks = new Map(Object.entries(schedule.tasks));
-  const questions = [...nodes];
+  let questions = [...nodes].flatMap(([task, asked]) => asked.map((node) => [task, node] as const));
   const next = (): void => {
     const question = questions.shift();
     if (question === undefined) return done({ ...schedule, tasks: Object.fromEntries(tasks) });
     const [task, node] = question;
     ask(asking, taskQuestionKey(node, task, 'schedules'), (description) => {
-      if (description !== undefined) tasks.set(task, description);
+      if (description !== undefined) {
+        tasks.set(task, description);
+        questions = questions.filter(([other]) => other !== task);
+      }
       next();
     });
   };

@@ -376,6 +376,21 @@ describe('a schedule', () => {
     expect(cluster.nodes.futures.has(question)).toBe(false);
   });
 
+  test('asks another node for its tasks if the first one is away', async () => {
+    await begin();
+    await addNodesThatTake('task', ['web1', 'web2']);
+    const text = 'steps: [{ name: web, task: package, targets: web* }]';
+    await schedule('often', {
+      files: { release: { file: 'release.yaml', text } },
+      tasks: { package: taskWith('a') },
+    });
+    const question = taskQuestionKey('web2', 'package', 'schedules');
+    await cluster.until('web2 is asked', () => cluster.nodes.futures.has(question), 2 * minuteMs);
+    await cluster.write([resolveOperation(question, textOf(writeTaskAnswer({ task: taskWith('b') })))]);
+    await cluster.until('the task is ordered', () => sumsOrdered().length > 0);
+    expect(sumsOrdered()[0]).toBe('b'.repeat(64));
+  });
+
   test('begins nothing after it was paused or removed', async () => {
     await begin();
     await addNodes('web1');
