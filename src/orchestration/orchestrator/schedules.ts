@@ -70,6 +70,8 @@ interface Entry {
   isBusy: boolean;
   /** The revision of the last own write. Before the subscription has told of it, a decision would rest on an old state. */
   writtenRevision: number;
+  /** The revision of the last change of the state that the subscription has told of. That may be its deletion. */
+  toldRevision: number;
   /** The revision of the schedule about which something was logged. */
   warnedAt?: number;
 }
@@ -97,11 +99,14 @@ export class Schedules implements Work {
     for (const change of changes) {
       const [, name = '', state] = change.key.split('/');
       const key = scheduleKey(name);
-      const entry = this.#entries.get(key) ?? { isBusy: false, writtenRevision: 0 };
+      const entry = this.#entries.get(key) ?? { isBusy: false, writtenRevision: 0, toldRevision: 0 };
       this.#entries.set(key, entry);
       const future = change.kind === 'deleted' ? undefined : change.future;
       if (state === undefined) entry.schedule = future;
-      else entry.state = future;
+      else {
+        entry.state = future;
+        entry.toldRevision = change.revision;
+      }
       if (entry.schedule === undefined && entry.state === undefined) this.#entries.delete(key);
     }
     this.#isCaughtUp ||= caughtUp;
@@ -116,7 +121,7 @@ export class Schedules implements Work {
       this.#isAsking = false;
       let waitMs = nowMs === undefined ? retryMs : lookEachMs;
       for (const [key, entry] of nowMs === undefined ? [] : this.#entries) {
-        const isOld = entry.isBusy || (entry.state?.revision ?? 0) < entry.writtenRevision;
+        const isOld = entry.isBusy || entry.toldRevision < entry.writtenRevision;
         const known = isOld ? undefined : this.#read(key, entry);
         const due = known && this.#dueAt(known, nowMs ?? 0);
         if (known === undefined || due === undefined) continue;

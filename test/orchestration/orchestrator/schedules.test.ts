@@ -391,6 +391,19 @@ describe('a schedule', () => {
     expect(sumsOrdered()[0]).toBe('b'.repeat(64));
   });
 
+  test('goes on if somebody deletes its state', async () => {
+    await begin();
+    await addNodes('web1');
+    await schedule('often');
+    await pass(1.2);
+    const before = runs().length;
+    await cluster.write([
+      { kind: 'delete', key: stateKeyOfSchedule(scheduleKey('often')), preconditions: {} },
+    ]);
+    await pass(2);
+    expect(runs()).toHaveLength(before + 2);
+  });
+
   test('begins nothing after it was paused or removed', async () => {
     await begin();
     await addNodes('web1');
