@@ -72,8 +72,8 @@ interface Entry {
   writtenRevision: number;
   /** The revision of the last change of the state that the subscription has told of. That may be its deletion. */
   toldRevision: number;
-  /** The revision of the schedule about which something was logged. */
-  warnedAt?: number;
+  /** The revision of the schedule about which something was logged since the last own write. */
+  warnedAt?: number | undefined;
 }
 
 /** A schedule that can be read. */
@@ -252,6 +252,7 @@ export class Schedules implements Work {
       if (answer.kind === 'written') {
         entry.isBusy = false;
         entry.writtenRevision = answer.result.revision;
+        entry.warnedAt = undefined;
         return this.#look();
       }
       const { code, operation = 0, message } = answer.kind === 'failed' ? answer.failure : noFailure;

@@ -25,7 +25,7 @@ import {
   type TaskDescription,
 } from '../../../src/orchestration/plans/index.ts';
 import type { Future } from '../../../src/protocol/index.ts';
-import type { PolicyDocument } from '../../../src/protocol/scopes/index.ts';
+import { canonicalJson, type PolicyDocument } from '../../../src/protocol/scopes/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
 import { openPolicies, PlanCluster, textOf } from './support/plan-cluster.ts';
 
@@ -277,6 +277,31 @@ describe('a schedule', () => {
     await pass(4);
     expect(runs()).toEqual([]);
     expect(cluster.logged).toEqual([expect.stringContaining('agents:bob')]);
+  });
+
+  test('whose writer loses the rights a second time is told about again', async () => {
+    const withBob = (on: string): PolicyDocument => ({
+      realms: openPolicies.realms,
+      policies: { ...openPolicies.policies, few: [{ allow: ['*'], on }] },
+      bindings: [
+        { realm: 'agents', principal: 'a0', policies: ['all'] },
+        { realm: 'agents', principal: 'bob', policies: ['few'] },
+      ],
+    });
+    await begin(withBob('schedules/**'));
+    const bob = await cluster.operator('bob');
+    const admin = await cluster.operator('a0');
+    cluster.agent = admin;
+    await schedule('often', {}, bob);
+    await pass(1.2);
+    for (const on of ['**', 'schedules/**']) {
+      const document = Buffer.from(canonicalJson(withBob(on)));
+      const asked = admin.send({ kind: 'acl_apply', by: admin.subject, document });
+      expect(await cluster.servers.answer(admin, asked)).toMatchObject({ kind: 'access_changed' });
+      await pass(1.5);
+    }
+    expect((await stateOf('often'))?.run).toBeDefined();
+    expect(cluster.logged.filter((line) => line.startsWith('a schedule begins nothing'))).toHaveLength(2);
   });
 
   test('whose plan can not run any more has a failed run that says why', async () => {
