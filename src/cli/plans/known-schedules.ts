@@ -64,6 +64,8 @@ export const pauseSchedule = async (
   isPaused: boolean,
   { nowMs, timeoutMs }: { readonly nowMs: number; readonly timeoutMs: number },
 ): Promise<void> => {
+  // The write would leave out a time that has come, and whose run waits for the end of the last one.
+  if (!isPaused && !state.isPaused) return;
   const key = stateKeyOfSchedule(scheduleKey(name));
   const operation = resolveTo(key, writeScheduleState({ ...state, sinceMs: nowMs, isPaused }), {
     contentType: recordContentType,

@@ -174,9 +174,14 @@ const pause = async (
     const times = { nowMs, timeoutMs };
     await pauseSchedule(client, await findSchedule(client, name, timeoutMs), isPaused, times);
     const standing = await standingOf(client, await findSchedule(client, name, timeoutMs), times);
+    const plan = visible(standing.plan);
+    const resumed =
+      standing.nextMs === undefined && standing.problem === undefined
+        ? `begins nothing, because its time is over: futurestore schedule run begins ${plan} now`
+        : `begins ${plan} again: ${nextText(standing, nowMs, timeText)}`;
     const next = isPaused
       ? 'begins nothing until futurestore schedule resume. A run that has begun goes on.'
-      : `begins ${visible(standing.plan)} again: ${nextText(standing, nowMs, timeText)}`;
+      : resumed;
     environment.stdout.write(`${visible(name)} ${next}\n`);
   });
 };

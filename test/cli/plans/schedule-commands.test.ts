@@ -5,11 +5,19 @@ import {
   readSchedule,
   scheduleKey,
   stateKeyOfSchedule,
+  writeSchedule,
   writeScheduleState,
   type Schedule,
   type ScheduleState,
 } from '../../../src/orchestration/plans/index.ts';
-import { nowMs, runCommand, temporaryDirectory, type Outcome, type RunOptions } from '../support/command.ts';
+import {
+  future,
+  nowMs,
+  runCommand,
+  temporaryDirectory,
+  type Outcome,
+  type RunOptions,
+} from '../support/command.ts';
 import { cardOf, FakeCluster } from './support.ts';
 
 const directory = temporaryDirectory();
@@ -194,6 +202,25 @@ describe('the other commands', () => {
     expect(cluster.matching('schedules/**')).toEqual([]);
     const gone = await schedule(cluster, ['remove', 'nightly']);
     expect([gone.code, gone.stderr]).toEqual([8, expect.stringContaining('there is no schedule nightly')]);
+  });
+
+  test('resume leaves out nothing if the schedule was not paused', async () => {
+    const cluster = await begun();
+    // Its time was an hour ago, and its run has not begun yet.
+    setState(cluster, { sinceMs: nowMs - 24 * 3600_000, isPaused: false });
+    const before = (await schedule(cluster, ['list'])).stdout;
+    expect((await schedule(cluster, ['resume', 'nightly'])).code).toBe(0);
+    expect((await schedule(cluster, ['list'])).stdout).toBe(before);
+  });
+
+  test('resume says so if the only time has passed meanwhile', async () => {
+    const cluster = await begun();
+    const once = { ...(stored(cluster) as Schedule), begins: { kind: 'once', atMs: nowMs - 1000 } } as const;
+    cluster.resolve(scheduleKey('nightly'), writeSchedule(once));
+    setState(cluster, { sinceMs: nowMs - 2000, isPaused: true });
+    expect((await schedule(cluster, ['resume', 'nightly'])).stdout).toBe(
+      'nightly begins nothing, because its time is over: futurestore schedule run begins release now\n',
+    );
   });
 
   test('run begins the plan now, and shows first what somebody else has written', async () => {
