@@ -98,8 +98,31 @@ export const newSchedule = async (
   return schedule;
 };
 
+/**
+ * The plan with the present nodes and the tasks that they have now, since an update of their module changes them. As with the servers, a task without an
+ * answer stays as the schedule knows it.
+ */
+export const plannedWithPresentTasks = async (
+  environment: CommandEnvironment,
+  client: VerbClient,
+  schedule: Schedule,
+  facts: { readonly known: readonly KnownNode[]; readonly timeoutMs: number },
+): Promise<Plan> => {
+  const plan = await plannedNow(environment, client, schedule, facts);
+  const present = new Map<string, TaskDescription>();
+  for (const { work, targets } of plan.steps) {
+    if (work.kind !== 'task' || present.has(work.name)) continue;
+    const [node] = takersOf({ nodes: targets, known: facts.known }, 'task');
+    const answer = node === undefined ? undefined : await askTasks(client, node, work.name, facts.timeoutMs);
+    if (answer?.task !== undefined) present.set(work.name, answer.task);
+  }
+  if (present.size === 0) return plan;
+  const tasks = { ...schedule.tasks, ...Object.fromEntries(present) };
+  return plannedNow(environment, client, { ...schedule, tasks }, facts);
+};
+
 /** The plan with the present nodes. Ends the command if it can't run. */
-export const plannedNow = async (
+const plannedNow = async (
   environment: CommandEnvironment,
   client: VerbClient,
   schedule: Schedule,

@@ -198,12 +198,12 @@ const runNow = async (environment: CommandEnvironment, name: string, options: Ru
   const { confirm } = await import('./confirm.ts');
   const { knownNodes } = await import('./known-nodes.ts');
   const { findSchedule } = await import('./known-schedules.ts');
-  const { plannedNow } = await import('./new-schedule.ts');
+  const { plannedWithPresentTasks } = await import('./new-schedule.ts');
   const { nodesText } = await import('./plan-outline.ts');
   await withVerbs(environment, options, async (client) => {
     const { schedule, principal } = await findSchedule(client, name, timeoutMs);
     const known = await knownNodes(client, timeoutMs);
-    const plan = await plannedNow(environment, client, schedule, { known, timeoutMs });
+    const plan = await plannedWithPresentTasks(environment, client, schedule, { known, timeoutMs });
     const isOwn = principal === client.state.server?.principal;
     const lines = plan.steps.map((step) =>
       [`${step.name}: ${stepText(step)}`, nodesText(step.targets)].filter(Boolean).join(', on '),

@@ -7,6 +7,7 @@ import {
   stateKeyOfSchedule,
   writeSchedule,
   writeScheduleState,
+  writeTaskAnswer,
   type Schedule,
   type ScheduleState,
 } from '../../../src/orchestration/plans/index.ts';
@@ -41,6 +42,7 @@ steps:
   );
   file('rollback.yaml', 'steps: [{ name: back, agent: true, targets: web* }]');
   file('script.yaml', 'steps: [{ name: check, script: check.sh, targets: web* }]');
+  file('task.yaml', 'steps: [{ name: web, task: package, targets: web* }]');
   file('check.sh', 'true');
 });
 afterAll(() => directory.remove());
@@ -221,6 +223,22 @@ describe('the other commands', () => {
     expect((await schedule(cluster, ['resume', 'nightly'])).stdout).toBe(
       'nightly begins nothing, because its time is over: futurestore schedule run begins release now\n',
     );
+  });
+
+  test('run takes the tasks that the nodes have now', async () => {
+    const sums: string[] = [];
+    const cluster = new FakeCluster({ web1: cardOf({ takes: ['task'] }) }, (_, { work }) => {
+      if (work.kind === 'task') sums.push(...Object.values(work.sums));
+      return { outcome: 'changed', runs: [] };
+    });
+    const withTask = (sum: string): RunOptions => {
+      const value = writeTaskAnswer({ task: { files: ['init.sh'], sums: { 'package/tasks/init.sh': sum } } });
+      const answer = { futures: [future('answer', { value })] };
+      return { client: { ...cluster.client, await: () => Promise.resolve(answer) } };
+    };
+    await schedule(cluster, ['add', 'x', './task.yaml', '--every', '@daily'], withTask('a'.repeat(64)));
+    expect((await schedule(cluster, ['run', 'x'], withTask('b'.repeat(64)))).code).toBe(0);
+    expect(sums).toEqual(['b'.repeat(64)]);
   });
 
   test('run begins the plan now, and shows first what somebody else has written', async () => {
