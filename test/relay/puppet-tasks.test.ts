@@ -56,6 +56,15 @@ describe('a task', () => {
     expect(result.output?.text).toContain('[1,"a b"] x "y" shop\n');
   });
 
+  test.each([
+    ['x', 131_063, '131063\n'],
+    ['x', 131_064, '0\n'],
+    ['€', 44_000, '0\n'],
+  ])('gets a variable that is as long as the kernel allows: %s, %i times', async (letter, count, text) => {
+    const files = { 'shop/tasks/init.sh': 'echo ${#PT_text}' };
+    expect((await ran(files, { text: letter.repeat(count) })).output?.text).toBe(text);
+  });
+
   test('finds its files below _installdir, also those of other modules', async () => {
     const files = {
       'shop/tasks/init.json': JSON.stringify({

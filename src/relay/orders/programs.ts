@@ -118,7 +118,7 @@ const variablesOf = (
   for (const [name, value] of Object.entries(parameters)) {
     const text = typeof value === 'string' ? value : jsonText(value);
     const variable = `PT_${name}`;
-    if (text.includes('\0') || variable.length + text.length * 3 + 2 > variableBytesMax) {
+    if (text.includes('\0') || Buffer.byteLength(`${variable}=${text}\0`) > variableBytesMax) {
       if (areAll)
         throw new Error(`the parameter ${name} is too long for a variable, or has the character NUL`);
     } else if (value !== null) variables[variable] = text;
