@@ -74,7 +74,7 @@ const findTask = async (
 /** The work of a task, when everything that it needs has been sent. */
 export const taskWorkFor = async (client: VerbClient, wanted: Wanted, chosen: Chosen): Promise<TaskWork> => {
   const { task, files } = await findTask(client, wanted, chosen);
-  const given = [...wanted.typed].map(([name, { text, value }]) => [name, value ?? text] as const);
+  const given = [...wanted.typed].map(([name, { text, value = text }]) => [name, value] as const);
   const { problems, parameters, secrets } = taskValues(task.facts, Object.fromEntries(given), false);
   if (problems.length > 0) throw new UsageError(problems.join('; '));
   return sendLuggage(client, taskWorkOf(task, parameters), { files, secrets }, chosen);

@@ -180,6 +180,14 @@ describe('task', () => {
     expect(cluster.matching('plans/**')).toEqual([]);
   });
 
+  test('run gives null as null, and not as a text', async () => {
+    const cluster = new FakeCluster({ web1: willing }, () => printed('installed\n'));
+    const line = ['task', 'run', 'package', 'action=status', 'version:=null', '--nodes', 'web1'];
+    await runCommand(line, { ...inModules(), client: cluster.client });
+    const read = readPlanRun(cluster.matching('plans/*/runs/*')[0]?.value ?? new Uint8Array());
+    expect(read.ok && read.value.plan.steps[0]?.work).toMatchObject({ parameters: { version: null } });
+  });
+
   test('run refuses more than a node would read, before anything is sent', async () => {
     const cluster = new FakeCluster({ web1: willing });
     const password = `password=${'x'.repeat(16 * 1024 * 1024)}`;
