@@ -1,5 +1,5 @@
 /** Tasks of Puppet modules by order: how they are started, and what becomes of what they say. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { OrderResult, ParameterValue, TaskWork } from '../../src/orchestration/plans/index.ts';
@@ -182,6 +182,21 @@ describe('a task', () => {
     );
     expect(await causeOf(taskWorkOf(shop, { mode: 'b' }))).toBeUndefined();
   });
+});
+
+test('directories and links to nothing beside the tasks are no tasks', () => {
+  const modules = write({
+    'shop/tasks/open.sh': '',
+    'shop/tasks/open/helper.sh': '',
+    'shop/tasks/lib/helper.sh': '',
+    'other/tasks': 'a file',
+  });
+  symlinkSync('nothing', join(modules, 'shop/tasks/gone.sh'));
+  symlinkSync('open.sh', join(modules, 'shop/tasks/linked.sh'));
+  expect(new TaskLibrary([modules]).list.filter(({ name }) => !name.startsWith('futurestore'))).toEqual([
+    { name: 'shop::linked', description: '' },
+    { name: 'shop::open', description: '' },
+  ]);
 });
 
 describe('a task that brings its files', () => {

@@ -24,8 +24,16 @@ const ownName = 'futurestore';
 export const inOwnModule = (file: string): readonly string[] =>
   file.startsWith(`${ownName}/`) ? [join(ownModule, file.slice(ownName.length + 1))] : [];
 
+const isDirectory = (path: string): boolean => existsSync(path) && statSync(path).isDirectory();
+
 const namesIn = (directory: string): readonly string[] =>
-  existsSync(directory) ? readdirSync(directory) : [];
+  isDirectory(directory) ? readdirSync(directory) : [];
+
+/** As for Puppet, a directory or a link to nothing is no task. */
+const taskFilesOf = (moduleDirectory: string): readonly string[] => {
+  const tasks = join(moduleDirectory, 'tasks');
+  return namesIn(tasks).filter((name) => existsSync(join(tasks, name)) && !isDirectory(join(tasks, name)));
+};
 
 /** As Bolt and Puppet do: `modules` beside the plans, or what Puppet's environment has. */
 export const modulePathOf = (given: string | undefined, workingDirectory: string): readonly string[] => {
@@ -66,7 +74,7 @@ export class TaskLibrary {
   /** The names of all tasks. */
   get names(): readonly string[] {
     return [...this.#modules]
-      .flatMap(([module, directory]) => tasksAmong(module, namesIn(join(directory, 'tasks'))))
+      .flatMap(([module, directory]) => tasksAmong(module, taskFilesOf(directory)))
       .toSorted();
   }
 
@@ -84,7 +92,7 @@ export class TaskLibrary {
   find(name: string): FoundTask | string {
     const { module, task } = taskPlace(name);
     const directory = this.#modules.get(module);
-    const files = directory === undefined ? [] : namesIn(join(directory, 'tasks'));
+    const files = directory === undefined ? [] : taskFilesOf(directory);
     const wanted = task === 'init' ? module : name;
     if (directory === undefined || !tasksAmong(module, files).includes(wanted)) {
       const where = this.#directories.length === 0 ? 'no modules' : this.#directories.join(', ');
