@@ -131,6 +131,13 @@ export const tasksAmong = (module: string, files: readonly string[]): readonly s
   return [...new Set(names)].toSorted().map((name) => (name === 'init' ? module : `${module}::${name}`));
 };
 
+/** The files that can be the program of a task. Beside `init.sh`, a copy such as `init.sh.bak` does not count. */
+const programsOf = (task: string, files: readonly string[]): readonly string[] => {
+  const named = files.filter((file) => file.split('.')[0] === task && !/\.(?:json|md|conf)$/.test(file));
+  const plain = named.filter((file) => file.split('.').length <= 2);
+  return plain.length > 0 ? plain : named;
+};
+
 export const readTask = (name: string, { files, metadata }: TaskSource): Read<TaskFacts> => {
   const { module, task } = taskPlace(name);
   const read = readJson(
@@ -141,7 +148,7 @@ export const readTask = (name: string, { files, metadata }: TaskSource): Read<Ta
   );
   if (!read.ok) return read;
   const written = read.value;
-  const own = files.filter((file) => file.split('.')[0] === task && !/\.(?:json|md|conf)$/.test(file));
+  const own = programsOf(task, files);
   const implementations = (
     written.implementations ?? own.map((file): Implementation => ({ name: file }))
   ).filter(({ remote = written.remote }) => remote !== true);

@@ -32,6 +32,14 @@ describe('metadata', () => {
     expect(task(undefined)).toMatchObject({ programs: [{ input: 'both', needs: [] }] });
   });
 
+  test('is not needed to tell a program from its copies, which have two extensions', () => {
+    const files = ['init.json', 'init.json.orig', 'init.sh', 'init.sh.bak'];
+    expect(task({}, files)).toMatchObject({ programs: [{ file: 'package/tasks/init.sh' }] });
+    expect(task({}, ['init.json', 'init.v2.sh'])).toMatchObject({
+      programs: [{ file: 'package/tasks/init.v2.sh' }],
+    });
+  });
+
   test('can have a member twice, as that of the module service', () => {
     const metadata = '{"input_method":"stdin","input_method":"environment"}';
     const read = readTask('package', { files: ['init.sh'], metadata });
