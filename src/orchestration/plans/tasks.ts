@@ -13,6 +13,7 @@ import {
   listOf,
   oneOf,
   readJson,
+  readParameter,
   recordOf,
   textOf,
   yesOrNoOf,
@@ -59,14 +60,27 @@ interface Implementation extends Pick<Written, 'files' | 'input_method' | 'remot
   readonly requirements?: readonly string[];
 }
 
+const neverText = /^(?:(?:Optional|Sensitive)\[\s*)*(?:Array|Float|Hash|Integer|Numeric|Struct|Tuple)\b(?!:)/;
+
+const jsonOrText = (text: string): ParameterValue => {
+  const read = readParameter(text, 'it');
+  return read.ok ? read.value : text;
+};
+
+/** A type that only Puppet can check, such as that of a module, takes any value. Its beginning can still tell how to read a text. */
+const uncheckedType = (typeName: string): ParameterType => ({
+  ...anything,
+  ...(neverText.test(typeName) && { ofText: jsonOrText }),
+  ...(typeName.startsWith('Optional[') && { isOptional: true }),
+});
+
 const parameterOf: ReadField<TaskParameter> = (place, json) => {
   const fields = new Fields(place, json);
   const { type: typeName = 'Any' } = fields.given('type', textOf);
   const parsed = parseType(typeName);
   const { default: byDefault } = fields.given('default', dataOf);
   return {
-    // The types of modules are known only to Puppet.
-    type: parsed.ok ? parsed.type : anything,
+    type: parsed.ok ? parsed.type : uncheckedType(typeName),
     typeName,
     ...fields.given('description', textOf),
     isSensitive: fields.optional('sensitive', yesOrNoOf) === true || typeName.startsWith('Sensitive'),
@@ -211,7 +225,8 @@ export const taskValues = (
   for (const [name, { type, byDefault, isSensitive }] of declared) {
     const one = Object.hasOwn(given, name) ? given[name] : byDefault;
     if (one === undefined) {
-      if (type.isOptional !== true && type !== anything && !later.includes(name))
+      const takesAnything = type.take === anything.take;
+      if (type.isOptional !== true && !takesAnything && !later.includes(name))
         problems.push(`the parameter ${name} of ${task} needs a value: ${type.what}`);
       continue;
     }

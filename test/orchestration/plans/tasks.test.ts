@@ -84,9 +84,21 @@ describe('parameters', () => {
     ['Pattern[/\\A[0-9]+\\Z/]', '12', '12'],
     ['Optional[Boolean]', undefined, undefined],
     ['Stdlib::Absolutepath', '/a', '/a'],
+    ['Stdlib::Filemode', '644', '644'],
+    ['Optional[Hash[String, String]]', '{"a":"b"}', { a: 'b' }],
+    ['Array[Stdlib::Host]', '["a"]', ['a']],
+    ['Array[String, 1]', 'no JSON', 'no JSON'],
+    ['Struct[{a => Integer}]', '{"a":1}', { a: 1 }],
+    ['Integer[1, default]', '5', 5],
+    ['Integer[1, default]', undefined, undefined],
     ['Sensitive[String]', 'x', { secret: 'x' }],
   ] as const)('%s takes %s', (type, text, value) => {
     expect(given(type, text)).toEqual(value);
+  });
+
+  test('can be optional though their type is not known', () => {
+    const facts = task({ parameters: { port: { type: 'Optional[Stdlib::Port]' } } });
+    expect(typeof facts !== 'string' && facts.parameters?.get('port')?.type.isOptional).toBe(true);
   });
 
   test('have defaults, and can be sensitive', () => {
