@@ -160,6 +160,13 @@ describe('the output', () => {
     expect(await part(order.replace('step', 'none'), 0)).toMatchObject({ isGone: true });
   });
 
+  test('is empty, and not gone, if nothing was printed', async () => {
+    await relay();
+    const order = await node.give(command('true'));
+    await node.result(order);
+    expect(await part(order, 0)).toEqual({ at: 0, bytes: '', text: '', isLast: true });
+  });
+
   test('is gone after three days, also if no other order comes', async () => {
     const first = await relay();
     const order = await node.give(command('echo old'));

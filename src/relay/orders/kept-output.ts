@@ -32,6 +32,8 @@ export class OutputWriter {
   constructor(directory: string) {
     this.#directory = directory;
     mkdirSync(directory, { mode: 0o700 });
+    // Without a file, an empty output would look like one that is not kept any more.
+    this.#next();
   }
 
   write(bytes: Uint8Array): void {
