@@ -65,6 +65,16 @@ describe('a task', () => {
     expect((await ran(files, { text: letter.repeat(count) })).output?.text).toBe(text);
   });
 
+  test.each([
+    ['#!\t/bin/cat\n', { outcome: 'changed', output: { text: '#!\t/bin/cat\n' } }],
+    [
+      '#!/bin/sh\r\n',
+      { cause: 'the first line of shop/tasks/init.sh ends with CR LF: save the file with LF' },
+    ],
+  ])('has the first line %j', async (script, result) => {
+    expect(await ran({ 'shop/tasks/init.sh': script })).toMatchObject(result);
+  });
+
   test('finds its files below _installdir, also those of other modules', async () => {
     const files = {
       'shop/tasks/init.json': JSON.stringify({

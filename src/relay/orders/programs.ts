@@ -64,10 +64,15 @@ const programIn = (name: string, { directory, files }: Place): readonly string[]
   const path = join(directory, filesName, name);
   const content = files.files.get(name) ?? new Uint8Array();
   const [line = ''] = Buffer.from(content.subarray(0, 1024)).toString('latin1').split('\n', 1);
-  const interpreter = /^#! *(\S+)/.exec(line)?.[1];
+  const [, interpreter, carriageReturn] = /^#![ \t]*(\S+)(\r)?/.exec(line) ?? [];
   if (interpreter === undefined)
     return line.startsWith('\u007FELF') ? [path] : [name.endsWith('.rb') ? 'ruby' : '/bin/sh', path];
-  if (existsSync(join('/', interpreter))) return [path];
+  if (existsSync(join('/', interpreter))) {
+    // The kernel would take the CR for a part of the interpreter's name.
+    if (carriageReturn !== undefined)
+      throw new Error(`the first line of ${name} ends with CR LF: save the file with LF`);
+    return [path];
+  }
   // Tasks name the Ruby of Puppet's own packages. Debian's Puppet has that of the system.
   if (interpreter.endsWith('/ruby')) return ['ruby', path];
   throw new Error(`the first line of ${name} names ${interpreter}, which this node does not have`);
