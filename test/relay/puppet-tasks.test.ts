@@ -89,6 +89,15 @@ describe('a task', () => {
     expect(await ran(files)).toMatchObject({ outcome: 'changed', output: { text: 'from a\nfrom b\n' } });
   });
 
+  test('can name its own directory among its files', async () => {
+    const files = {
+      'shop/tasks/init.json': JSON.stringify({ files: ['shop/tasks/'] }),
+      'shop/tasks/init.sh': '. "$PT__installdir/shop/tasks/common.sh"',
+      'shop/tasks/common.sh': 'echo common',
+    };
+    expect(await ran(files)).toMatchObject({ outcome: 'changed', output: { text: 'common\n' } });
+  });
+
   test('runs the first implementation whose needs the node meets', async () => {
     const implementations = [
       { name: 'windows.ps1', requirements: ['powershell'] },

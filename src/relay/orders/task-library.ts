@@ -5,8 +5,14 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
-import { nearestName, readTask, taskPlace, tasksAmong } from '../../orchestration/plans/index.ts';
-import type { KnownTask, ListedTask, TaskDescription, TaskProgram } from '../../orchestration/plans/index.ts';
+import {
+  knownTaskOf,
+  nearestName,
+  readTask,
+  taskPlace,
+  tasksAmong,
+} from '../../orchestration/plans/index.ts';
+import type { KnownTask, ListedTask, TaskDescription } from '../../orchestration/plans/index.ts';
 
 export const sumOf = (content: Uint8Array): string => createHash('sha256').update(content).digest('hex');
 
@@ -103,18 +109,18 @@ export class TaskLibrary {
     const read = readTask(wanted, { files, metadata });
     if (!read.ok) return read.problem;
     const found = new Map<string, Uint8Array>();
-    const programs: TaskProgram[] = [];
     for (const program of read.value.programs) {
       const needed = program.files.flatMap((file) => this.#filesAt(file));
       const missing = program.files.find((file) => this.#filesAt(file).length === 0);
       if (missing !== undefined)
         return `the task ${name} needs ${missing}, and there is no such file in ${this.#directories.join(', ')}`;
       for (const file of [program.file, ...needed]) found.set(file, readFileSync(this.#pathOf(file)));
-      programs.push({ ...program, files: needed });
     }
     const sums = Object.fromEntries([...found].map(([file, content]) => [file, sumOf(content)]));
     const description = { files, sums, ...(metadata !== undefined && { metadata }) };
-    return { facts: { ...read.value, programs }, sums, files: found, description };
+    // A node compares the order with what it makes of this description, down to the order of the files.
+    const known = knownTaskOf(wanted, description);
+    return typeof known === 'string' ? known : { ...known, files: found, description };
   }
 
   #pathOf(file: string): string {
