@@ -98,6 +98,11 @@ describe('a task', () => {
     expect(await ran(files)).toMatchObject({ outcome: 'changed', output: { text: 'common\n' } });
   });
 
+  test("looks for the Ruby of Puppet's packages if the system has none", async () => {
+    const { output } = await ran({ 'shop/tasks/init.sh': 'echo "${PATH##*:}"' });
+    expect(output?.text).toBe('/opt/puppetlabs/puppet/bin\n');
+  });
+
   test('runs the first implementation whose needs the node meets', async () => {
     const implementations = [
       { name: 'windows.ps1', requirements: ['powershell'] },

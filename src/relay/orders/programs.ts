@@ -78,6 +78,9 @@ const programIn = (name: string, { directory, files }: Place): readonly string[]
   throw new Error(`the first line of ${name} names ${interpreter}, which this node does not have`);
 };
 
+/** Puppet's own packages keep their Ruby here, and on many nodes it is the only one. */
+const packagesRubyDirectory = '/opt/puppetlabs/puppet/bin';
+
 const taskRun = (
   work: TaskWork,
   noop: boolean,
@@ -103,7 +106,7 @@ const taskRun = (
   return {
     command: {
       ...command,
-      environment: { ...command.environment, ...variables },
+      environment: { PATH: `${puppetPath()}:${packagesRubyDirectory}`, ...variables },
       tells: 'task',
       ...(input !== 'environment' && { input: inputName }),
     },
