@@ -83,7 +83,7 @@ const parameterOf: ReadField<TaskParameter> = (place, json) => {
     type: parsed.ok ? parsed.type : uncheckedType(typeName),
     typeName,
     ...fields.given('description', textOf),
-    isSensitive: fields.optional('sensitive', yesOrNoOf) === true || typeName.startsWith('Sensitive'),
+    isSensitive: fields.optional('sensitive', yesOrNoOf) === true || /\bSensitive\b/.test(typeName),
     ...(byDefault !== undefined && { byDefault }),
   };
 };

@@ -92,6 +92,8 @@ describe('parameters', () => {
     ['Integer[1, default]', '5', 5],
     ['Integer[1, default]', undefined, undefined],
     ['Sensitive[String]', 'x', { secret: 'x' }],
+    ['Optional[Sensitive[String]]', 'x', { secret: 'x' }],
+    ['Variant[String, Sensitive[String]]', 'x', { secret: 'x' }],
   ] as const)('%s takes %s', (type, text, value) => {
     expect(given(type, text)).toEqual(value);
   });
