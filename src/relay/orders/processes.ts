@@ -42,13 +42,13 @@ const everyProcess = (): readonly Shown[] =>
     .filter((name) => /^[0-9]+$/.test(name))
     .flatMap((name) => shown(Number(name)) ?? []);
 
-/** The process, its children, their children, and so on. Daemons that it has started are not among them. */
-const treeOf = (root: number): readonly ProcessId[] => {
+/** The processes, their children, their children, and so on. Daemons that they have started are not among them. */
+const treeOf = (...roots: readonly number[]): readonly ProcessId[] => {
   const all = everyProcess();
-  const found = all.filter(({ pid }) => pid === root);
-  // The list grows while it is walked.
-  for (const { pid } of found) found.push(...all.filter(({ parent }) => parent === pid));
-  return found;
+  const found = new Set(all.filter(({ pid }) => roots.includes(pid)));
+  // The set grows while it is walked.
+  for (const { pid } of found) for (const one of all) if (one.parent === pid) found.add(one);
+  return [...found];
 };
 
 const send = (processes: readonly ProcessId[], signal: 'SIGTERM' | 'SIGKILL'): void => {
@@ -68,11 +68,15 @@ const lookAgainMs = 20;
  * own, so a signal to its process group would not reach them.
  */
 export const endTree = async (root: number, graceMs: number): Promise<void> => {
-  const tree = treeOf(root);
+  let tree = treeOf(root);
   send(tree, 'SIGTERM');
   const endMs = performance.now() + graceMs;
   while (tree.some(isAlive)) {
-    if (performance.now() >= endMs) send([...tree, ...treeOf(root)], 'SIGKILL');
+    if (performance.now() >= endMs) {
+      // Those that are left may have started others, and the root may be gone.
+      tree = treeOf(...tree.filter(isAlive).map(({ pid }) => pid));
+      send(tree, 'SIGKILL');
+    }
     await sleep(lookAgainMs);
   }
 };
