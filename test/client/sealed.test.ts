@@ -9,7 +9,7 @@ import { sealedContentType } from '../../src/protocol/index.ts';
 import type { Future } from '../../src/protocol/index.ts';
 import { makeRevocationList } from '../store/gateway/certificates.ts';
 import { issue, makeCa } from '../support/certificates.ts';
-import type { IssuedCertificate, IssueOptions } from '../support/certificates.ts';
+import type { IssuedCertificate, IssueOptions, TestCa } from '../support/certificates.ts';
 import { Site } from '../relay/support/site.ts';
 
 let site: Site;
@@ -266,6 +266,24 @@ describe('a reader counts only by a certificate', () => {
     );
     await node('web8');
     await careful.resolve(newKey(), secret, { sealedFor: ['web8'] });
+  });
+
+  test('that no list of its own CA names, whatever another CA of that name has revoked', async () => {
+    // Puppet's CAs often have the same name, and each counts its serial numbers from 1.
+    const [earlier, present] = [await makeCa('Puppet CA'), await makeCa('Puppet CA')];
+    const { cert } = await issue(present, { cn: 'web9' });
+    await db1.resolve(certificateKey('web9'), cert);
+    const revoked = [new X509Certificate(cert).serialNumber];
+    const giveWithListOf = async ({ certificate, keys: own }: TestCa) => {
+      const list = await makeRevocationList({ certificate, key: own.privateKey }, { revoked });
+      const producer = site.connect({
+        ...site.agent,
+        readersCa: [earlier.cert, present.cert, list].join('\n'),
+      });
+      return producer.resolve(newKey(), secret, { sealedFor: ['web9'] });
+    };
+    expect(await giveWithListOf(earlier)).toMatchObject({ sealedFor: ['web9'] });
+    await expect(giveWithListOf(present)).rejects.toThrow('the certificate of web9 is revoked');
   });
 
   test('that says the role, whatever the store says', async () => {

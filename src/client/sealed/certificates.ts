@@ -119,7 +119,7 @@ const problemOf = (
   if (!isValidAt(signer, nowMs))
     return "was signed by a CA whose certificate has expired: renew this producer's copy";
   const parts = certificateParts(certificate.raw);
-  if (known.revoked.has(parts)) return 'is revoked';
+  if (known.revoked.has(parts, signer)) return 'is revoked';
   return (
     clientCertificateProblem(certificate, parts) ??
     (algorithmFor(certificate.publicKey) === undefined
