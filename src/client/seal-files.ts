@@ -28,24 +28,26 @@ const signersOf = (cert: string, texts: readonly string[]): readonly string[] =>
  * `futurestore cert` has put it. The administrator of a cluster also has the authorities of its nodes, in the directory of `init`.
  */
 const trustOf = (profile: string, cert: string, ca: string): Trust => {
+  const folder = dirname(profile);
+  const own = sectionOfProfile(profile, 'cert');
+  const certificates = typeof own?.value === 'string' ? dirname(own.pathOf(own.value)) : folder;
+  // These count with `readers_ca`, too: Puppet keeps its list fresh, and nobody does that for a copy.
+  const lists = [join(certificates, '..', 'crl.pem'), join(folder, 'ca', 'puppet-crl.pem')].map(textOf);
   const named = sectionOfProfile(profile, 'readers_ca');
   if (named !== undefined) {
     const text = typeof named.value === 'string' ? textOf(named.pathOf(named.value)) : '';
-    if (text !== '') return { authorities: [text], lists: [text] };
+    if (text !== '') return { authorities: [text], lists: [text, ...lists] };
     throw named.invalid([
       `${named.located('readers_ca')} must name a file with the CA of the readers, as PEM`,
     ]);
   }
-  const folder = dirname(profile);
-  const own = sectionOfProfile(profile, 'cert');
-  const certificates = typeof own?.value === 'string' ? dirname(own.pathOf(own.value)) : folder;
   const nearby = [join(certificates, 'ca.pem'), join(folder, '..', 'ca', 'agents.pem')].map(textOf);
   return {
     authorities: [
       ...signersOf(cert, [cert, ca, ...nearby]),
       ...['agents.pem', 'puppet.pem'].map((name) => textOf(join(folder, 'ca', name))),
     ].filter((text) => text !== ''),
-    lists: [join(certificates, '..', 'crl.pem'), join(folder, 'ca', 'puppet-crl.pem')].map(textOf),
+    lists,
   };
 };
 

@@ -1,4 +1,5 @@
 /** Which authorities a producer trusts to say who its readers are, by the files that are there. */
+import { X509Certificate } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
@@ -6,6 +7,7 @@ import { sealsOfProfile } from '../../src/client/seal-files.ts';
 import { certificateKey } from '../../src/client/sealed/index.ts';
 import type { Future } from '../../src/protocol/index.ts';
 import { temporaryDirectory } from '../cli/support/command.ts';
+import { makeRevocationList } from '../store/gateway/certificates.ts';
 import { issue, makeCa } from '../support/certificates.ts';
 import type { IssuedCertificate, TestCa } from '../support/certificates.ts';
 
@@ -36,8 +38,10 @@ const profile = (path: string, ca: string, name: string, more = ''): string => {
 };
 
 /** Whether the producer with this profile seals for web1, whose certificate is of this authority. */
-const sealsFor = async (file: string, ca: TestCa): Promise<boolean | string> => {
-  const { cert } = await issue(ca, { cn: 'web1' });
+const sealsFor = async (file: string, ca: TestCa): Promise<boolean | string> =>
+  sealsForCertificate(file, await issue(ca, { cn: 'web1' }));
+
+const sealsForCertificate = (file: string, { cert }: IssuedCertificate): Promise<boolean | string> => {
   const future = (key: string): Future => ({
     key,
     generation: 1,
@@ -122,6 +126,23 @@ describe('a producer seals for nodes with certificates', () => {
     );
   });
 });
+
+test.each(['', 'readers_ca: readers.pem\n'])(
+  "Puppet's revocation list counts for a profile with %j",
+  async (more) => {
+    const [node, revoked] = [await issue(puppet, { cn: 'db1' }), await issue(puppet, { cn: 'web1' })];
+    const signer = { certificate: puppet.certificate, key: puppet.keys.privateKey };
+    const serial = new X509Certificate(revoked.cert).serialNumber;
+    write('ssl/certs/db1.pem', node.cert);
+    write('ssl/certs/db1.key', node.key);
+    write('ssl/certs/ca.pem', puppet.cert);
+    write('ssl/crl.pem', await makeRevocationList(signer, { revoked: [serial] }));
+    write('readers.pem', `${puppet.cert}\n${agents.cert}`);
+    const file = profile('relay.yaml', 'ssl/certs/ca.pem', 'ssl/certs/db1', more);
+    expect(await sealsForCertificate(file, revoked)).toContain('the certificate of web1 is revoked');
+    expect(await sealsFor(file, puppet)).toBe(true);
+  },
+);
 
 test('a client goes on with its last certificate while its files are being replaced', () => {
   write('ca.pem', agents.cert);
