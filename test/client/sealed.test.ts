@@ -1,4 +1,6 @@
+import 'reflect-metadata';
 import { X509Certificate } from 'node:crypto';
+import * as x509 from '@peculiar/x509';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { bytesOf, jsonOf, textOf } from '../../src/client/index.ts';
 import type { Client } from '../../src/client/index.ts';
@@ -284,6 +286,25 @@ describe('a reader counts only by a certificate', () => {
     };
     expect(await giveWithListOf(earlier)).toMatchObject({ sealedFor: ['web9'] });
     await expect(giveWithListOf(present)).rejects.toThrow('the certificate of web9 is revoked');
+  });
+
+  test('whose CA was renewed for the same key, also if the expired copy comes first', async () => {
+    const ca = await makeCa('renewed');
+    const expired = await x509.X509CertificateGenerator.createSelfSigned({
+      name: ca.certificate.subject,
+      notBefore: new Date('2020-01-01'),
+      notAfter: new Date('2021-01-01'),
+      signingAlgorithm: { name: 'ECDSA', hash: 'SHA-256' },
+      keys: ca.keys,
+      extensions: ca.certificate.extensions,
+    });
+    await db1.resolve(certificateKey('web10'), (await issue(ca, { cn: 'web10' })).cert);
+    const giveWith = (...copies: string[]) =>
+      site
+        .connect({ ...site.agent, readersCa: copies.join('\n') })
+        .resolve(newKey(), secret, { sealedFor: ['web10'] });
+    await expect(giveWith(expired.toString('pem'))).rejects.toThrow('a CA whose certificate has expired');
+    expect(await giveWith(expired.toString('pem'), ca.cert)).toMatchObject({ sealedFor: ['web10'] });
   });
 
   test('that says the role, whatever the store says', async () => {

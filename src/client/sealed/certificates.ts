@@ -62,7 +62,7 @@ interface Understood {
   readonly authorities: readonly X509Certificate[];
   readonly revoked: Revoked;
   /** Who has signed which certificate. */
-  readonly signers: WeakMap<X509Certificate, X509Certificate>;
+  readonly signers: WeakMap<X509Certificate, readonly X509Certificate[]>;
 }
 
 /** The files are read for each write, and are mostly the same. */
@@ -88,14 +88,15 @@ const understood = ({ authorities, lists }: Trust): Understood => {
   return last;
 };
 
-const signerOf = (
+/** Several if the authority's certificate was renewed for the same key. */
+const signersOf = (
   certificate: X509Certificate,
   { authorities, signers }: Understood,
-): X509Certificate | undefined => {
-  const signer =
-    signers.get(certificate) ?? authorities.find((authority) => hasSigned(authority, certificate));
-  if (signer !== undefined) signers.set(certificate, signer);
-  return signer;
+): readonly X509Certificate[] => {
+  const found =
+    signers.get(certificate) ?? authorities.filter((authority) => hasSigned(authority, certificate));
+  signers.set(certificate, found);
+  return found;
 };
 
 /** False, too, if a date cannot be read. */
@@ -109,14 +110,15 @@ const problemOf = (
   nowMs: number,
 ): string | undefined => {
   // First, so that nothing else is read of what anybody could have made.
-  const signer = signerOf(certificate, known);
-  if (signer === undefined)
+  const signers = signersOf(certificate, known);
+  if (signers.length === 0)
     return "was not signed by a CA that this producer knows: if it is a CA of your nodes, name its file in the profile's readers_ca";
   const names = namesIn(certificate);
   if (!names.includes(name))
     return `is for ${names.join(', ') || 'nobody'}: a server or somebody else has put it there`;
   if (!isValidAt(certificate, nowMs)) return 'has expired, or is not valid yet';
-  if (!isValidAt(signer, nowMs))
+  const signer = signers.find((one) => isValidAt(one, nowMs));
+  if (signer === undefined)
     return "was signed by a CA whose certificate has expired: renew this producer's copy";
   const parts = certificateParts(certificate.raw);
   if (known.revoked.has(parts, signer)) return 'is revoked';
