@@ -307,6 +307,18 @@ describe('a reader counts only by a certificate', () => {
     expect(await giveWith(expired.toString('pem'), ca.cert)).toMatchObject({ sealedFor: ['web10'] });
   });
 
+  test('that servers accept, though the clock of its CA is ahead', async () => {
+    const minutes = 1 / (24 * 60);
+    await node('ahead1', { role: 'ahead' });
+    const { cert } = await site.certificateOf('ahead2', { role: 'ahead', fromDays: 4 * minutes });
+    await db1.resolve(certificateKey('ahead2'), cert);
+    expect(await db1.resolve(newKey(), secret, { sealedFor: ['role=ahead'] })).toMatchObject({
+      sealedFor: ['ahead1', 'ahead2'],
+    });
+    const early = await site.certificateOf('ahead3', { fromDays: 60 * minutes });
+    expect(await refused('ahead3', early.cert)).toContain('is not valid yet');
+  });
+
   test('that says the role, whatever the store says', async () => {
     const shop1 = await node('shop1', { role: 'shop' });
     const shop2 = await node('shop2', { role: 'shop' });

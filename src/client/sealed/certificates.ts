@@ -99,9 +99,12 @@ const signersOf = (
   return found;
 };
 
+/** Clocks differ, so a certificate that was issued just now may seem to be from the future. Servers allow as much. */
+const skewMs = 5 * 60_000;
+
 /** False, too, if a date cannot be read. */
 const isValidAt = ({ validFrom, validTo }: X509Certificate, nowMs: number): boolean =>
-  nowMs >= Date.parse(validFrom) && nowMs <= Date.parse(validTo);
+  nowMs + skewMs >= Date.parse(validFrom) && nowMs <= Date.parse(validTo);
 
 const problemOf = (
   certificate: X509Certificate,
