@@ -59,8 +59,10 @@ export const readableAnswer = async (body: AnswerBody, content: Await, ask: Ask)
   const sealed = body.kind === 'awaited' ? body.futures.find((one) => one.sealed?.problem) : undefined;
   if (sealed === undefined) return body;
   const over = new AbortController();
+  // What an answer leads to must end with this await, too.
+  const askWithin: Ask = (asked, signal) => ask(asked, AbortSignal.any([signal, over.signal]));
   const answerTo = async (asked: Await): Promise<AnswerBody> =>
-    readableAnswer(await ask(asked, over.signal), asked, ask);
+    readableAnswer(await ask(asked, over.signal), asked, askWithin);
   const { key, generation } = sealed;
   const next: Await = { kind: 'await', alternatives: [[key]], leastGeneration: generation + 1 };
   const alternatives = content.alternatives.filter((keys) => !keys.includes(key));

@@ -4,11 +4,12 @@ import * as x509 from '@peculiar/x509';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { bytesOf, jsonOf, textOf } from '../../src/client/index.ts';
 import type { Client } from '../../src/client/index.ts';
+import { readableAnswer } from '../../src/client/opened-values.ts';
 import { sealsWith } from '../../src/client/seal-files.ts';
 import type { GeneralJwe } from '../../src/client/sealed/envelopes.ts';
 import { certificateKey } from '../../src/client/sealed/index.ts';
 import { sealedContentType } from '../../src/protocol/index.ts';
-import type { Future } from '../../src/protocol/index.ts';
+import type { AnswerBody, Future } from '../../src/protocol/index.ts';
 import { makeRevocationList } from '../store/gateway/certificates.ts';
 import { issue, makeCa } from '../support/certificates.ts';
 import type { IssuedCertificate, IssueOptions, TestCa } from '../support/certificates.ts';
@@ -227,6 +228,35 @@ describe('a sealed value', () => {
     const won = given.findIndex(({ status }) => status === 'fulfilled');
     expect(given.filter(({ status }) => status === 'fulfilled')).toHaveLength(1);
     expect(await read(web1, key)).toBe(`value ${won}`);
+  });
+});
+
+describe('an await of several values that are sealed for others', () => {
+  const awaited = (...futures: object[]): AnswerBody => ({
+    kind: 'awaited',
+    alternative: 0,
+    futures: futures as Future[],
+  });
+  const closed = (key: string): object => ({
+    key,
+    generation: 1,
+    sealed: { for: [], problem: `${key} is for others` },
+  });
+  const open = (key: string): object => ({ key, generation: 2 });
+
+  test('leaves no request behind when it ends', async () => {
+    const signals: AbortSignal[] = [];
+    let give: (body: AnswerBody) => void;
+    const given = new Promise<AnswerBody>((resolve) => (give = resolve));
+    const content = { kind: 'await', alternatives: [['a'], ['b']] } as const;
+    await readableAnswer(awaited(closed('a')), content, ({ alternatives, leastGeneration }, signal) => {
+      if (alternatives[0]?.[0] === 'a') return given;
+      if (leastGeneration === undefined) return Promise.resolve(awaited(closed('b')));
+      signals.push(signal);
+      give(awaited(open('a')));
+      return new Promise(() => undefined);
+    });
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
   });
 });
 
