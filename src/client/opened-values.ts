@@ -61,8 +61,14 @@ export const readableAnswer = async (body: AnswerBody, content: Await, ask: Ask)
   const over = new AbortController();
   // What an answer leads to must end with this await, too.
   const askWithin: Ask = (asked, signal) => ask(asked, AbortSignal.any([signal, over.signal]));
-  const answerTo = async (asked: Await): Promise<AnswerBody> =>
-    readableAnswer(await ask(asked, over.signal), asked, askWithin);
+  const answerTo = async (asked: Await): Promise<AnswerBody> => {
+    const answer = await ask(asked, over.signal).catch((error: unknown) => {
+      // `content` is asked again only when this value has become readable.
+      if (!(error instanceof TimedOutError) || asked === content) throw error;
+      throw new TimedOutError(`the await has timed out: ${sealed.sealed?.problem ?? ''}`, false);
+    });
+    return readableAnswer(answer, asked, askWithin);
+  };
   const { key, generation } = sealed;
   const next: Await = { kind: 'await', alternatives: [[key]], leastGeneration: generation + 1 };
   const alternatives = content.alternatives.filter((keys) => !keys.includes(key));
@@ -74,9 +80,6 @@ export const readableAnswer = async (body: AnswerBody, content: Await, ask: Ask)
     if (other.kind !== 'awaited') return other;
     const chosen = alternatives[other.alternative] ?? [];
     return { ...other, alternative: content.alternatives.indexOf(chosen) };
-  } catch (error) {
-    if (!(error instanceof TimedOutError)) throw error;
-    throw new TimedOutError(`the await has timed out: ${sealed.sealed?.problem ?? ''}`, false);
   } finally {
     for (const late of [renewed, ...others]) late.catch(() => undefined);
     over.abort();

@@ -2,7 +2,7 @@ import 'reflect-metadata';
 import { X509Certificate } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { bytesOf, jsonOf, textOf } from '../../src/client/index.ts';
+import { bytesOf, jsonOf, textOf, TimedOutError } from '../../src/client/index.ts';
 import type { Client } from '../../src/client/index.ts';
 import { readableAnswer } from '../../src/client/opened-values.ts';
 import { sealsWith } from '../../src/client/seal-files.ts';
@@ -257,6 +257,21 @@ describe('an await of several values that are sealed for others', () => {
       return new Promise(() => undefined);
     });
     expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
+  });
+
+  test('names the one that is still for others when its time is over', async () => {
+    const content = { kind: 'await', alternatives: [['a', 'b']] } as const;
+    const waiting = readableAnswer(
+      awaited(closed('a'), closed('b')),
+      content,
+      ({ alternatives, leastGeneration }) => {
+        if (leastGeneration === undefined) return Promise.resolve(awaited(open('a'), closed('b')));
+        return alternatives[0]?.[0] === 'a'
+          ? Promise.resolve(awaited(open('a')))
+          : Promise.reject(new TimedOutError('late', false));
+      },
+    );
+    await expect(waiting).rejects.toThrow('the await has timed out: b is for others');
   });
 });
 
