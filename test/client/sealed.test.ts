@@ -385,6 +385,16 @@ describe('a reader counts only by a certificate', () => {
     expect(await read(shop3, key)).toBe(secret);
   });
 
+  test('a role without a valid certificate is refused with the reason of each node', async () => {
+    const expired = await site.certificateOf('gone1', { role: 'gone', fromDays: -5 });
+    const foreign = await issue(await makeCa('others'), { cn: 'gone2', role: 'gone' });
+    await db1.resolve(certificateKey('gone1'), expired.cert);
+    await db1.resolve(certificateKey('gone2'), foreign.cert);
+    await expect(db1.resolve(newKey(), secret, { sealedFor: ['role=gone'] })).rejects.toThrow(
+      /that of gone1 has expired.*; that of gone2 was not signed by a CA/,
+    );
+  });
+
   test.each([
     [[], 'name at least one'],
     [['role=nobody'], 'no certificate in the store says role=nobody'],

@@ -76,6 +76,22 @@ const certificateIn = ({ key, state, value }: Future): Found | undefined => {
 const problemOf = ({ name, certificate }: Found, trust: Trust): string | undefined =>
   certificateProblem(certificate, name, trust, Date.now());
 
+/** Some problems are different for each node, and a role can have thousands. */
+const problemsMax = 5;
+
+/** Nodes with the same problem are named together. */
+const problemsText = (all: readonly Found[], trust: Trust): string => {
+  const names = new Map<string, string[]>();
+  for (const found of all) {
+    const problem = problemOf(found, trust) ?? '';
+    names.set(problem, [...(names.get(problem) ?? []), found.name]);
+  }
+  return [...names]
+    .slice(0, problemsMax)
+    .map(([problem, nodes]) => `that of ${readersText(nodes)} ${problem}`)
+    .join('; ');
+};
+
 const readerOf = ({ name, certificate }: Found): Reader => ({ name, key: certificate.publicKey });
 
 /** All readers that these names and choices mean, each once. A named reader without a valid certificate is an error. */
@@ -114,12 +130,11 @@ export const findReaders = async (
     // One that has expired or was revoked belongs to a node that is gone. It must not stop the others.
     const valid = matching.filter((found) => problemOf(found, trust) === undefined);
     for (const found of valid) readers.set(found.name, readerOf(found));
-    const [first] = matching;
     if (valid.length === 0)
       problems.push(
-        first === undefined
+        matching.length === 0
           ? `no certificate in the store says ${text}`
-          : `no valid certificate says ${text}: that of ${readersText(matching.map(({ name }) => name))} ${problemOf(first, trust) ?? ''}`,
+          : `no valid certificate says ${text}: ${problemsText(matching, trust)}`,
       );
   }
   if (missing.length > 0)
