@@ -1,6 +1,7 @@
 /** The files with which a client seals and opens values: its own certificate and key, and its copies of its readers' authorities. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { decodeTextFile } from '../protocol/index.ts';
 import { loadProfile, sectionOfProfile } from './profile.ts';
 import type { Profile } from './profile.ts';
 import { certificatesIn, hasSigned, Seals } from './sealed/index.ts';
@@ -9,7 +10,8 @@ import type { Trust } from './sealed/index.ts';
 /** '' if there is no such file. */
 const textOf = (path: string): string => {
   try {
-    return readFileSync(path, 'utf8');
+    const bytes = readFileSync(path);
+    return decodeTextFile(bytes) ?? bytes.toString();
   } catch {
     return '';
   }
@@ -36,7 +38,7 @@ const trustOf = (profile: string, cert: string, ca: string): Trust => {
   const named = sectionOfProfile(profile, 'readers_ca');
   if (named !== undefined) {
     const text = typeof named.value === 'string' ? textOf(named.pathOf(named.value)) : '';
-    if (text !== '') return { authorities: [text], lists: [text, ...lists] };
+    if (text.includes('-----BEGIN CERTIFICATE-----')) return { authorities: [text], lists: [text, ...lists] };
     throw named.invalid([
       `${named.located('readers_ca')} must name a file with the CA of the readers, as PEM`,
     ]);

@@ -144,6 +144,20 @@ test.each(['', 'readers_ca: readers.pem\n'])(
   },
 );
 
+test('readers_ca may be UTF-16, and is refused if it has no certificate as PEM', async () => {
+  write('ca.pem', agents.cert);
+  write('db1.pem', own.cert);
+  write('db1.key', own.key);
+  const file = profile('db1.yaml', 'ca.pem', 'db1', 'readers_ca: readers.pem\n');
+  const readers = join(directory.path, 'readers.pem');
+  writeFileSync(readers, `\ufeff${puppet.cert}`, 'utf16le');
+  expect(await sealsFor(file, puppet)).toBe(true);
+  for (const wrong of [own.key, new X509Certificate(puppet.cert).raw]) {
+    writeFileSync(readers, wrong);
+    expect(await sealsFor(file, puppet)).toEqual(expect.stringContaining('readers_ca must name a file'));
+  }
+});
+
 test('a client goes on with its last certificate while its files are being replaced', () => {
   write('ca.pem', agents.cert);
   write('db1.pem', own.cert);
