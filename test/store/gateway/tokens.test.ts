@@ -1,5 +1,5 @@
 import { createHmac, createPublicKey } from 'node:crypto';
-import { UnsecuredJWT } from 'jose';
+import { CompactSign, UnsecuredJWT } from 'jose';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { Realms } from '../../../src/store/gateway/identity/identity.ts';
 import type { IdentityVerdict } from '../../../src/store/gateway/identity/identity.ts';
@@ -156,6 +156,27 @@ describe('a token', () => {
     expect(await problem(`${header.toString('base64url')}.${payload}.${signature}`)).toMatch(
       /cannot be verified as a JWT/,
     );
+  });
+
+  test.each([
+    [
+      { nbf: 4_102_444_800 },
+      "the token's claim nbf says that it is not valid before 2100-01-01T00:00:00.000Z: check the clocks",
+    ],
+    [{ sub: undefined }, "the token's claim sub is missing: realm ci needs it"],
+    [{ exp: 'soon' }, "the token's claim exp is no time: it must be in seconds since 1970"],
+    [{ aud: 7 }, 'no realm accepts tokens of this issuer for this audience: check iss and aud'],
+  ])('with %j is refused with the real reason', async (claims, text) => {
+    const payload = { iss: issuer, aud: audience, sub: 'build-7', exp: 4_200_000_000, ...claims };
+    const signing = new CompactSign(Buffer.from(JSON.stringify(payload)));
+    expect(await problem(signing.setProtectedHeader({ alg: 'ES256', kid: 'k1' }).sign(k1.key))).toBe(text);
+  });
+
+  test("is refused with the real reason if the realm's keys are at fault", async () => {
+    const damaged = realmsOf({ ci: tokenRealm([{ ...k1.jwk, x: 'AAAA' }]) });
+    expect(await problem(token({ key: k1.key }), damaged)).toMatch(/key of realm ci .* is damaged/);
+    const twice = realmsOf({ ci: tokenRealm([k1.jwk, { ...k2.jwk, kid: 'k1' }]) });
+    expect(await problem(token({ key: k1.key }), twice)).toMatch(/each needs a kid of its own/);
   });
 
   test('that is no JWT is refused', async () => {

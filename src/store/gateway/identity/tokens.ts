@@ -149,16 +149,24 @@ const instantOf = (seconds: unknown): string => {
 const problemOf = (error: unknown, { issuer, audience, realm }: TokenRealm): string => {
   const of = `realm ${realm}`;
   if (error instanceof errors.JWTClaimValidationFailed) {
+    const claim = `the token's claim ${error.claim}`;
+    if (error.reason === 'missing') return `${claim} is missing: ${of} needs it`;
+    if (error.reason === 'invalid') return `${claim} is no time: it must be in seconds since 1970`;
+    if (error.claim === 'nbf')
+      return `${claim} says that it is not valid before ${instantOf(error.payload.nbf)}: check the clocks`;
     const wanted = `${of} wants issuer ${issuer} and audience ${audience}`;
-    return `the token's claim ${error.claim} is missing or wrong (${error.reason}): ${wanted}`;
+    return `${claim} is wrong: ${wanted}`;
   }
   if (error instanceof errors.JOSEAlgNotAllowed) return `the token's algorithm is not allowed in ${of}`;
   if (error instanceof errors.JWKSNoMatchingKey)
     return `the token names a key (kid) that ${of} does not have`;
   if (error instanceof errors.JWKSMultipleMatchingKeys)
-    return `the token names no key (kid), and ${of} has several that fit`;
+    return `several keys of ${of} fit the token: each needs a kid of its own, and the token must name it`;
   if (error instanceof errors.JWSSignatureVerificationFailed)
     return `the token's signature is not by a key of ${of}`;
+  // The library has errors of its own for all that can be wrong with a token. It looks into a key only when a token needs it.
+  if (!(error instanceof errors.JOSEError))
+    return `the key of ${of} for this token is damaged or too short: mend the realm's keys`;
   return 'the token cannot be verified as a JWT: get a new one from its issuer';
 };
 
@@ -214,7 +222,7 @@ export const tokenIssuer = (
   try {
     const { iss, aud } = decodeJwt(token);
     if (typeof iss !== 'string') return undefined;
-    return { issuer: iss, audiences: typeof aud === 'string' ? [aud] : (aud ?? []) };
+    return { issuer: iss, audiences: [aud ?? []].flat() };
   } catch {
     return undefined;
   }
