@@ -364,6 +364,28 @@ describe('a reader counts only by a certificate', () => {
     expect(await refused('ahead3', early.cert)).toContain('is not valid yet');
   });
 
+  test('whose CA is not revoked by the one above it', async () => {
+    const [root, own] = [await makeCa('root'), await makeCa('intermediate')];
+    const certificate = await x509.X509CertificateGenerator.create({
+      subject: own.certificate.subject,
+      issuer: root.certificate.subject,
+      notBefore: own.certificate.notBefore,
+      notAfter: own.certificate.notAfter,
+      signingAlgorithm: { name: 'ECDSA', hash: 'SHA-256' },
+      publicKey: own.keys.publicKey,
+      signingKey: root.keys.privateKey,
+      extensions: own.certificate.extensions,
+    });
+    await db1.resolve(certificateKey('web11'), (await issue(own, { cn: 'web11' })).cert);
+    const giveWith = async (...revoked: string[]) => {
+      const list = await makeRevocationList({ ...root, key: root.keys.privateKey }, { revoked });
+      const readersCa = [certificate.toString('pem'), root.cert, list].join('\n');
+      return site.connect({ ...site.agent, readersCa }).resolve(newKey(), secret, { sealedFor: ['web11'] });
+    };
+    expect(await giveWith()).toMatchObject({ sealedFor: ['web11'] });
+    await expect(giveWith(certificate.serialNumber)).rejects.toThrow('was signed by a CA that is revoked');
+  });
+
   test('that says the role, whatever the store says', async () => {
     const shop1 = await node('shop1', { role: 'shop' });
     const shop2 = await node('shop2', { role: 'shop' });

@@ -99,6 +99,25 @@ const signersOf = (
   return found;
 };
 
+/** Whether an authority above this one has revoked it, or one between the two. `below` ends the way up at a root, which signs itself. */
+const isRevokedAuthority = (
+  authority: X509Certificate,
+  known: Understood,
+  below: readonly X509Certificate[] = [],
+): boolean => {
+  const chain = [...below, authority];
+  const above = signersOf(authority, known).filter(
+    (one) => !chain.some(({ subject }) => subject === one.subject),
+  );
+  return (
+    above.length > 0 &&
+    above.every(
+      (one) =>
+        known.revoked.has(certificateParts(authority.raw), one) || isRevokedAuthority(one, known, chain),
+    )
+  );
+};
+
 /** Clocks differ, so a certificate that was issued just now may seem to be from the future. Servers allow as much. */
 const skewMs = 5 * 60_000;
 
@@ -120,9 +139,11 @@ const problemOf = (
   if (!names.includes(name))
     return `is for ${names.join(', ') || 'nobody'}: a server or somebody else has put it there`;
   if (!isValidAt(certificate, nowMs)) return 'has expired, or is not valid yet';
-  const signer = signers.find((one) => isValidAt(one, nowMs));
-  if (signer === undefined)
+  const valid = signers.filter((one) => isValidAt(one, nowMs));
+  if (valid.length === 0)
     return "was signed by a CA whose certificate has expired: renew this producer's copy";
+  const signer = valid.find((one) => !isRevokedAuthority(one, known));
+  if (signer === undefined) return 'was signed by a CA that is revoked';
   const parts = certificateParts(certificate.raw);
   if (known.revoked.has(parts, signer)) return 'is revoked';
   return (
