@@ -136,11 +136,15 @@ test.each(['', 'readers_ca: readers.pem\n'])(
     write('ssl/certs/db1.pem', node.cert);
     write('ssl/certs/db1.key', node.key);
     write('ssl/certs/ca.pem', puppet.cert);
-    write('ssl/crl.pem', await makeRevocationList(signer, { revoked: [serial] }));
+    const list = await makeRevocationList(signer, { revoked: [serial] });
+    write('ssl/crl.pem', list);
     write('readers.pem', `${puppet.cert}\n${agents.cert}`);
     const file = profile('relay.yaml', 'ssl/certs/ca.pem', 'ssl/certs/db1', more);
     expect(await sealsForCertificate(file, revoked)).toContain('the certificate of web1 is revoked');
     expect(await sealsFor(file, puppet)).toBe(true);
+    // As a full disk leaves it.
+    write('ssl/crl.pem', list.slice(0, 100));
+    expect(await sealsForCertificate(file, revoked)).toContain('a revocation list is damaged');
   },
 );
 

@@ -4,7 +4,8 @@ import type { X509Certificate } from 'node:crypto';
 import { derElementAt, derElementsIn, derTags, objectIdentifierIn } from '../../protocol/index.ts';
 import type { CertificateParts, DerElement } from '../../protocol/index.ts';
 
-const listPattern = /-----BEGIN X509 CRL-----([^-]+)-----END X509 CRL-----/g;
+/** Without its end, so that a list that was cut off is found, and then cannot be read. */
+const listPattern = /-----BEGIN X509 CRL-----([^-]*)/g;
 
 const textIn = (bytes: Buffer, { tag, content, end }: DerElement): string =>
   new TextDecoder(tag === derTags.bmpString ? 'utf-16be' : 'utf-8').decode(bytes.subarray(content, end));
