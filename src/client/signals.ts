@@ -15,8 +15,11 @@ class Listeners extends Set<AbortListener> {
 
 const listenersOf = new WeakMap<AbortSignal, Listeners>();
 
-export function listenForAbort(signal: AbortSignal | undefined, listener: AbortListener): void {
-  if (signal === undefined) return;
+/** Programs in JavaScript may give null, as they do to `fetch`. */
+type OptionalSignal = AbortSignal | null | undefined;
+
+export function listenForAbort(signal: OptionalSignal, listener: AbortListener): void {
+  if (!signal) return;
   let listeners = listenersOf.get(signal);
   if (listeners === undefined) {
     listeners = new Listeners();
@@ -26,8 +29,8 @@ export function listenForAbort(signal: AbortSignal | undefined, listener: AbortL
   listeners.add(listener);
 }
 
-export function stopListening(signal: AbortSignal | undefined, listener: AbortListener): void {
-  if (signal === undefined) return;
+export function stopListening(signal: OptionalSignal, listener: AbortListener): void {
+  if (!signal) return;
   const listeners = listenersOf.get(signal);
   listeners?.delete(listener);
   if (listeners?.size !== 0) return;

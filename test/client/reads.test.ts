@@ -137,6 +137,17 @@ describe('reads', () => {
     expect(getEventListeners(signal, 'abort')).toHaveLength(0);
   });
 
+  test('take null for no signal, as fetch does', async () => {
+    const world = new World();
+    world.server('wss://a');
+    const client = world.client();
+    const options = { signal: null } as unknown as { signal: AbortSignal };
+    const waiting = watch(client.await('a', options));
+    await world.settle();
+    expect(waiting.error).toBeUndefined();
+    expect(await client.subscribe('a', options).return()).toMatchObject({ done: true });
+  });
+
   test('listAll reads all pages', async () => {
     const world = new World();
     world.server('wss://a').handle = (request: Request) => {
