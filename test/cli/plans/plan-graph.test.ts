@@ -220,6 +220,21 @@ If a step fails:
     expect(deferred).toContain('Not checked:\n  the keys that step up works out only when it runs\n');
   });
 
+  test.each([
+    ['', 'targets: [web1, web2]', []],
+    ['', 'targets: [db1, db2], wait_for_all: true', []],
+    ['', 'targets: [db1, db2]', ['one', 'two']],
+    ['', 'targets: [web1, web2], require: []', ['one', 'two']],
+    ['', 'targets: [web1, web2], when: one.failed', ['two']],
+    ['catch_errors: true,', 'targets: [web1, web2]', ['two']],
+  ])('names only the steps that a kept turn can hold up: %s %s', async (first, second, heldUp) => {
+    const both = 'command: a, turn: galera, max_failures: 0';
+    const stdout = await verdictOn(
+      `{ name: one, ${both}, ${first} targets: [db1, db2] }, { name: two, ${both}, ${second} }`,
+    );
+    expect(stdout.match(/(?<=step )\w+(?= can wait for a turn)/g) ?? []).toEqual(heldUp);
+  });
+
   test('knows the keys that have a value already', async () => {
     const cluster = new FakeCluster(nodes);
     cluster.resolve('nodes/db1/out/ulr', new Uint8Array(1));

@@ -1,5 +1,5 @@
 /** What the turns of a plan mean beyond the limit of each step. */
-import { limitsOf } from '../engine/rules.ts';
+import { goesOnAlone, limitsOf } from '../engine/rules.ts';
 import type { Plan, Step, StepTurn } from '../plan.ts';
 
 /** Whoever only asks what would change needs no turn. */
@@ -25,15 +25,45 @@ export const sharingTurns = (plan: Plan, waits: (step: Step) => boolean): Readon
  * A node that fails keeps its turn. The names of the steps in which other nodes can then wait for it. That is meant to be so, and a person
  * can end it, so the search does not count it as stuck.
  */
-export const heldUpByKeptTurns = (plan: Plan): readonly string[] =>
-  plan.steps.flatMap((step) => {
+export const heldUpByKeptTurns = (plan: Plan): readonly string[] => {
+  if (plan.steps.every((step) => turnOf(step) === undefined)) return [];
+  const okBefore = stepsOkBefore(plan);
+  /** False if `other` begins only when `step` is over, or if a failure in `other` keeps `step` from beginning. */
+  const canHoldUp = (other: Step, step: Step): boolean =>
+    okBefore.get(other.name)?.has(step.name) !== true &&
+    !other.when.some(({ steps }) => steps.includes(step.name)) &&
+    !(other.after.includes(step.name) && waitsForWhole(other, step)) &&
+    !(okBefore.get(step.name)?.has(other.name) === true && limitsOf(other).failuresToBeOk === 0);
+  return plan.steps.flatMap((step) => {
     const turn = turnOf(step);
     if (turn === undefined) return [];
-    const others = takersOf(plan, step).filter((other) => other !== step);
+    const others = takersOf(plan, step).filter((other) => other !== step && canHoldUp(other, step));
     const own = Math.min(limitsOf(step).failuresToGoOn, step.targets.length - 1);
     const keeping = own + new Set(others.flatMap(({ targets }) => targets)).size;
     return keeping >= turn.atMost && hasOtherNode([step, ...others]) ? [step.name] : [];
   });
+};
+
+/** Whether no node of `step` goes on by itself from `earlier`, which the step needs. */
+const waitsForWhole = (step: Step, earlier: Step): boolean => {
+  const own = new Set(step.targets);
+  return !goesOnAlone(step) || !earlier.targets.some((node) => own.has(node));
+};
+
+/** By the name of each step: the steps that have ended and are ok before any of its own nodes begins. */
+const stepsOkBefore = ({ steps }: Plan): ReadonlyMap<string, ReadonlySet<string>> => {
+  const okBefore = new Map<string, ReadonlySet<string>>();
+  for (const step of steps) {
+    const names = steps
+      .filter(({ name }) => step.require.includes(name))
+      .flatMap((earlier) => [
+        ...(okBefore.get(earlier.name) ?? []),
+        ...(waitsForWhole(step, earlier) ? [earlier.name] : []),
+      ]);
+    okBefore.set(step.name, new Set(names));
+  }
+  return okBefore;
+};
 
 const hasOtherNode = (steps: readonly Step[]): boolean =>
   new Set(steps.flatMap(({ targets }) => targets)).size > 1;
