@@ -486,4 +486,29 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     expect(output).not.toContain('not ordered');
     expect(readdirSync(work('c', 'bucket'))).toHaveLength(1);
   });
+
+  test('an ordered class may have its own filebucket, schedule or stage with a name of site.pp', async () => {
+    const sections = [{ kind: 'class', name: 'shop', parameters: {} }];
+    await admin.resolve('nodes/c/orders/r3/shop', { json: { work: { kind: 'apply', sections } } });
+    await admin.declare('nodes/c/orders/r3/shop/result');
+    const compile = `require "${agents.modules}/futurestore/lib/puppet_x/futurestore/ordered_class"
+      PuppetX::Futurestore::OrderedClass.compile(scope.compiler, "r3/shop/1", nil)`;
+    const { code, output } = await agents.apply(
+      'c',
+      `inline_template('<% ${compile} %>')
+       filebucket { 'main': path => '${work('c', 'bucket')}' }
+       schedule { 'window': period => never }
+       stage { 'first': } -> Stage['main']
+       class early { notify { 'first stage': } }
+       class shop {
+         filebucket { 'main': path => '${work('c', 'own-bucket')}' }
+         schedule { 'window': range => '0:00 - 23:59:59' }
+         stage { 'first': before => Stage['main'] }
+         notify { 'in its own window': schedule => 'window' }
+         class { 'early': stage => 'first' }
+       }`,
+    ).ended;
+    expect(code, output).toBe(2);
+    expect(output).toMatch(/first stage.*in its own window/s);
+  });
 });

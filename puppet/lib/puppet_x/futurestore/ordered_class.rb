@@ -116,10 +116,17 @@ module PuppetX
       attr_writer :futurestore_section
 
       def add_resource(scope, resource)
-        return super if @futurestore_declares
-
-        # A node block is not in the catalog, so it can't contain the resource.
-        super(topscope, resource) if PASSIVE.include?(resource.type)
+        @futurestore_passive ||= {}
+        if @futurestore_declares
+          # A class that is only ever ordered may have its own resource of that name.
+          replaced = @futurestore_passive.delete(resource.ref)
+          @catalog.remove_resource(resources.delete(replaced)) if replaced
+          super
+        elsif PASSIVE.include?(resource.type)
+          @futurestore_passive[resource.ref] = resource
+          # A node block is not in the catalog, so it can't contain the resource.
+          super(topscope, resource)
+        end
       end
 
       def add_relationship(relationship)
