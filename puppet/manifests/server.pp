@@ -25,9 +25,11 @@ class futurestore::server (
         |-END
     }
 
-    # Nor does it start with the data of another cluster.
+    # Nor does it start with the data of another cluster. The name does not count if the settings have an id, as that of a restored cluster.
     $running = $facts.dig('futurestore', 'cluster_id')
-    if $facts.dig('futurestore', 'connected') and $running != $cluster and $running in $facts.get('futurestore.numbers', {}) {
+    $goes_by_name = !('id' in $settings['cluster'])
+    $is_serving = $facts.dig('futurestore', 'connected') and $running in $facts.get('futurestore.numbers', {})
+    if $goes_by_name and $is_serving and $running != $cluster {
       fail(@("END"/L))
         futurestore::cluster has changed to ${futurestore::cluster}, but ${certname} is a server of a cluster that still runs. Write \
         the old name there. To begin anew, first stop all servers and empty their disks

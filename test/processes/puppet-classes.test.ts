@@ -1,5 +1,6 @@
 /** What an administrator changes after the first run: the module's classes and the package's scripts, on a machine that is its own cluster. */
 import { spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { cpSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -99,6 +100,11 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
       `FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock timeout 60 sh -c 'until futurestore list nodes/${name}/relay; do sleep 0.2; done'`,
     );
     expect(await apply(1, data)).toContain(problem);
+  });
+
+  test('the name of the cluster does not count where the settings have its id', async () => {
+    const id = createHash('sha256').update('futurestore futurestore').digest('hex').slice(0, 32);
+    await apply(0, { 'futurestore::cluster': 'other', 'futurestore::server::settings': { cluster: { id } } });
   });
 
   test('it can be taken out although its data has a disk of its own', async () => {
