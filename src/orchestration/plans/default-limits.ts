@@ -11,9 +11,14 @@ export const defaultBeginWithinMs = 10 * minuteMs;
 export const defaultBackWithinMs = 10 * minuteMs;
 
 /** A relay is back within seconds, or never. The check of a step has the same limit as its work. */
-export const defaultTimeoutMs = ({ work, check }: Pick<Step, 'work' | 'check'>): number => {
+export const defaultTimeoutMs = ({
+  work,
+  reboot,
+  check,
+}: Pick<Step, 'work' | 'reboot' | 'check'>): number => {
   // How long a machine may be away stands in the work.
-  if (work.kind === 'reboot') return Math.max(60 * minuteMs, work.backWithinMs);
+  const restart = reboot ?? work;
+  if (restart.kind === 'reboot') return Math.max(60 * minuteMs, restart.backWithinMs);
   if (check !== undefined) return 60 * minuteMs;
   if (endsRelay(work)) return 2 * minuteMs;
   return work.kind === 'update' ? 10 * minuteMs : 60 * minuteMs;

@@ -118,7 +118,7 @@ export const draftOf = (
   { nodes, select, timeoutMs, ...programs }: Surroundings,
 ): Draft | undefined => {
   const timeout = step.field('timeout')?.duration(1);
-  const limitOf = (done: Pick<Step, 'work' | 'check'>): Pick<Step, 'timeoutMs'> => ({
+  const limitOf = (done: Pick<Step, 'work' | 'reboot' | 'check'>): Pick<Step, 'timeoutMs'> => ({
     timeoutMs: Math.min(timeoutMs, timeout ?? defaultTimeoutMs(done)),
   });
   const rest = {
@@ -148,7 +148,11 @@ export const draftOf = (
   if (work === undefined || targets === undefined) return undefined;
   const works = [work, reboot, check?.work].filter((one) => one !== undefined);
   refuseOthers(step, works, targets, nodes);
-  const limit = limitOf({ work, ...(check !== undefined && { check }) });
+  const limit = limitOf({
+    work,
+    ...(reboot !== undefined && { reboot }),
+    ...(check !== undefined && { check }),
+  });
   if (works.some((one) => one.kind === 'reboot' && one.backWithinMs > limit.timeoutMs))
     step
       .field('reboot')

@@ -348,12 +348,12 @@ test.each([
   ['concurrency: # 1', 'step a, concurrency: there is nothing behind it, so it has no effect'],
   ['check: { command: }', 'step a, check, command: there is nothing behind it, so it has no effect'],
   [
-    'reboot: { back_within: 2h }',
+    'reboot: { back_within: 2h }\n    timeout: 1h',
     'step a, reboot, back_within: the step ends after 1h already: give it a longer timeout',
   ],
   ['parameters: { x: }', undefined],
   ['concurrency: $most', undefined],
-  ['reboot: { back_within: 30m }', undefined],
+  ['reboot: { back_within: 2h }', undefined],
 ])('a step is warned of a word that has no effect: %s', (line, message) => {
   const result = compiled({
     release: `parameters: { most: { type: "Optional[Integer]" } }
