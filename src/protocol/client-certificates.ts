@@ -4,6 +4,9 @@ import type { CertificateExtension, CertificateParts } from './certificate-parts
 import { derElementAt, derElementsIn, objectIdentifierIn } from './der.ts';
 import type { DerElement } from './der.ts';
 
+/** Clocks differ: a list or certificate that was signed just now may seem to be from the future. */
+export const skewMs = 5 * 60_000;
+
 const clientAuthentication = '1.3.6.1.5.5.7.3.2';
 const anyUsage = '2.5.29.37.0';
 const keyUsages = '2.5.29.15';

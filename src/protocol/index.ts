@@ -26,7 +26,7 @@ export {
   type CertificateExtension,
   type CertificateParts,
 } from './certificate-parts.ts';
-export { clientCertificateProblem, dnsNamesIn } from './client-certificates.ts';
+export { clientCertificateProblem, dnsNamesIn, skewMs } from './client-certificates.ts';
 export { derElementAt, derElementsIn, derTags, objectIdentifierIn, type DerElement } from './der.ts';
 export * from './durations.ts';
 export * from './errors.ts';

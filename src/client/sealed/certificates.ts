@@ -8,6 +8,7 @@ import {
   dnsNamesIn,
   extensionText,
   FuturestoreError,
+  skewMs,
 } from '../../protocol/index.ts';
 import { algorithmFor } from './envelopes.ts';
 import { Revoked } from './revoked.ts';
@@ -117,9 +118,6 @@ const isRevokedAuthority = (
     )
   );
 };
-
-/** Clocks differ, so a certificate that was issued just now may seem to be from the future. Servers allow as much. */
-const skewMs = 5 * 60_000;
 
 /** False, too, if a date cannot be read. */
 const isValidAt = ({ validFrom, validTo }: X509Certificate, nowMs: number): boolean =>

@@ -4,7 +4,7 @@
  */
 import { limits } from '../../protocol/index.ts';
 import { advice, shown } from './language/problems.ts';
-import { anything, parseType, type ParameterType } from './language/types.ts';
+import { anything, jsonOfText, parseType, type ParameterType } from './language/types.ts';
 import { taskInputs, type TaskInput, type TaskProgram, type TaskWork } from './order.ts';
 import type { ParameterValue } from './parameter-values.ts';
 import {
@@ -13,7 +13,6 @@ import {
   listOf,
   oneOf,
   readJson,
-  readParameter,
   recordOf,
   textOf,
   yesOrNoOf,
@@ -62,15 +61,10 @@ interface Implementation extends Pick<Written, 'files' | 'input_method' | 'remot
 
 const neverText = /^(?:(?:Optional|Sensitive)\[\s*)*(?:Array|Float|Hash|Integer|Numeric|Struct|Tuple)\b(?!:)/;
 
-const jsonOrText = (text: string): ParameterValue => {
-  const read = readParameter(text, 'it');
-  return read.ok ? read.value : text;
-};
-
 /** A type that only Puppet can check, such as that of a module, takes any value. Its beginning can still tell how to read a text. */
 const uncheckedType = (typeName: string): ParameterType => ({
   ...anything,
-  ...(neverText.test(typeName) && { ofText: jsonOrText }),
+  ...(neverText.test(typeName) && { ofText: jsonOfText }),
   ...(typeName.startsWith('Optional[') && { isOptional: true }),
 });
 

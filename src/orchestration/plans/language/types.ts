@@ -140,7 +140,7 @@ class TypeReader {
 
 type Argument = number | { readonly quoted: string } | Expression | ParameterType;
 
-const jsonOfText = (text: string): ParameterValue => {
+export const jsonOfText = (text: string): ParameterValue => {
   const read = readParameter(text, 'it');
   return read.ok ? read.value : text;
 };

@@ -4,7 +4,7 @@
  * these change, only the second step is repeated.
  */
 import type { X509Certificate } from 'node:crypto';
-import { closeCodes, FuturestoreError } from '../../../protocol/index.ts';
+import { closeCodes, FuturestoreError, skewMs } from '../../../protocol/index.ts';
 import { parseVariableSource } from '../../../protocol/scopes/index.ts';
 import type { Credential, Principal, RealmDocument } from '../../../protocol/scopes/index.ts';
 import { chainOf, hasIssued, parseAuthorities, refuseSharedKeys } from './authorities.ts';
@@ -13,7 +13,7 @@ import { readCertificate } from './certificates.ts';
 import type { CertificateFacts } from './certificates.ts';
 import { revocationListReader } from './revocation-list-reader.ts';
 import type { ReadRevocationLists } from './revocation-list-reader.ts';
-import { RevocationLists, skewMs } from './revocation-lists.ts';
+import { RevocationLists } from './revocation-lists.ts';
 import { tokenIssuer, TokenRealm } from './tokens.ts';
 import type { ProvenToken } from './tokens.ts';
 import type { FileReader } from '../watched-files.ts';

@@ -2,9 +2,8 @@
 import 'reflect-metadata';
 import { webcrypto } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
-import { readPemText } from '../../../protocol/index.ts';
+import { readPemText, skewMs } from '../../../protocol/index.ts';
 import { serialOf } from './certificates.ts';
-import { skewMs } from './revocation-lists.ts';
 import type { RevocationList } from './revocation-lists.ts';
 
 const listPattern = /-----BEGIN[^]*?-----END X509 CRL-----/g;

@@ -16,9 +16,6 @@ interface ListProblem {
   readonly text: string;
 }
 
-/** Clocks differ: a list or certificate that was signed just now may seem to be from the future. */
-export const skewMs = 5 * 60_000;
-
 export class RevocationLists {
   /** By the fingerprint of the authority. */
   readonly #lists: ReadonlyMap<string, RevocationList>;
