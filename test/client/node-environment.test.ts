@@ -120,6 +120,17 @@ function client(endpoint: string, options: Partial<ConnectOptions> = {}): Client
   return made;
 }
 
+/** A directory with profile.yaml and the agent's files. */
+function profileFor(endpoint: string): { directory: string; write: (name: string, text: string) => void } {
+  const directory = mkdtempSync(join(tmpdir(), 'futurestore-client-'));
+  const write = (name: string, text: string): void => writeFileSync(join(directory, name), text);
+  write('profile.yaml', `{ endpoints: ['${endpoint}'], ca: ca.pem, cert: cert.pem, key: key.pem }`);
+  write('ca.pem', serversCa.cert);
+  write('cert.pem', agent.cert);
+  write('key.pem', agent.key);
+  return { directory, write };
+}
+
 describe('over real TLS', () => {
   test('a client connects, sends a request and closes, with a mask of zeros', async () => {
     const { endpoint, mask } = await listen();
@@ -133,12 +144,7 @@ describe('over real TLS', () => {
 
   test('a client with a profile uses a renewed certificate from the next connection on', async () => {
     const server = await listen();
-    const directory = mkdtempSync(join(tmpdir(), 'futurestore-client-'));
-    const write = (name: string, text: string): void => writeFileSync(join(directory, name), text);
-    write('profile.yaml', `{ endpoints: ['${server.endpoint}'], ca: ca.pem, cert: cert.pem, key: key.pem }`);
-    write('ca.pem', serversCa.cert);
-    write('cert.pem', agent.cert);
-    write('key.pem', agent.key);
+    const { directory, write } = profileFor(server.endpoint);
     const made = connectWithProfile(join(directory, 'profile.yaml'));
     clients.push(made);
     await made.get('a');
@@ -158,12 +164,7 @@ describe('over real TLS', () => {
 
   test('a profile with a relative path is still found after the program has changed its directory', async () => {
     const server = await listen();
-    const directory = mkdtempSync(join(tmpdir(), 'futurestore-client-'));
-    const write = (name: string, text: string): void => writeFileSync(join(directory, name), text);
-    write('profile.yaml', `{ endpoints: ['${server.endpoint}'], ca: ca.pem, cert: cert.pem, key: key.pem }`);
-    write('ca.pem', serversCa.cert);
-    write('cert.pem', agent.cert);
-    write('key.pem', agent.key);
+    const { directory, write } = profileFor(server.endpoint);
     write('token', 'a.b.c');
     const renewed = await issue(agentsCa, { cn: 'renewed', client: true });
     const before = process.cwd();

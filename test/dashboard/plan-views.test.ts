@@ -1,9 +1,8 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { offersFor } from '../../src/dashboard/server/actions/offers.ts';
 import { noRights, type Rights } from '../../src/dashboard/server/actions/rights.ts';
 import { nodeView } from '../../src/dashboard/server/views/nodes.ts';
 import { nowView } from '../../src/dashboard/server/views/now.ts';
-import { Painter } from '../../src/dashboard/server/views/painter.ts';
+import type { Painter } from '../../src/dashboard/server/views/painter.ts';
 import { planRunsView, planRunView } from '../../src/dashboard/server/views/plans.ts';
 import {
   orchestratorName,
@@ -19,20 +18,15 @@ import {
 } from '../../src/orchestration/plans/index.ts';
 import type { Future } from '../../src/client/index.ts';
 import type { KnownSchedule } from '../../src/orchestration/schedules/index.ts';
-import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
+import { allRights, FakeFacts, future, nowMs, painterOf } from './support/fake-facts.ts';
 
 const window = { from: 0, count: 50 };
-const allRights: Rights = { ...noRights, may: () => true };
 
 let facts: FakeFacts;
 let painter: Painter;
-const paintedFor = (rights: Rights): Painter => {
-  const offers = offersFor(rights, undefined);
-  return new Painter(facts, () => offers);
-};
 beforeEach(() => {
   facts = new FakeFacts();
-  painter = paintedFor(noRights);
+  painter = painterOf(facts);
 });
 
 describe('a run of a plan', () => {
@@ -43,7 +37,7 @@ describe('a run of a plan', () => {
   const resolved = (key: string, value: Uint8Array) => future(key, 'ann', { state: 'resolved', value });
 
   beforeEach(() => {
-    painter = paintedFor(allRights);
+    painter = painterOf(facts, allRights);
     facts.addPlanPart(resolved(planRunKey('release', run), writePlanRun({ plan, noop: false, skip: [] })));
     for (const node of ['web1', 'web2'])
       facts.addPlanPart(resolved(`nodes/${node}/orders/${run}/release.1`, writeOrder(order)));
@@ -198,7 +192,7 @@ describe('a run of a plan', () => {
 
   test('that has failed speaks for its nodes when its orders are deleted, too', () => {
     facts = new FakeFacts();
-    painter = paintedFor(allRights);
+    painter = painterOf(facts, allRights);
     ends(run);
     facts.addRun('web2', 'r1', { outcome: 'failed', cause: 'no space' }, nowMs - 60_000);
     expect(incidents()).toMatchObject([{ what: 'release failed' }]);
@@ -214,7 +208,7 @@ describe('a run of a plan', () => {
     expect(others).toEqual([]);
     expect(incident).toMatchObject({ what: 'release failed', effect: 'web2: no space' });
     expect(incident?.actions.map(({ request }) => request.name)).toEqual(['resume']);
-    expect(nowView(paintedFor(noRights), window).incidents.rows[0]?.actions).toEqual([]);
+    expect(nowView(painterOf(facts), window).incidents.rows[0]?.actions).toEqual([]);
     facts.addRun('web2', 'r1');
     expect(nodeView(painter, { node: 'web2' }).actions).toMatchObject([
       { request: { name: 'rerun', node: 'web2', run, step: 'release' }, work: ['run the agent'] },
@@ -225,7 +219,7 @@ describe('a run of a plan', () => {
   test('is not repeated for a failed run of Puppet that it has nothing to do with', () => {
     const offeredAfter = (done: Parameters<typeof planOfWork>[1], failedAtMs: number): readonly string[] => {
       facts = new FakeFacts();
-      painter = paintedFor(allRights);
+      painter = painterOf(facts, allRights);
       const card = { version: '1', takes: ['agent'], variables: {}, start: '1', writtenAtMs: nowMs } as const;
       facts.nodes = { ...facts.nodes, cards: new Map([['web1', card]]) };
       ends(run, planOfWork('release', done, ['web1', 'web2'], {}));
@@ -248,7 +242,7 @@ describe('a run of a plan', () => {
 
   test('tells of the turn that its failed node keeps, and does not blame an older failure of that node', () => {
     facts = new FakeFacts();
-    painter = paintedFor(allRights);
+    painter = painterOf(facts, allRights);
     ends('20261220-0700-aaaaaa', planOfWork('command', work, ['web1', 'web2'], {}));
     const steps = plan.steps.map((step) => ({ ...step, turn: { name: 'etcd', atMost: 1 } }));
     facts.addPlanPart(
@@ -267,7 +261,7 @@ describe('a run of a plan', () => {
   test('whose window has closed too early only has to go on, and one that could not begin needs another plan', () => {
     const end = (of: typeof plan, result: Omit<PlanResult, 'outcome'>): void => {
       facts = new FakeFacts();
-      painter = paintedFor(allRights);
+      painter = painterOf(facts, allRights);
       const key = planRunKey(of.name, run);
       facts.addPlanPart(resolved(key, writePlanRun({ plan: of, noop: false, skip: [] })));
       const value = writePlanResult({ outcome: 'timed_out', ...result });
@@ -307,7 +301,7 @@ describe('a run of a plan', () => {
 
   test('of one node is not forgotten because a colleague has run something on another one', () => {
     facts = new FakeFacts();
-    painter = paintedFor(allRights);
+    painter = painterOf(facts, allRights);
     const at = (id: string, startedAtMs: number, nodes: readonly string[], isOk: boolean): void => {
       const own = planOfWork('run', work, nodes, {});
       const key = planRunKey('run', id);
@@ -357,7 +351,7 @@ describe('a run of a plan', () => {
       },
     ]);
     const next = (rights: Rights): string | undefined =>
-      nowView(paintedFor(rights), window).incidents.rows[0]?.next;
+      nowView(painterOf(facts, rights), window).incidents.rows[0]?.next;
     expect(next(allRights)).toContain('Approve it');
     expect(next(noRights)).not.toContain('Approve it');
     facts.addPlanPart(resolved(`${key}/approvals/ask`, Buffer.from('approved')));

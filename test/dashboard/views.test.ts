@@ -1,28 +1,22 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { changesBetween } from '../../src/dashboard/models/index.ts';
-import { offersFor } from '../../src/dashboard/server/actions/offers.ts';
 import { noRights, type Rights } from '../../src/dashboard/server/actions/rights.ts';
 import { clusterView } from '../../src/dashboard/server/views/cluster.ts';
 import { futureView } from '../../src/dashboard/server/views/future.ts';
 import { nodesView, nodeView } from '../../src/dashboard/server/views/nodes.ts';
 import { nowView } from '../../src/dashboard/server/views/now.ts';
-import { Painter } from '../../src/dashboard/server/views/painter.ts';
+import type { Painter } from '../../src/dashboard/server/views/painter.ts';
 import { waitsView, waitView } from '../../src/dashboard/server/views/waits.ts';
 import { nodeRun } from '../../src/orchestration/waits/index.ts';
-import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
+import { allRights, FakeFacts, future, nowMs, painterOf } from './support/fake-facts.ts';
 
 const window = { from: 0, count: 50 };
-const allRights: Rights = { ...noRights, may: () => true };
 
 let facts: FakeFacts;
 let painter: Painter;
-const paintedFor = (rights: Rights): Painter => {
-  const offers = offersFor(rights, undefined);
-  return new Painter(facts, () => offers);
-};
 beforeEach(() => {
   facts = new FakeFacts();
-  painter = paintedFor(noRights);
+  painter = painterOf(facts);
 });
 
 const member = (id: number, role: string, more: object = {}) => ({
@@ -307,7 +301,9 @@ test('a key is not repeated below its heading, and what a wait needs for itself 
 test('what the viewer may not do is not offered', () => {
   facts.status = cluster(member(1, 'leader'), member(2, 'follower', { draining: true }));
   const offered = (rights: Rights) =>
-    clusterView(paintedFor(rights)).servers.flatMap(({ actions }) => actions.map(({ command }) => command));
+    clusterView(painterOf(facts, rights)).servers.flatMap(({ actions }) =>
+      actions.map(({ command }) => command),
+    );
   expect(offered(noRights)).toEqual([]);
   expect(offered({ ...noRights, may: (verb) => verb === 'cluster.drain' })).toEqual([
     'futurestore drain 1',
@@ -317,7 +313,7 @@ test('what the viewer may not do is not offered', () => {
 
 test('the access that can be revoked on the page of a node is its own, whoever has written its runs', () => {
   const offered = () =>
-    nodeView(paintedFor(allRights), { node: 'web1' }).actions.map(({ request }) => request);
+    nodeView(painterOf(facts, allRights), { node: 'web1' }).actions.map(({ request }) => request);
   const told = future('nodes/web1/runs/r0', 'admin', { state: 'rejected' });
   facts.runs.set('web1', new Map([['r0', { future: told, run: nodeRun(told, undefined) }]]));
   expect(offered()).toEqual([]);

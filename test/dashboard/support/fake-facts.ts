@@ -4,6 +4,9 @@ import { nodeRun, TurnLines, type StoredRecord } from '../../../src/orchestratio
 import { type Wait } from '../../../src/protocol/waiting/index.ts';
 import { RunRecords, runPartOf } from '../../../src/orchestration/plans/index.ts';
 import type { Facts, PlanRunFact, RecordFact, RunFact } from '../../../src/dashboard/server/facts/facts.ts';
+import { offersFor } from '../../../src/dashboard/server/actions/offers.ts';
+import { noRights, type Rights } from '../../../src/dashboard/server/actions/rights.ts';
+import { Painter } from '../../../src/dashboard/server/views/painter.ts';
 
 export const nowMs = 1_800_000_000_000;
 
@@ -120,3 +123,10 @@ export class FakeFacts implements Facts {
     this.plans = { ...this.plans };
   }
 }
+
+export const allRights: Rights = { ...noRights, may: () => true };
+
+export const painterOf = (facts: FakeFacts, rights: Rights = noRights): Painter => {
+  const offers = offersFor(rights, undefined);
+  return new Painter(facts, () => offers);
+};
