@@ -12,7 +12,7 @@ import { CircularWaitError } from './errors.ts';
 import type { RequestOptions } from './requests.ts';
 
 export interface BlockingOptions extends Place {
-  /** The keys that are settled only after the await. Default: those that this client has declared and not settled. */
+  /** The keys that are settled only after the await. Default: the newest 4,096 that this client has declared and not settled. */
   readonly owes?: readonly string[];
 }
 

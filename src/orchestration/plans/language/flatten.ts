@@ -96,7 +96,7 @@ export const flatten = (plan: Group): readonly Step[] => {
   return [...steps.values()];
 };
 
-/** A sub-plan has failed if a step has whose errors it does not catch itself. That others catch the sub-plan's errors changes nothing. */
+/** A sub-plan fails with any step whose errors are not caught inside it. `catch_errors` on the sub-plan or around it does not change that. */
 const conditionOn = (
   placed: readonly Placed[],
   is: Condition['is'],
