@@ -51,11 +51,11 @@ const part = async (order: string, from: number): Promise<OutputPart & { readonl
 describe('a command', () => {
   test('is a line for the shell, and its output goes with the outcome', async () => {
     await relay();
-    const work = command('echo out; echo err >/dev/stderr; echo "$((1 + 1))" | cat');
+    const work = command('echo out; echo "$((1 + 1))" | cat');
     expect(await node.result(await node.give(work))).toEqual({
       outcome: 'changed',
       runs: [],
-      output: { text: 'out\nerr\n2\n', bytes: 10 },
+      output: { text: 'out\n2\n', bytes: 6 },
       exitCode: 0,
     });
     expect(await node.result(await node.give(command('echo no; exit 3')))).toEqual({
@@ -65,6 +65,16 @@ describe('a command', () => {
       output: { text: 'no\n', bytes: 3 },
       exitCode: 3,
     });
+  });
+
+  test('keeps stdout apart from stderr, however much is printed there', async () => {
+    await relay();
+    const short = await node.result(await node.give(command('echo out; echo err >/dev/stderr')));
+    expect(short.output).toMatchObject({ stdout: 'out\n', stderr: 'err\n', bytes: 8 });
+    expect(short.output?.text.split('\n').toSorted()).toEqual(['', 'err', 'out']);
+    const long = await node.result(await node.give(command('echo primary; yes é | head -c 30001 >&2')));
+    expect(long.output).toMatchObject({ stdout: 'primary\n', bytes: 30_009 });
+    expect(long.output?.stderr).toMatch(/^(é\n){1365}.$/);
   });
 
   test('runs though the PATH of the relay has no programs of the system', async () => {

@@ -1,5 +1,5 @@
 /** How a run stands or has ended, as text and as JSON, and the exit code that says it. */
-import { isProgram, isSigned } from '../../orchestration/plans/index.ts';
+import { isProgram, isSigned, streamsOf } from '../../orchestration/plans/index.ts';
 import type { PlanResult, PlanView, RunFacts } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../environment.ts';
 import { exitCodes, type ExitCode } from '../exit-codes.ts';
@@ -41,7 +41,11 @@ export const runAsJson = (followed: FollowedRun): object | undefined => {
     cause: result?.cause,
     steps: view.steps.map(({ targets, ...step }) => ({
       ...step,
-      targets: targets.map(({ sinceMs, ...target }) => ({ ...target, since: instant(sinceMs) })),
+      targets: targets.map(({ sinceMs, ...target }) => ({
+        ...target,
+        ...(target.output !== undefined && { output: { ...target.output, ...streamsOf(target.output) } }),
+        since: instant(sinceMs),
+      })),
     })),
   };
 };

@@ -230,11 +230,20 @@ export interface OutputPart {
 }
 
 export interface OrderOutput {
-  /** The end of it. The node keeps more for some days. */
+  /** The end of both streams together, for people. The node keeps more for some days. */
   readonly text: string;
   /** How much it was as a whole. */
   readonly bytes: number;
+  /** The end of each stream. Both are absent if nothing was printed on stderr, or if the relay is older. Read them with `streamsOf`. */
+  readonly stdout?: string;
+  readonly stderr?: string;
 }
+
+export const streamsOf = ({
+  text,
+  stdout = text,
+  stderr = '',
+}: OrderOutput): { readonly stdout: string; readonly stderr: string } => ({ stdout, stderr });
 
 /**
  * The result of an order that was taken back before its node had begun. The node gets another order later, and this one does not count as a

@@ -27,6 +27,7 @@ import { endTree, processId } from './processes.ts';
 import { anotherRun, disabled, puppetOutcome } from './puppet-outcome.ts';
 import type { Ending } from './puppet-outcome.ts';
 import { versionOf } from './puppet-settings.ts';
+import { StreamTail } from './stream-tail.ts';
 import { notNeeded, readFileIfThere, taskFiles, withShortCause } from './task.ts';
 import type { Command, Task } from './task.ts';
 import { TaskOutput } from './task-output.ts';
@@ -151,11 +152,19 @@ const run = async (
 ): Promise<Ending & Told> => {
   const reportBefore = puppet && versionOf(puppet.report);
   const start = output.size;
-  const write = (bytes: Uint8Array): void => output.write(bytes);
-  const object = tells === 'task' ? new TaskOutput(write) : undefined;
-  const errors = new Pipe(join(directory, 'errors'), write);
-  const said =
-    object === undefined ? errors : new Pipe(join(directory, 'said'), (bytes) => object.take(bytes));
+  const stdout = new StreamTail(toldBytesMax);
+  const stderr = new StreamTail(toldBytesMax);
+  const writeTo =
+    (tail: StreamTail) =>
+    (bytes: Uint8Array): void => {
+      output.write(bytes);
+      tail.write(bytes);
+    };
+  const object = tells === 'task' ? new TaskOutput(writeTo(stdout)) : undefined;
+  const errors = new Pipe(join(directory, 'errors'), writeTo(stderr));
+  const takeStdout = object === undefined ? writeTo(stdout) : (bytes: Uint8Array) => object.take(bytes);
+  // Nothing is decided by Puppet's output, and one pipe keeps its lines in their exact order.
+  const said = tells === undefined ? errors : new Pipe(join(directory, 'said'), takeStdout);
   const pipes = new Set([errors, said]);
   const read = input === undefined ? undefined : openSync(join(directory, input), 'r');
   let exitCode: number | null;
@@ -184,6 +193,7 @@ const run = async (
           output: {
             text: endOfOutput(join(directory, outputName), output.size, toldBytesMax),
             bytes: output.size,
+            ...(stderr.size > 0 && { stdout: stdout.text, stderr: stderr.text }),
           },
           ...(exitCode !== null && { exitCode }),
           ...(data !== undefined && { data }),

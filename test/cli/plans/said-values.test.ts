@@ -33,7 +33,10 @@ const worker = (node: string, { work }: Order): OrderResult => {
       runs: [],
       data: { version: versions[node] ?? '', at: { url: `of-${node}` } },
     };
-  const output = { text: 'standby\n', bytes: 8 };
+  const output =
+    node === 'db1'
+      ? { text: 'no locale\nstandby\n', bytes: 18, stdout: 'standby\n', stderr: 'no locale\n' }
+      : { text: 'standby\n', bytes: 8 };
   return { outcome: 'changed', runs: [], ...(work.kind === 'command' && { output }) };
 };
 
@@ -64,7 +67,7 @@ test('only the nodes that have something to do get an order, each with its own v
   expect(stdout).toContain('update: web2 unchanged: nothing to do: status.data.version is 2.4\n');
 });
 
-test('what one node says can decide for all, and its output as well', async () => {
+test('what one node says can decide for all, by its stdout alone', async () => {
   const cluster = new FakeCluster({ db1: card, web1: card, web2: card }, worker);
   const plan = `
   - { name: role, command: pg_role, targets: db1 }

@@ -1,6 +1,7 @@
 /** What nodes have said in earlier steps: it decides who takes part, and becomes parameters. */
 import { jsonText } from '../parameter-values.ts';
 import type { ParameterValue } from '../parameter-values.ts';
+import { streamsOf } from '../order.ts';
 import type { OrderResult, Work } from '../order.ts';
 import type { Comparison, Step, ValuePath } from '../plan.ts';
 import type { TargetState, TargetStates } from './target-state.ts';
@@ -28,7 +29,7 @@ const valueAt = (
   node: string,
 ): ParameterValue | undefined => {
   const result = resultOf(earlier, step, node);
-  if (path.length === 0) return result?.output?.text.trim();
+  if (path.length === 0) return result?.output && streamsOf(result.output).stdout.trim();
   let value: ParameterValue | undefined = result?.data;
   for (const name of path) value = isMap(value) && Object.hasOwn(value, name) ? value[name] : undefined;
   return value;

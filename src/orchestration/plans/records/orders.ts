@@ -265,7 +265,12 @@ const packageFactsOf = onlyKnownFields((fields): PackageFacts => ({
 
 const outputOf: ReadField<OrderOutput> = (place, json) => {
   const fields = new Fields(place, json);
-  return { text: fields.get('text', textOf), bytes: fields.get('bytes', integerFrom(0)) };
+  return {
+    text: fields.get('text', textOf),
+    bytes: fields.get('bytes', integerFrom(0)),
+    ...fields.given('stdout', textOf),
+    ...fields.given('stderr', textOf),
+  };
 };
 
 function outputPartIn(place: string, json: Json): OutputPart {
