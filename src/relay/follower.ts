@@ -11,6 +11,8 @@ import { FuturestoreError, limits } from '../protocol/index.ts';
 import { Bell } from './bell.ts';
 import type { Cache } from './cache.ts';
 import type { RelayLogger, Uplink } from './uplink.ts';
+import { systemTimers } from './timers.ts';
+import type { Timers } from './timers.ts';
 
 /** The wait after a failure, and before a refused key is tried again. */
 const retryMs = 5_000;
@@ -46,6 +48,7 @@ export class Follower {
   readonly #uplink: Uplink;
   readonly #cache: Cache;
   readonly #logger: RelayLogger;
+  readonly #timers: Timers;
   readonly #keysMax: number;
   readonly #groupsMax: number;
   readonly #byKey = new Map<string, Group>();
@@ -58,7 +61,9 @@ export class Follower {
     cache: Cache,
     logger: RelayLogger,
     bounds: { readonly followedKeysMax: number; readonly followedGroupsMax: number },
+    timers: Timers = systemTimers,
   ) {
+    this.#timers = timers;
     this.#uplink = uplink;
     this.#cache = cache;
     this.#logger = logger;
@@ -137,7 +142,7 @@ export class Follower {
   }
 
   #lookAgain(group: Group): void {
-    const nowMs = performance.now();
+    const nowMs = this.#timers.monotonicMs();
     if (group.refused === undefined) {
       const [key] = group.keys;
       const isOld = group.isOver || nowMs - group.awaitedAtMs >= askAgainMs;
@@ -241,7 +246,7 @@ export class Follower {
     const attempt = new AbortController();
     group.awaited?.abort();
     group.awaited = attempt;
-    group.awaitedAtMs = performance.now();
+    group.awaitedAtMs = this.#timers.monotonicMs();
     group.looked = false;
     group.isOver = false;
     group.rejected = undefined;
@@ -262,7 +267,7 @@ export class Follower {
 
   #failed(group: Group, key: string, error: unknown): void {
     const isRefused = error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED';
-    if (isRefused) group.refused = { why: error, atMs: performance.now() };
+    if (isRefused) group.refused = { why: error, atMs: this.#timers.monotonicMs() };
     else if (error instanceof FutureRejectedError) group.rejected = error;
     else {
       group.isOver = error instanceof TimedOutError;
@@ -299,7 +304,7 @@ export class Follower {
 
   #pause(): Promise<void> {
     return new Promise((resolve) => {
-      setTimeout(resolve, retryMs).unref();
+      this.#timers.after(retryMs, resolve);
     });
   }
 }

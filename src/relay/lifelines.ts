@@ -2,7 +2,6 @@
  * Programs that hold a connection to the relay open for as long as they live. If one dies, nobody waits in vain for what it has
  * promised: its pending futures are rejected, and the cluster forgets what it waits for.
  */
-import { randomBytes } from 'node:crypto';
 import type { Client } from '../client/index.ts';
 import { declareOperation, deleteOperation, rejectOperation, resolveOperation } from '../client/index.ts';
 import {
@@ -14,6 +13,7 @@ import {
 import type { WaitingRecord } from '../protocol/waiting/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Operation, Preconditions } from '../protocol/index.ts';
+import type { Host } from './host.ts';
 import type { ProcessId } from './orders/processes.ts';
 import type { Promises } from './promises.ts';
 import type { Outcome, WriteQueue } from './write-queue.ts';
@@ -73,9 +73,11 @@ const nameOf = (principal: string): string => principal.slice(principal.indexOf(
 export class Lifelines {
   readonly #write: QueueWrites;
   readonly #promises: Promises;
+  readonly #host: Host;
   readonly #held = new Map<string, Lifeline>();
 
-  constructor(write: QueueWrites, promises: Promises) {
+  constructor(write: QueueWrites, promises: Promises, host: Host) {
+    this.#host = host;
     this.#write = write;
     this.#promises = promises;
   }
@@ -133,7 +135,7 @@ export class Lifelines {
 
   /** Returns the name by which the program's requests refer to it. */
   open(): string {
-    const id = randomBytes(8).toString('hex');
+    const id = this.#host.randomId();
     this.#held.set(id, { keys: new Map(), records: new Set() });
     this.#promises.begin(id);
     return id;

@@ -2,8 +2,8 @@
  * Which programs have promised which values, on disk. A relay that was killed can't see who has died meanwhile, and nobody would ever settle
  * what these had promised. So the next process looks whether they are still there, and goes on watching those that are.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
-import { isAlive, type ProcessId } from './orders/processes.ts';
+import type { Host } from './host.ts';
+import type { ProcessId } from './orders/processes.ts';
 import type { StateDirectory } from './state-directory.ts';
 
 const programPrefix = 'lifeline/';
@@ -35,10 +35,12 @@ const lookMs = 1_000;
 export class Promises {
   readonly #state: StateDirectory;
   readonly #bootId: string;
+  readonly #host: Host;
   /** By the name of the lifeline. Their connections have ended with the earlier process. */
   readonly #earlier = new Map<string, Earlier>();
 
-  constructor(state: StateDirectory, bootId: string) {
+  constructor(state: StateDirectory, bootId: string, host: Host) {
+    this.#host = host;
     this.#state = state;
     this.#bootId = bootId;
   }
@@ -119,13 +121,13 @@ export class Promises {
         const isTold = fate === 'unknown' || (await succeeds(lost(keys)));
         if (isTold && earlier.offered === 0 && !signal.aborted) this.end(id, keys);
       }
-      await sleep(lookMs, undefined, { signal }).catch(() => undefined);
+      await this.#host.sleep(lookMs, signal).catch(() => undefined);
     }
   }
 
   #fateOf({ bootId, holder }: Program): 'alive' | 'dead' | 'unknown' {
     if (bootId !== this.#bootId) return 'dead';
     if (holder === undefined) return 'unknown';
-    return isAlive(holder) ? 'alive' : 'dead';
+    return this.#host.isAlive(holder) ? 'alive' : 'dead';
   }
 }

@@ -4,7 +4,8 @@
  *
  * The cluster is asked only when a local program wants something, so an idle machine costs it nothing.
  */
-import { after } from './timeouts.ts';
+import { systemTimers } from './timers.ts';
+import type { Timers } from './timers.ts';
 
 /** After an answer, the cluster counts as reachable for so long. */
 const freshMs = 2_000;
@@ -14,12 +15,14 @@ export const silenceMs = 3_000;
 export class Pulse {
   readonly #ask: () => Promise<unknown>;
   readonly #changed: () => void;
+  readonly #timers: Timers;
   #answeredAtMs = -Infinity;
   #check: Promise<void> | undefined;
   #silent = false;
 
   /** `ask` must not give up before it has an answer; `changed` is called whenever `silent` has changed. */
-  constructor(ask: () => Promise<unknown>, changed: () => void) {
+  constructor(ask: () => Promise<unknown>, changed: () => void, timers: Timers = systemTimers) {
+    this.#timers = timers;
     this.#ask = ask;
     this.#changed = changed;
   }
@@ -31,21 +34,21 @@ export class Pulse {
 
   /** Done when the cluster has answered, or is known to be silent. */
   check(): Promise<void> {
-    if (this.#silent || performance.now() - this.#answeredAtMs < freshMs) return Promise.resolve();
+    if (this.#silent || this.#timers.monotonicMs() - this.#answeredAtMs < freshMs) return Promise.resolve();
     this.#check ??= this.#askOnce();
     return this.#check;
   }
 
   #askOnce(): Promise<void> {
     return new Promise((resolve) => {
-      const stopTimer = after(silenceMs, () => {
+      const stopTimer = this.#timers.after(silenceMs, () => {
         this.#set(true);
         resolve();
       });
       const end = (answered: boolean): void => {
         stopTimer();
         this.#check = undefined;
-        if (answered) this.#answeredAtMs = performance.now();
+        if (answered) this.#answeredAtMs = this.#timers.monotonicMs();
         this.#set(false);
         resolve();
       };

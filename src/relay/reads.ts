@@ -10,8 +10,8 @@ import { Bell, until } from './bell.ts';
 import type { Cache } from './cache.ts';
 import { askAgainMs } from './follower.ts';
 import type { Follower } from './follower.ts';
-import { after } from './timeouts.ts';
 import type { Uplink } from './uplink.ts';
+import type { Timers } from './timers.ts';
 
 export interface Got {
   readonly future: Future | undefined;
@@ -73,8 +73,10 @@ export class Reads {
   readonly #uplink: Uplink;
   readonly #cache: Cache;
   readonly #follower: Follower;
+  readonly #timers: Timers;
 
-  constructor(uplink: Uplink, cache: Cache, follower: Follower) {
+  constructor(uplink: Uplink, cache: Cache, follower: Follower, timers: Timers) {
+    this.#timers = timers;
     this.#uplink = uplink;
     this.#cache = cache;
     this.#follower = follower;
@@ -143,21 +145,21 @@ export class Reads {
     const over = new Bell();
     const late = new AbortController();
     const timers = [
-      after(timeoutMs ?? Infinity, () => {
+      this.#timers.after(timeoutMs ?? Infinity, () => {
         isOver = true;
         over.ring();
       }),
-      after(Math.max(timeoutMs ?? Infinity, firstLookMs), () => late.abort()),
+      this.#timers.after(Math.max(timeoutMs ?? Infinity, firstLookMs), () => late.abort()),
     ];
     const bells = [this.#cache.changed, this.#follower.changed, this.#uplink.changed, over];
-    const again = setInterval(() => this.#follower.follow(alternatives.flat()), askAgainMs);
+    const stopAsking = this.#timers.every(askAgainMs, () => this.#follower.follow(alternatives.flat()));
     try {
       return await until(bells, look, AbortSignal.any([waiting.signal, late.signal]));
     } catch (error) {
       if (waiting.signal.aborted) throw error;
       return { available: [], rejected: [] };
     } finally {
-      clearInterval(again);
+      stopAsking();
       for (const cancel of timers) cancel();
     }
   }

@@ -5,9 +5,10 @@ import { Cache } from './cache.ts';
 import { ClusterClock, linuxClock } from './clock.ts';
 import type { Anchor, MachineClock } from './clock.ts';
 import { Follower } from './follower.ts';
+import { systemHost } from './host.ts';
+import type { Host, Listener } from './host.ts';
 import { Bodies } from './http/incoming.ts';
 import type { Interface } from './http/routes.ts';
-import { LocalServer } from './http/server.ts';
 import type { FormatFuture } from './http/watch.ts';
 import { Lifelines } from './lifelines.ts';
 import type { QueueWrites } from './lifelines.ts';
@@ -53,6 +54,8 @@ export interface RelayOptions {
   readonly onFatal: (error: unknown) => void;
   readonly limits?: Partial<RelayLimits>;
   readonly clock?: MachineClock;
+  /** Default: this machine. */
+  readonly host?: Host;
 }
 
 export interface Relay {
@@ -64,8 +67,11 @@ const stopGraceMs = 1_000;
 
 /** Rejects when the relay cannot start: DATA_IN_USE, DATA_DAMAGED, CONFIGURATION_INVALID. */
 export const startRelay = async (options: RelayOptions): Promise<Relay> => {
-  const state = await StateDirectory.open(options.stateDirectory, options.onFatal);
-  const running: Running = { state, servers: [], stopping: new AbortController() };
+  const { host = systemHost } = options;
+  const state = await StateDirectory.open(options.stateDirectory, options.onFatal, (directory) =>
+    host.openDatabase(directory),
+  );
+  const running: Running = { host, state, servers: [], stopping: new AbortController() };
   try {
     await startParts(running, options);
   } catch (error) {
@@ -79,18 +85,19 @@ export const startRelay = async (options: RelayOptions): Promise<Relay> => {
 
 /** The parts that have been started, in the order of their start. */
 interface Running {
+  readonly host: Host;
   readonly state: StateDirectory;
   uplink?: Uplink;
   follower?: Follower;
   sender?: Sender;
   lifelines?: Lifelines;
   orders?: Orders;
-  readonly servers: LocalServer[];
+  readonly servers: Listener[];
   readonly stopping: AbortController;
 }
 
 const startParts = async (running: Running, options: RelayOptions): Promise<void> => {
-  const { state } = running;
+  const { host, state } = running;
   const { logger } = options;
   const limits: RelayLimits = { ...relayLimits, ...options.limits };
   const anchor = (await readAnchor(state)) as Anchor | undefined;
@@ -107,14 +114,15 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
     clock,
     sessionGraceMs: options.sessionGraceMs,
     logger,
+    timers: host,
     onOtherIdentity: () => cache.clear(),
   });
   running.uplink = uplink;
-  const follower = new Follower(uplink, cache, logger, limits);
+  const follower = new Follower(uplink, cache, logger, limits, host);
   running.follower = follower;
   cache.onPushedOut = (key) => follower.unfollow(key);
   await uplink.start();
-  const sender = new Sender({ queue, state, uplink, logger });
+  const sender = new Sender({ queue, state, uplink, logger, timers: host });
   await sender.start();
   running.sender = sender;
   const write: QueueWrites = async (operations, signal = new AbortController().signal) => {
@@ -130,9 +138,9 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
       if (outcome.state === 'failed') throw outcome.error;
     }
   };
-  const promises = new Promises(state, machine.bootId);
+  const promises = new Promises(state, machine.bootId, host);
   await promises.load();
-  const lifelines = new Lifelines(write, promises);
+  const lifelines = new Lifelines(write, promises, host);
   running.lifelines = lifelines;
   lifelines.forgetOldRecords(uplink.client).catch((error: unknown) => {
     // Without the right to write such records there are none.
@@ -158,8 +166,9 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
     },
   });
   const served: Interface = {
+    host,
     uplink,
-    reads: new Reads(uplink, cache, follower),
+    reads: new Reads(uplink, cache, follower, host),
     follower,
     queue,
     bodies: new Bodies(limits),
@@ -179,6 +188,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   const { version, socket, sessionGraceMs, node } = options;
   const { bootId } = machine;
   running.orders = new Orders({
+    host,
     uplink,
     queue,
     state,
@@ -204,9 +214,7 @@ const listen = async (
     ...(readOnlySocket === undefined ? [] : [{ path: readOnlySocket, readOnly: true }]),
   ];
   for (const one of sockets) {
-    const server = new LocalServer(served, { ...one, ...groups }, limits, logger);
-    await server.listen();
-    running.servers.push(server);
+    running.servers.push(await running.host.listen(served, { ...one, ...groups }, limits, logger));
   }
 };
 

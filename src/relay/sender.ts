@@ -11,7 +11,6 @@
  * - Another process has used the same names: this state directory is an older copy, from a snapshot of the machine or a
  *   second relay. Then each write that is in the queue may have been sent by the other process.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Future, Operation } from '../protocol/index.ts';
 import { until } from './bell.ts';
@@ -19,6 +18,7 @@ import type { StateDirectory } from './state-directory.ts';
 import type { RelayLogger, Uplink } from './uplink.ts';
 import { evidenceOf } from './write-evidence.ts';
 import type { Entry, WriteQueue } from './write-queue.ts';
+import type { Timers } from './timers.ts';
 
 const markName = 'mark';
 const doubtfulName = 'doubtful';
@@ -42,6 +42,7 @@ export class Sender {
   readonly #state: StateDirectory;
   readonly #uplink: Uplink;
   readonly #logger: RelayLogger;
+  readonly #timers: Timers;
   readonly #stopping = new AbortController();
   #mark: Mark | undefined;
   /** This process has made the mark, and has not sent the write yet. */
@@ -55,7 +56,9 @@ export class Sender {
     readonly state: StateDirectory;
     readonly uplink: Uplink;
     readonly logger: RelayLogger;
+    readonly timers: Timers;
   }) {
+    this.#timers = options.timers;
     this.#queue = options.queue;
     this.#state = options.state;
     this.#uplink = options.uplink;
@@ -252,7 +255,7 @@ export class Sender {
   /** Ends early when the relay stops. */
   async #pause(): Promise<void> {
     const { signal } = this.#stopping;
-    await sleep(retryMs, undefined, { signal }).catch(() => undefined);
+    await this.#timers.sleep(retryMs, signal).catch(() => undefined);
   }
 }
 

@@ -6,7 +6,15 @@ import { mkdir } from 'node:fs/promises';
 import { Level } from 'level';
 import { FuturestoreError } from '../protocol/index.ts';
 
-type Database = Level;
+/** Records by name. */
+export interface Database {
+  get(name: string): Promise<string | undefined>;
+  /** Those whose names have this prefix, in the order of names. */
+  entries(prefix: string): AsyncIterable<readonly [name: string, text: string]>;
+  /** All or none. Undefined removes a record. */
+  write(changes: ReadonlyMap<string, string | undefined>, options: { readonly sync: boolean }): Promise<void>;
+  close(): Promise<void>;
+}
 
 /** LevelDB would take 4 MB for new data and 8 MB for what it has read. A relay writes little, and reads mostly at its start. */
 const databaseMemory = { writeBufferSize: 128 * 1024, cacheSize: 128 * 1024 };
@@ -36,6 +44,37 @@ const damagedState = (directory: string, what: string, cause?: unknown): Futures
     { cause },
   );
 
+/** Makes the directory with mode 0700 if it does not exist. DATA_IN_USE, DATA_DAMAGED, CONFIGURATION_INVALID. */
+export const openLevel = async (directory: string): Promise<Database> => {
+  try {
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+  } catch (error) {
+    const why = error instanceof Error ? error.message : String(error);
+    const text = `The relay's directory ${directory} cannot be made (${why}). Name another with --state.`;
+    throw new FuturestoreError('CONFIGURATION_INVALID', text, { cause: error });
+  }
+  const database = new Level(directory, databaseMemory);
+  try {
+    await database.open();
+  } catch (error) {
+    await database.close();
+    throw openError(directory, error);
+  }
+  return {
+    get: (name) => database.get(name),
+    entries: (prefix) => database.iterator({ gte: prefix, lt: `${prefix}\uffff` }),
+    write: async (changes, options) => {
+      const batch = database.batch();
+      for (const [name, text] of changes) {
+        if (text === undefined) batch.del(name);
+        else batch.put(name, text);
+      }
+      await batch.write(options);
+    },
+    close: () => database.close(),
+  };
+};
+
 interface Waiter {
   resolve(): void;
   reject(error: unknown): void;
@@ -57,23 +96,12 @@ export class StateDirectory {
     this.#onFatal = onFatal;
   }
 
-  /** Makes the directory with mode 0700 if it does not exist. DATA_IN_USE, DATA_DAMAGED, CONFIGURATION_INVALID. */
-  static async open(directory: string, onFatal: (error: unknown) => void): Promise<StateDirectory> {
-    try {
-      await mkdir(directory, { recursive: true, mode: 0o700 });
-    } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
-      const text = `The relay's directory ${directory} cannot be made (${why}). Name another with --state.`;
-      throw new FuturestoreError('CONFIGURATION_INVALID', text, { cause: error });
-    }
-    const database = new Level(directory, databaseMemory);
-    try {
-      await database.open();
-    } catch (error) {
-      await database.close();
-      throw openError(directory, error);
-    }
-    return new StateDirectory(directory, database, onFatal);
+  static async open(
+    directory: string,
+    onFatal: (error: unknown) => void,
+    openDatabase: (directory: string) => Promise<Database> = openLevel,
+  ): Promise<StateDirectory> {
+    return new StateDirectory(directory, await openDatabase(directory), onFatal);
   }
 
   /** One record; undefined if there is none. */
@@ -84,7 +112,7 @@ export class StateDirectory {
 
   /** All records whose names have this prefix, in the order of names. The names are given without it. */
   async *readAll(prefix: string): AsyncGenerator<readonly [name: string, value: unknown], void, undefined> {
-    for await (const [name, text] of this.#database.iterator({ gte: prefix, lt: `${prefix}\uffff` })) {
+    for await (const [name, text] of this.#database.entries(prefix)) {
       yield [name.slice(prefix.length), this.#parsed(name, text)];
     }
   }
@@ -146,12 +174,7 @@ export class StateDirectory {
       this.#changes = new Map();
       this.#waiters = [];
       try {
-        const batch = this.#database.batch();
-        for (const [name, text] of changes) {
-          if (text === undefined) batch.del(name);
-          else batch.put(name, text);
-        }
-        await batch.write({ sync: waiters.length > 0 });
+        await this.#database.write(changes, { sync: waiters.length > 0 });
       } catch (error) {
         for (const waiter of waiters) waiter.reject(error);
         this.#onFatal(error);

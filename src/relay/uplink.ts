@@ -11,6 +11,8 @@ import { Bell } from './bell.ts';
 import type { ClusterClock } from './clock.ts';
 import { Pulse, silenceMs } from './pulse.ts';
 import type { StateDirectory } from './state-directory.ts';
+import { systemTimers } from './timers.ts';
+import type { Cancel, Timers } from './timers.ts';
 
 export type UplinkOptions = Required<Pick<ClientOptions, 'onStateChange' | 'session' | 'sessionGraceMs'>>;
 
@@ -61,12 +63,10 @@ export class Uplink {
   readonly #logger: RelayLogger;
   /** Called before anything is learned of another cluster, or as another principal. */
   readonly #onOtherIdentity: () => void;
-  readonly #clockTimer: NodeJS.Timeout;
-  readonly #pulse = new Pulse(
-    async () => this.client.clock(),
-    () => this.#pulseChanged(),
-  );
-  #renewTimer: NodeJS.Timeout | undefined;
+  readonly #timers: Timers;
+  readonly #stopAskingClock: Cancel;
+  readonly #pulse: Pulse;
+  #cancelRenewal: Cancel | undefined;
   #renewals = 0;
   /** How often this relay has come back after another process took its place. */
   #returns = 0;
@@ -91,6 +91,7 @@ export class Uplink {
     readonly sessionGraceMs: number;
     readonly logger: RelayLogger;
     readonly onOtherIdentity: () => void;
+    readonly timers?: Timers;
   }) {
     this.#makeClient = options.makeClient;
     this.#state = options.state;
@@ -99,8 +100,13 @@ export class Uplink {
     this.#logger = options.logger;
     this.#onOtherIdentity = options.onOtherIdentity;
     this.#sinceWallMs = options.clock.moment().wallMs;
-    this.#clockTimer = setInterval(() => void this.#askClock(), clockMs);
-    this.#clockTimer.unref();
+    this.#timers = options.timers ?? systemTimers;
+    this.#pulse = new Pulse(
+      async () => this.client.clock(),
+      () => this.#pulseChanged(),
+      this.#timers,
+    );
+    this.#stopAskingClock = this.#timers.every(clockMs, () => void this.#askClock());
   }
 
   async start(): Promise<void> {
@@ -164,8 +170,8 @@ export class Uplink {
   /** The session stays open at the servers, so that the next process can ask about unanswered writes. */
   async stop(graceMs: number): Promise<void> {
     this.#stopped = true;
-    clearInterval(this.#clockTimer);
-    clearTimeout(this.#renewTimer);
+    this.#stopAskingClock();
+    this.#cancelRenewal?.();
     this.changed.ring();
     await this.#client?.close({ graceMs });
   }
@@ -210,7 +216,7 @@ export class Uplink {
     this.#server = server;
     this.#lastError = undefined;
     this.#renewals = 0;
-    this.#placedAtMs ??= performance.now();
+    this.#placedAtMs ??= this.#timers.monotonicMs();
     this.#setRefused(false);
     this.#identify(server);
     if (isOther) void this.#askClock();
@@ -270,12 +276,12 @@ export class Uplink {
     const waitMs = Math.min(renewMsMax, renewMsMin * 2 ** Math.min(this.#renewals, 10));
     this.#renewals += 1;
     this.#logger.warn({ problem: error.message, retryInMs: waitMs }, 'the servers turn this relay away');
-    this.#renewTimer = setTimeout(() => this.#renew(), waitMs);
-    this.#renewTimer.unref();
+    this.#cancelRenewal = this.#timers.after(waitMs, () => this.#renew());
   }
 
   #replaced(error: FuturestoreError): void {
-    if (this.#placedAtMs !== undefined && performance.now() - this.#placedAtMs >= keptMs) this.#returns = 0;
+    if (this.#placedAtMs !== undefined && this.#timers.monotonicMs() - this.#placedAtMs >= keptMs)
+      this.#returns = 0;
     if (this.#returns >= returnsMax) {
       this.#logger.error(
         { problem: error.message },
@@ -289,8 +295,7 @@ export class Uplink {
       { problem: error.message, retryInMs: waitMs },
       'another process has taken the place of this relay',
     );
-    this.#renewTimer = setTimeout(() => this.#renew(), waitMs);
-    this.#renewTimer.unref();
+    this.#cancelRenewal = this.#timers.after(waitMs, () => this.#renew());
   }
 
   async #askClock(): Promise<void> {

@@ -5,6 +5,7 @@ import { request as httpRequest } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
+import { systemHost } from '../../src/relay/host.ts';
 import { Lifelines } from '../../src/relay/lifelines.ts';
 import { Promises } from '../../src/relay/promises.ts';
 import { StateDirectory } from '../../src/relay/state-directory.ts';
@@ -285,7 +286,8 @@ describe('a program with a lifeline', () => {
         written.push(...operations.map(({ kind, key }) => `${kind} ${key}`));
         return Promise.resolve();
       },
-      new Promises({ put: () => undefined } as unknown as StateDirectory, 'boot'),
+      new Promises({ put: () => undefined } as unknown as StateDirectory, 'boot', systemHost),
+      systemHost,
     );
     const record = { waits: [{ kind: 'sets', sets: [['a']], atLeast: 1 } as const], owes: [] };
     const { signal } = new AbortController();

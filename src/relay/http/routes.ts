@@ -2,18 +2,16 @@
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { claimKey } from '../../client/index.ts';
 import type { ClusterStatus, Future, Operation, OperationResult } from '../../protocol/index.ts';
 import { FuturestoreError, limits } from '../../protocol/index.ts';
 import { verdictKey } from '../../protocol/waiting/index.ts';
 import type { Follower } from '../follower.ts';
+import type { Host } from '../host.ts';
 import type { Lifelines } from '../lifelines.ts';
-import { isAlive } from '../orders/processes.ts';
 import type { ProcessId } from '../orders/processes.ts';
 import type { RelayMetrics } from '../metrics.ts';
 import type { Reads } from '../reads.ts';
-import { after } from '../timeouts.ts';
 import type { Uplink } from '../uplink.ts';
 import type { Outcome, WriteQueue } from '../write-queue.ts';
 import { answerJson, answerWith, errorAsJson, statusOf } from './answers.ts';
@@ -45,6 +43,7 @@ interface Places {
 }
 
 export interface Interface {
+  readonly host: Host;
   readonly uplink: Uplink;
   readonly reads: Reads;
   readonly follower: Follower;
@@ -202,7 +201,7 @@ const outcomeOf = async (
     if (connectedOnly && relay.uplink.connected === undefined) cut.abort();
   };
   const leave = relay.uplink.changed.listen(cutOff);
-  const inTime = after(timeoutMs, () => cut.abort());
+  const inTime = relay.host.after(timeoutMs, () => cut.abort());
   cutOff();
   try {
     return await relay.queue.settled(id, AbortSignal.any([call.signal, cut.signal]));
@@ -248,9 +247,9 @@ const write =
   };
 
 /** For requests of several steps, which share one time limit. */
-const countdown = (timeoutMs: number): (() => number) => {
-  const endMs = performance.now() + timeoutMs;
-  return () => Math.max(1, Math.ceil(endMs - performance.now()));
+const countdown = ({ host }: Interface, timeoutMs: number): (() => number) => {
+  const endMs = host.monotonicMs() + timeoutMs;
+  return () => Math.max(1, Math.ceil(endMs - host.monotonicMs()));
 };
 
 /**
@@ -280,7 +279,7 @@ const resolveSealed = async (
   timeoutMs: number,
 ): Promise<void> => {
   await refuseWithoutServer(relay);
-  const leftMs = countdown(timeoutMs);
+  const leftMs = countdown(relay, timeoutMs);
   const result = await relay.uplink.client.resolveSealed(operation, sealedFor, {
     ...within(call, timeoutMs),
     write: writeNow(relay, call, leftMs, 'give the value again, which changes nothing if it has arrived'),
@@ -310,7 +309,7 @@ const compare = async (relay: Interface, call: Call): Promise<void> => {
 
 const claim = async (relay: Interface, call: Call): Promise<void> => {
   const { key, options, timeoutMs = defaultTimeoutMs } = claimRequest(await relay.bodies.json(call.request));
-  const leftMs = countdown(timeoutMs);
+  const leftMs = countdown(relay, timeoutMs);
   const claimed = await claimKey(key, options, {
     get: () => relay.uplink.client.get(key, within(call, leftMs())),
     write: writeNow(relay, call, leftMs, 'claim again to learn who has won'),
@@ -385,11 +384,15 @@ const watch = async (relay: Interface, call: Call): Promise<void> => {
 const lookMs = 1_000;
 
 /** Done when the program hangs up, or when the shell has ended that holds the connection through `curl`. */
-const heldBy = async (shell: ProcessId | undefined, signal: AbortSignal): Promise<void> => {
+const heldBy = async (
+  { host }: Interface,
+  shell: ProcessId | undefined,
+  signal: AbortSignal,
+): Promise<void> => {
   for (;;) {
-    if (signal.aborted || (shell !== undefined && !isAlive(shell))) return;
+    if (signal.aborted || (shell !== undefined && !host.isAlive(shell))) return;
     if (shell === undefined) await once(signal, 'abort');
-    else await sleep(lookMs, undefined, { signal }).catch(() => undefined);
+    else await host.sleep(lookMs, signal).catch(() => undefined);
   }
 };
 
@@ -407,7 +410,7 @@ const lifeline = async (relay: Interface, call: Call): Promise<void> => {
   else void holderOf(call.request).then((holder) => holder && lifelines.heldBy(id, holder));
   call.response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' });
   call.response.write(`${JSON.stringify({ lifeline: id })}\n`);
-  await heldBy(shell, call.signal);
+  await heldBy(relay, shell, call.signal);
   call.response.end();
   await lifelines.closed(id);
 };

@@ -1,5 +1,4 @@
 /** Sees claimed orders through: prepares them, starts and watches their process, and tells how they have ended. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Order, OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
 import { formatDuration } from '../../protocol/index.ts';
 import { until } from '../bell.ts';
@@ -61,6 +60,7 @@ export class ClaimedOrders {
     const { work, update, contents, signatures, takesFiles = false } = allowed;
     const usesPuppet = work !== undefined && ['apply', 'agent', 'task', 'reboot'].includes(work.kind);
     const limits = {
+      timers: this.#relay.host,
       stopping: this.#relay.stopping,
       timeoutMs: order.timeoutMs,
       isWanted: () => this.#isWanted(group),
@@ -116,6 +116,7 @@ export class ClaimedOrders {
           contentOf,
           files,
           keys: [...group.keys()],
+          randomId: () => this.#relay.host.randomId(),
         }),
       );
     } catch (error) {
@@ -171,7 +172,7 @@ export class ClaimedOrders {
       result = this.#relay.directories.result(directory);
       if (result !== undefined || !isRunning) break;
       if (!this.#isWanted(group)) runners.end(directory);
-      await sleep(lookAgainMs, undefined, { signal: this.#relay.stopping });
+      await this.#relay.host.sleep(lookAgainMs, this.#relay.stopping);
     }
     if (result === undefined && isSameBoot) runners.cleanUp(directory);
     // The end of the machine has ended the process, too, which may have taken that for a cancellation.

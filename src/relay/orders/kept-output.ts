@@ -2,24 +2,16 @@
  * What an order prints, on the disk of its node: the last 12 to 16 MiB, in files that are named by the place of their first byte. So an
  * order can print as much as it wants.
  */
-import { closeSync, fstatSync, mkdirSync, openSync, readdirSync, readSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { systemFiles } from '../files.ts';
+import type { Files } from '../files.ts';
 
 /** In the directory of an order. */
 export const outputName = 'output';
 
 const fileBytesMax = 4 * 1024 * 1024;
 const filesMax = 4;
-
-const startsIn = (directory: string): readonly number[] => {
-  try {
-    return readdirSync(directory)
-      .map(Number)
-      .toSorted((a, b) => a - b);
-  } catch {
-    return [];
-  }
-};
 
 export class OutputWriter {
   readonly #directory: string;
@@ -66,27 +58,25 @@ export interface OutputPart {
 }
 
 /** At most `most` bytes from a place on. Undefined if nothing is kept there. */
-export const readOutput = (directory: string, from: number, most: number): OutputPart | undefined => {
-  const starts = startsIn(directory);
+export const readOutput = (
+  directory: string,
+  from: number,
+  most: number,
+  files: Files = systemFiles,
+): OutputPart | undefined => {
+  const starts = files
+    .list(directory)
+    .map(Number)
+    .toSorted((a, b) => a - b);
   const [first] = starts;
   if (first === undefined) return undefined;
   const at = Math.max(from, first);
   const start = starts.findLast((one) => one <= at) ?? first;
-  let file: number;
-  try {
-    file = openSync(join(directory, String(start)), 'r');
-  } catch {
-    // The order has printed so much meanwhile that this file is gone.
-    return { at, bytes: new Uint8Array(), isLast: false };
-  }
-  try {
-    const bytes = Buffer.alloc(Math.min(most, Math.max(0, fstatSync(file).size - (at - start))));
-    const length = readSync(file, bytes, 0, bytes.length, at - start);
-    const isEnd = at - start + length >= fstatSync(file).size;
-    return { at, bytes: bytes.subarray(0, length), isLast: isEnd && start === starts.at(-1) };
-  } finally {
-    closeSync(file);
-  }
+  const part = files.readPart(join(directory, String(start)), at - start, most);
+  // The order has printed so much meanwhile that this file is gone.
+  if (part === undefined) return { at, bytes: new Uint8Array(), isLast: false };
+  const isEnd = at - start + part.bytes.length >= part.size;
+  return { at, bytes: part.bytes, isLast: isEnd && start === starts.at(-1) };
 };
 
 const halfCharacter = /^\uFFFD+/;

@@ -1,5 +1,4 @@
 /** What a relay says about its node in the store: its card, its certificate, and whether it is connected. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
 import { certificateKey } from '../../client/sealed/index.ts';
 import { nodeCardKey, recordContentType, writeNodeCard } from '../../orchestration/plans/index.ts';
@@ -8,6 +7,8 @@ import { connectionKey } from '../../orchestration/waits/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { Bell, until } from '../bell.ts';
 import type { Connected, Uplink } from '../uplink.ts';
+import { systemTimers } from '../timers.ts';
+import type { Timers } from '../timers.ts';
 
 /** `puppet:web1` and `agent:web1` are the node web1. */
 export const nodeOf = (principal: string): string => principal.slice(principal.indexOf(':') + 1);
@@ -49,9 +50,11 @@ export const keepCertificate = (
   write: Write,
   read: () => string | undefined,
   signal: AbortSignal,
-): Promise<never> => keepWritten(uplink, write, (told) => certificateOf(told, read()), signal, {});
+  timers: Timers,
+): Promise<never> => keepWritten(uplink, write, (told) => certificateOf(told, read()), signal, { timers });
 
 interface Keeping {
+  readonly timers?: Timers;
   readonly againAfterMs?: number;
   readonly renewAfterMs?: number;
   /** Each rings when there may be something else to write. */
@@ -66,19 +69,19 @@ const keepWritten = async (
   write: Write,
   make: (told: Told) => Operation | undefined,
   signal: AbortSignal,
-  { againAfterMs = retryMs, renewAfterMs = dayMs, news = [] }: Keeping,
+  { againAfterMs = retryMs, renewAfterMs = dayMs, news = [], timers = systemTimers }: Keeping,
 ): Promise<never> => {
   let written = '';
   let pauseMs = againAfterMs;
   const renewal = new Bell();
-  const renewing = setInterval(() => {
+  const stopRenewing = timers.every(renewAfterMs, () => {
     written = '';
     renewal.ring();
-  }, renewAfterMs);
-  const looking = setInterval(() => renewal.ring(), lookMs);
+  });
+  const stopLooking = timers.every(lookMs, () => renewal.ring());
   signal.addEventListener('abort', () => {
-    clearInterval(renewing);
-    clearInterval(looking);
+    stopRenewing();
+    stopLooking();
   });
   const next = (): Operation | undefined => {
     const { connected } = uplink;
@@ -91,7 +94,7 @@ const keepWritten = async (
     const operation = await until([uplink.changed, renewal, ...news], next, signal);
     const { state } = await write(operation);
     if (state === 'failed') {
-      await sleep(pauseMs, undefined, { signal });
+      await timers.sleep(pauseMs, signal);
       // Policies that are older than a key refuse it to all nodes, and each refusal is in the audit.
       pauseMs = Math.min(2 * pauseMs, pauseMaxMs);
     } else {
@@ -109,7 +112,7 @@ export const keepConnection = async (
   uplink: Pick<Uplink, 'connected' | 'session' | 'changed'>,
   write: (operation: Operation) => Promise<{ readonly state: string }>,
   signal: AbortSignal,
-  againAfterMs = retryMs,
+  { againAfterMs = retryMs, timers = systemTimers }: Pick<Keeping, 'againAfterMs' | 'timers'> = {},
 ): Promise<never> => {
   let pauseMs = againAfterMs;
   let declaredIn: string | undefined;
@@ -122,7 +125,7 @@ export const keepConnection = async (
     const { session, principal } = await until([uplink.changed], next, signal);
     const { state } = await write(declareOperation(connectionKey(nodeOf(principal)), { renew: true }));
     if (state === 'failed') {
-      await sleep(pauseMs, undefined, { signal });
+      await timers.sleep(pauseMs, signal);
       pauseMs = Math.min(2 * pauseMs, pauseMaxMs);
     } else {
       declaredIn = session;

@@ -12,6 +12,7 @@ import { factLengthMax, usualFacts } from '../../orchestration/plans/index.ts';
 import type { NodeCard } from '../../orchestration/plans/index.ts';
 import { Bell } from '../bell.ts';
 import type { StateDirectory } from '../state-directory.ts';
+import type { Timers } from '../timers.ts';
 import type { RelayLogger } from '../uplink.ts';
 import { puppetPath } from './puppet-settings.ts';
 
@@ -89,6 +90,7 @@ interface NodeFactsOptions {
   readonly facts: readonly string[];
   readonly state: StateDirectory;
   readonly logger: RelayLogger;
+  readonly host: Timers;
 }
 
 const recordName = 'facts';
@@ -123,8 +125,10 @@ export class NodeFacts {
     const before = this.#others.length === 0 ? undefined : await this.#options.state.read(recordName);
     this.#set({ ...factsIn(before), ...readSystemFacts() });
     this.#refresh(signal);
-    const refreshing = setInterval(() => this.#refresh(signal), dayMs);
-    signal.addEventListener('abort', () => clearInterval(refreshing));
+    signal.addEventListener(
+      'abort',
+      this.#options.host.every(dayMs, () => this.#refresh(signal)),
+    );
   }
 
   #refresh(signal: AbortSignal): void {

@@ -4,11 +4,9 @@
  * An order is carried out once. Its record is on disk before its result is declared, and again before its process begins. So a relay
  * that was killed finds the process again, or what that has left in its directory.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isProgram, jsonText, readOrder } from '../../orchestration/plans/index.ts';
 import type { Order, OrderResult } from '../../orchestration/plans/index.ts';
 import { until } from '../bell.ts';
-import { after } from '../timeouts.ts';
 import { isLocked } from './catalog-lock.ts';
 import { ClaimedOrders } from './claimed-orders.ts';
 import type { Begun, Group } from './claimed-orders.ts';
@@ -94,7 +92,9 @@ export class OrderIntake {
   async #take({ key, order }: SeenOrder): Promise<void> {
     const signal = this.#relay.stopping;
     const clusterMs = await this.#relay.uplink.client.clock({ signal });
-    this.#relay.records.prune(Math.min(clusterMs, Date.now()), (old) => this.#relay.seen.has(old));
+    this.#relay.records.prune(Math.min(clusterMs, this.#relay.host.wallMs()), (old) =>
+      this.#relay.seen.has(old),
+    );
     if (typeof order === 'string') {
       await this.#refuse(key, 'failed', `${this.#relay.node()} cannot read the order: ${order}`);
       return;
@@ -109,7 +109,7 @@ export class OrderIntake {
       strangers: this.#relay.strangers,
       ownNames: this.#relay.ownNames,
       node: this.#relay.node(),
-      nowMs: Math.max(clusterMs, Date.now()),
+      nowMs: Math.max(clusterMs, this.#relay.host.wallMs()),
       isUsed: (signature) => this.#relay.records.isUsed(signature),
     });
     if (typeof allowed === 'string') {
@@ -128,18 +128,18 @@ export class OrderIntake {
   async #isQuiet(key: string, { beginByMs }: Order, clusterMs: number): Promise<boolean> {
     const signal = this.#relay.stopping;
     // Soon enough for the answer to arrive before others say that the node has not begun.
-    const endMs = performance.now() + beginByMs - clusterMs - answerWithinMs;
+    const endMs = this.#relay.host.monotonicMs() + beginByMs - clusterMs - answerWithinMs;
     const late = new AbortController();
-    const inTime = after(settingsWithinMs, () => late.abort());
+    const inTime = this.#relay.host.after(settingsWithinMs, () => late.abort());
     const site = await this.#relay.puppet.settings(AbortSignal.any([signal, late.signal])).finally(inTime);
     if (site === undefined) return true;
     while (isLocked(site.agent_catalog_run_lockfile)) {
       if (!this.#relay.seen.isWanted(key)) return true;
-      if (performance.now() > endMs) {
+      if (this.#relay.host.monotonicMs() > endMs) {
         await this.#refuse(key, 'timed_out', `${this.#relay.node()} was not restarted: ${anotherRun}`);
         return false;
       }
-      await sleep(lookAgainMs, undefined, { signal });
+      await this.#relay.host.sleep(lookAgainMs, signal);
     }
     return true;
   }

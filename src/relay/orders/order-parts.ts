@@ -1,5 +1,6 @@
 /** What the relay gives to the parts that deal with orders, and what these share. */
 import type { Bell } from '../bell.ts';
+import type { Host } from '../host.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import type { Connected, RelayLogger, Uplink } from '../uplink.ts';
 import type { WriteQueue } from '../write-queue.ts';
@@ -24,6 +25,8 @@ export interface NodeOptions {
   /** The node's own certificate as PEM. Undefined for a relay that has only a token. */
   readonly certificate: () => string | undefined;
   readonly runners: Runners;
+  /** Default: the Puppet that `settings` names. */
+  readonly puppet?: Pick<PuppetConfiguration, 'settings'>;
   /** Ends this process, so that another one takes its place. */
   readonly restart: () => void;
   readonly versions: Versions;
@@ -35,6 +38,7 @@ export interface NodeOptions {
 }
 
 export interface OrdersOptions extends NodeOptions {
+  readonly host: Host;
   readonly uplink: Uplink;
   readonly queue: WriteQueue;
   readonly state: StateDirectory;
@@ -62,7 +66,7 @@ export interface OrderParts extends Omit<OrdersOptions, 'strangers'> {
   readonly outputs: Outputs;
   readonly updates: Updates;
   readonly catalogs: NodeCatalogs;
-  readonly puppet: PuppetConfiguration;
+  readonly puppet: Pick<PuppetConfiguration, 'settings'>;
   /** This node's name. Empty until a server has told it. */
   readonly node: () => string;
   /** Waits for a server, and until this version of the relay is there to stay. */

@@ -2,10 +2,10 @@
  * Makes the commands that carry out an order. What comes from the order stands in files, or is a checked name behind a flag that is
  * written here. No shell is involved.
  */
-import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CatalogSection, ClassSection, Order, Work } from '../../orchestration/plans/index.ts';
+import { systemHost } from '../host.ts';
 import type { OrderFiles } from './order-files.ts';
 import { programFor } from './programs.ts';
 import { manifestOf } from './puppet-literals.ts';
@@ -34,6 +34,8 @@ export interface Circumstances {
   readonly files: OrderFiles;
   /** Those of the orders that are carried out together. */
   readonly keys: readonly string[];
+  /** Names a run of Puppet. Default: a random id. */
+  readonly randomId?: () => string;
 }
 
 /** The work of a process. The restart and the update of the relay are none. */
@@ -228,10 +230,10 @@ interface PuppetCommand {
 }
 
 const puppet = (
-  { settings, directory, socket, site }: Circumstances,
+  { settings, directory, socket, site, randomId = () => systemHost.randomId() }: Circumstances,
   { title, number, isOrdinary, run, flags: [subcommand = '', ...flags] }: PuppetCommand,
 ): Command => {
-  const id = randomBytes(8).toString('hex');
+  const id = randomId();
   const ownReport = join(directory, `report-${number}.yaml`);
   // Monitoring reads the files of the last run as the state of the node. Where there are none yet, any run is better than none.
   const isLastRun = site !== undefined && (isOrdinary || !existsSync(site.lastrunfile));

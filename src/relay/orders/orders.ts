@@ -2,8 +2,6 @@
  * The relay's side of orders: tells the cluster about this node, follows its orders, and keeps all of that going. An order is
  * `nodes/NODE/orders/RUN/ORDER`, and whoever settles its result first decides how it has ended.
  */
-import { randomBytes } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { workKinds } from '../../orchestration/plans/index.ts';
 import type { NodeCard } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -38,7 +36,7 @@ export class Orders {
   #proved: Promise<void> | undefined;
 
   constructor(options: OrdersOptions) {
-    const { state, queue, uplink } = options;
+    const { host, state, queue, uplink } = options;
     const stopping = this.#stopping.signal;
     const write = (operation: Operation): Promise<unknown> => uplink.client.batch([operation]);
     const strangers = options.strangers();
@@ -46,17 +44,23 @@ export class Orders {
       ...options,
       strangers,
       settings: strangers === undefined ? options.settings : undefined,
-      start: randomBytes(8).toString('hex'),
+      start: host.randomId(),
       stopping,
       seen: new SeenOrders(),
       changed: new Bell(),
       records: new OrderRecords(state),
-      directories: new OrderDirectories(state.directory),
-      results: new Results({ queue, uplink, stopping, onDenied: (key) => this.#wasDenied(key) }),
-      outputs: new Outputs(state.directory, write),
+      directories: new OrderDirectories(state.directory, host),
+      results: new Results({
+        queue,
+        uplink,
+        stopping,
+        timers: host,
+        onDenied: (key) => this.#wasDenied(key),
+      }),
+      outputs: new Outputs(state.directory, write, host),
       updates: new Updates(options),
       catalogs: new NodeCatalogs(options),
-      puppet: new PuppetConfiguration(options.settings?.puppet ?? ''),
+      puppet: options.puppet ?? new PuppetConfiguration(options.settings?.puppet ?? ''),
       node: () => nodeOf(uplink.identity?.principal ?? ''),
       connected: () => this.#connected(),
     };
@@ -70,7 +74,7 @@ export class Orders {
   }
 
   async start(): Promise<void> {
-    const { uplink } = this.#relay;
+    const { host, uplink } = this.#relay;
     const { signal } = this.#stopping;
     await this.#relay.records.load();
     await this.#facts.load(signal);
@@ -78,7 +82,9 @@ export class Orders {
     this.#running = Promise.all([
       this.#again(() => this.#tellCard()),
       this.#again(() => this.#tellCertificate()),
-      this.#again(() => keepConnection(uplink, (declare) => this.#relay.results.write(declare), signal)),
+      this.#again(() =>
+        keepConnection(uplink, (declare) => this.#relay.results.write(declare), signal, { timers: host }),
+      ),
       this.#again(() => this.#follow()),
       this.#again(() => intake.work()),
       this.#relay.strangers === undefined && this.#again(() => this.#tidyUp()),
@@ -88,7 +94,7 @@ export class Orders {
   /** Also a node that gets no more orders forgets what the last ones have printed. */
   async #tidyUp(): Promise<void> {
     this.#relay.outputs.removeOld();
-    await sleep(tidyUpMs, undefined, { signal: this.#stopping.signal });
+    await this.#relay.host.sleep(tidyUpMs, this.#stopping.signal);
   }
 
   async #tellCard(): Promise<void> {
@@ -112,7 +118,7 @@ export class Orders {
     const card = (): Omit<NodeCard, 'variables'> => ({ ...about, ...facts.onCard });
     const write = (operation: Operation): ReturnType<Results['write']> =>
       this.#relay.results.write(operation);
-    await keepCard(uplink, write, card, signal, { news: [facts.changed] });
+    await keepCard(uplink, write, card, signal, { news: [facts.changed], timers: this.#relay.host });
   }
 
   async #tellCertificate(): Promise<void> {
@@ -122,6 +128,7 @@ export class Orders {
       (operation) => this.#relay.results.write(operation),
       certificate,
       this.#stopping.signal,
+      this.#relay.host,
     );
   }
 
@@ -144,7 +151,7 @@ export class Orders {
           this.#wasDenied(`nodes/${this.#relay.node()}/orders/**`);
         else this.#relay.logger.warn({ err: error }, 'orders: something has failed, and is tried again');
       }
-      await sleep(retryMs, undefined, { signal }).catch(() => undefined);
+      await this.#relay.host.sleep(retryMs, signal).catch(() => undefined);
     }
   }
 
@@ -174,7 +181,7 @@ export class Orders {
   async #prove(): Promise<void> {
     const { versions } = this.#relay;
     await this.#server();
-    await sleep(versions.trialMs, undefined, { signal: this.#stopping.signal });
+    await this.#relay.host.sleep(versions.trialMs, this.#stopping.signal);
     await this.#server();
     versions.keep();
   }

@@ -3,13 +3,15 @@
  * Somebody who looks at it declares a future for the next part (see `outputPartKey`), and only then this part is sent.
  */
 import { createHash } from 'node:crypto';
-import { linkSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { resolveOperation } from '../../client/index.ts';
 import type { Future, SubscriptionEvent } from '../../client/index.ts';
 import { outputPartOf, recordContentType, writeOutputPart } from '../../orchestration/plans/index.ts';
 import type { WantedOutput } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
+import type { Files } from '../files.ts';
+import type { Host } from '../host.ts';
+import type { Cancel } from '../timers.ts';
 import { outputName, readOutput } from './kept-output.ts';
 
 const lookAgainMs = 200;
@@ -23,14 +25,18 @@ interface Asked extends WantedOutput {
 
 export class Outputs {
   readonly #parent: string;
+  readonly #host: Host;
+  readonly #files: Files;
   readonly #write: (operation: Operation) => Promise<unknown>;
   /** By key: what is asked for, and not there yet. */
   readonly #asked = new Map<string, Asked>();
   /** The directories of the orders that are being carried out, by the keys of the orders. */
   readonly #running = new Map<string, string>();
-  #timer: NodeJS.Timeout | undefined;
+  #cancelLook: Cancel | undefined;
 
-  constructor(stateDirectory: string, write: (operation: Operation) => Promise<unknown>) {
+  constructor(stateDirectory: string, write: (operation: Operation) => Promise<unknown>, host: Host) {
+    this.#host = host;
+    this.#files = host.files;
     this.#parent = join(stateDirectory, 'outputs');
     this.#write = write;
   }
@@ -57,10 +63,10 @@ export class Outputs {
     for (const order of orders) {
       const kept = this.#keptFor(order);
       // A relay that was killed here has kept it already.
-      rmSync(kept, { recursive: true, force: true });
-      mkdirSync(kept, { recursive: true, mode: 0o700 });
-      for (const name of filesIn(join(directory, outputName)))
-        linkSync(join(directory, outputName, name), join(kept, name));
+      this.#files.remove(kept);
+      this.#files.makeDirectory(kept);
+      for (const name of this.#files.list(join(directory, outputName)))
+        this.#files.link(join(directory, outputName, name), join(kept, name));
       this.#running.delete(order);
     }
     this.removeOld();
@@ -68,7 +74,7 @@ export class Outputs {
   }
 
   stop(): void {
-    clearTimeout(this.#timer);
+    this.#cancelLook?.();
     this.#asked.clear();
   }
 
@@ -78,13 +84,14 @@ export class Outputs {
   }
 
   #answer(): void {
-    clearTimeout(this.#timer);
+    this.#cancelLook?.();
     for (const [key, { order, from, revision }] of this.#asked) {
       const running = this.#running.get(order);
       const part = readOutput(
         running === undefined ? this.#keptFor(order) : join(running, outputName),
         from,
         partBytesMax,
+        this.#files,
       );
       if (running !== undefined && (part === undefined || part.bytes.length === 0)) continue;
       this.#asked.delete(key);
@@ -99,36 +106,28 @@ export class Outputs {
       // If it can't be written, whoever looks at it asks again.
       this.#write(resolveOperation(key, value, options)).catch(() => undefined);
     }
-    if (this.#asked.size > 0) this.#timer = setTimeout(() => this.#answer(), lookAgainMs);
+    if (this.#asked.size > 0) this.#cancelLook = this.#host.after(lookAgainMs, () => this.#answer());
   }
 
   removeOld(): void {
     const { days, bytesMax, ordersMax } = keptOutputs;
-    const kept = filesIn(this.#parent)
+    const kept = this.#files
+      .list(this.#parent)
       .map((name) => {
         const directory = join(this.#parent, name);
-        const sizes = filesIn(directory).map((file) => statSync(join(directory, file)).size);
+        const sizes = this.#files.list(directory).map((file) => this.#files.stat(join(directory, file)).size);
         return {
           directory,
           bytes: sizes.reduce((sum, size) => sum + size, 0),
-          atMs: statSync(directory).mtimeMs,
+          atMs: this.#files.stat(directory).mtimeMs,
         };
       })
       .toSorted((a, b) => b.atMs - a.atMs);
     let bytes = 0;
     for (const [index, one] of kept.entries()) {
       bytes += one.bytes;
-      const isOld = one.atMs < Date.now() - days * 24 * 3_600_000;
-      if (isOld || bytes > bytesMax || index >= ordersMax)
-        rmSync(one.directory, { recursive: true, force: true });
+      const isOld = one.atMs < this.#host.wallMs() - days * 24 * 3_600_000;
+      if (isOld || bytes > bytesMax || index >= ordersMax) this.#files.remove(one.directory);
     }
   }
 }
-
-const filesIn = (directory: string): readonly string[] => {
-  try {
-    return readdirSync(directory);
-  } catch {
-    return [];
-  }
-};

@@ -3,7 +3,8 @@ import { createHash } from 'node:crypto';
 import { packagePartKey } from '../../orchestration/plans/index.ts';
 import type { OrderResult, StoredPackage } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { after } from '../timeouts.ts';
+import { systemTimers } from '../timers.ts';
+import type { Timers } from '../timers.ts';
 
 export interface PackageStore {
   get(
@@ -13,6 +14,7 @@ export interface PackageStore {
 }
 
 export interface Limits {
+  readonly timers?: Timers;
   readonly stopping: AbortSignal;
   readonly timeoutMs: number;
   /** False as soon as somebody has cancelled it. */
@@ -32,13 +34,13 @@ export const cancelled: OrderResult = {
  * more.
  */
 export const prepare = async (
-  { stopping, timeoutMs, isWanted }: Limits,
+  { stopping, timeoutMs, isWanted, timers = systemTimers }: Limits,
   work: (signal: AbortSignal) => Promise<boolean>,
 ): Promise<OrderResult | undefined> => {
   const late = new AbortController();
-  const inTime = after(timeoutMs, () => late.abort());
+  const inTime = timers.after(timeoutMs, () => late.abort());
   const unwanted = new AbortController();
-  const looking = setInterval(() => isWanted() || unwanted.abort(), lookAgainMs);
+  const stopLooking = timers.every(lookAgainMs, () => isWanted() || unwanted.abort());
   try {
     return (await work(AbortSignal.any([stopping, late.signal, unwanted.signal]))) ? undefined : cancelled;
   } catch (error) {
@@ -50,7 +52,7 @@ export const prepare = async (
     return { outcome: 'failed', cause: error instanceof Error ? error.message : String(error), runs: [] };
   } finally {
     inTime();
-    clearInterval(looking);
+    stopLooking();
   }
 };
 

@@ -1,12 +1,12 @@
 /**
  * Declares and settles the results of orders. The writes go through the relay's queue, so that a server that is killed costs none.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
 import { orderResultKey, recordContentType, writeOrderResult } from '../../orchestration/plans/index.ts';
 import type { OrderResult } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
+import type { Timers } from '../timers.ts';
 import type { Uplink } from '../uplink.ts';
 import type { Outcome, WriteQueue } from '../write-queue.ts';
 
@@ -16,6 +16,7 @@ export class Results {
   readonly #queue: WriteQueue;
   readonly #uplink: Uplink;
   readonly #stopping: AbortSignal;
+  readonly #timers: Timers;
   /** Called with a key that the policies don't let this relay write. */
   readonly #onDenied: (key: string) => void;
 
@@ -23,11 +24,13 @@ export class Results {
     readonly queue: WriteQueue;
     readonly uplink: Uplink;
     readonly stopping: AbortSignal;
+    readonly timers: Timers;
     readonly onDenied: (key: string) => void;
   }) {
     this.#queue = options.queue;
     this.#uplink = options.uplink;
     this.#stopping = options.stopping;
+    this.#timers = options.timers;
     this.#onDenied = options.onDenied;
   }
 
@@ -79,7 +82,7 @@ export class Results {
       } catch (error) {
         if (!(error instanceof FuturestoreError) || error.code !== 'QUEUE_FULL') throw error;
       }
-      await sleep(retryMs, undefined, { signal: this.#stopping });
+      await this.#timers.sleep(retryMs, this.#stopping);
     }
   }
 
