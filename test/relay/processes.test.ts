@@ -1,17 +1,38 @@
 import { spawn } from 'node:child_process';
-import { once } from 'node:events';
+import process from 'node:process';
 import { createInterface } from 'node:readline';
 import { expect, test } from 'vitest';
 import { endTree, processId } from '../../src/relay/orders/processes.ts';
 
-test('a tree ends with what its processes start when they are asked to end', async () => {
-  // The root ends at once, so the new process does not descend from it.
-  const stubborn = "trap 'sleep 60 & echo $!' TERM; echo ready; for n in $(seq 600); do sleep 0.1; done";
-  const root = spawn('sh', ['-c', 'sh -c "$0" & wait', stubborn], { stdio: ['ignore', 'pipe', 'ignore'] });
-  const lines = createInterface(root.stdout);
-  await once(lines, 'line');
-  const started = once(lines, 'line') as Promise<[string]>;
-  await endTree(root.pid ?? NaN, 3000);
-  const [late] = await started;
-  expect(processId(Number(late))).toBeUndefined();
+/** Runs the script below a root that exits on SIGTERM. Like the runner of an order, the root leads a session. */
+const start = (script: string): { readonly root: number; readonly line: () => Promise<string> } => {
+  const root = spawn('sh', ['-c', 'sh -c "$0" & wait', script], {
+    stdio: ['ignore', 'pipe', 'ignore'],
+    detached: true,
+  });
+  const lines = createInterface(root.stdout)[Symbol.asyncIterator]();
+  return { root: root.pid ?? NaN, line: async () => String((await lines.next()).value) };
+};
+
+test.each([
+  ['keeps running', 'wait'],
+  ['exits at once', 'exit'],
+])('a tree ends with the child that a process starts on SIGTERM, if that process %s', async (_how, then) => {
+  const { root, line } = start(`trap 'sleep 60 & echo $!; ${then}' TERM; sleep 60 & echo ready; wait`);
+  await line();
+  const ended = endTree(root, 2000);
+  const late = Number(await line());
+  expect(late).toBeGreaterThan(0);
+  await ended;
+  expect(processId(late)).toBeUndefined();
+});
+
+test('a daemon that was started earlier keeps running', async () => {
+  const { root, line } = start('(sleep 60 & echo $!); echo ready; exec sleep 60');
+  const daemon = Number(await line());
+  await line();
+  await endTree(root, 2000);
+  expect(processId(root)).toBeUndefined();
+  expect(processId(daemon)).toBeDefined();
+  process.kill(daemon);
 });

@@ -42,16 +42,20 @@ const everyProcess = (): readonly Shown[] =>
     .filter((name) => /^[0-9]+$/.test(name))
     .flatMap((name) => shown(Number(name)) ?? []);
 
-/** The processes, their children, their children, and so on. Daemons that they have started are not among them. */
-const treeOf = (...roots: readonly number[]): readonly ProcessId[] => {
-  const all = everyProcess();
-  const found = new Set(all.filter(({ pid }) => roots.includes(pid)));
+/** The roots and their descendants. Daemons that they have started are not among them. */
+const treeOf = (all: readonly Shown[], isRoot: (one: Shown) => boolean): ReadonlySet<Shown> => {
+  const found = new Set(all.filter(isRoot));
   // The set grows while it is walked.
   for (const { pid } of found) for (const one of all) if (one.parent === pid) found.add(one);
-  return [...found];
+  return found;
 };
 
-const send = (processes: readonly ProcessId[], signal: 'SIGTERM' | 'SIGKILL'): void => {
+const isAmong = (processes: Iterable<ProcessId>): ((one: ProcessId) => boolean) => {
+  const starts = new Map([...processes].map(({ pid, startedAt }) => [pid, startedAt]));
+  return ({ pid, startedAt }) => starts.get(pid) === startedAt;
+};
+
+const send = (processes: Iterable<ProcessId>, signal: 'SIGTERM' | 'SIGKILL'): void => {
   for (const one of processes) {
     try {
       if (isAlive(one)) process.kill(one.pid, signal);
@@ -61,30 +65,43 @@ const send = (processes: readonly ProcessId[], signal: 'SIGTERM' | 'SIGKILL'): v
   }
 };
 
-const lookAgainMs = 20;
+const lookAgainMs = 50;
 
 /**
- * Ends a process and its descendants: with SIGTERM, and after `graceMs` with SIGKILL. Puppet starts each command in a session of its
+ * Stops a process and its descendants: with SIGTERM, and after `graceMs` with SIGKILL. Puppet starts each command in a session of its
  * own, so a signal to its process group would not reach them.
+ *
+ * A process can start a child and exit between two scans. The orphan is found by its session, if this process or a member of the tree
+ * leads it. Daemons that were there before are left running.
  */
 export const endTree = async (root: number, graceMs: number): Promise<void> => {
-  let tree = treeOf(root);
+  const before = everyProcess();
+  let tree = treeOf(before, ({ pid }) => pid === root);
+  const wasThere = isAmong(before);
+  const leaders = new Set([process.pid]);
   send(tree, 'SIGTERM');
   const endMs = performance.now() + graceMs;
-  while (tree.some(isAlive)) {
-    if (performance.now() >= endMs) {
-      // Those that are left may have started others, and the root may be gone.
-      tree = treeOf(...tree.filter(isAlive).map(({ pid }) => pid));
-      send(tree, 'SIGKILL');
-    }
+  while (tree.size > 0) {
+    for (const { pid, session } of tree) if (pid === session) leaders.add(pid);
     await sleep(lookAgainMs);
+    const isMember = isAmong(tree);
+    // Checked before the scan: a member that exits during the scan may leave a child that the scan misses.
+    const living = [...tree].filter(isAlive);
+    const all = everyProcess();
+    const inSessions = all.filter(({ session }) => leaders.has(session));
+    const spared = treeOf(inSessions, (one) => wasThere(one) && !isMember(one));
+    const found = treeOf(all, (one) => isMember(one) || (leaders.has(one.session) && !spared.has(one)));
+    tree = found.size > 0 ? found : new Set(living);
+    if (performance.now() >= endMs) send(tree, 'SIGKILL');
   }
 };
 
 /** Kills what is left of a session whose leader has died, and the descendants of that. */
 export const killSession = (leader: number, isOurs: (environment: string) => boolean): void => {
-  for (const { pid, session } of everyProcess())
-    if (session === leader && isOurs(environmentOf(pid))) send(treeOf(pid), 'SIGKILL');
+  send(
+    treeOf(everyProcess(), ({ pid, session }) => session === leader && isOurs(environmentOf(pid))),
+    'SIGKILL',
+  );
 };
 
 const environmentOf = (pid: number): string => {
