@@ -164,6 +164,15 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     options: WriteOptions,
   ): Promise<R> {
     checkRequest(content, options);
+    if (
+      content.kind === 'write' &&
+      options.name === undefined &&
+      this.#options.session?.onlyNamedWrites === true
+    )
+      throw new FuturestoreError(
+        'INVALID_ARGUMENT',
+        'this session accepts only named writes: set the option `name`',
+      );
     const bytes = contentBytes(content);
     this.#checkAcceptable(bytes, content, options.signal);
     const pending = new PendingRequest(content, bytes, options, this.#environment.now(), this, convert);

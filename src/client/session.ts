@@ -19,6 +19,8 @@ import type { FuturestoreError, RequestBody } from '../protocol/index.ts';
 export interface LastingSession {
   /** The id that an earlier process got from `opened`. Absent: a new session is made. */
   readonly id?: string;
+  /** Refuses writes without a name. Such a write would use up a sequence number that the program's own record still holds free. */
+  readonly onlyNamedWrites?: boolean;
   /** Called when the session is open, also after each reconnect. From now on, writes in this session can have names. */
   opened(id: string): void;
   /** The session has expired or was refused. Its unanswered writes may have happened. A new session is opened. */

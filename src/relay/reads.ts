@@ -3,14 +3,14 @@
  * All else is asked of the servers. While no server can be reached, fresh values come from the cache.
  */
 import { FutureRejectedError, TimedOutError } from '../client/index.ts';
-import type { Alternatives, AwaitManyOptions, AwaitedAlternative, Client } from '../client/index.ts';
+import type { Alternatives, AwaitManyOptions, AwaitedAlternative } from '../client/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Future } from '../protocol/index.ts';
 import { Bell, until } from './bell.ts';
 import type { Cache } from './cache.ts';
 import { askAgainMs } from './follower.ts';
 import type { Follower } from './follower.ts';
-import type { Uplink } from './uplink.ts';
+import type { ReadingClient, Uplink } from './uplink.ts';
 import type { Timers } from './timers.ts';
 
 export interface Got {
@@ -262,7 +262,7 @@ export class Reads {
   async #race<T>(
     { signal, timeoutMs }: Waiting,
     cached: () => T | undefined,
-    ask: (client: Client, options: { signal: AbortSignal; timeoutMs?: number }) => Promise<T>,
+    ask: (client: ReadingClient, options: { signal: AbortSignal; timeoutMs?: number }) => Promise<T>,
   ): Promise<T> {
     const now = cached();
     if (now !== undefined) return now;

@@ -5,8 +5,9 @@
  * and a wrong policy.
  */
 import { IdentityRefusedError } from '../client/index.ts';
-import type { Client, ClientOptions, ClientState } from '../client/index.ts';
+import type { Client, ClientOptions, ClientState, WriteName } from '../client/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
+import type { Operation } from '../protocol/index.ts';
 import { Bell } from './bell.ts';
 import type { ClusterClock } from './clock.ts';
 import { Pulse, silenceMs } from './pulse.ts';
@@ -15,6 +16,36 @@ import { systemTimers } from './timers.ts';
 import type { Cancel, Timers } from './timers.ts';
 
 export type UplinkOptions = Required<Pick<ClientOptions, 'onStateChange' | 'session' | 'sessionGraceMs'>>;
+
+/**
+ * The queue numbers all writes of the relay's session. Any other write would use up a number, and the servers would take the queue's
+ * next write for that of a copied state directory, which ends the session. So the relay's parts get a client that cannot write.
+ */
+export type ReadingClient = Pick<
+  Client,
+  | 'state'
+  | 'clock'
+  | 'status'
+  | 'get'
+  | 'list'
+  | 'listAll'
+  | 'waits'
+  | 'await'
+  | 'awaitMany'
+  | 'subscribe'
+  | 'openPackage'
+  | 'isResolvedSealed'
+> & {
+  /** Seals the value, and leaves the write to `write`. */
+  resolveSealed(
+    operation: Sealing[0],
+    sealedFor: Sealing[1],
+    options: SealOptions & Required<Pick<SealOptions, 'write'>>,
+  ): ReturnType<Client['resolveSealed']>;
+};
+
+type Sealing = Parameters<Client['resolveSealed']>;
+type SealOptions = NonNullable<Sealing[2]>;
 
 export interface RelayLogger {
   debug(details: object, message: string): void;
@@ -117,7 +148,16 @@ export class Uplink {
   }
 
   /** CONNECTION_CLOSED once stopped. */
-  get client(): Client {
+  get client(): ReadingClient {
+    return this.#current();
+  }
+
+  /** For the sender only: `name` holds the write's number in the queue. */
+  send(operation: Operation, name: WriteName): ReturnType<Client['batch']> {
+    return this.#current().batch([operation], { name });
+  }
+
+  #current(): Client {
     if (this.#client === undefined || this.#stopped)
       throw new FuturestoreError('CONNECTION_CLOSED', 'the relay is stopping: ask again when it runs');
     return this.#client;
@@ -185,6 +225,7 @@ export class Uplink {
         onStateChange: (state) => this.#changed(state),
         session: {
           ...(known === undefined ? {} : { id: known }),
+          onlyNamedWrites: true,
           opened: (id) => this.#opened(id),
           lost: (id, why) => this.#lost(id, why),
         },

@@ -2,6 +2,7 @@
  * Writes that local programs have handed over: those that wait for the servers, and what became of the last ones. Both
  * are on disk. A write is accepted when it is synced there, and leaves the queue only with an outcome.
  */
+import { strict as assert } from 'node:assert';
 import { createHash, createHmac } from 'node:crypto';
 import { FuturestoreError, isErrorCode, requestProblem } from '../protocol/index.ts';
 import type { FutureState, Operation } from '../protocol/index.ts';
@@ -47,6 +48,8 @@ export interface Entry {
   readonly acceptedAt: Moment;
   readonly request: RequestMark | undefined;
   readonly bytes: number;
+  /** It came through `reply`: only its number is on disk, and its outcome is not kept. */
+  readonly isReply?: true;
   /** How often this process has sent it. */
   attempts: number;
   lastError: FuturestoreError | undefined;
@@ -83,6 +86,12 @@ interface KnownRequest {
   readonly accepted: Promise<unknown>;
 }
 
+const checkOperation = (operation: Operation): void => {
+  const body = { kind: 'write', sequence: 1, answeredBelow: 1, operations: [operation] } as const;
+  const problem = requestProblem({ id: 1, body });
+  if (problem !== undefined) throw new FuturestoreError(problem.code, problem.message);
+};
+
 export class WriteQueue {
   readonly #state: StateDirectory;
   readonly #clock: ClusterClock;
@@ -95,6 +104,7 @@ export class WriteQueue {
   /** Writes on their way to the disk: they count as queued, but must not be sent yet. */
   #accepting = 0;
   #next = 1;
+  #lastReply: Promise<unknown> = Promise.resolve();
   /** Called with the number of a write that finds the queue empty, to add records to its sync. */
   onFirst: (id: number) => void = () => undefined;
   /** Called before any program learns of the result. */
@@ -202,9 +212,7 @@ export class WriteQueue {
    * The same write under the same request id is taken once. QUEUE_FULL, or what is wrong with the write.
    */
   async accept(operation: Operation, requestId?: string, { evenIfFull = false } = {}): Promise<number> {
-    const body = { kind: 'write', sequence: 1, answeredBelow: 1, operations: [operation] } as const;
-    const problem = requestProblem({ id: 1, body });
-    if (problem !== undefined) throw new FuturestoreError(problem.code, problem.message);
+    checkOperation(operation);
     const request = requestId === undefined ? undefined : requestMark(requestId, operation);
     const known = request === undefined ? undefined : this.#requests.get(request.id);
     if (known !== undefined) {
@@ -233,6 +241,32 @@ export class WriteQueue {
     return id;
   }
 
+  /**
+   * Sends the reply to a remote reader's request, such as a part of an order's output. Readers must not affect the node's own writes:
+   * only one reply is queued at a time, it needs no room, and it displaces no outcome. If it is lost, the reader asks again.
+   */
+  reply(operation: Operation, signal: AbortSignal): Promise<void> {
+    const sent = this.#lastReply.then(async () => {
+      signal.throwIfAborted();
+      checkOperation(operation);
+      const id = this.#next;
+      this.#next += 1;
+      await this.#write({
+        id,
+        operation,
+        acceptedAt: this.#clock.moment(),
+        request: undefined,
+        bytes: 0,
+        isReply: true,
+        attempts: 0,
+        lastError: undefined,
+      });
+      await until([this.changed], () => (this.#entries.has(id) ? undefined : true), signal);
+    });
+    this.#lastReply = sent.catch(() => undefined);
+    return sent;
+  }
+
   /** Throws QUEUE_FULL unless there is room for all of these writes. */
   checkRoom(operations: readonly Operation[]): void {
     const { queueEntriesMax, queueBytesMax } = this.#limits;
@@ -246,6 +280,12 @@ export class WriteQueue {
   /** The write has ended, one way or the other. */
   end(entry: Entry, how: Ending): void {
     const { id, operation, request } = entry;
+    assert(entry === this.first, `write ${id} has ended before write ${this.first?.id}`);
+    if (entry.isReply === true) {
+      this.#entries.delete(id);
+      this.changed.ring();
+      return;
+    }
     const { kind, key } = operation;
     const outcome: Outcome = { id, kind, key, ...(request !== undefined && { request }), ...how };
     if (outcome.state === 'committed') {
@@ -272,7 +312,7 @@ export class WriteQueue {
     this.#bytes += bytes;
     this.#accepting += 1;
     const record = { operation: operationToRecord(operation), acceptedAt, request };
-    this.#state.put(entryPrefix + numberName(id), record);
+    if (entry.isReply !== true) this.#state.put(entryPrefix + numberName(id), record);
     this.#state.put(nextName, this.#next);
     if (this.#accepting === 1 && this.#entries.size === 0) this.onFirst(id);
     await this.#state.synced();

@@ -10,6 +10,7 @@ import {
   programText,
   readNodeCard,
   readOutputPart,
+  taskQuestionKey,
 } from '../../src/orchestration/plans/index.ts';
 import type { OutputPart, ProgramWork, Work } from '../../src/orchestration/plans/index.ts';
 import { encryptCatalog, makeOperatorKey, signWork } from '../../src/relay/index.ts';
@@ -168,6 +169,44 @@ describe('the output', () => {
     await node.result(order);
     expect(await part(order, 3)).toMatchObject({ at: 3, text: 'st\nlast\n', isLast: true });
     expect(await part(order.replace('step', 'none'), 0)).toMatchObject({ isGone: true });
+  });
+
+  // Promise: watching-changes-nothing
+  test("costs the relay neither its session nor the outcomes of the node's own writes", async () => {
+    const settings = { ...node.settings, take: ['command'] } as const;
+    const problems: string[] = [];
+    const note = (_details: object, message: string): void => void problems.push(message);
+    const logger = { debug: () => undefined, info: () => undefined, warn: note, error: note };
+    const options = { ...node.with({ settings }), logger, limits: { outcomesMax: 2 } };
+    let running = await site.relay(options);
+    const go = join(site.directory, 'go');
+    const order = await node.give(command(`echo first; until [ -e ${go} ]; do sleep 0.05; done`));
+    await expect.poll(async () => (await part(order, 0)).text).toBe('first\n');
+    const client = site.connect();
+    const owed = { key: 'nodes/web1/owed', request_id: 'once' };
+    const declared = await running.post('/v1/declare', owed);
+    const watch = async (): Promise<void> => {
+      await Promise.all([part(order, 0), part(order, 1), part(order, 2)]);
+      const question = taskQuestionKey('web1', 'a::b', `v${(viewers += 1)}`);
+      await client.declare(question);
+      await client.await(question);
+    };
+    await watch();
+    expect((await running.post('/v1/declare', owed)).body).toEqual(declared.body);
+    await running.post('/v1/resolve', { key: 'nodes/web1/a', value: 'x' });
+    await watch();
+    running = await site.replaceRelay(options);
+    await running.post('/v1/resolve', { key: 'nodes/web1/b', value: 'x' });
+    expect(problems).toEqual([]);
+    expect(await client.get(owed.key)).toMatchObject({ state: 'pending' });
+    expect(await client.get(owed.key)).not.toHaveProperty('producerGoneSinceMs');
+    writeFileSync(go, '');
+    expect(await node.result(order)).toMatchObject({ outcome: 'changed' });
+  });
+
+  test("cannot be sent past the queue, because the relay's client refuses writes without a number", async () => {
+    const [client] = (await relay()).clients;
+    await expect(client?.resolve('nodes/web1/a', 'x')).rejects.toThrow('only named writes');
   });
 
   test('is empty, and not gone, if nothing was printed', async () => {

@@ -38,7 +38,7 @@ export class Orders {
   constructor(options: OrdersOptions) {
     const { host, state, queue, uplink } = options;
     const stopping = this.#stopping.signal;
-    const write = (operation: Operation): Promise<unknown> => uplink.client.batch([operation]);
+    const write = (operation: Operation): Promise<unknown> => queue.reply(operation, stopping);
     const strangers = options.strangers();
     this.#relay = {
       ...options,
