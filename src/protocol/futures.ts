@@ -35,6 +35,8 @@ export interface Future {
    */
   readonly producerGoneSinceMs?: number;
   readonly producerLostAtMs?: number;
+  /** Only inside servers, for resolved plan runs and schedules: see `encodeAuthor`. It is never sent to a client. */
+  readonly author?: string;
   /** Only where a client hands out a value that was sealed. It is never sent. */
   readonly sealed?: Sealed;
 }

@@ -1,4 +1,9 @@
-import { compilePolicies, parsePrincipal, type PolicyDocument } from '../../protocol/scopes/index.ts';
+import {
+  compilePolicies,
+  parsePrincipal,
+  scopeOf,
+  type PolicyDocument,
+} from '../../protocol/scopes/index.ts';
 import { CircleWatch } from './circle-watch.ts';
 import { Part, type PartOptions } from './part.ts';
 import { PlanRuns } from './plan-runs.ts';
@@ -38,13 +43,13 @@ export const startOrchestrator = (options: OrchestratorOptions): Orchestrator =>
     });
 
   /**
-   * Only what follows from the principal's name is known here, not the claims of its certificate or token. So a rule that asks for a
-   * claim shows it nothing more.
+   * Only what follows from the principal's name is known here, not the claims of its certificate or token. So an allow that depends
+   * on a claim shows it nothing more, and such a deny hides the key.
    */
   const mayKnow = (principal: string, key: string): boolean => {
     const subject = parsePrincipal(principal);
     if (subject === undefined) return false;
-    const scope = policies.scopeFor(subject);
+    const scope = scopeOf(policies, subject);
     return scope.allows('list', key) || scope.allows('get', key) || scope.allows('await', key);
   };
 

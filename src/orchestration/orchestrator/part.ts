@@ -33,9 +33,9 @@ export class Pauses {
 /** What a part works with. When the part ends, its timers are cancelled, and nothing calls it any more. */
 export interface Tools {
   readonly client: StoreClient;
-  /** Writes once, as `client` does, and names this principal as the producer. */
+  /** Writes once, as `client` does, and names this principal as the producer. A run that it writes has this author. */
   readonly writeAs: (
-    producer: { readonly name: string; readonly subject: Principal },
+    producer: { readonly name: string; readonly subject: Principal; readonly author: string | undefined },
     operations: readonly Operation[],
     done: (answer: AnswerBody) => void,
   ) => void;
@@ -126,18 +126,23 @@ export class Part {
   }
 
   #writeAs(
-    { name, subject }: Parameters<Tools['writeAs']>[0],
+    { name, subject, author }: Parameters<Tools['writeAs']>[0],
     operations: readonly Operation[],
     done: (answer: AnswerBody) => void,
   ): void {
     const connection = this.#options.nextConnection();
     const client = this.#client(connection, name);
     this.#writers.set(connection, client);
-    client.write(subject, operations, (answer) => {
-      this.#writers.delete(connection);
-      client.close();
-      done(answer);
-    });
+    client.write(
+      subject,
+      operations,
+      (answer) => {
+        this.#writers.delete(connection);
+        client.close();
+        done(answer);
+      },
+      author,
+    );
   }
 
   #take(event: ServerEvent): void {

@@ -15,7 +15,7 @@ import { turnPartOf, turnPatterns, type PlanTurn } from '../../protocol/waiting/
 import { TurnLines } from '../waits/index.ts';
 import type { Tools, Work } from './part.ts';
 import { RunAtWork, type RunPort } from './run-at-work.ts';
-import { judgeWrite, missingRight } from './run-rights.ts';
+import { actorOf, judgeWrite, missingRight } from './run-rights.ts';
 import { parts } from './run-writes.ts';
 import type { Environment, Logger, Timer } from './server-port.ts';
 import { leftoversOf, type Leftovers } from './tidy-runs.ts';
@@ -138,9 +138,10 @@ export class PlanRuns implements Work {
       .flatMap(({ plan, planRequest }) => this.#runs.get((plan ?? planRequest)?.run ?? '') ?? []);
   }
 
-  /** Who has started the run. */
+  /** Who has started the run, for `judgeWrite`. */
   starterOf(run: string): string | undefined {
-    return this.#runs.get(run)?.records.run?.producer;
+    const future = this.#runs.get(run)?.records.run;
+    return future && actorOf(future);
   }
 
   /** After everything that has already arrived. */

@@ -22,6 +22,7 @@ import {
   type Operation,
   type Preconditions,
 } from '../../protocol/index.ts';
+import { actorOf } from './run-rights.ts';
 import { catalogRemoval, copyWrite, endsAfter, resultWrite, writesOf, type RunWrite } from './run-writes.ts';
 import type { TurnLines } from '../waits/index.ts';
 import type { Logger } from './server-port.ts';
@@ -152,7 +153,7 @@ export class RunAtWork {
 
   /** No node needs them any more. If they can't be removed, they expire. */
   #removeCatalogs({ run }: RunFacts): void {
-    const producer = this.records.run?.producer;
+    const producer = this.#actor;
     if (this.#hasRemovedCatalogs || producer === undefined) return;
     this.#hasRemovedCatalogs = true;
     const removal = catalogRemoval(run.plan);
@@ -194,10 +195,13 @@ export class RunAtWork {
   /** Asked once, before the first order. Later the writes themselves are refused. */
   #missingRight(facts: RunFacts): string | undefined {
     if (this.#hasRights) return undefined;
-    const problem =
-      facts.orders.size === 0 ? this.#port.missingRight(this.records.run?.producer ?? '', facts) : undefined;
+    const problem = facts.orders.size === 0 ? this.#port.missingRight(this.#actor ?? '', facts) : undefined;
     this.#hasRights = problem === undefined;
     return problem;
+  }
+
+  get #actor(): string | undefined {
+    return this.records.run && actorOf(this.records.run);
   }
 
   get #resultKey(): string {
@@ -210,7 +214,7 @@ export class RunAtWork {
 
   #next(): void {
     const [write, ...rest] = this.#writes;
-    const producer = write?.producer ?? this.records.run?.producer;
+    const producer = write?.producer ?? this.#actor;
     if (write === undefined || producer === undefined) return;
     this.#writes = rest;
     this.#isWriting = true;

@@ -1,45 +1,78 @@
-/** What a run may do: what whoever has started it may do, as far as that follows from the principal's name. */
+/** What a run may do: what the current policies allow the identity that started it. */
 import { orderKey, type RunFacts } from '../plans/index.ts';
-import { denied, writeRefusal, type Failure, type Operation } from '../../protocol/index.ts';
+import { denied, writeRefusal, type Failure, type Future, type Operation } from '../../protocol/index.ts';
 import {
+  decodeAuthor,
+  encodeAuthor,
   parsePrincipal,
   parseVariableSource,
+  principalOf,
+  scopeOf,
   type KeyVerb,
   type Policies,
   type Principal,
+  type Scope,
 } from '../../protocol/scopes/index.ts';
 import { turnAtWorkKey, turnGrantedKey, turnKey, turnPlanKey } from '../../protocol/waiting/index.ts';
 
 /**
- * The claims of a token and the extensions of a certificate are known only while their owner is connected, and a run can go on for days.
- * So a rule that asks for one allows a run nothing.
+ * Whose rights a write has: the author of a run or schedule, as `actorOf` returns it, or 'realm:name' of a node for which the
+ * orchestrator answers a request under the node's own keys.
  */
-const claimsHint = (name: string): string =>
-  `. A run has only the rights that ${name} has by name, not those by claims of a token or extensions of a certificate: name the principal in a binding`;
+type Actor = string;
+
+/** Use this, not `producer`, for the future of a run or a schedule: a deny may depend on the author's claims. */
+export const actorOf = ({ author, producer }: Pick<Future, 'author' | 'producer'>): Actor => {
+  const principal = parsePrincipal(producer);
+  return author ?? (principal === undefined ? producer : encodeAuthor(principal));
+};
+
+interface Rights {
+  /** 'realm:name'. */
+  readonly name: string;
+  readonly subject: Principal;
+  readonly scope: Scope;
+  /** What to add to a refusal. */
+  readonly hint: string;
+}
 
 const hasClaims = ({ document }: Policies, { realm }: Principal): boolean =>
   Object.values(document.realms[realm]?.vars ?? {}).some(
     (source) => parseVariableSource(source)?.kind !== 'name',
   );
 
-const withHint = (policies: Policies, subject: Principal, name: string, failure: Failure): Failure =>
-  failure.code === 'PERMISSION_DENIED' && hasClaims(policies, subject)
-    ? { ...failure, message: failure.message + claimsHint(name) }
-    : failure;
+const unknownClaimsHint =
+  '. An older server accepted this run or schedule and did not keep the claims or certificate extensions of its author, so every deny that depends on them applies, and no allow: upgrade all servers, then start the run or add the schedule again';
+
+const rightsOf = (policies: Policies, actor: Actor): Rights | undefined => {
+  // The name of a realm has no brace.
+  const author = actor.startsWith('{') ? decodeAuthor(actor) : undefined;
+  const subject = author === undefined ? parsePrincipal(actor) : principalOf(policies, author);
+  if (subject === undefined) return undefined;
+  const isUnknown = author !== undefined && author.attributes === undefined && hasClaims(policies, subject);
+  return {
+    name: `${subject.realm}:${subject.name}`,
+    subject,
+    scope: author === undefined ? policies.scopeFor(subject) : scopeOf(policies, author),
+    hint: isUnknown ? unknownClaimsHint : '',
+  };
+};
 
 /** Who writes, or why that is refused. Without policies in the store, only the gateways judge writes, and this one comes past them. */
 export const judgeWrite = (
   policies: Policies,
-  producer: string,
+  actor: Actor,
   operations: readonly Operation[],
 ): { readonly subject: Principal } | { readonly failure: Failure } => {
-  const subject = parsePrincipal(producer);
-  if (subject === undefined)
-    return { failure: { code: 'PERMISSION_DENIED', message: `${producer} is no principal` } };
-  const refusal = writeRefusal(operations, policies.scopeFor(subject), producer);
-  return refusal === undefined
-    ? { subject }
-    : { failure: withHint(policies, subject, producer, refusal.failure) };
+  const rights = rightsOf(policies, actor);
+  if (rights === undefined)
+    return { failure: { code: 'PERMISSION_DENIED', message: `${actor} is no principal` } };
+  const { name, subject, scope, hint } = rights;
+  const failure = writeRefusal(operations, scope, name)?.failure;
+  if (failure === undefined) return { subject };
+  return {
+    failure: failure.code === 'PERMISSION_DENIED' ? { ...failure, message: failure.message + hint } : failure,
+  };
 };
 
 /** What the run writes for the turn of a node, as far as that needs different rights. */
@@ -57,28 +90,28 @@ const turnWrites = (node: string, turn: string): readonly (readonly [KeyVerb, st
  */
 export const missingRight = (
   policies: Policies,
-  producer: string,
+  actor: Actor,
   { run, id }: Pick<RunFacts, 'run' | 'id'>,
 ): string | undefined => {
-  const subject = parsePrincipal(producer);
-  const scope = subject && policies.scopeFor(subject);
-  if (subject === undefined) return undefined;
+  const rights = rightsOf(policies, actor);
+  if (rights === undefined) return undefined;
+  const { scope, hint } = rights;
   const refused = (verb: KeyVerb, key: string): string =>
-    withHint(policies, subject, producer, denied(verb, key, producer).failure).message;
+    denied(verb, key, rights.name).failure.message + hint;
   const steps = run.plan.steps.filter(
     ({ work, name }) => work.kind !== 'approve' && !run.skip.includes(name),
   );
   for (const { turn, noop, targets } of run.noop ? [] : steps)
     for (const node of turn === undefined || noop ? [] : targets)
       for (const [verb, key] of turnWrites(node, turn?.name ?? ''))
-        if (scope?.allows(verb, key) !== true) return refused(verb, key);
-  if (scope?.allowsPattern('resolve', orderKey('*', id, '*')) === true) return undefined;
+        if (!scope.allows(verb, key)) return refused(verb, key);
+  if (scope.allowsPattern('resolve', orderKey('*', id, '*'))) return undefined;
   const allowed = new Set<string>();
   for (const { name, targets } of steps)
     for (const node of targets) {
       if (allowed.has(node)) continue;
       const key = orderKey(node, id, `${name}.1`);
-      if (scope?.allows('resolve', key) !== true) return refused('resolve', key);
+      if (!scope.allows('resolve', key)) return refused('resolve', key);
       allowed.add(node);
     }
   return undefined;

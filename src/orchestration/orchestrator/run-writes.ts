@@ -18,6 +18,7 @@ import {
   type RunRecords,
 } from '../plans/index.ts';
 import { limits, resolveTo, type Future, type Operation, type Preconditions } from '../../protocol/index.ts';
+import { actorOf } from './run-rights.ts';
 import { turnBegins, turnOperations } from './turn-writes.ts';
 
 export interface RunWrite {
@@ -84,11 +85,11 @@ export const resultWrite = (key: string, result: PlanResult): RunWrite => ({
 });
 
 /** Fails a run of another plan with the same id as this one. */
-export const copyWrite = ({ key, producer }: Future): RunWrite => {
+export const copyWrite = (copy: Future): RunWrite => {
   const cause =
     'the plan can not run: another plan has a run with the same id. Start it again with an id of its own';
   const result = writePlanResult({ outcome: 'failed', cause, steps: [] });
-  return { kind: 'copy', operations: [resolve(resultKeyOfRun(key), result)], producer };
+  return { kind: 'copy', operations: [resolve(resultKeyOfRun(copy.key), result)], producer: actorOf(copy) };
 };
 
 /** Deletes the encrypted catalogs of a run. Any client can write a run, so it may name more than there are. */

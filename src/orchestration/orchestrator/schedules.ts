@@ -35,7 +35,7 @@ import type { Policies, Principal } from '../../protocol/scopes/index.ts';
 import type { Tools, Work } from './part.ts';
 import { withPresentTasks } from './present-tasks.ts';
 import { mayPass } from './run-at-work.ts';
-import { judgeWrite } from './run-rights.ts';
+import { actorOf, judgeWrite } from './run-rights.ts';
 import {
   addressOf,
   isUnfinished,
@@ -203,7 +203,7 @@ export class Schedules implements Work {
       if (!('plan' in made)) return this.#begin(known, atMs, last, made);
       const { client, setTimer } = this.#options;
       const write = (operations: readonly Operation[], done: (answer: AnswerBody) => void): void =>
-        this.#judged(known.future.producer, operations, done, (subject) =>
+        this.#judged(actorOf(known.future), operations, done, (subject) =>
           client.write(subject, operations, done),
         );
       withPresentTasks({ client, setTimer, write }, known.schedule, made.plan, (present) =>
@@ -262,8 +262,9 @@ export class Schedules implements Work {
       if (isRefused) this.#warn(entry, future.key, message);
       this.#tryLater(entry, isRefused ? retryRefusedMs : retryMs);
     };
-    const name = future.producer;
-    this.#judged(name, all, done, (subject) => writeAs({ name, subject }, all, done));
+    this.#judged(actorOf(future), all, done, (subject) =>
+      writeAs({ name: `${subject.realm}:${subject.name}`, subject, author: future.author }, all, done),
+    );
   }
 
   /** Everything is written with the rights that whoever has written the schedule has now. */

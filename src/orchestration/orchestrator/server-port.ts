@@ -41,7 +41,7 @@ export type ServerRequest = { readonly connection: number; readonly request: num
       /** With whose rights the session writes. */
       readonly subject: { readonly principal: Principal; readonly credential: Principal };
     })
-  | (OfSession & RequestOf<'write'>)
+  | (OfSession & RequestOf<'write'> & { readonly author?: string })
 );
 
 export type ServerNotice =

@@ -96,7 +96,12 @@ export class StoreClient {
    * Writes with the rights of `subject`, so that the orchestrator can do nothing that this principal may not do itself. A revocation of
    * the principal refuses the write, too. That of a single certificate or token does not: they are not known here.
    */
-  write(subject: Principal, operations: readonly Operation[], done: (answer: AnswerBody) => void): void {
+  write(
+    subject: Principal,
+    operations: readonly Operation[],
+    done: (answer: AnswerBody) => void,
+    author?: string,
+  ): void {
     const session = (this.#session ??= this.#options.makeSessionId());
     const resume = this.#sequence > 0;
     this.#sequence += 1;
@@ -119,6 +124,7 @@ export class StoreClient {
       sequence,
       answeredBelow: sequence,
       operations,
+      ...(author !== undefined && { author }),
     } as const;
     this.#ask(write, (answer) => {
       if (answer.kind === 'failed' && answer.failure.code === 'SESSION_EXPIRED') this.#forget(session);

@@ -2,6 +2,7 @@
 import { runPartOf } from '../plans/index.ts';
 import type { Future, Operation } from '../../protocol/index.ts';
 import type { RunAtWork } from './run-at-work.ts';
+import { actorOf } from './run-rights.ts';
 
 /** Until then one can look up what each order was. The result of the run says the rest. */
 const ordersKeptMs = 3600 * 1000;
@@ -22,7 +23,7 @@ export const leftoversOf = (runs: Iterable<RunAtWork>, nowMs: number): readonly 
     const { run: future, result, orders, copies, strays } = run.records;
     for (const { run: copy, result: end, approvals } of copies)
       if (isOld(end, nowMs))
-        all.push({ producer: copy.producer, operations: removalOf([copy, end, ...approvals]) });
+        all.push({ producer: actorOf(copy), operations: removalOf([copy, end, ...approvals]) });
     for (const stray of strays)
       if (isOld(stray, nowMs)) all.push({ producer: stray.producer, operations: removalOf([stray]) });
     for (const stray of future === undefined ? resultsWithoutOrder(run) : [])
@@ -36,7 +37,7 @@ export const leftoversOf = (runs: Iterable<RunAtWork>, nowMs: number): readonly 
     const same = ended.get(part.plan) ?? [];
     ended.set(part.plan, [...same, run]);
     if (orders.size > 0 && isOld(result, nowMs))
-      all.push({ producer: future.producer, operations: removalOf(ordersOf(run)) });
+      all.push({ producer: actorOf(future), operations: removalOf(ordersOf(run)) });
   }
   for (const [producer, results] of ownerless) all.push({ producer, operations: removalOf(results) });
   for (const same of ended.values()) {
@@ -45,7 +46,7 @@ export const leftoversOf = (runs: Iterable<RunAtWork>, nowMs: number): readonly 
       // The orders come first. Without the run, nobody would know any more what they were for.
       if (records.run === undefined || records.orders.size > 0) continue;
       const futures = [records.run, records.result, ...records.approvals];
-      all.push({ producer: records.run.producer, operations: removalOf(futures) });
+      all.push({ producer: actorOf(records.run), operations: removalOf(futures) });
     }
   }
   return all;

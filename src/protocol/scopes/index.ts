@@ -10,6 +10,7 @@
  * - A principal may do only what a policy allows and none denies.
  */
 export * from './amounts.ts';
+export * from './authors.ts';
 export * from './binding-names.ts';
 export * from './canonical-json.ts';
 export * from './document.ts';

@@ -20,5 +20,11 @@ export type { PeerCertificates, TlsTransportOptions } from './options.ts';
 /** The codec, for a transport in memory that passes real frames on. */
 export { lengthBytes } from './framing.ts';
 export { decodeFrame, encodeBatch, lineageMax } from './peer-codec.ts';
-export { peerProtocolVersion, peerProtocolVersionLeast, waitsSince } from './versions.ts';
+export {
+  authorsSince,
+  orchestratorSince,
+  peerProtocolVersion,
+  peerProtocolVersionLeast,
+  waitsSince,
+} from './versions.ts';
 export * from './types.ts';

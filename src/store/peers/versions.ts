@@ -9,7 +9,7 @@ import type { TLSSocket } from 'node:tls';
 
 /** The version of the first release, and so the oldest that any server speaks. */
 export const peerProtocolVersionLeast = 7;
-export const peerProtocolVersion = 8;
+export const peerProtocolVersion = 9;
 
 /**
  * From this version on, a server tells its peers the time of its own clock, and the warnings for its operators, in its
@@ -22,6 +22,12 @@ export const waitsSince = 8;
 
 /** From this version on, a heartbeat may say that it needs no answer. */
 export const unansweredSince = 8;
+
+/** From this version on, a server has an orchestrator. */
+export const orchestratorSince = 8;
+
+/** From this version on, a server keeps the authors of plan runs and schedules. */
+export const authorsSince = 9;
 
 const prefix = 'futurestore-peer/';
 

@@ -1,6 +1,6 @@
 /** Makes the parts of a server, and connects them with each other. */
 import { Feed } from '../feed/index.ts';
-import { peerProtocolVersion } from '../peers/index.ts';
+import { orchestratorSince } from '../peers/index.ts';
 import { asMemberId, type Message, type Raft, type SoftState } from '../raft/index.ts';
 import { AccessRequests } from './requests/access-requests.ts';
 import { AgentsRequests } from './agents/agents-requests.ts';
@@ -313,7 +313,7 @@ export class Components {
       leaderlessSinceMs: this.#loop.leaderlessSinceMs,
       leading: () =>
         this.#loop.soft().role === 'leader'
-          ? { olderMember: olderMember({ self: self.id, membership }, peerProtocolVersion) }
+          ? { olderMember: olderMember({ self: self.id, membership }, orchestratorSince) }
           : undefined,
       hasHeardMajoritySince: (sinceMs) => membership.hasHeardMajoritySince(sinceMs),
       electionTimeoutMs,

@@ -34,7 +34,8 @@ export type GatewayRequest = RequestNumbers &
         readonly subject: Subject;
       })
     | (SessionOfPrincipal & { readonly kind: 'session_close' })
-    | (SessionOfPrincipal & RequestOf<'write'>)
+    /** `author`: the writer's identity, if the write has a key that `keepsAuthor`. */
+    | (SessionOfPrincipal & RequestOf<'write'> & { readonly author?: string })
     /** `within`: a pattern that contains the requested one, and whose keys the agent may all see. Only these are searched. */
     | (RequestOf<'list' | 'await'> & { readonly within?: string })
     /** `within` has one element for each pattern, as for `list`. '' means that all keys may be searched. */

@@ -31,6 +31,7 @@ export type {
   AccessCommand,
   Applied,
   AskedBy,
+  Authorship,
   ChangesPage,
   ChangesQuery,
   Command,

@@ -51,6 +51,7 @@ export type CommandBody =
       readonly sequence: number;
       readonly answeredBelow: number;
       readonly operations: readonly Operation[];
+      readonly authorship?: Authorship;
     }
   /** Attaches the session to (origin.member, origin.run, connection). */
   | {
@@ -103,6 +104,12 @@ export type CommandBody =
       readonly futures: readonly DueFuture[];
       readonly sessions: readonly DueSession[];
     };
+
+/** The identity that is kept with the values that a write gives to these keys. The state does not look into it. */
+export interface Authorship {
+  readonly author: string;
+  readonly keys: readonly string[];
+}
 
 /** Who asked for a change of members. */
 export interface AskedBy {

@@ -1,10 +1,10 @@
 /** A run of a plan has the rights of whoever has started it, and what it has begun can always be ended. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { nodeCardKey, orderKey, orderResultKey } from '../../../src/orchestration/plans/index.ts';
+import { nodeCardKey, orderKey, orderResultKey, planRunKey } from '../../../src/orchestration/plans/index.ts';
 import { canonicalJson, type PolicyDocument, type Revocation } from '../../../src/protocol/scopes/index.ts';
 import { planOf, runOf, stepOf } from '../plans/engine/support/plans.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
-import { openPolicies, PlanCluster } from './support/plan-cluster.ts';
+import { openPolicies, PlanCluster, teamPolicies } from './support/plan-cluster.ts';
 
 let cluster: PlanCluster;
 
@@ -70,21 +70,56 @@ describe('a run', () => {
     expect(cluster.nodes.orders).toEqual([]);
   });
 
-  test('says that claims do not count, if there are any', async () => {
-    const policies: PolicyDocument = {
-      realms: {
-        agents: { tls: { issuer: 'a CA', identity: 'cn' }, vars: { team: 'extension:pp_department' } },
-      },
-      policies: { all: [{ allow: ['*'], on: 'plans/**' }], ops: [{ allow: ['*'], on: 'nodes/**' }] },
-      bindings: [
-        { realm: 'agents', policies: ['all'] },
-        { realm: 'agents', where: { team: 'ops' }, policies: ['ops'] },
-      ],
+  describe.each(['the policy file', 'the cluster'])('with claims, by the policies of %s', (source) => {
+    const outcomeFor = async (name: string, claims?: Record<string, string>): Promise<unknown> => {
+      cluster = await PlanCluster.begin({ policies: teamPolicies });
+      if (source === 'the cluster') await apply(teamPolicies);
+      await cluster.start(run, 'r1', await cluster.operator(name, claims));
+      await cluster.end();
+      return cluster.resultOf()?.cause ?? cluster.resultOf()?.outcome;
     };
-    cluster = await PlanCluster.begin({ policies });
-    await cluster.start(run);
+
+    test('has the rights that a claim gives', async () => {
+      expect(await outcomeFor('ann', { team: 'ops' })).toBe('ok');
+      expect(await outcomeFor('ann', { team: 'dev' })).toContain('agents:ann may not resolve nodes/web1/');
+    });
+
+    test('is subject to a deny that depends on a claim', async () => {
+      expect(await outcomeFor('bob', {})).toBe('ok');
+      expect(await outcomeFor('bob', { team: 'contractors' })).toBe(
+        'agents:bob may not resolve nodes/web2/orders/r1/web.1: no policy allows it',
+      );
+      expect(cluster.nodes.orders).toEqual([]);
+    });
+
+    test('is subject to all such denies if an older server has accepted it', async () => {
+      expect(await outcomeFor('bob')).toMatch(
+        /may not resolve nodes\/web2\/.*start the run or add the schedule again/,
+      );
+    });
+  });
+
+  test('keeps the claims of its starter across restarts, for a variable that is defined later', async () => {
+    cluster = await PlanCluster.begin();
+    cluster.nodes.behave = () => 'works';
+    await cluster.start(run, 'r1', await cluster.operator('bob', { team: 'contractors' }));
+    await cluster.until('the first order is given', () => cluster.nodes.orders.length === 1);
+    await apply(teamPolicies);
+    await cluster.lose(1000);
+    cluster.nodes.behave = () => ({ outcome: 'changed', runs: [] });
     await cluster.end();
-    expect(cluster.resultOf()?.cause).toContain('name the principal in a binding');
+    expect(cluster.resultOf()?.cause).toMatch(
+      /agents:bob may not resolve nodes\/web2\/.*no policy allows it$/,
+    );
+  });
+
+  test('has the rights of the principal that wrote it, not of the one that declared its key', async () => {
+    cluster = await PlanCluster.begin({ policies: teamPolicies });
+    const key = planRunKey('release', 'r1');
+    await cluster.write([{ kind: 'declare', key, preconditions: {}, tied: false, renew: false }]);
+    await cluster.start(run, 'r1', await cluster.operator('ann', {}));
+    await cluster.end();
+    expect(cluster.resultOf()?.cause).toContain('agents:ann may not resolve');
   });
 
   test.each([

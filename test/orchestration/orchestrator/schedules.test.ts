@@ -27,7 +27,7 @@ import {
 import type { Future } from '../../../src/protocol/index.ts';
 import { canonicalJson, type PolicyDocument } from '../../../src/protocol/scopes/index.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
-import { openPolicies, PlanCluster, textOf } from './support/plan-cluster.ts';
+import { openPolicies, PlanCluster, teamPolicies, textOf } from './support/plan-cluster.ts';
 
 const minuteMs = 60_000;
 const plan = `
@@ -277,6 +277,18 @@ describe('a schedule', () => {
     await pass(4);
     expect(runs()).toEqual([]);
     expect(cluster.logged).toEqual([expect.stringContaining('agents:bob')]);
+  });
+
+  test.each([
+    ['ann', 'ops', { outcome: 'ok' }],
+    ['bob', 'dev', { outcome: 'ok' }],
+    ['bob', 'contractors', { outcome: 'failed', cause: expect.stringMatching(/web2.*allows it$/) as string }],
+  ])('passes the claims of its writer on to its runs: %s of %s', async (name, team, result) => {
+    await begin(teamPolicies);
+    await addNodes('web1', 'web2');
+    await schedule('often', {}, await cluster.operator(name, { team }));
+    await pass(1.2);
+    expect(runs().map(resultOf)).toMatchObject([result]);
   });
 
   test('whose writer loses the rights a second time is told about again', async () => {

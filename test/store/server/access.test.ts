@@ -63,6 +63,30 @@ const opened = async (cluster: ServerCluster, at: number): Promise<Agent> => {
   return agent;
 };
 
+describe('the author of a plan run', () => {
+  const key = 'plans/p/runs/r1';
+  const authorsAfterWrite = async (cluster: ServerCluster): Promise<readonly unknown[]> => {
+    const agent = await opened(cluster, 1);
+    agent.author = 'ann';
+    await cluster.answer(agent, agent.write([resolve(key, 'v'), resolve('other', 'v')]));
+    await cluster.time.run(500);
+    expect(cluster.server(1).inspect().store.get('other')).not.toHaveProperty('author');
+    return cluster.ids.map((id) => cluster.server(id).inspect().store.get(key)?.author);
+  };
+
+  test('is kept on all servers', async () => {
+    expect(await authorsAfterWrite(await ServerCluster.start({ servers: 3 }))).toEqual(['ann', 'ann', 'ann']);
+  });
+
+  test('is not kept while a server is too old for it', async () => {
+    const cluster = new ServerCluster({ servers: 3 });
+    cluster.network.versions.set(3, 8);
+    for (const id of cluster.ids) await cluster.start(id);
+    await cluster.newLeader();
+    expect(await authorsAfterWrite(cluster)).toEqual([undefined, undefined, undefined]);
+  });
+});
+
 describe('applied policies', () => {
   test('reach the gateways of all servers with the same revision, and apply to writes through every server', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });

@@ -4,7 +4,7 @@
  */
 import { FuturestoreError, hasEffect } from '../../../protocol/index.ts';
 import type { Failure, ReceivedClientFrame, Request, RequestWith } from '../../../protocol/index.ts';
-import { canonicalJson, ownPolicies, revokes } from '../../../protocol/scopes/index.ts';
+import { canonicalJson, keepsAuthor, ownPolicies, revokes } from '../../../protocol/scopes/index.ts';
 import type { Scope, ScopeLimits } from '../../../protocol/scopes/index.ts';
 import type {
   ConnectionEvent,
@@ -21,7 +21,7 @@ import type { Audit } from '../access/audit.ts';
 import type { Authentication } from '../identity/authentication.ts';
 import { refusalOf } from '../access/authorise.ts';
 import { firstSessionNumber, RequestsInFlight, flights } from './requests-in-flight.ts';
-import type { Identity } from '../identity/identity.ts';
+import { authorOf, type Identity } from '../identity/identity.ts';
 import type { Outbox } from './outbox.ts';
 import { requestBytes, requestOverheadBytes } from '../quotas/held-memory.ts';
 import type { HeldMemory } from '../quotas/held-memory.ts';
@@ -363,6 +363,15 @@ export class Requests {
     const principal = this.#principal;
     const connection = this.#connection;
     const write = { kind: 'write', session, principal, sequence, answeredBelow, operations } as const;
+    const { identity } = this.#authentication;
+    if (identity !== undefined && operations.some(({ key }) => keepsAuthor(key)))
+      return {
+        connection,
+        request: id,
+        ...(timeoutMs !== undefined && { timeoutMs }),
+        ...write,
+        author: authorOf(identity),
+      };
     return timeoutMs === undefined
       ? { connection, request: id, ...write }
       : { connection, request: id, timeoutMs, ...write };

@@ -5,7 +5,7 @@
  */
 import type { X509Certificate } from 'node:crypto';
 import { closeCodes, FuturestoreError, skewMs } from '../../../protocol/index.ts';
-import { parseVariableSource } from '../../../protocol/scopes/index.ts';
+import { encodeAuthor, parseVariableSource } from '../../../protocol/scopes/index.ts';
 import type { Credential, Principal, RealmDocument } from '../../../protocol/scopes/index.ts';
 import { chainOf, hasIssued, parseAuthorities, refuseSharedKeys } from './authorities.ts';
 import type { Authority } from './authorities.ts';
@@ -346,6 +346,17 @@ export class Realms {
 }
 
 export const principalText = ({ principal }: Identity): string => `${principal.realm}:${principal.name}`;
+
+/** What the store keeps of the identity that writes a plan run or a schedule. */
+export const authorOf = ({ principal: { realm, name }, proof }: Identity): string =>
+  encodeAuthor({
+    realm,
+    name,
+    attributes: {
+      claims: Object.fromEntries(proof.token?.claims ?? []),
+      extensions: Object.fromEntries(proof.certificate?.extensions ?? []),
+    },
+  });
 
 const refused = (problem: string, closeCode: number = closeCodes.unauthenticated): RefusedIdentity => ({
   ok: false,

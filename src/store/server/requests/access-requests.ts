@@ -2,11 +2,11 @@
  * Requests about policies and revocations, on the server that receives them. A change goes through the log, and takes effect
  * on every server at the same place in it.
  */
-import type { AccessState, Failure } from '../../../protocol/index.ts';
-import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
-import type { AccessCommand, Store } from '../../state/index.ts';
-import { peerProtocolVersionLeast } from '../../peers/index.ts';
-import { memberBehind, type KnownVersionsOptions } from '../members/known-versions.ts';
+import type { AccessState, Failure, Operation } from '../../../protocol/index.ts';
+import { keepsAuthor, type PolicyDocument } from '../../../protocol/scopes/index.ts';
+import type { AccessCommand, Authorship, Store } from '../../state/index.ts';
+import { authorsSince, peerProtocolVersionLeast } from '../../peers/index.ts';
+import { memberBehind, olderMember, type KnownVersionsOptions } from '../members/known-versions.ts';
 import type { GatewayEvent, GatewayRequest } from '../port.ts';
 
 export type AccessChangeRequest = Extract<
@@ -51,6 +51,17 @@ export class AccessRequests {
       ({ isIn }) => isIn(asked) && (present === undefined || !isIn(present)),
     );
     return Math.max(peerProtocolVersionLeast, ...added.map(({ since }) => since));
+  }
+
+  /**
+   * undefined while a server is known to be too old to keep authors. A server that is down does not hold this up: if it is too old, it
+   * skips the field, and as leader it treats the author's claims as unknown.
+   */
+  authorship(author: string, operations: readonly Operation[]): Authorship | undefined {
+    const keys = operations.map(({ key }) => key).filter(keepsAuthor);
+    return keys.length === 0 || olderMember(this.#options, authorsSince) !== undefined
+      ? undefined
+      : { author, keys };
   }
 
   state(): AccessState {

@@ -365,8 +365,11 @@ export class Gateways {
         return;
       }
       case 'write': {
-        const { session, principal, sequence, answeredBelow, operations } = request;
-        this.#send({ kind: 'write', session, principal, sequence, answeredBelow, operations }, inFlight);
+        const { session, principal, sequence, answeredBelow, operations, author } = request;
+        const write = { kind: 'write', session, principal, sequence, answeredBelow, operations } as const;
+        const authorship =
+          author === undefined ? undefined : this.#options.access.authorship(author, operations);
+        this.#send(authorship === undefined ? write : { ...write, authorship }, inFlight);
         return;
       }
       case 'get':

@@ -112,6 +112,7 @@ const writeOfSession = (tables: Tables, command: CommandOf<'write'>, changes: Ch
     principal: session.principal,
     session,
     strictQuotas,
+    authorship: command.authorship,
   };
   const answer = write(tables.futures, generationFloor, command.operations, at, revision, changes, quota);
   tables.sessions.remember(session, sequence, answer, hash);

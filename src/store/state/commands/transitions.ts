@@ -11,6 +11,7 @@ import {
 import { unreachable } from '../assert.ts';
 import type { Slot } from '../records/key-record.ts';
 import type { Session } from '../records/sessions.ts';
+import type { Authorship } from '../types.ts';
 
 /** What is the same for all operations of one command. */
 export interface Circumstances {
@@ -23,6 +24,7 @@ export interface Circumstances {
   readonly session: Session | undefined;
   /** Whether a value counts for the quota of the principal that settled the key, not of the one that declared it. */
   readonly strictQuotas: boolean;
+  readonly authorship?: Authorship | undefined;
 }
 
 export type Outcome =
@@ -253,6 +255,8 @@ const settled = (operation: Settlement, generation: number, producer: string, at
           changedAtMs: nowMs,
         };
   if (ttlMs !== undefined) future.expiresAtMs = nowMs + ttlMs;
+  if (operation.kind === 'resolve' && at.authorship?.keys.includes(key) === true)
+    future.author = at.authorship.author;
   return future;
 };
 

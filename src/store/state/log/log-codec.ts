@@ -117,7 +117,7 @@ const decoded = <T>(bytes: Uint8Array, decode: (reader: StrictReader) => T): T =
 // ---- writes: nearly all commands are writes, so they are coded by hand. The bytes are those of the generated code ----
 
 const writeCommand = (writer: PlainWriter, command: Command): void => {
-  if (command.kind !== 'write') {
+  if (command.kind !== 'write' || command.authorship !== undefined) {
     messages.log.Command.encode(commandToMessage(command), writer);
     return;
   }
@@ -223,6 +223,9 @@ const bodyToMessage = (command: CommandBody): CommandBodyMessage => {
           sequence: outgoing(command.sequence),
           answeredBelow: outgoing(command.answeredBelow),
           operations: command.operations.map(operationToMessage),
+          ...(command.authorship && {
+            authorship: { ...command.authorship, keys: [...command.authorship.keys] },
+          }),
         },
       };
     case 'session_open':
@@ -315,6 +318,9 @@ const bodyFromMessage = (message: CommandBodyMessage): CommandBody => {
       sequence: incoming(write.sequence, 'write.sequence'),
       answeredBelow: incoming(write.answeredBelow, 'write.answered_below'),
       operations: (write.operations ?? []).map(operationFromMessage),
+      ...(isGiven(write.authorship) && {
+        authorship: { author: write.authorship.author ?? '', keys: write.authorship.keys ?? [] },
+      }),
     };
   }
   if (isGiven(sessionOpen)) {

@@ -29,6 +29,7 @@ const futureTag = (1 << 3) | 2;
 const createdRevisionTag = 2 << 3;
 const tiedSessionTag = (3 << 3) | 2;
 const payerTag = (5 << 3) | 2;
+const authorTag = (6 << 3) | 2;
 
 export interface LoadedKey {
   readonly key: string;
@@ -70,13 +71,14 @@ const writeFutureRecord = (
   if (createdRevision !== 0) writer.uint32(createdRevisionTag).uint64(outgoing(createdRevision));
   if (tied !== undefined) writer.uint32(tiedSessionTag).bytes(sessionToBytes(tied.id));
   if (payer !== undefined) writer.uint32(payerTag).string(payer);
+  if (future.author !== undefined) writer.uint32(authorTag).string(future.author);
 };
 
 /** Throws DATA_DAMAGED for bytes that are no record of this key. */
 export const decodeKeyRecord = (recordKey: string, value: Uint8Array): LoadedKey =>
   readPlainRecord(recordKey, value) ?? decodeAnyRecord(recordKey, value);
 
-/** Reads a future without a tied session or a payer, which is the usual case. Returns `undefined` for others. */
+/** Reads a future without a tied session, a payer or an author, which is the usual case. Returns `undefined` for others. */
 const readPlainRecord = (recordKey: string, value: Uint8Array): LoadedKey | undefined => {
   const read = readUsualRecord({ bytes: asBuffer(value), from: 0, to: value.length });
   if (read === undefined) return undefined;
@@ -137,9 +139,11 @@ const decodeAnyRecord = (recordKey: string, value: Uint8Array): LoadedKey =>
     const isSettled = future?.state === 'resolved' || future?.state === 'rejected';
     check(recordKey, payer === undefined || isSettled, 'has a payer but is not settled');
     const changedAtMs = incoming(futureMessage.changedAtMs, 'changed_at_ms');
+    const { author } = message;
+    check(recordKey, author === '' || future?.state === 'resolved', 'has an author but no value');
     return {
       key,
-      future,
+      future: future === undefined || author === '' ? future : { ...future, author },
       generation,
       revision,
       createdRevision,

@@ -25,6 +25,7 @@ const varint = (field: number): number => field << 3;
 const delimited = (field: number): number => (field << 3) | 2;
 const futureTag = delimited(1);
 const createdRevisionTag = varint(2);
+const authorTag = delimited(6);
 
 /** The state's number in agent.proto is its place here. */
 const states: readonly (FutureState | undefined)[] = [
@@ -240,7 +241,7 @@ export const readUsualRecord = (
 export const readStoredKey = (place: RecordPlace, key?: string): StoredKey =>
   readUsualRecord(place, key) ?? readAny(place);
 
-/** Also a future with a rejection or a payer. */
+/** Also a future with a rejection, a payer or an author. */
 const readAny = ({ bytes: buffer, from, to }: RecordPlace): StoredKey => {
   const reader = new StrictReader(buffer.subarray(from, to), partsWithoutBound);
   reader.tag();
@@ -249,9 +250,12 @@ const readAny = ({ bytes: buffer, from, to }: RecordPlace): StoredKey => {
   assert(future !== undefined, 'a record in memory cannot be read');
   let createdRevision = 0;
   let payer: string | undefined;
+  let author: string | undefined;
   while (reader.pos < reader.len) {
-    if (reader.tag() === createdRevisionTag) createdRevision = reader.uint64();
+    const tag = reader.tag();
+    if (tag === createdRevisionTag) createdRevision = reader.uint64();
+    else if (tag === authorTag) author = reader.stringVerify();
     else payer = reader.stringVerify();
   }
-  return { future, createdRevision, payer };
+  return { future: author === undefined ? future : { ...future, author }, createdRevision, payer };
 };

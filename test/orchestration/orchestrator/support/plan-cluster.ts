@@ -9,7 +9,7 @@ import {
   type PlanRun,
 } from '../../../../src/orchestration/plans/index.ts';
 import type { Operation } from '../../../../src/protocol/index.ts';
-import type { PolicyDocument } from '../../../../src/protocol/scopes/index.ts';
+import { encodeAuthor, type PolicyDocument } from '../../../../src/protocol/scopes/index.ts';
 import { resolveOperation, ServerCluster, type Agent } from '../../../store/server/support/server-cluster.ts';
 import { Nodes } from './nodes.ts';
 import { orchestrate } from './orchestrate.ts';
@@ -19,6 +19,28 @@ export const openPolicies: PolicyDocument = {
   realms: { agents: { tls: { issuer: 'a CA', identity: 'cn' }, vars: { node: 'cn' } } },
   policies: { all: [{ allow: ['*'], on: '**' }, { allow: ['acl.change'] }] },
   bindings: [{ realm: 'agents', policies: ['all'] }],
+};
+
+/** Everybody may start runs. The team `ops` may order all nodes; `bob` may too, but `contractors` are denied web2. */
+export const teamPolicies: PolicyDocument = {
+  realms: {
+    agents: {
+      jwt: { issuer: 'idp', audience: 'fs', algorithms: ['ES256'], keys: '{}', identity: 'sub' },
+      vars: { team: 'claim:team' },
+    },
+  },
+  policies: {
+    ...openPolicies.policies,
+    runs: [{ allow: ['*'], on: ['plans/**', 'schedules/**'] }],
+    'not-web2': [{ deny: ['*'], on: 'nodes/web2/**' }],
+  },
+  bindings: [
+    { realm: 'agents', policies: ['runs'] },
+    { realm: 'agents', principal: 'test', policies: ['all'] },
+    { realm: 'agents', principal: 'bob', policies: ['all'] },
+    { realm: 'agents', where: { team: 'ops' }, policies: ['all'] },
+    { where: { team: 'contractors' }, policies: ['not-web2'] },
+  ],
 };
 
 export const textOf = (value: Uint8Array = new Uint8Array(0)): string => new TextDecoder().decode(value);
@@ -78,11 +100,13 @@ export class PlanCluster {
     this.nodes.behave = behave;
   }
 
-  /** An operator with this name. */
-  async operator(name: string): Promise<Agent> {
+  /** An operator with this name, and with a token that has these claims. */
+  async operator(name: string, claims?: Readonly<Record<string, string>>): Promise<Agent> {
     const agent = this.servers.agent(this.servers.leader ?? 1);
     const principal = { realm: 'agents', name };
     agent.subject = { principal, credential: principal };
+    if (claims !== undefined)
+      agent.author = encodeAuthor({ ...principal, attributes: { claims, extensions: {} } });
     await this.servers.answer(agent, agent.open());
     return agent;
   }

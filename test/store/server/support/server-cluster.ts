@@ -42,6 +42,8 @@ export class Agent {
     principal: { realm: 'agents', name: 'test' },
     credential: { realm: 'agents', name: 'test' },
   };
+  /** What a gateway adds to writes of plan runs and schedules. */
+  author: string | undefined;
   readonly #gateway: TestGateway;
   readonly #answers = new Map<number, AnswerBody>();
   #lastRequest = 0;
@@ -86,6 +88,7 @@ export class Agent {
       sequence,
       answeredBelow: 1,
       operations,
+      ...(this.author !== undefined && { author: this.author }),
     });
   }
 
