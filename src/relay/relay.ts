@@ -188,6 +188,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   const { version, socket, sessionGraceMs, node } = options;
   const { bootId } = machine;
   running.orders = new Orders({
+    clock,
     host,
     uplink,
     queue,

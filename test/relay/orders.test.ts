@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { textOf, type Client } from '../../src/client/index.ts';
 import { certificateKey } from '../../src/client/sealed/index.ts';
 import { orderResultKey, packagePartKey, readNodeCard } from '../../src/orchestration/plans/index.ts';
@@ -314,34 +314,6 @@ describe('a relay that is replaced', () => {
     await site.relay(options);
     expect(await node.result(order)).toMatchObject({ outcome: 'changed' });
   });
-
-  test.each([
-    ['is still wanted', 1],
-    ['was cancelled', 0],
-    ['is too late', 0],
-  ])(
-    'begins what the earlier one was about to start only if it is still wanted: it %s',
-    async (how, runs) => {
-      const starts: string[] = [];
-      const runners = {
-        ...node.runners,
-        start: (directory: string) => starts.push(directory),
-        isRunning: () => true,
-      };
-      const relay = await site.relay(node.with({ runners }));
-      const order = await node.give(classOf('changes'), {
-        beginByMs: (await site.connect().clock()) + 120_000,
-      });
-      await expect.poll(() => starts.length).toBe(1);
-      await relay.close();
-      if (how === 'was cancelled') await site.connect().resolve(orderResultKey(order), cancelled);
-      if (how === 'is too late') site.passes(121_000);
-      const started = vi.spyOn(node.runners, 'start');
-      await site.relay(node.options);
-      await node.result(await node.give(classOf('fails')));
-      expect(started).toHaveBeenCalledTimes(runs + 1);
-    },
-  );
 
   test('refuses what the earlier one has taken if its profile does not allow it any more', async () => {
     node.hesitate();

@@ -1,5 +1,6 @@
 /** A decision about a run as writes to the store. */
 import {
+  orderContentType,
   orderResultKey,
   packagePartKey,
   readSignedWork,
@@ -58,7 +59,11 @@ export const writesOf = (
   const ended = end.map(({ key, result: how, unlessBegun }) =>
     resolve(orderResultKey(key), writeOrderResult(how), unlessBegun ? { ifAbsent: true } : {}),
   );
-  const given = ({ key, order }: GivenOrder): Operation => resolve(key, textOf(order), { ifAbsent: true });
+  const given = ({ key, order, windowEndMs }: GivenOrder): Operation =>
+    resolveTo(key, textOf(order), {
+      contentType: orderContentType(windowEndMs),
+      preconditions: { ifAbsent: true },
+    });
   const ordered = orders.filter(({ turn }) => turn === undefined).map(given);
   // A node gets its order and its turn together, or none of them.
   const inTurn = orders.flatMap((order) =>

@@ -16,11 +16,11 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
-import { jsonText, readCatalog } from '../../orchestration/plans/index.ts';
+import { jsonText, readCatalog, takenBack } from '../../orchestration/plans/index.ts';
 import type { CatalogValues, OrderResult } from '../../orchestration/plans/index.ts';
 import { limits } from '../../protocol/index.ts';
 import { after } from '../timeouts.ts';
-import { disabledWith, takeLock } from './catalog-lock.ts';
+import { becomesFree, disabledWith, takeLock } from './catalog-lock.ts';
 import { endOfOutput, outputName, OutputWriter } from './kept-output.ts';
 import { Pipe } from './pipe.ts';
 import { endTree, processId } from './processes.ts';
@@ -28,7 +28,7 @@ import { anotherRun, disabled, puppetOutcome } from './puppet-outcome.ts';
 import type { Ending } from './puppet-outcome.ts';
 import { versionOf } from './puppet-settings.ts';
 import { StreamTail } from './stream-tail.ts';
-import { notNeeded, readFileIfThere, taskFiles, withShortCause } from './task.ts';
+import { failedBy, notNeeded, readFileIfThere, taskFiles, withShortCause } from './task.ts';
 import type { Command, Task } from './task.ts';
 import { TaskOutput } from './task-output.ts';
 
@@ -70,12 +70,6 @@ export const carryOut = async (directory: string, cancelled: AbortSignal): Promi
   renameSync(draft, join(directory, taskFiles.ended));
 };
 
-const failedBy = (error: unknown): OrderResult => ({
-  outcome: 'failed',
-  cause: error instanceof Error ? error.message : String(error),
-  runs: [],
-});
-
 /**
  * Two processes can find the same order if the relay was killed just after it had started the first one. The file appears with its
  * content or not at all.
@@ -94,10 +88,29 @@ const isFirst = (directory: string): boolean => {
   }
 };
 
+/** Waits for Puppet's lock. Returns the function that releases it, or the result of an order that must not start. */
+const waitToStart = async (
+  { lock, window }: Task,
+  stop: AbortSignal,
+): Promise<(() => void) | OrderResult> => {
+  const { endMs = Infinity, agentLock } = window ?? {};
+  const closed = new AbortController();
+  const forget = window && after(Math.max(0, endMs - Date.now()), () => closed.abort());
+  const signal = AbortSignal.any([stop, closed.signal]);
+  const isFree = agentLock === undefined || (await becomesFree(agentLock, signal));
+  const release = lock === undefined ? () => undefined : await takeLock(lock, signal);
+  forget?.();
+  if (closed.signal.aborted || Date.now() >= endMs) {
+    release?.();
+    return takenBack;
+  }
+  return isFree && release !== undefined ? release : skipped(anotherRun);
+};
+
 const carryOutAll = async (directory: string, task: Task, stop: AbortSignal): Promise<OrderResult> => {
-  const { lock, disabledLock } = task;
-  const release = lock === undefined ? undefined : await takeLock(lock, stop);
-  if (lock !== undefined && release === undefined) return skipped(anotherRun);
+  const { disabledLock } = task;
+  const release = await waitToStart(task, stop);
+  if (typeof release !== 'function') return release;
   const runs: string[] = [];
   let outcome: OrderResult['outcome'] = 'unchanged';
   const causes: string[] = [];
@@ -120,7 +133,7 @@ const carryOutAll = async (directory: string, task: Task, stop: AbortSignal): Pr
     }
   } finally {
     output.close();
-    release?.();
+    release();
   }
   if (JSON.stringify(catalogs).length > catalogsLengthMax)
     throw new Error('the catalogs wait for more values, and publish more, than a result can name');

@@ -23,6 +23,12 @@ const staysMs = 3_000;
 /** Whether a run of Puppet holds it. */
 export const isLocked = (file: string): boolean => isPuppet(readFileIfThere(file) ?? '');
 
+/** Waits until no run of Puppet holds it. False if the signal is aborted before. */
+export const becomesFree = async (file: string, signal: AbortSignal): Promise<boolean> => {
+  while (isLocked(file) && !signal.aborted) await sleep(lookAgainMs);
+  return !signal.aborted;
+};
+
 /** Waits until nobody else holds it. Undefined if the signal is aborted before. */
 export const takeLock = async (file: string, signal: AbortSignal): Promise<(() => void) | undefined> => {
   // Before Puppet's first run there is no directory for it.

@@ -1,4 +1,6 @@
 /** Sees claimed orders through: prepares them, starts and watches their process, and tells how they have ended. */
+import { strict as assert } from 'node:assert';
+import { takenBack } from '../../orchestration/plans/index.ts';
 import type { Order, OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
 import { formatDuration } from '../../protocol/index.ts';
 import { until } from '../bell.ts';
@@ -7,18 +9,26 @@ import type { Allowed, Packed } from './order-check.ts';
 import { filesOf, hasFiles, noFiles } from './order-files.ts';
 import type { OrderParts } from './order-parts.ts';
 import type { OrderRecord } from './order-records.ts';
+import { confirmStart, countdownTo } from './order-start.ts';
+import type { Group } from './order-start.ts';
 import { taskFor } from './order-tasks.ts';
 import { cancelled, prepare } from './packages.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
-import { withShortCause } from './task.ts';
+import { mayHaveStarted } from './results.ts';
+import { failedBy, withShortCause } from './task.ts';
 
 /** What is known on disk of a process that carries out an order. `bootId`: of the machine at that time. */
 export type Begun = Omit<Extract<OrderRecord, { readonly phase: 'begun' }>, 'phase' | 'revision'>;
 
-/** The orders that are carried out together, since they are equal, with the revisions of their pending results. */
-export type Group = Map<string, number>;
-
 const lookAgainMs = 100;
+/** The time that a runner gets to come up, if the relay that may have started it is gone. */
+const runnerStartMs = 5_000;
+
+interface Start {
+  readonly group: Group;
+  readonly signatures: Allowed['signatures'];
+  readonly windowLeftMs: () => number;
+}
 
 export class ClaimedOrders {
   readonly #relay: OrderParts;
@@ -27,34 +37,25 @@ export class ClaimedOrders {
     this.#relay = relay;
   }
 
-  /** The earlier process may have ended just before it started the work. Then the order may have been cancelled or missed since. */
+  /** Watches what an earlier process has started. Never starts it: this directory may be a copy from just before the start. */
   async goOn(group: Group, begun: Begun): Promise<void> {
+    const { directories, host, stopping } = this.#relay;
     const { directory, bootId } = begun;
-    if (bootId === this.#relay.bootId && !this.#relay.directories.isBegun(directory)) {
-      const ended = await this.#whyNotBegin(group);
-      if (ended !== undefined && this.#relay.directories.prevent(directory)) {
-        await this.ended(group, ended);
-        this.#relay.directories.remove(directory);
+    if (bootId === this.#relay.bootId) {
+      const endMs = host.monotonicMs() + runnerStartMs;
+      while (!directories.isBegun(directory) && this.#isWanted(group) && host.monotonicMs() < endMs)
+        await host.sleep(lookAgainMs, stopping);
+      if (directories.prevent(directory)) {
+        await this.ended(group, mayHaveStarted);
+        directories.remove(directory);
         return;
       }
     }
-    await this.#carryOut(group, begun);
+    await this.#watch(group, begun);
   }
 
-  async #whyNotBegin(group: Group): Promise<OrderResult | undefined> {
-    const signal = this.#relay.stopping;
-    await until([this.#relay.changed], () => this.#relay.seen.isCurrent || undefined, signal);
-    const clusterMs = await this.#relay.uplink.client.clock({ signal });
-    if (!this.#isWanted(group)) return cancelled;
-    if ([...group.keys()].some((key) => this.#relay.records.beginByMs(key) >= clusterMs)) return undefined;
-    return {
-      outcome: 'timed_out',
-      cause: `the relay of ${this.#relay.node()} was away until it was too late to begin`,
-      runs: [],
-    };
-  }
-
-  async begin(group: Group, order: Order, allowed: Allowed): Promise<void> {
+  /** `windowEndMs`: the cluster time from which the work must not start. */
+  async begin(group: Group, order: Order, allowed: Allowed, windowEndMs: number | undefined): Promise<void> {
     const { socket, bootId, logger } = this.#relay;
     const settings = this.#relay.settings;
     const { work, update, contents, signatures, takesFiles = false } = allowed;
@@ -94,14 +95,24 @@ export class ClaimedOrders {
         files = await filesOf(work, sources, signal);
         return limits.isWanted();
       });
-    // Not before: the next process begins again if this one is killed while it prepares the order.
-    for (const [id, untilMs] of signatures) this.#relay.records.use(id, untilMs);
     if (ended !== undefined) {
+      this.#use(signatures);
       await this.ended(group, ended);
       return;
     }
+    const windowLeftMs = await countdownTo(this.#relay, windowEndMs);
+    const start = { group, signatures, windowLeftMs };
     if (work === undefined || settings === undefined) {
-      await this.#restart(group, update);
+      await this.#start(
+        start,
+        (revision) => ({
+          phase: 'restarting',
+          revision,
+          start: this.#relay.start,
+          ...(update !== undefined && { update }),
+        }),
+        () => this.#restart(group, update),
+      );
       return;
     }
     const contentOf = (part: Packed): string => texts.get(part) ?? '';
@@ -116,12 +127,13 @@ export class ClaimedOrders {
           contentOf,
           files,
           keys: [...group.keys()],
+          ...(windowEndMs !== undefined && { startBeforeMs: this.#relay.host.wallMs() + windowLeftMs() }),
           randomId: () => this.#relay.host.randomId(),
         }),
       );
     } catch (error) {
-      const cause = error instanceof Error ? error.message : String(error);
-      await this.ended(group, { outcome: 'failed', cause, runs: [] });
+      this.#use(signatures);
+      await this.ended(group, failedBy(error));
       return;
     }
     const begun = {
@@ -131,22 +143,49 @@ export class ClaimedOrders {
         rebootsSinceMs: await this.#relay.uplink.client.clock({ signal: this.#relay.stopping }),
       }),
     };
-    this.#note(group, (revision) => ({ phase: 'begun', revision, ...begun }));
-    await this.#relay.records.synced();
-    await this.#carryOut(group, begun);
+    await this.#start(
+      start,
+      (revision) => ({ phase: 'begun', revision, ...begun }),
+      () => {
+        assert(!this.#relay.directories.isBegun(directory), `${directory} would be started a second time`);
+        this.#relay.runners.start(directory);
+        return this.#watch(group, begun);
+      },
+    );
+    this.#relay.directories.remove(directory);
+  }
+
+  /** The only way in which work starts: confirmed by the servers, recorded on disk, and within the window. */
+  async #start(
+    { group, signatures, windowLeftMs }: Start,
+    recordOf: (revision: number) => OrderRecord,
+    work: () => Promise<void>,
+  ): Promise<void> {
+    await confirmStart(this.#relay, group);
+    if (group.size === 0) return;
+    if (windowLeftMs() > 0) {
+      this.#use(signatures);
+      this.#note(group, recordOf);
+      await this.#relay.records.synced();
+    }
+    // Checked again, with no wait before the start: the disk may have been slow.
+    await (windowLeftMs() > 0 ? work() : this.ended(group, takenBack));
+  }
+
+  /** Not during the preparation: the next process prepares the order again if this one is killed. */
+  #use(signatures: Allowed['signatures']): void {
+    for (const [id, untilMs] of signatures) this.#relay.records.use(id, untilMs);
   }
 
   /** Into another version, if there is an update. */
   async #restart(group: Group, update: PackageFacts | undefined): Promise<void> {
-    const { restart } = this.#relay;
-    this.#note(group, (revision) => ({
-      phase: 'restarting',
-      revision,
-      start: this.#relay.start,
-      ...(update !== undefined && { update }),
-    }));
-    await this.#relay.records.synced();
-    restart();
+    try {
+      if (update !== undefined) this.#relay.versions.choose(update.digest);
+    } catch (error) {
+      await this.ended(group, failedBy(error));
+      return;
+    }
+    this.#relay.restart();
     await until([], () => undefined, this.#relay.stopping);
   }
 
@@ -160,11 +199,10 @@ export class ClaimedOrders {
   }
 
   /** Also for what an earlier process has begun. */
-  async #carryOut(group: Group, { directory, bootId, rebootsSinceMs }: Begun): Promise<void> {
+  async #watch(group: Group, { directory, bootId, rebootsSinceMs }: Begun): Promise<void> {
     const { runners } = this.#relay;
     const isSameBoot = bootId === this.#relay.bootId;
     this.#relay.outputs.begin(group.keys(), directory);
-    if (isSameBoot && this.#relay.directories.result(directory) === undefined) runners.start(directory);
     let result: OrderResult | undefined;
     for (;;) {
       // Asked first: a result can appear between the two questions, but not after the process has ended.

@@ -1,17 +1,18 @@
 /**
  * Takes the orders of this node, one at a time: first those that an earlier process has left, then the oldest. Each is refused or claimed.
  *
- * An order is carried out once. Its record is on disk before its result is declared, and again before its process begins. So a relay
- * that was killed finds the process again, or what that has left in its directory.
+ * An order runs at most once. Its record is on disk before its result is declared, and again before its process starts. So a relay
+ * that was killed finds the process again, or what that has left in its directory. The store records the start, too (`order-start.ts`).
  */
-import { isProgram, jsonText, readOrder } from '../../orchestration/plans/index.ts';
+import { isProgram, jsonText, readOrder, takenBack, windowEndOf } from '../../orchestration/plans/index.ts';
 import type { Order, OrderResult } from '../../orchestration/plans/index.ts';
 import { until } from '../bell.ts';
 import { isLocked } from './catalog-lock.ts';
 import { ClaimedOrders } from './claimed-orders.ts';
-import type { Begun, Group } from './claimed-orders.ts';
+import type { Begun } from './claimed-orders.ts';
 import { checkOrder, notOwn } from './order-check.ts';
 import type { OrderParts } from './order-parts.ts';
+import type { Group } from './order-start.ts';
 import { anotherRun } from './puppet-outcome.ts';
 import type { SeenOrder } from './seen-orders.ts';
 import { withShortCause } from './task.ts';
@@ -85,11 +86,12 @@ export class OrderIntake {
   async #takeAgain(key: string): Promise<void> {
     const future = await this.#relay.uplink.client.get(key, { signal: this.#relay.stopping });
     const read = future?.value === undefined ? undefined : readOrder(future.value);
-    if (read?.ok === true) await this.#take({ key, order: read.value });
+    if (read?.ok === true)
+      await this.#take({ key, order: read.value, windowEndMs: windowEndOf(future?.contentType ?? '') });
     else this.#relay.records.forget(key);
   }
 
-  async #take({ key, order }: SeenOrder): Promise<void> {
+  async #take({ key, order, windowEndMs }: SeenOrder): Promise<void> {
     const signal = this.#relay.stopping;
     const clusterMs = await this.#relay.uplink.client.clock({ signal });
     this.#relay.records.prune(Math.min(clusterMs, this.#relay.host.wallMs()), (old) =>
@@ -99,9 +101,9 @@ export class OrderIntake {
       await this.#refuse(key, 'failed', `${this.#relay.node()} cannot read the order: ${order}`);
       return;
     }
-    if (order.beginByMs < clusterMs) {
-      const cause = `${this.#relay.node()} was to begin by ${new Date(order.beginByMs).toISOString()}, and has learned of it later`;
-      await this.#refuse(key, 'timed_out', cause);
+    const late = this.#tooLate(order, windowEndMs, clusterMs);
+    if (late !== undefined) {
+      await this.#refuse(key, late.outcome, late.cause ?? '');
       return;
     }
     const allowed = checkOrder(order, {
@@ -117,8 +119,24 @@ export class OrderIntake {
       return;
     }
     if (order.work.kind === 'reboot' && !order.noop && !(await this.#isQuiet(key, order, clusterMs))) return;
-    const group = await this.#claim(key, order, clusterMs);
-    if (group.size > 0) await this.#claimed.begin(group, order, allowed);
+    const group = await this.#claim(key, order, windowEndMs, clusterMs);
+    if (group.size === 0) return;
+    // The answer to the claim may have been held up.
+    const missed = this.#tooLate(order, windowEndMs, await this.#relay.uplink.client.clock({ signal }));
+    if (missed === undefined) await this.#claimed.begin(group, order, allowed, windowEndMs);
+    else await this.#claimed.ended(group, missed);
+  }
+
+  /** A node that has missed the window has not failed: the run skips it, and can be resumed. */
+  #tooLate(
+    { beginByMs }: Order,
+    windowEndMs: number | undefined,
+    clusterMs: number,
+  ): OrderResult | undefined {
+    if (clusterMs <= beginByMs) return undefined;
+    if (beginByMs + 1 === windowEndMs) return takenBack;
+    const cause = `${this.#relay.node()} was to begin by ${new Date(beginByMs).toISOString()}, and has learned of it later`;
+    return { outcome: 'timed_out', cause, runs: [] };
   }
 
   /**
@@ -156,9 +174,15 @@ export class OrderIntake {
    * An equal one behind another order has to wait for that one, which may undo what this one does. Only Puppet and services are the same
    * after one run as after two.
    */
-  async #claim(first: string, order: Order, clusterMs: number): Promise<Group> {
+  async #claim(
+    first: string,
+    order: Order,
+    windowEndMs: number | undefined,
+    clusterMs: number,
+  ): Promise<Group> {
     const keys = new Set([first]);
-    for (const { key, order: next } of this.#open()) {
+    for (const { key, order: next, windowEndMs: nextEndMs } of this.#open()) {
+      if (nextEndMs !== windowEndMs) break;
       if (typeof next === 'string' || isProgram(order) || !isSame(order, next) || next.beginByMs < clusterMs)
         break;
       keys.add(key);

@@ -1,5 +1,6 @@
 /** What the relay gives to the parts that deal with orders, and what these share. */
 import type { Bell } from '../bell.ts';
+import type { ClusterClock } from '../clock.ts';
 import type { Host } from '../host.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import type { Connected, RelayLogger, Uplink } from '../uplink.ts';
@@ -39,6 +40,7 @@ export interface NodeOptions {
 
 export interface OrdersOptions extends NodeOptions {
   readonly host: Host;
+  readonly clock: ClusterClock;
   readonly uplink: Uplink;
   readonly queue: WriteQueue;
   readonly state: StateDirectory;

@@ -34,6 +34,8 @@ export interface Circumstances {
   readonly files: OrderFiles;
   /** Those of the orders that are carried out together. */
   readonly keys: readonly string[];
+  /** The end of the run's window, by the machine's clock. */
+  readonly startBeforeMs?: number;
   /** Names a run of Puppet. Default: a random id. */
   readonly randomId?: () => string;
 }
@@ -46,6 +48,15 @@ interface ServiceRestart {
 }
 
 export const taskFor = (work: ProcessWork, order: Order, circumstances: Circumstances): PreparedTask => {
+  const { task, files } = withoutWindow(work, order, circumstances);
+  const { startBeforeMs: endMs, site } = circumstances;
+  if (endMs === undefined) return { task, files };
+  // The agent would wait for its lock by itself, also beyond the window.
+  const agentLock = work.kind === 'agent' ? site?.agent_catalog_run_lockfile : undefined;
+  return { task: { ...task, window: { endMs, ...(agentLock !== undefined && { agentLock }) } }, files };
+};
+
+const withoutWindow = (work: ProcessWork, order: Order, circumstances: Circumstances): PreparedTask => {
   const { settings, site } = circumstances;
   const { noop, timeoutMs } = order;
   if (work.kind === 'restart')

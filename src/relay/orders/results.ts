@@ -1,16 +1,27 @@
 /**
  * Declares and settles the results of orders. The writes go through the relay's queue, so that a server that is killed costs none.
  */
+import { strict as assert } from 'node:assert';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
 import { orderResultKey, recordContentType, writeOrderResult } from '../../orchestration/plans/index.ts';
 import type { OrderResult } from '../../orchestration/plans/index.ts';
-import { FuturestoreError } from '../../protocol/index.ts';
-import type { Operation } from '../../protocol/index.ts';
+import { FuturestoreError, limits } from '../../protocol/index.ts';
+import type { Future, Operation } from '../../protocol/index.ts';
 import type { Timers } from '../timers.ts';
 import type { Uplink } from '../uplink.ts';
 import type { Outcome, WriteQueue } from '../write-queue.ts';
 
 const retryMs = 1_000;
+
+export const mayHaveStarted: OrderResult = {
+  outcome: 'lost',
+  cause:
+    'the relay was interrupted as the order started, or its state directory was restored from a copy: the order may have run, and is not repeated',
+  runs: [],
+};
+
+/** See `markStarted`. */
+const isStarted = (result: Future): boolean => result.deadlineAtMs !== undefined;
 
 export class Results {
   readonly #queue: WriteQueue;
@@ -35,7 +46,7 @@ export class Results {
   }
 
   /**
-   * Tells everybody that the order has begun. Returns the revision of the pending result; undefined if somebody has cancelled the
+   * Claims the order. Returns the revision of the pending result; undefined if somebody has cancelled the
    * order, or if another relay with this node's certificate has it. `isAgain`: this relay may have declared it before, and then
    * gets the same answer. `tied`: without a connection for longer than the session's grace, the order counts as lost.
    */
@@ -45,17 +56,40 @@ export class Results {
   ): Promise<number | undefined> {
     const key = orderResultKey(order);
     const outcome = await this.write(declareOperation(key, { ifAbsent: true, tied }));
-    if (outcome.state === 'committed') return outcome.result.revision;
-    const mayBeOurs = isAgain || outcome.error.code === 'OUTCOME_UNKNOWN';
-    return mayBeOurs ? this.#ownRevision(order) : undefined;
+    if (outcome.state === 'committed' && !outcome.result.unchanged) return outcome.result.revision;
+    const mayBeOurs = isAgain || outcome.state === 'committed' || outcome.error.code === 'OUTCOME_UNKNOWN';
+    return mayBeOurs ? this.#claimedRevision(order) : undefined;
   }
 
-  /** That of the pending result, if this node has declared it. */
-  async #ownRevision(order: string): Promise<number | undefined> {
+  /**
+   * Records in the store that the order starts now, and returns the result's new revision. Only one process can do this for a claim.
+   * Undefined: the order has ended, or may have been started.
+   *
+   * The mark is a deadline that never comes: older servers and policies allow no other change to a pending result.
+   */
+  async markStarted(order: string, ifRevision: number): Promise<number | undefined> {
+    const options = { ifRevision, deadlineMs: limits.durationMsMax, tied: false };
+    for (;;) {
+      const outcome = await this.write(declareOperation(orderResultKey(order), options));
+      // `unchanged`: the answer was lost, and the sender has only seen that the result is pending.
+      if (outcome.state === 'committed' && !outcome.result.unchanged) {
+        const { revision } = outcome.result;
+        assert(revision > ifRevision, `the start of ${order} has left its result at revision ${revision}`);
+        return revision;
+      }
+      if ((await this.#claimedRevision(order)) !== ifRevision) return undefined;
+      await this.#timers.sleep(retryMs, this.#stopping);
+    }
+  }
+
+  /** That of the pending result, if this node has claimed the order and not started it. Ends the order if it may have started. */
+  async #claimedRevision(order: string): Promise<number | undefined> {
     const { client, identity } = this.#uplink;
     const future = await client.get(orderResultKey(order), { signal: this.#stopping });
-    const isOurs = future?.state === 'pending' && future.producer === identity?.principal;
-    return isOurs ? future.revision : undefined;
+    if (future?.state !== 'pending' || future.producer !== identity?.principal) return undefined;
+    if (!isStarted(future)) return future.revision;
+    await this.settle(order, future.revision, mayHaveStarted);
+    return undefined;
   }
 
   /** Does nothing if somebody else has settled it. */
@@ -67,7 +101,7 @@ export class Results {
   async refuse(order: string, outcome: OrderResult['outcome'], cause: string): Promise<void> {
     const result = { outcome, cause, runs: [] };
     const { state } = await this.write(this.#resolve(order, result, { ifAbsent: true }));
-    const revision = state === 'failed' ? await this.#ownRevision(order) : undefined;
+    const revision = state === 'failed' ? await this.#claimedRevision(order) : undefined;
     if (revision !== undefined) await this.settle(order, revision, result);
   }
 

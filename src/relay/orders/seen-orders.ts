@@ -1,12 +1,14 @@
 /** The orders of this node as the store shows them. */
 import type { Future, SubscriptionEvent } from '../../client/index.ts';
-import { orderResultKey, readOrder } from '../../orchestration/plans/index.ts';
+import { orderResultKey, readOrder, windowEndOf } from '../../orchestration/plans/index.ts';
 import type { Order } from '../../orchestration/plans/index.ts';
 
 export interface SeenOrder {
   readonly key: string;
   /** Or what is wrong with it. */
   readonly order: Order | string;
+  /** The cluster time from which its work must not start. */
+  readonly windowEndMs: number | undefined;
 }
 
 const resultSuffix = orderResultKey('');
@@ -63,13 +65,17 @@ export class SeenOrders {
     for (const known of [this.#keys, this.#open, this.#results, this.#ended]) known.clear();
   }
 
-  #given({ key, state, value }: Future): void {
+  #given({ key, state, value, contentType }: Future): void {
     // nodes/NODE/orders/RUN/ORDER
     if (state !== 'resolved' || value === undefined || key.split('/').length !== 5) return;
     this.#keys.add(key);
     if (this.#results.has(key)) return;
     const read = readOrder(value);
-    this.#open.set(key, { key, order: read.ok ? read.value : read.problem });
+    this.#open.set(key, {
+      key,
+      order: read.ok ? read.value : read.problem,
+      windowEndMs: windowEndOf(contentType),
+    });
   }
 
   /** A rejected result says that this relay was away for too long. What it had begun goes on. */

@@ -1,6 +1,7 @@
 /** What the process that carries out an order finds in its directory, and what it leaves there. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { OrderResult } from '../../orchestration/plans/index.ts';
 
 export interface Task {
   /** One after the other, until one fails. */
@@ -11,6 +12,8 @@ export interface Task {
   readonly lock?: string;
   /** The file that exists while an administrator has disabled Puppet. Then nothing is done. */
   readonly disabledLock?: string;
+  /** The first command starts before this time of the machine's clock, or not at all. It waits until `agentLock` is free. */
+  readonly window?: { readonly endMs: number; readonly agentLock?: string };
 }
 
 export interface Command {
@@ -63,6 +66,12 @@ export const readFileIfThere = (...path: readonly string[]): string | undefined 
     throw error;
   }
 };
+
+export const failedBy = (error: unknown): OrderResult => ({
+  outcome: 'failed',
+  cause: error instanceof Error ? error.message : String(error),
+  runs: [],
+});
 
 const causeLengthMax = 16 * 1024;
 

@@ -51,9 +51,7 @@ export class Updates {
       const { client } = this.#options.uplink;
       const archive = await fetchPackage(client, wanted, wanted.version, { signal, isWanted });
       if (archive !== undefined) await versions.install(archive, wanted.digest);
-      if (!isWanted()) return false;
-      versions.choose(wanted.digest);
-      return true;
+      return isWanted();
     });
   }
 

@@ -6,6 +6,7 @@ import { vi } from 'vitest';
 import {
   readOrderResult,
   writeOrder,
+  orderContentType,
   orderKey,
   orderResultKey,
   packagePartKey,
@@ -129,18 +130,21 @@ export class Node {
   }
 
   /** Returns the key of the order. */
-  async give(work: Work, order: Partial<Order> = {}): Promise<string> {
+  async give(
+    work: Work,
+    { windowEndMs, ...order }: Partial<Order> & { readonly windowEndMs?: number } = {},
+  ): Promise<string> {
     this.#orders += 1;
     const key = orderKey('web1', 'r1', `step.${this.#orders}`);
     const value = writeOrder({
       work,
       noop: false,
-      beginByMs: (await this.#client.clock()) + 600_000,
+      beginByMs: Math.min((await this.#client.clock()) + 600_000, (windowEndMs ?? Infinity) - 1),
       timeoutMs: 600_000,
       purpose: 'a test',
       ...order,
     });
-    await this.#client.resolve(key, value, { ifAbsent: true });
+    await this.#client.resolve(key, value, { ifAbsent: true, contentType: orderContentType(windowEndMs) });
     return key;
   }
 

@@ -24,6 +24,8 @@ export interface GivenOrder {
   readonly key: string;
   readonly order: Order;
   readonly turn?: BegunTurn;
+  /** The node must not start the work from this cluster time on, even if it has claimed the order in time. */
+  readonly windowEndMs?: number;
 }
 
 export interface EndedOrder {
@@ -141,7 +143,13 @@ const next = (
         const order = known.get(coming.work) ?? orderOf(facts, step, coming.work, nowMs, attempt === 0);
         known.set(coming.work, order);
         const turn = attempt === 0 ? turnToBegin(facts, step, step.targets[place] ?? '') : undefined;
-        orders.push({ key: coming.key, order, ...(turn !== undefined && { turn }) });
+        const windowEndMs = windowEndFor(facts, step, attempt === 0);
+        orders.push({
+          key: coming.key,
+          order,
+          ...(windowEndMs !== undefined && { windowEndMs }),
+          ...(turn !== undefined && { turn }),
+        });
       }
     }
   }
@@ -194,9 +202,12 @@ const limitOf = (
 };
 
 /** `isFirst`: the node begins with the step. What it has begun, it may end after the window has closed. */
-const orderOf = ({ run }: RunFacts, step: Step, work: Work, nowMs: number, isFirst: boolean): Order => {
-  const { untilMs = Infinity } = run;
-  const lastMs = isFirst && isShutOut(step, 'closing') ? untilMs - 1 : Infinity;
+const windowEndFor = ({ run }: RunFacts, step: Step, isFirst: boolean): number | undefined =>
+  isFirst && isShutOut(step, 'closing') ? run.untilMs : undefined;
+
+const orderOf = (facts: RunFacts, step: Step, work: Work, nowMs: number, isFirst: boolean): Order => {
+  const { run } = facts;
+  const lastMs = (windowEndFor(facts, step, isFirst) ?? Infinity) - 1;
   return {
     work,
     noop: run.noop || step.noop,

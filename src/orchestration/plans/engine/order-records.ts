@@ -1,6 +1,6 @@
 /** The orders of one run, as their futures tell. */
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
-import { endsRelay, type Order, type OrderResult } from '../order.ts';
+import { endsRelay, isTakenBack, type Order, type OrderResult } from '../order.ts';
 import type { Read } from '../records/json-fields.ts';
 import { readOrder, readOrderResult } from '../records/orders.ts';
 import { orchestratorName } from '../repeat.ts';
@@ -50,7 +50,9 @@ export class OrderRecords {
       endedAtMs: result.changedAtMs,
       result: told,
       // Whoever declares a future stays its producer, unless it is rejected and settled again.
-      ...(result.producer === orchestratorName && told.wasLost !== true && { neverBegun: true }),
+      ...(((result.producer === orchestratorName && told.wasLost !== true) || isTakenBack(told)) && {
+        neverBegun: true,
+      }),
       ...(isLost(result) && { mayGoOn: true }),
     };
   }

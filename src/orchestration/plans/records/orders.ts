@@ -51,6 +51,18 @@ import type { Json, Read, ReadField } from './json-fields.ts';
 
 export const recordContentType = 'application/json';
 
+/**
+ * The end of the run's window, in cluster time, is a parameter of the order's content type. As a field, it would make older relays and
+ * servers refuse the order.
+ */
+export const orderContentType = (windowEndMs: number | undefined): string =>
+  windowEndMs === undefined ? recordContentType : `${recordContentType}; window-end=${windowEndMs}`;
+
+export const windowEndOf = (contentType: string): number | undefined => {
+  const digits = /; window-end=(\d+)$/.exec(contentType)?.[1];
+  return digits === undefined ? undefined : Number(digits);
+};
+
 export const workKinds = [
   'apply',
   'agent',

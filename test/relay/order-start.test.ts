@@ -1,0 +1,150 @@
+/** The start of an order: at most once, only while it is wanted, and within its window. */
+import { spawn } from 'node:child_process';
+import { cpSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import type { Client } from '../../src/client/index.ts';
+import { orderResultKey, takenBack } from '../../src/orchestration/plans/index.ts';
+import type { Work } from '../../src/orchestration/plans/index.ts';
+import type { Operation } from '../../src/protocol/index.ts';
+import { mayHaveStarted } from '../../src/relay/orders/results.ts';
+import { classOf, Node } from './support/orders.ts';
+import { Site } from './support/site.ts';
+
+let site: Site;
+let node: Node;
+
+beforeEach(async () => {
+  site = await Site.start();
+  node = new Node(site);
+});
+afterEach(async () => {
+  node.go();
+  await node.idle();
+  await site.close();
+});
+
+type Write = 'claim' | 'start';
+
+const writeOf = (operation: Operation | undefined): Write | undefined => {
+  if (operation?.kind !== 'declare' || !operation.key.endsWith('/result')) return undefined;
+  return operation.preconditions.ifAbsent === true ? 'claim' : 'start';
+};
+
+/** A relay that gets the first answer to this write only after `meanwhile`. */
+const relayWithLateAnswer = (write: Write, meanwhile: () => unknown): ReturnType<Site['relay']> => {
+  let isFirst = true;
+  return site.relay({
+    ...node.options,
+    makeClient: (options) => {
+      const client = site.connect(options);
+      const batch = client.batch.bind(client);
+      vi.spyOn(client, 'batch').mockImplementation(async (...given: Parameters<Client['batch']>) => {
+        const answer = await batch(...given);
+        if (isFirst && Array.isArray(given[0]) && writeOf((given[0] as Operation[])[0]) === write) {
+          isFirst = false;
+          await meanwhile();
+        }
+        return answer;
+      });
+      return client;
+    },
+  });
+};
+
+const inWindow = async (work: Work, ms: number): Promise<string> =>
+  node.give(work, { windowEndMs: (await site.connect().clock()) + ms });
+
+const claimed = (order: string): Promise<void> =>
+  expect.poll(async () => (await site.connect().get(orderResultKey(order)))?.state).toBe('pending');
+
+// Promise: nothing-starts-after-its-window
+describe('an order with a window', () => {
+  test('runs while the window is open', async () => {
+    await site.relay(node.options);
+    expect(await node.result(await inWindow(classOf('changes'), 300_000))).toMatchObject({
+      outcome: 'changed',
+    });
+  });
+
+  test.each(['claim', 'start'] as const)(
+    'is skipped if the answer to its %s comes after the window',
+    async (write) => {
+      await relayWithLateAnswer(write, () => site.passes(301_000));
+      expect(await node.result(await inWindow(classOf('changes'), 300_000))).toEqual(takenBack);
+      expect(node.runs).toEqual([]);
+    },
+  );
+
+  test('is skipped if the window closes during its preparation', async () => {
+    let tell = (): void => undefined;
+    const settings = vi.fn<() => Promise<undefined>>(
+      () => new Promise<undefined>((resolve) => (tell = () => resolve(undefined))),
+    );
+    await site.relay(node.with({ puppet: { settings } }));
+    const order = await inWindow(classOf('changes'), 300_000);
+    await expect.poll(() => settings).toHaveBeenCalled();
+    site.passes(301_000);
+    tell();
+    expect(await node.result(order)).toEqual(takenBack);
+    expect(node.runs).toEqual([]);
+  });
+
+  test.each([classOf('changes'), { kind: 'agent', tags: [] }] as const)(
+    "is skipped if the window closes while it waits for Puppet's lock: $kind",
+    async (work) => {
+      await (await site.relay(node.options)).connected();
+      const program = join(site.directory, 'puppet-run');
+      symlinkSync('/bin/sleep', program);
+      const other = spawn(program, ['60']);
+      writeFileSync(join(site.directory, 'agent.lock'), String(other.pid));
+      const result = await node.result(await inWindow(work, 1_500));
+      other.kill();
+      expect(result).toEqual(takenBack);
+      expect(node.runs).toEqual([]);
+    },
+  );
+});
+
+test('an order is not started on an old confirmation, if it has timed out since', async () => {
+  const started = vi.spyOn(node.runners, 'start');
+  const order = await node.give(classOf('waits'));
+  await relayWithLateAnswer('start', async () => {
+    site.passes(60_000);
+    await site.connect().resolve(orderResultKey(order), { json: { outcome: 'timed_out', runs: [] } });
+  });
+  await node.result(await node.give(classOf('changes')));
+  expect(started).toHaveBeenCalledTimes(1);
+});
+
+// Promise: orders-run-at-most-once
+describe('a relay whose directory is restored while an order runs', () => {
+  test.each(['claim', 'start', 'spawn'] as const)(
+    'does not repeat it: the copy is from its %s',
+    async (moment) => {
+      const [state, copy] = [join(site.directory, 'state'), join(site.directory, 'copy')];
+      const makeCopy = (): void => cpSync(state, copy, { recursive: true });
+      const start = node.runners.start.bind(node.runners);
+      const started = vi.spyOn(node.runners, 'start').mockImplementation((directory) => {
+        if (moment === 'spawn' && started.mock.calls.length === 1) makeCopy();
+        start(directory);
+      });
+      const relay = await (moment === 'spawn'
+        ? site.relay(node.options)
+        : relayWithLateAnswer(moment, makeCopy));
+      const order = await node.give(classOf('waits'));
+      await claimed(order);
+      await expect.poll(() => node.runs.length).toBe(1);
+      await relay.close();
+      node.runners.endAll();
+      await node.idle();
+      rmSync(state, { recursive: true });
+      renameSync(copy, state);
+      node.go();
+      await site.relay(node.options);
+      expect(await node.result(order)).toEqual(mayHaveStarted);
+      expect(await node.result(await node.give(classOf('changes')))).toMatchObject({ outcome: 'changed' });
+      expect(node.runs).toHaveLength(2);
+    },
+  );
+});
