@@ -23,6 +23,8 @@ export interface JsonLimits {
   /** How deep arrays and objects may be nested. */
   readonly depthMax: number;
   readonly valuesMax: number;
+  /** Of a member that an object has twice, the last one applies. */
+  readonly allowsRepeats?: boolean;
 }
 
 /** Called with each number and its position in the text. Can return something else to stand in its place. */
@@ -63,11 +65,17 @@ const exactNumber = (text: string): number => {
 class JsonParser<Own> {
   readonly #text: string;
   readonly #depthMax: number;
+  readonly #allowsRepeats: boolean;
   readonly #onNumber: NumberListener<Own> | undefined;
   #valuesLeft: number;
   #at = 0;
 
-  constructor(text: string, { depthMax, valuesMax }: JsonLimits, onNumber: NumberListener<Own> | undefined) {
+  constructor(
+    text: string,
+    { depthMax, valuesMax, allowsRepeats = false }: JsonLimits,
+    onNumber: NumberListener<Own> | undefined,
+  ) {
+    this.#allowsRepeats = allowsRepeats;
     this.#text = text;
     this.#onNumber = onNumber;
     this.#depthMax = depthMax;
@@ -191,7 +199,7 @@ class JsonParser<Own> {
       this.#skipSpace();
       if (this.#text[this.#at] !== '"') throw this.#error('expected the name of a member');
       const name = this.#string();
-      if (members.has(name)) throw this.#error('a repeated member');
+      if (members.has(name) && !this.#allowsRepeats) throw this.#error('a repeated member');
       this.#skipSpace();
       if (this.#text[this.#at] !== ':') throw this.#error("expected ':'");
       this.#at += 1;

@@ -36,4 +36,5 @@ export type { OrderSettings } from './orders/settings.ts';
 export { makeOperatorKey, signWork } from './orders/signatures.ts';
 export type { OperatorKey } from './orders/signatures.ts';
 export { NodeTasks } from './orders/node-tasks.ts';
-export { modulePathOf, sumOf, TaskLibrary } from './orders/task-library.ts';
+export { sumOf, TaskLibrary } from './orders/task-library.ts';
+export { taskPlacesOf } from './orders/task-places.ts';

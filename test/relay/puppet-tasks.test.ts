@@ -150,7 +150,7 @@ describe('a task', () => {
       ns: '1766000000123456789',
       s: '0.30000000000000004',
       load: new WholeFloat(4),
-      _error: 'bad',
+      _error: expect.objectContaining({ details: { original_error: 'bad' } }) as unknown,
     });
     expect(JSON.stringify(result)).not.toContain('only-for-me');
   });

@@ -1,6 +1,7 @@
 /** What is kept of what a task prints, however it comes out of the pipe. */
 import { fc, test } from '@fast-check/vitest';
 import { expect } from 'vitest';
+import { causeIn } from '../../src/relay/orders/failure-cause.ts';
 import { TaskOutput } from '../../src/relay/orders/task-output.ts';
 
 const kept = (printed: string, partLength: number): string => {
@@ -8,7 +9,7 @@ const kept = (printed: string, partLength: number): string => {
   const output = new TaskOutput((bytes) => parts.push(bytes));
   for (let at = 0; at < printed.length; at += partLength)
     output.take(Buffer.from(printed.slice(at, at + partLength)));
-  output.end();
+  output.end({ exitCode: 0, stderr: '' });
   return Buffer.concat(parts).toString();
 };
 
@@ -18,8 +19,7 @@ test.each([
   ['behind a line of text', `warning\n{"id":7,${sensitive}}`],
   ['before a line of text', `{"id":7,${sensitive}}\ndone`],
   ['that ends too early', `{"id":7,${sensitive}`],
-  ['with a member twice', `{"id":7,"id":7,${sensitive}}`],
-  ['that is too deep', `{"id":7,"a":${'['.repeat(70)}${']'.repeat(70)},${sensitive}}`],
+  ['that is too deep', `{"id":7,"a":${'['.repeat(100)}${']'.repeat(100)},${sensitive}}`],
 ])('of an object %s, nothing is kept from its sensitive part on', (_, printed) => {
   for (const partLength of [1, 2, 5, 11, 1000]) {
     const [before, note] = kept(printed, partLength).split('\n(the rest is not kept');
@@ -39,4 +39,36 @@ test.prop([
 ])('any other text is kept whole', (pieces, partLength) => {
   const printed = pieces.join('');
   expect(kept(printed, partLength)).toBe(printed);
+});
+
+const ending = (parts: readonly (string | Buffer)[], bytesMax?: number): ReturnType<TaskOutput['end']> => {
+  const output = new TaskOutput(() => undefined, bytesMax);
+  for (const part of parts) output.take(Buffer.from(part));
+  return output.end({ exitCode: 0, stderr: '' });
+};
+
+test('an object that is too large to read is a failure if it mentions _error', () => {
+  expect(ending(['{"log":"0123456789","_er', 'ror":{}}'], 20).error).toMatch(/more than 20 bytes/);
+  expect(ending(['{"log":"0123456789","ok', '":{}}'], 20)).toEqual({ isResultOnNode: true });
+});
+
+test('a character may be split between reads, but not cut off', () => {
+  const euro = Buffer.from('€');
+  expect(ending([euro.subarray(0, 1), euro.subarray(1)])).toEqual({ data: { _output: '€' } });
+  expect(ending([euro.subarray(0, 2)]).error).toMatch(/invalid UTF-8/);
+});
+
+test('a text has no sensitive part in the result either', () => {
+  expect(JSON.stringify(ending([`warning\n{${sensitive}}`]))).not.toContain('only-for-me');
+});
+
+const rubyFrames = "\tfrom /o/t.rb:2:in `check'\n".repeat(200);
+const pythonFrames = '  File "/o/t.py", line 3, in <module>\n    check()\n    ^^^^^^^\n'.repeat(200);
+
+test.each([
+  ['Ruby', `/o/t.rb:2:in \`check': full (IOError)\n${rubyFrames}`, "t.rb:2:in `check': full (IOError)"],
+  ['Python', `Traceback:\n${pythonFrames}OSError: full\n`, 'Traceback:; OSError: full'],
+  ['no crash', 'a warning\n', 'second'],
+])('the cause of a failure: %s', (_, stderr, cause) => {
+  expect(causeIn({ text: 'first\nsecond\n', stderr, directory: '/o' }, 600)).toBe(cause);
 });

@@ -1,12 +1,19 @@
-/** Tasks that this machine does not have: their nodes are asked, who have them in their own modules or from their Puppet server. */
+/** Where the command gets a task: on this machine, or by asking a node, which has it in its own modules or from its Puppet server. */
 import { randomBytes } from 'node:crypto';
 import { declareOperation, deleteOperation } from '../../client/index.ts';
-import { knownTaskOf, readTaskAnswer, taskQuestionKey } from '../../orchestration/plans/index.ts';
-import type { KnownNode, KnownTask, TaskAnswer } from '../../orchestration/plans/index.ts';
+import { readTaskAnswer, taskQuestionKey } from '../../orchestration/plans/index.ts';
+import type { KnownNode, TaskAnswer, TaskDescription } from '../../orchestration/plans/index.ts';
 import { formatDuration } from '../../protocol/index.ts';
+import { TaskLibrary, taskPlacesOf } from '../../relay/index.ts';
 import type { VerbClient } from '../environment.ts';
 import { hasErrorCode } from '../member-changes.ts';
 import { visible } from '../output.ts';
+
+/** `given`: the option --modulepath. */
+export const ownTasks = (given: string | undefined, workingDirectory: string): TaskLibrary => {
+  const { modulepath, project } = taskPlacesOf(given, workingDirectory);
+  return new TaskLibrary(modulepath, project);
+};
 
 export const askTasks = async (
   client: Pick<VerbClient, 'batch' | 'await'>,
@@ -49,9 +56,9 @@ export const taskOfNodes = async (
   client: Pick<VerbClient, 'batch' | 'await'>,
   name: string,
   { nodes, known, timeoutMs }: Asked,
-): Promise<KnownTask | string> => {
+): Promise<TaskDescription | string> => {
   const [node] = takersOf({ nodes, known }, 'task');
   if (node === undefined) return `no node takes the task ${name}`;
   const { task, problem = '' } = await askTasks(client, node, name, timeoutMs);
-  return task === undefined ? `${visible(node)}: ${problem}` : knownTaskOf(name, task);
+  return task ?? `${visible(node)}: ${problem}`;
 };

@@ -1,6 +1,12 @@
 /** A plan from its file, with its parameters and targets filled in. */
 import { compilePlan, nodesAsNamed, planProblemText } from '../../orchestration/plans/index.ts';
-import type { FurtherFacts, KnownTask, Plan, ScriptWork, TaskWork } from '../../orchestration/plans/index.ts';
+import type {
+  FurtherFacts,
+  Plan,
+  ScriptWork,
+  TaskDescription,
+  TaskWork,
+} from '../../orchestration/plans/index.ts';
 import type { CommandEnvironment } from '../environment.ts';
 import { EndedWith, exitCodes, UsageError } from '../exit-codes.ts';
 import { taskOfNodes } from './asked-tasks.ts';
@@ -39,7 +45,7 @@ export const compiledPlan = async (
   const { workingDirectory } = environment;
   const parameters = parametersOf(words);
   const nodes = cluster?.nodes ?? nodesAsNamed;
-  const tasks = new Map<string, KnownTask | string>();
+  const tasks = new Map<string, TaskDescription | string>();
   let further: FurtherFacts = {};
   const compiled = () => {
     const found = findPlan(text, workingDirectory, tasks);
@@ -54,7 +60,7 @@ export const compiledPlan = async (
       further = await withWanted({ ...cluster, workingDirectory }, further, result.wanted);
     ({ found, result } = compiled());
   }
-  const { files } = found;
+  const { files, modes } = found;
   const { secrets } = result.ok ? result : { secrets: new Map<unknown, never>() };
   if (!result.ok) {
     // Each problem has its line: what is wrong, where, and what to do.
@@ -73,6 +79,7 @@ export const compiledPlan = async (
           return content === undefined ? [] : [[file, content] as const];
         }),
       ),
+      ...(work.kind === 'task' && { modes }),
       secrets: secrets.get(work) ?? {},
     };
   };

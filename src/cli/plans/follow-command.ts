@@ -1,13 +1,15 @@
 /** Follows a run until it ends, and ends the command as the run has ended. */
 import { OutputReader } from '../../orchestration/outputs/index.ts';
-import { isRunId, type Plan, type PlanView } from '../../orchestration/plans/index.ts';
+import { isRunId, jsonText, type Plan, type PlanView } from '../../orchestration/plans/index.ts';
+import { withoutUnprintable } from '../../protocol/index.ts';
 import type { CommandEnvironment, VerbClient } from '../environment.ts';
-import { failure, writeJson } from '../command-options.ts';
+import { failure, warningTo } from '../command-options.ts';
 import { EndedWith, exitCodes } from '../exit-codes.ts';
 import { FollowedRun, type RunAddress } from './followed-run.ts';
 import { LiveOutput } from './live-output.ts';
 import { RunDisplay } from './run-display.ts';
 import { exitCodeOf, runAsJson, writeRun } from './run-report.ts';
+import { taskResults } from './task-results.ts';
 
 /** How far the cluster's clock is ahead of this machine's. A relay does not tell. */
 const clusterClock = async (
@@ -70,28 +72,50 @@ export const followRun = async (
     await showing;
     display?.end();
   }
-  await writeStanding(environment, followed, { nowMs: clusterTime(), json, shown: live?.shown });
+  await writeStanding(environment, client, followed, {
+    nowMs: clusterTime(),
+    timeoutMs,
+    json,
+    shown: live?.shown,
+  });
   const exit = exitCodeOf[followed.view?.result?.outcome ?? 'failed'];
   if (exit !== exitCodes.done) throw new EndedWith(exit);
 };
 
 const writeStanding = async (
   environment: CommandEnvironment,
+  client: VerbClient,
   followed: FollowedRun,
   {
     nowMs,
+    timeoutMs,
     json,
     shown,
   }: {
     readonly nowMs: number;
+    readonly timeoutMs: number;
     readonly json: boolean;
     readonly shown?: ReadonlySet<string> | undefined;
   },
 ): Promise<void> => {
-  const asJson = json ? runAsJson(followed) : undefined;
-  if (asJson !== undefined) return writeJson(environment, asJson);
-  if (json || !writeRun(environment.stdout, followed, nowMs, shown))
-    throw await missing(followed.address.run);
+  const { address, facts, view } = followed;
+  if (facts === undefined || view === undefined) throw await missing(address.run);
+  if (!json) {
+    if (!writeRun(environment.stdout, followed, nowMs, shown)) throw await missing(address.run);
+    return;
+  }
+  const results = await taskResults(client, facts, view, timeoutMs);
+  const asJson = runAsJson(followed, view, results);
+  if (asJson === undefined) throw await missing(address.run);
+  // `jsonText` keeps the numbers in the results of tasks as they were printed.
+  environment.stdout.write(`${withoutUnprintable(jsonText(asJson))}\n`);
+  const [first, ...others] = [...results].flatMap(([{ node }, result]) =>
+    'valueProblem' in result ? [`${node}: ${result.valueProblem}`] : [],
+  );
+  if (first !== undefined)
+    warningTo(environment)(
+      `a task's result is missing on ${first}${others.length > 0 ? `; and ${others.length} more` : ''}`,
+    );
 };
 
 /** Prints how the run stands now. */
@@ -104,7 +128,7 @@ export const showRun = async (
   const clusterTime = await clusterClock(environment, client, timeoutMs);
   const followed = new FollowedRun(client, address, cluster, clusterTime);
   await followed.load(timeoutMs);
-  await writeStanding(environment, followed, { nowMs: clusterTime(), json });
+  await writeStanding(environment, client, followed, { nowMs: clusterTime(), timeoutMs, json });
 };
 
 /** The run's plan, and how it stands now. */

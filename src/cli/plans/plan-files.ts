@@ -2,9 +2,12 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, extname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { KnownTask, PlanSources } from '../../orchestration/plans/index.ts';
-import { modulePathOf, sumOf, TaskLibrary } from '../../relay/index.ts';
+import { knownTaskOf } from '../../orchestration/plans/index.ts';
+import type { PlanSources, TaskDescription } from '../../orchestration/plans/index.ts';
+import { sumOf } from '../../relay/index.ts';
+import type { TaskLibrary } from '../../relay/index.ts';
 import { UsageError } from '../exit-codes.ts';
+import { ownTasks } from './asked-tasks.ts';
 import { forNodes } from './script-files.ts';
 
 /** Where plans are looked for by name. */
@@ -56,13 +59,15 @@ export interface FoundPlan {
   readonly missing: ReadonlySet<string>;
   /** Those that the plan has asked for, by their sums. */
   readonly files: ReadonlyMap<string, Uint8Array>;
+  /** The permission bits of the files of tasks, by their paths from the module on. */
+  readonly modes: ReadonlyMap<string, number>;
 }
 
 /** `text`: a path, or the name of a plan in `orchestration/`. `ofNodes`: tasks that were asked for before, or why there is none. */
 export const findPlan = (
   text: string,
   workingDirectory: string,
-  ofNodes: ReadonlyMap<string, KnownTask | string> = new Map(),
+  ofNodes: ReadonlyMap<string, TaskDescription | string> = new Map(),
 ): FoundPlan => {
   const isPath = text.includes('/') || endings.some((ending) => text.endsWith(ending));
   const file = resolve(workingDirectory, isPath ? text : join(plansDirectory, text));
@@ -75,6 +80,7 @@ export const findPlan = (
     throw new UsageError(`${text} is a directory: give the file of a plan`);
   if (pathOf(name) === undefined) throw unknownPlan(text, workingDirectory);
   const files = new Map<string, Uint8Array>();
+  const modes = new Map<string, number>();
   const missing = new Set<string>();
   let library: TaskLibrary | undefined;
   const script = (path: string, plan: string): { readonly name: string; readonly sum: string } | string => {
@@ -92,18 +98,24 @@ export const findPlan = (
   return {
     name,
     files,
+    modes,
     missing,
     sources: {
       script,
       task: (wanted) => {
-        const found = (library ??= new TaskLibrary(modulePathOf(undefined, workingDirectory))).find(wanted);
+        library ??= ownTasks(undefined, workingDirectory);
+        const found = library.find(wanted);
         if (typeof found !== 'string') {
           for (const content of found.files.values()) files.set(sumOf(content), content);
+          for (const [path, mode] of found.modes) modes.set(path, mode);
           return found;
         }
         const asked = ofNodes.get(wanted);
         if (asked === undefined) missing.add(wanted);
-        return typeof asked === 'string' ? `${found}; ${asked}` : (asked ?? found);
+        if (asked === undefined) return found;
+        return typeof asked === 'string'
+          ? `${found}; ${asked}`
+          : knownTaskOf(wanted, library.withAliases(wanted, asked));
       },
       read: (plan) => {
         const path = pathOf(plan);

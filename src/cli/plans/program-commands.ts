@@ -83,6 +83,7 @@ const runTask = async (
     typed: typedParameters(words, workingDirectory),
     modulepath: options.modulepath,
     workingDirectory,
+    noop: options.noop === true,
   };
   await runProgram(environment, options, {
     name: 'task',
@@ -111,8 +112,8 @@ const showTask = async (
     );
     return;
   }
-  const { modulePathOf, NodeTasks } = await import('../../relay/index.ts');
-  const own = new NodeTasks(modulePathOf(modulepath, environment.workingDirectory), undefined);
+  const { NodeTasks, taskPlacesOf } = await import('../../relay/index.ts');
+  const own = new NodeTasks(taskPlacesOf(modulepath, environment.workingDirectory), undefined);
   const { signal } = new AbortController();
   await writeTasks(environment, name, (task) => own.answer(task, signal), isJson);
 };
@@ -158,12 +159,15 @@ export const addProgramCommands = (program: Command, environment: CommandEnviron
   const modulepath = (command: Command): Command =>
     command.option(
       '--modulepath <dirs>',
-      "where the modules are (default: modules/ here, else that of this machine's Puppet)",
+      "where the modules are (default: the Bolt project's, and modules/ here or else this machine's Puppet's)",
     );
   modulepath(programCommand(task))
     .description('run a task on nodes, and print what it prints: exit codes as plan run')
     .argument('<task>', 'such as package, or service::linux')
-    .argument('[parameter...]', 'name=text, or name:=JSON; name=@FILE reads the value from a file')
+    .argument(
+      '[parameter...]',
+      'name=VALUE (JSON if that fits the type, else a string), name:=JSON, or name=@FILE',
+    )
     .action((name: string, words: string[], options: TaskOptions) =>
       runTask(environment, name, words, options),
     );

@@ -1,6 +1,6 @@
 /** How a run stands or has ended, as text and as JSON, and the exit code that says it. */
 import { isProgram, isSigned, streamsOf } from '../../orchestration/plans/index.ts';
-import type { PlanResult, PlanView, RunFacts } from '../../orchestration/plans/index.ts';
+import type { PlanResult, PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../environment.ts';
 import { exitCodes, type ExitCode } from '../exit-codes.ts';
 import { roughly, visible } from '../output.ts';
@@ -8,6 +8,7 @@ import type { FollowedRun } from './followed-run.ts';
 import { liveTable, windowText } from './live-table.ts';
 import { nodesDone, outputLines } from './program-outputs.ts';
 import { writeNotDone, writeSummary } from './summary.ts';
+import type { FetchedResult } from './task-results.ts';
 
 export const exitCodeOf: Readonly<Record<PlanResult['outcome'], ExitCode>> = {
   ok: exitCodes.done,
@@ -26,10 +27,24 @@ const outcomeText: Readonly<Record<PlanResult['outcome'], string>> = {
 const instant = (ms: number | undefined): string | undefined =>
   ms === undefined ? undefined : new Date(ms).toISOString();
 
+const targetAsJson = (
+  { sinceMs, data, isResultOnNode, ...target }: TargetView,
+  fetched: FetchedResult | undefined,
+): object => ({
+  ...target,
+  ...(target.output !== undefined && { output: { ...target.output, ...streamsOf(target.output) } }),
+  ...(isResultOnNode === true ? fetched : { value: data }),
+  since: instant(sinceMs),
+});
+
 /** Undefined if the run is not there, or can't be read. */
-export const runAsJson = (followed: FollowedRun): object | undefined => {
-  const { address, facts, view, endedAtMs } = followed;
-  if (facts === undefined || view === undefined) return undefined;
+export const runAsJson = (
+  followed: FollowedRun,
+  view: PlanView,
+  results: ReadonlyMap<TargetView, FetchedResult>,
+): object | undefined => {
+  const { address, facts, endedAtMs } = followed;
+  if (facts === undefined) return undefined;
   const { result } = view;
   return {
     plan: address.plan,
@@ -41,11 +56,7 @@ export const runAsJson = (followed: FollowedRun): object | undefined => {
     cause: result?.cause,
     steps: view.steps.map(({ targets, ...step }) => ({
       ...step,
-      targets: targets.map(({ sinceMs, ...target }) => ({
-        ...target,
-        ...(target.output !== undefined && { output: { ...target.output, ...streamsOf(target.output) } }),
-        since: instant(sinceMs),
-      })),
+      targets: targets.map((target) => targetAsJson(target, results.get(target))),
     })),
   };
 };

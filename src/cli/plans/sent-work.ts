@@ -1,7 +1,7 @@
 /** Scripts and tasks of this machine as work for nodes. Their files are in the store once, and only these nodes can read them. */
 import { readFile } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
-import { jsonText, sentBytesMax } from '../../orchestration/plans/index.ts';
+import { jsonText, sentBytesMax, sentModesName } from '../../orchestration/plans/index.ts';
 import type {
   CatalogKey,
   KnownNode,
@@ -26,6 +26,8 @@ const filesBytesMax = 4 * 1024 * 1024;
 /** What goes to the nodes with a script or a task. */
 export interface Luggage {
   readonly files: ReadonlyMap<string, Uint8Array>;
+  /** The permission bits of a task's files. */
+  readonly modes?: ReadonlyMap<string, number>;
   readonly secrets?: NonNullable<Sent['parameters']>;
 }
 
@@ -62,7 +64,7 @@ interface Readers extends EncryptionOptions {
 export const sendLuggage = async <Work extends ScriptWork | TaskWork>(
   client: VerbClient,
   work: Work,
-  { files, secrets = {} }: Luggage,
+  { files, modes, secrets = {} }: Luggage,
   { nodes, known, timeoutMs, warn }: Readers,
 ): Promise<Work> => {
   const cards = new Map(known.map(({ name, card }) => [name, card]));
@@ -87,6 +89,8 @@ export const sendLuggage = async <Work extends ScriptWork | TaskWork>(
       `the files of ${work.name} have ${amountOfBytes(bytes)}, more than ${amountOfBytes(filesBytesMax)}`,
     );
   const contents = areSent ? [...files] : [];
+  if (areSent && modes !== undefined)
+    contents.push([sentModesName, Buffer.from(jsonText(Object.fromEntries(modes)))]);
   const sent: Sent = {
     files: Object.fromEntries(
       contents.map(([name, content]) => [name, Buffer.from(content).toString('base64')]),

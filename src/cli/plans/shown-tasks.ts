@@ -45,7 +45,7 @@ const writeTask = async (
   const { name, description = '', supportsNoop, programs } = facts;
   const parameters = [...(facts.parameters ?? [])].map(([parameter, { type, ...rest }]) => ({
     name: parameter,
-    isNeeded: type.isOptional !== true && rest.byDefault === undefined && rest.typeName !== 'Any',
+    isNeeded: !type.isOptional && rest.byDefault === undefined,
     ...rest,
   }));
   if (isJson) return writeJson(environment, { name, description, supportsNoop, parameters, programs });

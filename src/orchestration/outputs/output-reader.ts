@@ -5,7 +5,7 @@ import { declareOperation, deleteOperation } from '../../client/index.ts';
 import type { Future } from '../../client/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { outputPartKey, readOutputPart } from '../plans/index.ts';
-import type { OutputPart } from '../plans/index.ts';
+import type { OutputPart, WantedOutput } from '../plans/index.ts';
 
 /** A node that is away does not answer. Then it is asked again. */
 const askAgainMs = 60_000;
@@ -48,9 +48,18 @@ export class OutputReader {
   }
 
   /** Waits until the order has printed something there, or has ended. Undefined if the node does not answer. */
-  async part(order: string, from: number, signal?: AbortSignal): Promise<OutputPart | undefined> {
+  part(order: string, from: number, signal?: AbortSignal): Promise<OutputPart | undefined> {
+    return this.#ask({ order, from }, signal);
+  }
+
+  /** The same for the result of a task that has finished. */
+  resultPart(order: string, from: number): Promise<OutputPart | undefined> {
+    return this.#ask({ order, from, isResult: true });
+  }
+
+  async #ask(wanted: WantedOutput, signal?: AbortSignal): Promise<OutputPart | undefined> {
     const answerWithinMs = this.#answerWithinMs;
-    const key = outputPartKey({ order, from }, this.#viewer);
+    const key = outputPartKey(wanted, this.#viewer);
     const limits = { timeoutMs: answerWithinMs, ...(signal !== undefined && { signal }) };
     await this.#client.batch([declareOperation(key, { deadlineMs: answerWithinMs })], limits);
     try {

@@ -50,22 +50,27 @@ export interface WantedOutput {
   readonly order: string;
   /** The place of the first byte. */
   readonly from: number;
+  /** A task's result as JSON, instead of what it has printed. Only for an outcome with `isResultOnNode`. */
+  readonly isResult?: true;
 }
 
 /**
  * Whoever looks at the output of an order declares this future, and the node resolves it with an `OutputPart`. It looks like the result of an
  * order, because policies let nodes write these. `viewer` is unique for each one who looks at it.
  */
-export const outputPartKey = ({ order, from }: WantedOutput, viewer: string): string => {
+export const outputPartKey = ({ order, from, isResult }: WantedOutput, viewer: string): string => {
   const [nodes = '', node = '', orders = '', run = '', name = ''] = order.split('/');
-  return orderResultKey(`${nodes}/${node}/${orders}/${run}~${viewer}/${name}~${from}`);
+  return orderResultKey(
+    `${nodes}/${node}/${orders}/${run}~${viewer}/${name}~${isResult === true ? 'r' : ''}${from}`,
+  );
 };
 
 /** The reverse. Undefined for all other keys. */
 export const outputPartOf = (key: string): WantedOutput | undefined => {
-  const [, start, run, name, from] =
-    /^(nodes\/[^/]+\/orders)\/([^/~]+)~[^/~]+\/([^/~]+)~(\d{1,15})\/result$/.exec(key) ?? [];
-  return start === undefined ? undefined : { order: `${start}/${run}/${name}`, from: Number(from) };
+  const [, start, run, name, result, from] =
+    /^(nodes\/[^/]+\/orders)\/([^/~]+)~[^/~]+\/([^/~]+)~(r?)(\d{1,15})\/result$/.exec(key) ?? [];
+  if (start === undefined) return undefined;
+  return { order: `${start}/${run}/${name}`, from: Number(from), ...(result === 'r' && { isResult: true }) };
 };
 
 const tasksOf = 'tasks';

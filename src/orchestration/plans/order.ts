@@ -119,6 +119,12 @@ export interface Sent {
   readonly parameters?: Readonly<Record<string, ParameterValue>>;
 }
 
+/**
+ * The entry of `Sent.files` with the permission bits of the other files, as a JSON object. Older relays refuse a new field, and ignore
+ * this entry: no file of a module has such a name.
+ */
+export const sentModesName = '/modes';
+
 /** A task of a Puppet module. */
 export interface TaskWork extends SignedProgram {
   readonly kind: 'task';
@@ -209,8 +215,10 @@ export interface OrderResult {
   readonly output?: OrderOutput;
   /** The same. Absent if a signal has ended it. */
   readonly exitCode?: number;
-  /** What a task says as a JSON object, without what is sensitive. Absent if it is none, or too large. */
+  /** A task's result as Bolt has it, without `_sensitive`. Absent if it is too large. Long numbers are strings here. */
   readonly data?: Readonly<Record<string, ParameterValue>>;
+  /** `data` is absent or not exact. The node keeps the whole result as long as the output. */
+  readonly isResultOnNode?: true;
   /** With `onlyCompile`: one for each class, or for the run of the agent. */
   readonly catalogs?: readonly CatalogValues[];
   /** The node had begun and was lost, and the end of the run has cancelled what it may still do. */

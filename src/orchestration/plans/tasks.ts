@@ -3,12 +3,12 @@
  * everything counts but `remote`, since each node runs its own tasks.
  */
 import { limits } from '../../protocol/index.ts';
-import { advice, shown } from './language/problems.ts';
-import { anything, jsonOfText, parseType, type ParameterType } from './language/types.ts';
+import { aliasesIn } from './language/type-syntax.ts';
+import { typeInScope, type ParameterType, type TypeScope } from './language/types.ts';
 import { taskInputs, type TaskInput, type TaskProgram, type TaskWork } from './order.ts';
-import type { ParameterValue } from './parameter-values.ts';
+import { jsonText, type ParameterValue } from './parameter-values.ts';
 import {
-  dataOf,
+  exactDataOf,
   Fields,
   listOf,
   oneOf,
@@ -21,6 +21,7 @@ import {
   type ReadField,
 } from './records/json-fields.ts';
 import { written } from './records/orders.ts';
+import { readTaskJson } from './records/task-json.ts';
 
 export interface TaskParameter {
   readonly type: ParameterType;
@@ -29,6 +30,8 @@ export interface TaskParameter {
   readonly description?: string;
   readonly isSensitive: boolean;
   readonly byDefault?: ParameterValue;
+  /** Why the type, or a part of it, cannot be checked. */
+  readonly unchecked?: string;
 }
 
 export interface TaskFacts {
@@ -59,28 +62,45 @@ interface Implementation extends Pick<Written, 'files' | 'input_method' | 'remot
   readonly requirements?: readonly string[];
 }
 
-const neverText = /^(?:(?:Optional|Sensitive)\[\s*)*(?:Array|Float|Hash|Integer|Numeric|Struct|Tuple)\b(?!:)/;
-
-/** A type that only Puppet can check, such as that of a module, takes any value. Its beginning can still tell how to read a text. */
-const uncheckedType = (typeName: string): ParameterType => ({
-  ...anything,
-  ...(neverText.test(typeName) && { ofText: jsonOfText }),
-  ...(typeName.startsWith('Optional[') && { isOptional: true }),
-});
-
-const parameterOf: ReadField<TaskParameter> = (place, json) => {
-  const fields = new Fields(place, json);
-  const { type: typeName = 'Any' } = fields.given('type', textOf);
-  const parsed = parseType(typeName);
-  const { default: byDefault } = fields.given('default', dataOf);
-  return {
-    type: parsed.ok ? parsed.type : uncheckedType(typeName),
-    typeName,
-    ...fields.given('description', textOf),
-    isSensitive: fields.optional('sensitive', yesOrNoOf) === true || /\bSensitive\b/.test(typeName),
-    ...(byDefault !== undefined && { byDefault }),
-  };
+/** The definitions of the aliases that these types refer to, directly or through other aliases. */
+export const aliasesFor = (
+  types: readonly string[],
+  definitionOf: (name: string) => string | undefined,
+): TypeScope['aliases'] => {
+  const found = new Map<string, string>();
+  const names = new Set(types.flatMap(aliasesIn));
+  for (const name of names) {
+    const definition = definitionOf(name);
+    if (definition === undefined) continue;
+    found.set(name, definition);
+    for (const other of aliasesIn(definition)) names.add(other);
+  }
+  return Object.fromEntries(found);
 };
+
+const parameterIn =
+  (aliases: TypeScope['aliases']): ReadField<TaskParameter> =>
+  (place, json) => {
+    const fields = new Fields(place, json);
+    const { type: typeName = 'Any' } = fields.given('type', textOf);
+    let unchecked: string | undefined;
+    const type = typeInScope(typeName, { aliases, onUnchecked: (problem) => (unchecked ??= problem) });
+    const definitions = [typeName, ...Object.values(aliasesFor([typeName], (name) => aliases[name]))];
+    const byDefault =
+      json instanceof Map && json.has('default') ? fields.get('default', exactDataOf) : undefined;
+    return {
+      type,
+      typeName,
+      ...fields.given('description', textOf),
+      isSensitive:
+        fields.optional('sensitive', yesOrNoOf) === true ||
+        definitions.some((one) => /\bSensitive\b/.test(one)),
+      ...(byDefault !== undefined && {
+        byDefault: typeof byDefault === 'string' ? type.ofText(byDefault) : byDefault,
+      }),
+      ...(unchecked !== undefined && { unchecked }),
+    };
+  };
 
 const implementationOf: ReadField<Implementation> = (place, json) => {
   const fields = new Fields(place, json);
@@ -93,11 +113,11 @@ const implementationOf: ReadField<Implementation> = (place, json) => {
   };
 };
 
-const writtenOf = (place: string, json: Json): Written => {
+const writtenOf = (place: string, json: Json, aliases: TypeScope['aliases']): Written => {
   const fields = new Fields(place, json);
   return {
     ...fields.given('description', textOf),
-    ...fields.given('parameters', recordOf(parameterOf)),
+    ...fields.given('parameters', recordOf(parameterIn(aliases))),
     ...fields.given('implementations', listOf(implementationOf)),
     ...fields.given('files', listOf(textOf)),
     ...fields.given('input_method', oneOf(taskInputs)),
@@ -109,14 +129,10 @@ const writtenOf = (place: string, json: Json): Written => {
 
 const metadataBytesMax = 1024 * 1024;
 
-/** Well-known modules have a member twice. For Puppet the last one counts. */
-const withoutRepeats = (text: string): string => {
-  try {
-    return JSON.stringify(JSON.parse(text));
-  } catch {
-    // The reader says what is wrong.
-    return text;
-  }
+/** Puppet accepts an empty file, and well-known modules have a member twice. The reader reports anything else that is wrong. */
+const asStandardJson = (text: string): string => {
+  const value = text === '' ? {} : readTaskJson(text);
+  return value === undefined ? text : jsonText(value);
 };
 
 /** What is in the directory `tasks` of a module. */
@@ -125,6 +141,7 @@ export interface TaskSource {
   readonly files: readonly string[];
   /** The text of `NAME.json`, if there is one. */
   readonly metadata: string | undefined;
+  readonly aliases?: TypeScope['aliases'];
 }
 
 /** 'package' is the task `init` of the module `package`. */
@@ -146,13 +163,13 @@ const programsOf = (task: string, files: readonly string[]): readonly string[] =
   return plain.length > 0 ? plain : named;
 };
 
-export const readTask = (name: string, { files, metadata }: TaskSource): Read<TaskFacts> => {
+export const readTask = (name: string, { files, metadata, aliases = {} }: TaskSource): Read<TaskFacts> => {
   const { module, task } = taskPlace(name);
   const read = readJson(
-    withoutRepeats(metadata ?? '{}'),
+    asStandardJson(metadata ?? ''),
     `the metadata of ${name}`,
     metadataBytesMax,
-    writtenOf,
+    (place, json) => writtenOf(place, json, aliases),
   );
   if (!read.ok) return read;
   const written = read.value;
@@ -193,44 +210,6 @@ export const readTask = (name: string, { files, metadata }: TaskSource): Read<Ta
   };
 };
 
-export interface TaskValues {
-  readonly problems: readonly string[];
-  readonly parameters: Readonly<Record<string, ParameterValue>>;
-  /** What nobody but the nodes may read. */
-  readonly secrets: Readonly<Record<string, ParameterValue>>;
-}
-
-/** `isTyped`: the values have their types. Otherwise somebody has typed texts, and they are read as the types say. `later`: get their values when the plan runs. */
-export const taskValues = (
-  { name: task, parameters: declared }: TaskFacts,
-  given: Readonly<Record<string, ParameterValue>>,
-  isTyped: boolean,
-  later: readonly string[] = [],
-): TaskValues => {
-  if (declared === undefined) return { problems: [], parameters: given, secrets: {} };
-  const problems: string[] = [];
-  const parameters: Record<string, ParameterValue> = {};
-  const secrets: Record<string, ParameterValue> = {};
-  for (const name of [...Object.keys(given), ...later])
-    if (!declared.has(name))
-      problems.push(
-        `the task ${task} has no parameter ${shown(name)}: ${advice(name, [...declared.keys()])}`,
-      );
-  for (const [name, { type, byDefault, isSensitive }] of declared) {
-    const one = Object.hasOwn(given, name) ? given[name] : byDefault;
-    if (one === undefined) {
-      const takesAnything = type.take === anything.take;
-      if (type.isOptional !== true && !takesAnything && !later.includes(name))
-        problems.push(`the parameter ${name} of ${task} needs a value: ${type.what}`);
-      continue;
-    }
-    const value = type.take(typeof one === 'string' && !isTyped ? (type.ofText?.(one) ?? one) : one);
-    if (value === undefined) problems.push(`the parameter ${name} of ${task} must be ${type.what}`);
-    else (isSensitive ? secrets : parameters)[name] = value;
-  }
-  return { problems, parameters, secrets };
-};
-
 export interface KnownTask {
   readonly facts: TaskFacts;
   /** SHA-256 of each file, by its path from the module on. */
@@ -257,6 +236,8 @@ export interface TaskDescription extends Pick<KnownTask, 'sums'> {
   readonly files: readonly string[];
   /** The text of its JSON file. */
   readonly metadata?: string;
+  /** The definitions of the type aliases that its parameters use, by their names in lower case. Absent if the relay is older. */
+  readonly aliases?: TypeScope['aliases'];
 }
 
 /** The answer to a question about tasks: one of these. */
@@ -267,8 +248,11 @@ export interface TaskAnswer {
 }
 
 /** Or what is wrong with it. */
-export const knownTaskOf = (name: string, { files, metadata, sums }: TaskDescription): KnownTask | string => {
-  const read = readTask(name, { files, metadata });
+export const knownTaskOf = (
+  name: string,
+  { files, metadata, sums, aliases = {} }: TaskDescription,
+): KnownTask | string => {
+  const read = readTask(name, { files, metadata, aliases });
   if (!read.ok) return read.problem;
   const filesAt = (file: string): readonly string[] =>
     Object.hasOwn(sums, file)
@@ -291,6 +275,7 @@ export const descriptionOf: ReadField<TaskDescription> = (place, json) => {
   return {
     files: fields.get('files', listOf(textOf)),
     ...fields.given('metadata', textOf),
+    ...fields.given('aliases', recordOf(textOf)),
     sums: fields.get('sums', recordOf(textOf)),
   };
 };

@@ -5,6 +5,7 @@
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import {
+  chmodSync,
   closeSync,
   linkSync,
   openSync,
@@ -21,14 +22,16 @@ import type { CatalogValues, OrderResult } from '../../orchestration/plans/index
 import { limits } from '../../protocol/index.ts';
 import { after } from '../timeouts.ts';
 import { becomesFree, disabledWith, takeLock } from './catalog-lock.ts';
-import { endOfOutput, outputName, OutputWriter } from './kept-output.ts';
+import { causeIn } from './failure-cause.ts';
+import { endOfOutput, keepResult, outputName, OutputWriter, resultName } from './kept-output.ts';
 import { Pipe } from './pipe.ts';
 import { endTree, processId } from './processes.ts';
+import { programEnvironment } from './program-environment.ts';
 import { anotherRun, disabled, puppetOutcome } from './puppet-outcome.ts';
 import type { Ending } from './puppet-outcome.ts';
 import { versionOf } from './puppet-settings.ts';
 import { StreamTail } from './stream-tail.ts';
-import { failedBy, notNeeded, readFileIfThere, taskFiles, withShortCause } from './task.ts';
+import { failedBy, filesName, notNeeded, readFileIfThere, taskFiles, withShortCause } from './task.ts';
 import type { Command, Task } from './task.ts';
 import { TaskOutput } from './task-output.ts';
 
@@ -42,9 +45,12 @@ const toldBytesMax = 4 * 1024;
 /** Puppet's errors are looked for in so much of what it has printed last. */
 const readBytesMax = 4 * 1024 * 1024;
 
+/** The cause of a crash is looked for in so much of stderr. A task's `_error` can quote all of it. */
+const stderrBytesMax = 256 * 1024;
+
 const causeLengthMax = 600;
 
-type Told = Pick<OrderResult, 'output' | 'exitCode' | 'data'>;
+type Told = Pick<OrderResult, 'output' | 'exitCode' | 'data' | 'isResultOnNode'>;
 
 /** The signal ends it early, and the result says that it was cancelled. */
 export const carryOut = async (directory: string, cancelled: AbortSignal): Promise<void> => {
@@ -116,6 +122,7 @@ const carryOutAll = async (directory: string, task: Task, stop: AbortSignal): Pr
   const causes: string[] = [];
   const catalogs: CatalogValues[] = [];
   let told: Told = {};
+  for (const [name, mode] of Object.entries(task.modes ?? {})) chmodSync(join(directory, name), mode);
   const output = new OutputWriter(join(directory, outputName));
   try {
     const words = disabledLock === undefined ? undefined : disabledWith(disabledLock);
@@ -167,14 +174,15 @@ const run = async (
   const start = output.size;
   const stdout = new StreamTail(toldBytesMax);
   const stderr = new StreamTail(toldBytesMax);
+  const longStderr = new StreamTail(stderrBytesMax);
   const writeTo =
-    (tail: StreamTail) =>
+    (...tails: readonly StreamTail[]) =>
     (bytes: Uint8Array): void => {
       output.write(bytes);
-      tail.write(bytes);
+      for (const tail of tails) tail.write(bytes);
     };
   const object = tells === 'task' ? new TaskOutput(writeTo(stdout)) : undefined;
-  const errors = new Pipe(join(directory, 'errors'), writeTo(stderr));
+  const errors = new Pipe(join(directory, 'errors'), writeTo(stderr, longStderr));
   const takeStdout = object === undefined ? writeTo(stdout) : (bytes: Uint8Array) => object.take(bytes);
   // Nothing is decided by Puppet's output, and one pipe keeps its lines in their exact order.
   const said = tells === undefined ? errors : new Pipe(join(directory, 'said'), takeStdout);
@@ -184,7 +192,7 @@ const run = async (
   try {
     const child = spawn(program, given, {
       cwd: '/',
-      env: { ...process.env, ...environment },
+      env: { ...programEnvironment(process.env), ...environment },
       stdio: [read ?? 'ignore', said.input, errors.input],
     });
     for (const pipe of pipes) pipe.given();
@@ -193,7 +201,13 @@ const run = async (
     if (read !== undefined) closeSync(read);
     for (const pipe of pipes) await pipe.close();
   }
-  const { data, error, isUnchanged = false } = object?.end() ?? {};
+  const {
+    json,
+    error,
+    isUnchanged = false,
+    ...result
+  } = object?.end({ exitCode, stderr: longStderr.text }) ?? {};
+  if (json !== undefined) keepResult(join(directory, resultName), json);
   const printed = (): string =>
     endOfOutput(join(directory, outputName), output.size, Math.min(readBytesMax, output.size - start));
   if (puppet !== undefined) {
@@ -209,7 +223,7 @@ const run = async (
             ...(stderr.size > 0 && { stdout: stdout.text, stderr: stderr.text }),
           },
           ...(exitCode !== null && { exitCode }),
-          ...(data !== undefined && { data }),
+          ...result,
         }
       : {};
   if (error !== undefined) return { outcome: 'failed', cause: error.slice(0, causeLengthMax), ...told };
@@ -227,7 +241,13 @@ const run = async (
       ...told,
     };
   const how = exitCode === null ? 'it was killed' : `it ended with exit code ${exitCode}`;
-  return { outcome: 'failed', cause: last === undefined || last === '' ? how : `${how}: ${last}`, ...told };
+  // As in Bolt, a task's stderr is not its answer.
+  const text = object === undefined ? (last ?? '') : stdout.text;
+  const why = causeIn(
+    { text, stderr: longStderr.text, directory: join(directory, filesName) },
+    causeLengthMax,
+  );
+  return { outcome: 'failed', cause: why === '' ? how : `${how}: ${why}`, ...told };
 };
 
 const aborted = (signal: AbortSignal): Promise<void> =>
@@ -235,6 +255,15 @@ const aborted = (signal: AbortSignal): Promise<void> =>
     if (signal.aborted) resolve();
     signal.addEventListener('abort', () => resolve());
   });
+
+const notStarted = (program: string, error: Error): Error => {
+  const code = 'code' in error ? error.code : undefined;
+  if (code === 'ENOENT') return new Error(`there is no program ${program}`);
+  if (code !== 'EACCES') return error;
+  return new Error(
+    `${program} may not be executed: check its mode, and whether its file system is mounted noexec. A binary script or task needs a relay whose state directory (--state) allows programs`,
+  );
+};
 
 /** Null if a signal has ended it. */
 const exitOf = async (child: ChildProcess, stop: AbortSignal): Promise<number | null> => {
@@ -245,10 +274,7 @@ const exitOf = async (child: ChildProcess, stop: AbortSignal): Promise<number | 
   stop.addEventListener('abort', end);
   try {
     return await new Promise((resolve, reject) => {
-      child.once('error', (error) => {
-        const isMissing = 'code' in error && error.code === 'ENOENT';
-        reject(isMissing ? new Error(`there is no program ${child.spawnfile}`) : error);
-      });
+      child.once('error', (error) => reject(notStarted(child.spawnfile, error)));
       child.once('exit', resolve);
       if (stop.aborted) end();
     });

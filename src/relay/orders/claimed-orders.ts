@@ -90,7 +90,7 @@ export class ClaimedOrders {
           text: texts.get(work),
           takesFiles,
           modulepath,
-          tasks: new NodeTasks(modulepath, site),
+          tasks: new NodeTasks({ modulepath }, site),
         };
         files = await filesOf(work, sources, signal);
         return limits.isWanted();

@@ -2,13 +2,15 @@
  * What an order prints, on the disk of its node: the last 12 to 16 MiB, in files that are named by the place of their first byte. So an
  * order can print as much as it wants.
  */
-import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { systemFiles } from '../files.ts';
 import type { Files } from '../files.ts';
 
 /** In the directory of an order. */
 export const outputName = 'output';
+/** The same for the JSON of a task's result. It is one file, in the same layout. */
+export const resultName = 'result';
 
 const fileBytesMax = 4 * 1024 * 1024;
 const filesMax = 4;
@@ -48,6 +50,11 @@ export class OutputWriter {
     if (this.#starts.length > filesMax) rmSync(join(this.#directory, String(this.#starts.shift())));
   }
 }
+
+export const keepResult = (directory: string, json: string): void => {
+  mkdirSync(directory, { mode: 0o700 });
+  writeFileSync(join(directory, '0'), json, { mode: 0o600 });
+};
 
 export interface OutputPart {
   /** The place of its first byte. It is later than the wanted one if that is not kept any more. */

@@ -12,17 +12,19 @@ import {
 import type { TaskAnswer } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { PuppetServer } from './puppet-server.ts';
+import type { ModuleFile } from './puppet-server.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
 import type { OrderSettings } from './settings.ts';
 import { TaskLibrary } from './task-library.ts';
+import type { TaskPlaces } from './task-places.ts';
 
 export class NodeTasks {
   readonly #own: TaskLibrary;
   readonly #server: PuppetServer | undefined;
 
-  /** `modulepath`: directories with modules. `site`: undefined if there is no Puppet. */
-  constructor(modulepath: readonly string[], site: PuppetSettings | undefined) {
-    this.#own = new TaskLibrary(modulepath);
+  /** `site`: undefined if there is no Puppet. */
+  constructor({ modulepath, project }: TaskPlaces, site: PuppetSettings | undefined) {
+    this.#own = new TaskLibrary(modulepath, project);
     // A node without a certificate has no Puppet server.
     const hasServer = site !== undefined && existsSync(site.hostcert) && existsSync(site.localcacert);
     this.#server = hasServer ? new PuppetServer(site) : undefined;
@@ -33,7 +35,7 @@ export class NodeTasks {
       const own = this.#own.find(name);
       if (typeof own !== 'string') return { task: own.description };
       const served = await this.#server?.task(name, signal);
-      if (served !== undefined) return { task: served };
+      if (served !== undefined) return { task: this.#own.withAliases(name, served) };
       // There is such a task, and something is wrong with it.
       if (this.#own.names.includes(name)) return { problem: own };
     }
@@ -50,7 +52,7 @@ export class NodeTasks {
     task: string,
     wanted: ReadonlySet<string>,
     signal: AbortSignal,
-  ): Promise<ReadonlyMap<string, Uint8Array>> {
+  ): Promise<ReadonlyMap<string, ModuleFile>> {
     return (await this.#server?.files(task, wanted, signal)) ?? new Map();
   }
 }

@@ -1,21 +1,46 @@
 /** The files of a script or a task: those that were sent, and those of the node's own modules. Their sums are in the order. */
-import { readFile } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { jsonText, knownTaskOf, readSent, taskValues, taskWorkOf } from '../../orchestration/plans/index.ts';
+import {
+  jsonText,
+  knownTaskOf,
+  readSent,
+  readSentModes,
+  sentModesName,
+  taskValues,
+  taskWorkOf,
+} from '../../orchestration/plans/index.ts';
 import type { KnownTask, Order, ScriptWork, Sent, TaskWork } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { NodeTasks } from './node-tasks.ts';
+import type { ModuleFile } from './puppet-server.ts';
 import { inOwnModule, sumOf } from './task-library.ts';
 
 export interface OrderFiles {
   /** By name, or by the path from the module on. */
   readonly files: ReadonlyMap<string, Uint8Array>;
+  /** The permission bits of those files whose bits are known. */
+  readonly modes: ReadonlyMap<string, number>;
   readonly secrets: NonNullable<Sent['parameters']>;
 }
 
-export const noFiles: OrderFiles = { files: new Map(), secrets: {} };
+export const noFiles: OrderFiles = { files: new Map(), modes: new Map(), secrets: {} };
 
-const isThere = (content: Uint8Array | undefined): content is Uint8Array => content !== undefined;
+const fileAt = async (path: string): Promise<readonly ModuleFile[]> => {
+  try {
+    return [{ content: await readFile(path), mode: (await stat(path)).mode }];
+  } catch {
+    return [];
+  }
+};
+
+const modesIn = (sent: Sent['files']): Readonly<Record<string, number>> => {
+  const encoded = sent[sentModesName];
+  if (encoded === undefined) return {};
+  const read = readSentModes(Buffer.from(encoded, 'base64'));
+  if (!read.ok) throw new FuturestoreError('DATA_DAMAGED', read.problem);
+  return read.value;
+};
 
 interface Sources {
   /** What was sent, decrypted. */
@@ -45,7 +70,11 @@ const refuseOther = (work: TaskWork, secrets: TaskWork['parameters'], own: Known
       'NOT_FOUND',
       `the order names another version of the task ${work.name} than this node has, and its relay takes no scripts, or only signed ones`,
     );
-  const { problems } = taskValues(facts, { ...work.parameters, ...secrets }, true);
+  // The operator's machine may know that a type is optional whose definition this node lacks.
+  const unknown = [...(facts.parameters ?? [])].flatMap(([name, one]) =>
+    one.unchecked === undefined ? [] : [name],
+  );
+  const { problems } = taskValues(facts, { ...work.parameters, ...secrets }, unknown);
   if (problems.length > 0) throw new FuturestoreError('INVALID_ARGUMENT', problems.join('; '));
 };
 
@@ -65,20 +94,27 @@ export const filesOf = async (
     refuseOther(work, secrets, own);
   }
   const files = new Map<string, Uint8Array>();
+  const modes = new Map<string, number>();
+  const keep = (name: string, { content, mode }: ModuleFile): void => {
+    files.set(name, content);
+    if (mode !== undefined) modes.set(name, mode & 0o777);
+  };
+  const givenModes = modesIn(given);
   const sums = work.kind === 'script' ? { [work.name]: work.sum } : work.sums;
   const missing = new Set<string>();
   const problems: string[] = [];
   for (const [name, sum] of Object.entries(sums)) {
-    const contents: readonly (Uint8Array | undefined)[] = Object.hasOwn(given, name)
-      ? [Buffer.from(given[name] ?? '', 'base64')]
-      : await Promise.all(
-          [...modulepath.map((directory) => join(directory, name)), ...inOwnModule(name)].map((path) =>
-            readFile(path).catch(() => undefined),
-          ),
-        );
-    const found = contents.filter(isThere);
-    const right = found.find((one) => sumOf(one) === sum);
-    if (right !== undefined) files.set(name, right);
+    const paths = [...modulepath.map((directory) => join(directory, name)), ...inOwnModule(name)];
+    const found = Object.hasOwn(given, name)
+      ? [
+          {
+            content: Buffer.from(given[name] ?? '', 'base64'),
+            mode: work.kind === 'task' ? givenModes[name] : undefined,
+          },
+        ]
+      : (await Promise.all(paths.map(fileAt))).flat();
+    const right = found.find(({ content }) => sumOf(content) === sum);
+    if (right !== undefined) keep(name, right);
     else {
       missing.add(name);
       problems.push(
@@ -89,13 +125,13 @@ export const filesOf = async (
     }
   }
   if (work.kind === 'task' && missing.size > 0)
-    for (const [name, content] of await tasks.files(work.name, missing, signal))
-      if (sumOf(content) === sums[name]) {
-        files.set(name, content);
+    for (const [name, file] of await tasks.files(work.name, missing, signal))
+      if (sumOf(file.content) === sums[name]) {
+        keep(name, file);
         missing.delete(name);
       }
   if (missing.size > 0) throw new FuturestoreError('NOT_FOUND', problems.join('; '));
-  return { files, secrets };
+  return { files, modes, secrets };
 };
 
 /** What the order's work has of these. */

@@ -202,6 +202,6 @@ export class Orders {
     const settings = this.#relay.settings;
     if (settings?.take.includes('task') !== true) return undefined;
     const site = await this.#relay.puppet.settings(this.#stopping.signal);
-    return new NodeTasks(modulePath(settings, site), site);
+    return new NodeTasks({ modulepath: modulePath(settings, site) }, site);
   }
 }

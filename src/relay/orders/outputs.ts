@@ -12,10 +12,12 @@ import type { Operation } from '../../protocol/index.ts';
 import type { Files } from '../files.ts';
 import type { Host } from '../host.ts';
 import type { Cancel } from '../timers.ts';
-import { outputName, readOutput } from './kept-output.ts';
+import { outputName, readOutput, resultName } from './kept-output.ts';
 
 const lookAgainMs = 200;
 const partBytesMax = 64 * 1024;
+/** A result is read once and whole. In base64, this much still fits into a value. */
+const resultPartBytesMax = 512 * 1024;
 
 const keptOutputs = { days: 3, bytesMax: 256 * 1024 * 1024, ordersMax: 1_000 } as const;
 
@@ -61,12 +63,15 @@ export class Outputs {
   /** Keeps what the orders have printed. Their directory can be removed then. */
   end(orders: Iterable<string>, directory: string): void {
     for (const order of orders) {
-      const kept = this.#keptFor(order);
-      // A relay that was killed here has kept it already.
-      this.#files.remove(kept);
-      this.#files.makeDirectory(kept);
-      for (const name of this.#files.list(join(directory, outputName)))
-        this.#files.link(join(directory, outputName, name), join(kept, name));
+      for (const stream of [outputName, resultName]) {
+        const names = this.#files.list(join(directory, stream));
+        if (stream === resultName && names.length === 0) continue;
+        const kept = this.#keptFor(order, stream);
+        // A relay that was killed here has kept it already.
+        this.#files.remove(kept);
+        this.#files.makeDirectory(kept);
+        for (const name of names) this.#files.link(join(directory, stream, name), join(kept, name));
+      }
       this.#running.delete(order);
     }
     this.removeOld();
@@ -79,18 +84,20 @@ export class Outputs {
   }
 
   /** The names of orders can be too long for a file. */
-  #keptFor(order: string): string {
-    return join(this.#parent, createHash('sha256').update(order).digest('hex').slice(0, 32));
+  #keptFor(order: string, stream: string): string {
+    const name = createHash('sha256').update(order).digest('hex').slice(0, 32);
+    return join(this.#parent, stream === outputName ? name : `${name}.${stream}`);
   }
 
   #answer(): void {
     this.#cancelLook?.();
-    for (const [key, { order, from, revision }] of this.#asked) {
+    for (const [key, { order, from, revision, isResult = false }] of this.#asked) {
       const running = this.#running.get(order);
+      const stream = isResult ? resultName : outputName;
       const part = readOutput(
-        running === undefined ? this.#keptFor(order) : join(running, outputName),
+        running === undefined ? this.#keptFor(order, stream) : join(running, stream),
         from,
-        partBytesMax,
+        isResult ? resultPartBytesMax : partBytesMax,
         this.#files,
       );
       if (running !== undefined && (part === undefined || part.bytes.length === 0)) continue;

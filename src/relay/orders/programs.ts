@@ -1,10 +1,11 @@
 /** Makes the commands for programs of anybody's choice: lines for the shell, scripts, and tasks of Puppet modules. */
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { jsonText } from '../../orchestration/plans/index.ts';
 import type { Order, ParameterValue, ProgramWork, TaskWork } from '../../orchestration/plans/index.ts';
 import type { OrderFiles } from './order-files.ts';
 import { puppetPath } from './puppet-settings.ts';
+import { filesName } from './task.ts';
 import type { Command, Task } from './task.ts';
 
 interface Place {
@@ -29,7 +30,8 @@ export const programFor = (work: ProgramWork, order: Order, place: Place): Prepa
   if (command !== undefined) return { task: { commands: [command], timeoutMs }, files: {} };
   if (work.kind === 'task') {
     const { command: run, input } = taskRun(work, noop, place);
-    return { task: { commands: [run], timeoutMs }, files: { ...files, [inputName]: input } };
+    const modes = modesOf(work, place.files);
+    return { task: { commands: [run], timeoutMs, modes }, files: { ...files, [inputName]: input } };
   }
   const program =
     work.kind === 'command'
@@ -38,8 +40,19 @@ export const programFor = (work: ProgramWork, order: Order, place: Place): Prepa
   return { task: { commands: [{ ...commandOf(work, program), tells: 'output' }], timeoutMs }, files };
 };
 
-const filesName = 'files';
 const inputName = 'input.json';
+
+/** Files keep the modes that they have in their module, since a task may copy them. A program is always executable. */
+const modesOf = ({ programs }: TaskWork, { modes }: OrderFiles): NonNullable<Task['modes']> => {
+  const found = new Map<string, number>();
+  for (const [name, mode] of modes) {
+    const isProgram = programs.some(({ file }) => file === name);
+    found.set(join(filesName, name), isProgram ? mode | 0o500 : mode);
+    for (let parent = dirname(name); parent !== '.'; parent = dirname(parent))
+      found.set(join(filesName, parent), 0o755);
+  }
+  return Object.fromEntries(found);
+};
 
 const titleOf = (work: ProgramWork): string => {
   if (work.kind === 'command') return work.command;
@@ -59,19 +72,21 @@ const onlyNamed = (work: ProgramWork): Command => ({
   would: `would run ${titleOf(work)}`,
 });
 
-/** The kernel runs a binary, and a file that names its interpreter. A shell takes any other one for its own. */
+/** The interpreter of a `#!` line is started directly, as the kernel would, because the file's directory may be mounted noexec. */
 const programIn = (name: string, { directory, files }: Place): readonly string[] => {
   const path = join(directory, filesName, name);
   const content = files.files.get(name) ?? new Uint8Array();
-  const [line = ''] = Buffer.from(content.subarray(0, 1024)).toString('latin1').split('\n', 1);
-  const [, interpreter, carriageReturn] = /^#![ \t]*(\S+)(\r)?/.exec(line) ?? [];
+  const [line = ''] = Buffer.from(content.subarray(0, 1024)).toString().split('\n', 1);
+  const [, interpreter, carriageReturn, argument = ''] =
+    /^#![ \t]*(\S+)(\r)?[ \t]*([^\0]*?)[ \t]*$/.exec(line) ?? [];
   if (interpreter === undefined)
     return line.startsWith('\u007FELF') ? [path] : [name.endsWith('.rb') ? 'ruby' : '/bin/sh', path];
   if (existsSync(join('/', interpreter))) {
     // The kernel would take the CR for a part of the interpreter's name.
     if (carriageReturn !== undefined)
       throw new Error(`the first line of ${name} ends with CR LF: save the file with LF`);
-    return [path];
+    // As for the kernel, the rest of the line is one argument.
+    return [resolve('/', interpreter), ...(argument === '' ? [] : [argument]), path];
   }
   // Tasks name the Ruby of Puppet's own packages. Debian's Puppet has that of the system.
   if (interpreter.endsWith('/ruby')) return ['ruby', path];

@@ -12,6 +12,12 @@ interface ServedFile {
   readonly uri: { readonly path: string; readonly params: Readonly<Record<string, string>> };
 }
 
+export interface ModuleFile {
+  readonly content: Uint8Array;
+  /** Its permission bits. Undefined if they are not known. */
+  readonly mode: number | undefined;
+}
+
 interface ServedTask {
   readonly metadata: object;
   readonly files: readonly ServedFile[];
@@ -55,17 +61,30 @@ export class PuppetServer {
     name: string,
     wanted: ReadonlySet<string>,
     signal: AbortSignal,
-  ): Promise<ReadonlyMap<string, Uint8Array>> {
+  ): Promise<ReadonlyMap<string, ModuleFile>> {
     const served = await this.#task(name, signal);
-    const found = new Map<string, Uint8Array>();
+    const found = new Map<string, ModuleFile>();
     for (const file of served?.files ?? []) {
       const path = pathOf(taskPlace(name).module, file);
       if (!wanted.has(path)) continue;
       const query = new URLSearchParams(file.uri.params).toString();
       const content = await this.#get(`${file.uri.path}?${query}`, signal);
-      if (content !== undefined) found.set(path, content);
+      if (content !== undefined) found.set(path, { content, mode: await this.#modeOf(path, signal) });
     }
     return found;
+  }
+
+  /** Undefined if the server does not tell, since a site can restrict its mount points. */
+  async #modeOf(file: string, signal: AbortSignal): Promise<number | undefined> {
+    const [module, mount = '', ...rest] = file.split('/').map(encodeURIComponent);
+    const start = mount === 'lib' ? 'plugins' : `${mount === 'files' ? 'modules' : mount}/${module}`;
+    const query = `${this.#environment}&links=follow&source_permissions=use`;
+    const answer = await this.#get(
+      `/puppet/v3/file_metadata/${start}/${rest.join('/')}?${query}`,
+      signal,
+    ).catch(() => undefined);
+    const { mode } = JSON.parse(answer?.toString() ?? '{}') as { readonly mode?: unknown };
+    return typeof mode === 'number' ? mode : undefined;
   }
 
   get #environment(): string {
@@ -94,7 +113,7 @@ export class PuppetServer {
           port,
           path,
           // Without it, the server gives no files.
-          headers: { accept: '*/*' },
+          headers: { accept: 'application/json, application/octet-stream, */*' },
           cert: readFileSync(hostcert),
           key: readFileSync(hostprivkey),
           ca: readFileSync(localcacert),

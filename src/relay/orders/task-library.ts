@@ -1,11 +1,11 @@
 /** The tasks in the modules of this machine: of a node, or of somebody who gives orders. */
-import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
-import process from 'node:process';
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { setFlagsFromString } from 'node:v8';
 import {
+  aliasesFor,
   knownTaskOf,
   nearestName,
   readTask,
@@ -13,6 +13,8 @@ import {
   tasksAmong,
 } from '../../orchestration/plans/index.ts';
 import type { KnownTask, ListedTask, TaskDescription } from '../../orchestration/plans/index.ts';
+import { isDirectory, namesIn } from './task-places.ts';
+import type { TaskPlaces } from './task-places.ts';
 
 export const sumOf = (content: Uint8Array): string => createHash('sha256').update(content).digest('hex');
 
@@ -20,6 +22,8 @@ export interface FoundTask extends KnownTask {
   readonly description: TaskDescription;
   /** By the path from the module on. */
   readonly files: ReadonlyMap<string, Uint8Array>;
+  /** Their permission bits. */
+  readonly modes: ReadonlyMap<string, number>;
 }
 
 /** Futurestore's own module. Its tasks are there wherever this program is, so that nodes need no module for them. */
@@ -30,33 +34,10 @@ const ownName = 'futurestore';
 export const inOwnModule = (file: string): readonly string[] =>
   file.startsWith(`${ownName}/`) ? [join(ownModule, file.slice(ownName.length + 1))] : [];
 
-const isDirectory = (path: string): boolean => existsSync(path) && statSync(path).isDirectory();
-
-const namesIn = (directory: string): readonly string[] =>
-  isDirectory(directory) ? readdirSync(directory) : [];
-
 /** As for Puppet, a directory or a link to nothing is no task. */
 const taskFilesOf = (moduleDirectory: string): readonly string[] => {
   const tasks = join(moduleDirectory, 'tasks');
   return namesIn(tasks).filter((name) => existsSync(join(tasks, name)) && !isDirectory(join(tasks, name)));
-};
-
-/** As Bolt and Puppet do: `modules` beside the plans, or what Puppet's environment has. */
-export const modulePathOf = (given: string | undefined, workingDirectory: string): readonly string[] => {
-  if (given !== undefined) return given.split(':').map((directory) => resolve(workingDirectory, directory));
-  const own = resolve(workingDirectory, 'modules');
-  if (existsSync(own)) return [own];
-  const path = `${process.env['PATH'] ?? ''}:/opt/puppetlabs/bin`;
-  const { stdout, error } = spawnSync('puppet', ['config', 'print', 'modulepath'], {
-    env: { ...process.env, PATH: path },
-    encoding: 'utf8',
-  });
-  // Without Puppet there are none.
-  if (error !== undefined) return [];
-  return stdout
-    .trim()
-    .split(':')
-    .filter((directory) => directory !== '');
 };
 
 export class TaskLibrary {
@@ -64,8 +45,10 @@ export class TaskLibrary {
   /** The directory of each module. The first one that has it counts. */
   readonly #modules: ReadonlyMap<string, string>;
 
-  constructor(directories: readonly string[]) {
-    this.#directories = directories;
+  constructor(directories: readonly string[], project?: TaskPlaces['project']) {
+    // Common patterns, such as that of Stdlib::Unixpath, take exponential time for a value that does not fit.
+    setFlagsFromString('--enable-experimental-regexp-engine-on-excessive-backtracks');
+    this.#directories = [...(project === undefined ? [] : [project.directory]), ...directories];
     this.#modules = new Map([
       [ownName, ownModule],
       ...directories.toReversed().flatMap((directory) =>
@@ -74,6 +57,7 @@ export class TaskLibrary {
           // Older versions of our module have no tasks.
           .filter(([module, place]) => module !== ownName || existsSync(join(place, 'tasks'))),
       ),
+      ...(project === undefined ? [] : [[project.name, project.directory] as const]),
     ]);
   }
 
@@ -111,16 +95,41 @@ export class TaskLibrary {
     const found = new Map<string, Uint8Array>();
     for (const program of read.value.programs) {
       const needed = program.files.flatMap((file) => this.#filesAt(file));
-      const missing = program.files.find((file) => this.#filesAt(file).length === 0);
+      const missing = program.files.find((file) => !existsSync(this.#pathOf(file)));
       if (missing !== undefined)
         return `the task ${name} needs ${missing}, and there is no such file in ${this.#directories.join(', ')}`;
       for (const file of [program.file, ...needed]) found.set(file, readFileSync(this.#pathOf(file)));
     }
     const sums = Object.fromEntries([...found].map(([file, content]) => [file, sumOf(content)]));
-    const description = { files, sums, ...(metadata !== undefined && { metadata }) };
+    const modes = new Map([...found.keys()].map((file) => [file, statSync(this.#pathOf(file)).mode & 0o777]));
+    const description = this.withAliases(wanted, {
+      files,
+      sums,
+      ...(metadata !== undefined && { metadata }),
+    });
     // A node compares the order with what it makes of this description, down to the order of the files.
     const known = knownTaskOf(wanted, description);
-    return typeof known === 'string' ? known : { ...known, files: found, description };
+    return typeof known === 'string' ? known : { ...known, files: found, modes, description };
+  }
+
+  /** Adds the type aliases that the description lacks and these modules define. A Puppet server serves none. */
+  withAliases(name: string, description: TaskDescription): TaskDescription {
+    const known = knownTaskOf(name, description);
+    const parameters = typeof known === 'string' ? [] : [...(known.facts.parameters?.values() ?? [])];
+    const aliases = aliasesFor(
+      parameters.map(({ typeName }) => typeName),
+      (alias) => description.aliases?.[alias] ?? this.#definitionOf(alias),
+    );
+    return Object.keys(aliases).length === 0 ? description : { ...description, aliases };
+  }
+
+  /** `stdlib::ip::address` is in `stdlib/types/ip/address.pp`. */
+  #definitionOf(alias: string): string | undefined {
+    const [module = '', ...rest] = alias.split('::');
+    const file = this.#pathOf(`${module}/types/${rest.join('/')}.pp`);
+    if (!existsSync(file) || isDirectory(file)) return undefined;
+    const text = readFileSync(file, 'utf8').replace(/^(?:\s|#.*\n|\/\*[^]*?\*\/)+/, '');
+    return /^type\s+[\w:]+\s*=([^]*)$/.exec(text)?.[1]?.trim();
   }
 
   #pathOf(file: string): string {

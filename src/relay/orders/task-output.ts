@@ -1,68 +1,119 @@
 /**
- * What a task of Puppet says: a JSON object, or any text. The object can have parts that are sensitive, so it is looked at before anything of it
- * is kept or shown. A text is passed on as it comes, up to anything that looks like such a part.
+ * What a task prints on stdout: a JSON object, or any text. The object can have sensitive parts, so it is read before anything of it is
+ * kept or shown. Text is passed on as it comes, up to anything that looks like such a part.
  */
-import { jsonText, readPrinted } from '../../orchestration/plans/index.ts';
-import type { OrderResult, ParameterValue } from '../../orchestration/plans/index.ts';
+import { jsonText, LongNumber, readTaskJson } from '../../orchestration/plans/index.ts';
+import type { ParameterValue } from '../../orchestration/plans/index.ts';
+import { isObject, taskError, withError } from './task-result.ts';
+import type { TaskExit, TaskResult } from './task-result.ts';
 
-const objectBytesMax = 4 * 1024 * 1024;
+/** A result is held in memory. */
+const resultBytesMax = 64 * 1024 * 1024;
 /** So much of it goes with the outcome, where later steps can use it. */
 const dataBytesMax = 16 * 1024;
+/** Less than the readers of records accept, so that there is room for a record around it. */
+const dataDepthMax = 60;
 
+const errorName = Buffer.from('"_error"');
 const sensitiveName = Buffer.from('"_sensitive"');
 const withheld = Buffer.from('\n(the rest is not kept, because it has "_sensitive" and is no JSON object)\n');
 
-type Data = NonNullable<OrderResult['data']>;
-
-const isObject = (value: ParameterValue | undefined): value is Data =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-
 export interface TaskEnding {
-  readonly data?: Data;
-  /** What the task says about its failure. */
+  /** The result for the outcome. */
+  readonly data?: TaskResult;
+  /** `data` is absent or not exact. */
+  readonly isResultOnNode?: true;
+  /** The whole result in that case, unless it is too large. */
+  readonly json?: string;
+  /** What the task reports about its failure. */
   readonly error?: string;
-  /** It says that it has changed nothing. */
+  /** The task reports that it has changed nothing. */
   readonly isUnchanged?: true;
 }
 
 export class TaskOutput {
   readonly #pass: (bytes: Uint8Array) => void;
+  readonly #bytesMax: number;
+  /** Stdout so far, while it could be a JSON object. */
   #held: Uint8Array[] | undefined = [];
+  /** What was passed on as text. Undefined if that is too much. */
+  #text: Uint8Array[] | undefined = [];
   #bytes = 0;
+  /** The first character that is not a space. */
+  #first: string | undefined;
+  #end: Uint8Array = new Uint8Array();
+  #mentionsError = false;
+  readonly #decoder = new TextDecoder('utf-8', { fatal: true });
+  #isUtf8 = true;
   /** The end of the text so far, if `sensitiveName` could begin with it. Undefined once that has come. */
   #doubtful: Uint8Array | undefined = new Uint8Array();
 
-  constructor(pass: (bytes: Uint8Array) => void) {
+  constructor(pass: (bytes: Uint8Array) => void, bytesMax = resultBytesMax) {
     this.#pass = pass;
+    this.#bytesMax = bytesMax;
   }
 
   take(bytes: Uint8Array): void {
+    this.#bytes += bytes.length;
+    this.#checkUtf8(bytes);
+    const recent = Buffer.concat([this.#end, bytes]);
+    this.#mentionsError ||= recent.includes(errorName);
+    this.#end = recent.subarray(-errorName.length);
+    this.#first ??= /\S/.exec(recent.toString('latin1'))?.[0];
+    if (this.#bytes > this.#bytesMax) this.#text = undefined;
     if (this.#held === undefined) {
       this.#passText(bytes);
       return;
     }
     this.#held.push(bytes);
-    this.#bytes += bytes.length;
-    const begin = Buffer.concat(this.#held.slice(0, 4)).toString().trimStart();
-    if ((begin !== '' && !begin.startsWith('{')) || this.#bytes > objectBytesMax) this.#release();
+    if (!this.#canBeObject || this.#text === undefined) this.#release();
   }
 
-  end(): TaskEnding {
-    const printed = this.#held && readPrinted(Buffer.concat(this.#held).toString());
-    if (!isObject(printed)) {
-      this.#release();
-      if (this.#doubtful !== undefined) this.#pass(this.#doubtful);
-      return {};
-    }
-    const { _sensitive, ...open } = printed;
-    const text = jsonText(open);
-    const { _output: said, _error: error, _changed: changed } = open;
-    const shown = typeof said === 'string' ? said : text;
-    this.#pass(Buffer.from(shown.endsWith('\n') ? shown : `${shown}\n`));
+  end({ exitCode, stderr }: Omit<TaskExit, 'hasStdout'>): TaskEnding {
+    this.#checkUtf8(undefined);
+    const printed = this.#printed();
+    if (printed === undefined) return { isResultOnNode: true };
+    const { result, error } = withError(printed, { exitCode, stderr, hasStdout: this.#bytes > 0 });
+    const json = jsonText(result);
+    const fits = Buffer.byteLength(json) <= dataBytesMax && depthOf(result) <= dataDepthMax;
+    const data = fits ? withoutLongNumbers(result) : undefined;
     return {
-      ...(Buffer.byteLength(text) <= dataBytesMax && { data: open }),
-      ...(error !== undefined && error !== null && { error: messageOf(error) }),
-      ...(changed === false && { isUnchanged: true }),
+      ...(isObject(data) && { data }),
+      ...((data === undefined || jsonText(data) !== json) && { isResultOnNode: true, json }),
+      ...(error !== undefined && { error }),
+      ...(result['_changed'] === false && { isUnchanged: true }),
+    };
+  }
+
+  get #canBeObject(): boolean {
+    return this.#first === undefined || this.#first === '{';
+  }
+
+  /** `bytes`: undefined at the end. */
+  #checkUtf8(bytes: Uint8Array | undefined): void {
+    try {
+      if (this.#isUtf8) this.#decoder.decode(bytes, { stream: bytes !== undefined });
+    } catch {
+      this.#isUtf8 = false;
+    }
+  }
+
+  /** Passes on the rest. Undefined if there was too much for a result. */
+  #printed(): TaskResult | undefined {
+    const json = this.#held && this.#isUtf8 ? readTaskJson(Buffer.concat(this.#held).toString()) : undefined;
+    if (isObject(json)) {
+      const { _sensitive, ...open } = json;
+      const shown = typeof open['_output'] === 'string' ? open['_output'] : jsonText(open);
+      this.#pass(Buffer.from(shown.endsWith('\n') ? shown : `${shown}\n`));
+      return open;
+    }
+    this.#release();
+    if (this.#doubtful !== undefined) this.#passOn(this.#doubtful);
+    if (!this.#isUtf8) return { _error: taskError('The task result contained invalid UTF-8 on stdout') };
+    if (this.#text !== undefined) return { _output: Buffer.concat(this.#text).toString() };
+    if (this.#first !== '{' || !this.#mentionsError) return undefined;
+    return {
+      _error: taskError(`The task result mentions _error, and has more than ${this.#bytesMax} bytes`),
     };
   }
 
@@ -71,24 +122,37 @@ export class TaskOutput {
     this.#held = undefined;
   }
 
+  #passOn(bytes: Uint8Array): void {
+    this.#text?.push(bytes);
+    this.#pass(bytes);
+  }
+
   #passText(bytes: Uint8Array): void {
     if (this.#doubtful === undefined) return;
     const text = Buffer.concat([this.#doubtful, bytes]);
     const sensitiveAt = text.indexOf(sensitiveName);
     if (sensitiveAt >= 0) {
-      this.#pass(Buffer.concat([text.subarray(0, sensitiveAt), withheld]));
+      this.#passOn(Buffer.concat([text.subarray(0, sensitiveAt), withheld]));
       this.#doubtful = undefined;
       return;
     }
     const quoteAt = text.lastIndexOf('"');
     const rest = text.subarray(quoteAt);
     const isDoubtful = quoteAt >= 0 && rest.equals(sensitiveName.subarray(0, rest.length));
-    this.#pass(isDoubtful ? text.subarray(0, quoteAt) : text);
+    this.#passOn(isDoubtful ? text.subarray(0, quoteAt) : text);
     this.#doubtful = isDoubtful ? rest : new Uint8Array();
   }
 }
 
-const messageOf = (error: ParameterValue): string => {
-  const message = isObject(error) ? error['msg'] : error;
-  return typeof message === 'string' ? message : jsonText(error);
+const isList = (value: ParameterValue): value is readonly ParameterValue[] => Array.isArray(value);
+
+const depthOf = (value: ParameterValue): number =>
+  isObject(value) || isList(value) ? 1 + Math.max(0, ...Object.values(value).map(depthOf)) : 0;
+
+/** Older servers refuse an outcome with a long number. */
+const withoutLongNumbers = (value: ParameterValue): ParameterValue => {
+  if (value instanceof LongNumber) return value.digits;
+  if (isList(value)) return value.map(withoutLongNumbers);
+  if (!isObject(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, withoutLongNumbers(one)]));
 };

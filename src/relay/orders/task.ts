@@ -14,6 +14,8 @@ export interface Task {
   readonly disabledLock?: string;
   /** The first command starts before this time of the machine's clock, or not at all. It waits until `agentLock` is free. */
   readonly window?: { readonly endMs: number; readonly agentLock?: string };
+  /** Permission bits that files and directories get first, by their paths in the order's directory. */
+  readonly modes?: Readonly<Record<string, number>>;
 }
 
 export interface Command {
@@ -57,6 +59,9 @@ export const notNeeded = 99;
 
 /** The names of the files. */
 export const taskFiles = { task: 'task.json', begun: 'begun', ended: 'ended', log: 'log' } as const;
+
+/** The directory with a script, or with the files of a task. */
+export const filesName = 'files';
 
 export const readFileIfThere = (...path: readonly string[]): string | undefined => {
   try {

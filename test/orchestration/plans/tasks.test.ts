@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { readTask, tasksAmong, taskValues } from '../../../src/orchestration/plans/index.ts';
-import type { ParameterValue, TaskFacts } from '../../../src/orchestration/plans/index.ts';
+import { readTask, tasksAmong, taskValues, valueOfText } from '../../../src/orchestration/plans/index.ts';
+import type { TaskFacts } from '../../../src/orchestration/plans/index.ts';
 
 const task = (metadata: object | undefined, files: readonly string[] = ['init.sh']): TaskFacts | string => {
   const text = metadata === undefined ? undefined : JSON.stringify(metadata);
@@ -64,13 +64,12 @@ describe('metadata', () => {
 });
 
 describe('parameters', () => {
-  const given = (type: string, value?: ParameterValue, rest: object = {}): unknown => {
+  const given = (type: string, value?: string, rest: object = {}): unknown => {
     const facts = task({ parameters: { x: { type, ...rest } } });
     if (typeof facts === 'string') return facts;
     const { problems, parameters, secrets } = taskValues(
       facts,
-      value === undefined ? {} : { x: value },
-      false,
+      value === undefined ? {} : { x: valueOfText(facts.parameters?.get('x'), value) },
     );
     if (problems.length > 0) return problems;
     return 'x' in secrets ? { secret: secrets['x'] } : parameters['x'];
@@ -80,17 +79,17 @@ describe('parameters', () => {
     ['Enum[install, dist-upgrade]', 'dist-upgrade', 'dist-upgrade'],
     ['Optional[Integer[3]]', '5', 5],
     ['Variant[Boolean, Enum["true"]]', 'false', false],
-    ['Variant[String,Array,Undef]', '[1]', '[1]'],
+    ['Variant[String,Array,Undef]', '[1]', [1]],
     ['Pattern[/\\A[0-9]+\\Z/]', '12', '12'],
     ['Optional[Boolean]', undefined, undefined],
     ['Stdlib::Absolutepath', '/a', '/a'],
     ['Stdlib::Filemode', '644', '644'],
     ['Optional[Hash[String, String]]', '{"a":"b"}', { a: 'b' }],
     ['Array[Stdlib::Host]', '["a"]', ['a']],
-    ['Array[String, 1]', 'no JSON', 'no JSON'],
+    ['Site::Flag', 'false', false],
+    ['Site::Maybe', 'null', null],
     ['Struct[{a => Integer}]', '{"a":1}', { a: 1 }],
     ['Integer[1, default]', '5', 5],
-    ['Integer[1, default]', undefined, undefined],
     ['Sensitive[String]', 'x', { secret: 'x' }],
     ['Optional[Sensitive[String]]', 'x', { secret: 'x' }],
     ['Variant[String, Sensitive[String]]', 'x', { secret: 'x' }],
@@ -103,6 +102,17 @@ describe('parameters', () => {
     expect(typeof facts !== 'string' && facts.parameters?.get('port')?.type.isOptional).toBe(true);
   });
 
+  test.each([
+    ['Stdlib::Port', 'the definition of Stdlib::Port was not found'],
+    ['Pattern[/(?>a)/]', '"/(?>a)/" is not supported in a pattern here'],
+  ])('of the type %s are reported as unchecked', (type, why) => {
+    const facts = task({ parameters: { x: { type } } });
+    expect(typeof facts !== 'string' && taskValues(facts, { x: 'b' })).toMatchObject({
+      problems: [],
+      warnings: [`the parameter x of package is not fully checked: ${why}`],
+    });
+  });
+
   test('have defaults, and can be sensitive', () => {
     expect(given('Integer', undefined, { default: 3 })).toBe(3);
     expect(given('String', 'x', { sensitive: true })).toEqual({ secret: 'x' });
@@ -110,6 +120,7 @@ describe('parameters', () => {
 
   test.each([
     ['Enum[install, status]', 'stat', /the parameter x of package must be one of install, status/],
+    ['Site::Path', undefined, /needs a value.*the definition of Site::Path was not found/],
     ['Integer', 'a', /must be a whole number/],
     ['Pattern[/^[a-z]+\\z/]', 'a\n1', /must be a text like/],
     ['String[1]', undefined, /the parameter x of package needs a value: a text/],
@@ -120,7 +131,7 @@ describe('parameters', () => {
   test('that the task does not have are refused with the nearest one', () => {
     const facts = task({ parameters: { version: {} } });
     if (typeof facts === 'string') throw new Error(facts);
-    expect(taskValues(facts, { verison: 'x' }, true).problems).toEqual([
+    expect(taskValues(facts, { verison: 'x' }).problems).toEqual([
       'the task package has no parameter verison: did you mean version?',
     ]);
   });

@@ -58,6 +58,8 @@ const targetView = (
   runs,
   ...(last?.output !== undefined && { output: last.output }),
   ...(last?.exitCode !== undefined && { exitCode: last.exitCode }),
+  ...(last?.data !== undefined && { data: last.data }),
+  ...(last?.isResultOnNode === true && { isResultOnNode: true }),
 });
 
 /** Whoever cancels a run may say nothing about its steps. Then its orders tell, as long as they are there. */

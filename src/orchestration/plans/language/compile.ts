@@ -3,7 +3,7 @@ import { FuturestoreError } from '../../../protocol/index.ts';
 import type { ParameterValue } from '../parameter-values.ts';
 import type { Plan, Step } from '../plan.ts';
 import { writePlanRun } from '../records/plans.ts';
-import type { TaskValues } from '../tasks.ts';
+import type { TaskValues } from '../task-values.ts';
 import { flatten } from './flatten.ts';
 import { nodesAsNamed } from './nodes.ts';
 import type { FurtherFacts, KnownNode, Wanted } from './nodes.ts';

@@ -2,7 +2,7 @@
 import { decodeTextFile, encodingProblem, parseYaml, YamlError } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import type { Work } from '../order.ts';
-import type { TaskValues } from '../tasks.ts';
+import type { TaskValues } from '../task-values.ts';
 import { selectNodes } from './nodes.ts';
 import type { FurtherFacts, KnownNode, SelectedNodes, Wanted } from './nodes.ts';
 import { inOrder } from './outline.ts';

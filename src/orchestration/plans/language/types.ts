@@ -1,301 +1,427 @@
-/** The types of parameters: those of Puppet that a plan can check. */
-import { WholeFloat } from '../parameter-values.ts';
+/** Puppet's data types, for the parameters of plans and tasks. */
+import { LongNumber, WholeFloat, WrittenNumber } from '../parameter-values.ts';
 import type { ParameterValue } from '../parameter-values.ts';
 import { readParameter } from '../records/json-fields.ts';
 import { advice, shown } from './problems.ts';
+import { rubyMatcher } from './ruby-regexp.ts';
+import { typeSyntaxOf } from './type-syntax.ts';
+import type { Syntax, TypeSyntax } from './type-syntax.ts';
 
-export interface ParameterType {
+interface Rule {
   /** What a value must be: follows 'must be'. */
   readonly what: string;
-  /** The value as the type has it: a Float is 4.0 also where somebody has written 4. Undefined if it doesn't fit. */
-  readonly take: (value: ParameterValue) => ParameterValue | undefined;
-  /** The value that a text means, as a command gets it. Absent: the text itself. */
-  readonly ofText?: (text: string) => ParameterValue;
-  /** Nobody has to give a value. */
-  readonly isOptional?: true;
-  /** It doesn't say whether a value, or one within it, is a text. */
-  readonly isOpen?: true;
+  /** Whether Puppet accepts the value as it is. */
+  readonly fits: (value: ParameterValue) => boolean;
+  /** Turns 4 into 4.0, or the reverse, wherever the type needs that. */
+  readonly convert?: (value: ParameterValue) => ParameterValue;
+  /** It doesn't say whether a value, or one within it, is a string. */
+  readonly isOpen?: boolean;
 }
 
-export const anything: ParameterType = { what: 'anything', take: (value) => value, isOpen: true };
+export interface ParameterType extends Rule {
+  /** The value as the type has it: a Float is 4.0 also where a user has written 4. Undefined if it doesn't fit. */
+  readonly take: (value: ParameterValue) => ParameterValue | undefined;
+  /** The value of a string from a command line: the string if the type allows it, otherwise its JSON. */
+  readonly ofText: (text: string) => ParameterValue;
+  /** The parameter may be omitted. */
+  readonly isOptional: boolean;
+}
 
 export type ParsedType =
   { readonly ok: true; readonly type: ParameterType } | { readonly ok: false; readonly problem: string };
 
+/** For tasks, whose types are not written by the user who runs them. */
+export interface TypeScope {
+  /** The definitions of type aliases, by their names in lower case. */
+  readonly aliases: Readonly<Record<string, string>>;
+  /** Called for each part that cannot be checked. That part then accepts any value except null. */
+  readonly onUnchecked: (problem: string) => void;
+}
+
 /** Only thrown and caught in this file. */
 class TypeProblem extends Error {}
 
-interface Expression {
-  readonly pattern: RegExp;
-  /** As it stands in the type, for messages. */
-  readonly written: string;
-}
+type ValueMap = Readonly<Record<string, ParameterValue>>;
 
-type Token = string | number | { readonly quoted: string } | Expression;
+const isList = (value: ParameterValue): value is readonly ParameterValue[] => Array.isArray(value);
+const isText = (value: ParameterValue): value is string => typeof value === 'string';
+const isMap = (value: ParameterValue): value is ValueMap =>
+  typeof value === 'object' && value !== null && !isList(value) && !(value instanceof WrittenNumber);
+const isScalar = (value: ParameterValue): boolean => value !== null && !isList(value) && !isMap(value);
+const isInteger = (value: ParameterValue): boolean =>
+  value instanceof LongNumber ? value.isInteger : Number.isInteger(value);
 
-const typeLengthMax = 1000;
-const depthMax = 8;
+const numberOf = (value: ParameterValue): number | bigint | undefined => {
+  if (value instanceof LongNumber && value.isInteger) return BigInt(String(value));
+  return typeof value === 'number' ? value : value instanceof WrittenNumber ? value.number : undefined;
+};
+
+const converted = (rule: Rule | undefined, value: ParameterValue): ParameterValue =>
+  rule?.convert === undefined || rule.fits(value) ? value : rule.convert(value);
+
+const jsonOfText = (text: string): ParameterValue => {
+  const read = readParameter(text, 'it');
+  return read.ok ? read.value : text;
+};
+
+const typeOf = (rule: Rule, isOptional = rule.fits(null)): ParameterType => ({
+  ...rule,
+  isOptional,
+  take: (value) => {
+    const taken = converted(rule, value);
+    return rule.fits(taken) ? taken : undefined;
+  },
+  ofText: (text) => (rule.fits(text) ? text : jsonOfText(text)),
+});
+
+/** A plan's parameter of this type needs a value. */
+export const anything: ParameterType = typeOf({ what: 'anything', fits: () => true, isOpen: true }, false);
+
+const unchecked = (what: string): Rule => ({ what, fits: (value) => value !== null, isOpen: true });
+
+const typeLengthMax = 100_000;
 
 /** Such as `Integer[1, 10]` or `Enum['blue', 'green']`. The problem is a sentence about the type. */
 export const parseType = (text: string): ParsedType => {
   try {
-    if (text.length > typeLengthMax)
-      throw new TypeProblem(`the type has more than ${typeLengthMax} characters`);
-    const reader = new TypeReader(text);
-    return { ok: true, type: reader.whole() };
+    const rule = new RuleMaker(undefined).parse(text);
+    return { ok: true, type: rule === anything ? anything : typeOf(rule) };
   } catch (error) {
     if (error instanceof TypeProblem) return { ok: false, problem: error.message };
     throw error;
   }
 };
 
-class TypeReader {
-  readonly #text: string;
-  readonly #tokens: readonly Token[];
-  #at = 0;
+/** The type of a task's parameter. */
+export const typeInScope = (text: string, scope: TypeScope): ParameterType =>
+  typeOf(new RuleMaker(scope).parse(text));
 
-  constructor(text: string) {
-    this.#text = text;
-    this.#tokens = this.#split();
+const noType = (text: string): string =>
+  `${shown(text)} is no type: write it as String, Integer[1, 10] or Enum['a', 'b']`;
+
+class RuleMaker {
+  readonly #scope: TypeScope | undefined;
+  readonly #aliases = new Map<string, Rule>();
+
+  constructor(scope: TypeScope | undefined) {
+    this.#scope = scope;
   }
 
-  #split(): readonly Token[] {
-    const tokens: Token[] = [];
-    const pattern =
-      /\s*(?:([A-Z][\w:]*|[a-z][\w:-]*)|(-?\d+(?:\.\d+)?)|'([^']*)'|"([^"]*)"|\/((?:[^\\/]|\\.)*)\/|([[\],]))\s*/y;
-    while (pattern.lastIndex < this.#text.length) {
-      const found = pattern.exec(this.#text);
-      if (found === null) throw this.#unreadable();
-      const [, word, number, single, double, expression, mark] = found;
-      const quoted = single ?? double;
-      if (quoted !== undefined) tokens.push({ quoted });
-      else if (expression !== undefined)
-        tokens.push({ pattern: this.#expression(expression), written: expression });
-      else tokens.push(number === undefined ? (word ?? mark ?? '') : Number(number));
-    }
-    return tokens;
-  }
-
-  /** Ruby writes the beginning and the end of a text in another way, and `^` and `$` are those of a line there. */
-  #expression(ruby: string): RegExp {
-    const source = ruby.replaceAll(/\\.|\[:\^?[a-z]+:\]/g, (part) => {
-      // JavaScript takes these for plain letters, and would refuse what Puppet takes.
-      if (/^(?:\[|\\[hHpP])/.test(part))
-        throw new TypeProblem(`${part} is known only to Ruby: write the characters out, as [a-z]`);
-      if (part === '\\A') return '(?<![^])';
-      return part === '\\z' || part === '\\Z' ? '(?![^])' : part;
+  parse(text: string): Rule {
+    return this.#orUnchecked(shown(text), () => {
+      if (text.length > typeLengthMax)
+        throw new TypeProblem(`the type has more than ${typeLengthMax} characters`);
+      const syntax = typeSyntaxOf(text);
+      if (syntax === undefined) throw new TypeProblem(noType(text));
+      return this.#rule(syntax, text);
     });
+  }
+
+  #orUnchecked(name: string, make: () => Rule): Rule {
     try {
-      return new RegExp(source, 'm');
-    } catch {
-      throw this.#unreadable();
+      return make();
+    } catch (error) {
+      if (this.#scope === undefined || !(error instanceof TypeProblem)) throw error;
+      this.#scope.onUnchecked(error.message);
+      return unchecked(`a value of the type ${name}`);
     }
   }
 
-  #unreadable(): TypeProblem {
-    return new TypeProblem(
-      `${shown(this.#text)} is no type: write it as String, Integer[1, 10] or Enum['a', 'b']`,
-    );
+  #rule({ name, given }: TypeSyntax, text: string): Rule {
+    return this.#orUnchecked(name, () => {
+      const make = makers.get(name.toLowerCase());
+      if (make === undefined) return this.#other(name);
+      const rule = make(given, (syntax) => {
+        if (syntax.kind !== 'type') throw new TypeProblem(noType(text));
+        return this.#rule(syntax, text);
+      });
+      if (rule === undefined) throw new TypeProblem(noType(text));
+      return rule;
+    });
   }
 
-  whole(): ParameterType {
-    const type = this.#type(0);
-    if (this.#at < this.#tokens.length) throw this.#unreadable();
-    return type;
-  }
-
-  #type(depth: number): ParameterType {
-    const name = this.#tokens[this.#at];
-    if (typeof name !== 'string' || depth > depthMax) throw this.#unreadable();
-    this.#at += 1;
-    const make = Object.hasOwn(types, name) ? types[name] : undefined;
-    if (make === undefined)
+  #other(name: string): Rule {
+    if (this.#scope === undefined)
       throw new TypeProblem(`there is no type ${shown(name)}: ${advice(name, Object.keys(types))}`);
-    const type = make(this.#tokens[this.#at] === '[' ? this.#arguments(depth) : []);
-    if (type === undefined) throw this.#unreadable();
-    return type;
+    const key = name.toLowerCase();
+    if (beyondJson.has(key)) return { what: `a ${name}, which JSON cannot express`, fits: () => false };
+    const { aliases } = this.#scope;
+    const definition = Object.hasOwn(aliases, key) ? aliases[key] : undefined;
+    if (definition === undefined) throw new TypeProblem(`the definition of ${shown(name)} was not found`);
+    return this.#aliases.get(key) ?? this.#alias(name, definition);
   }
 
-  #arguments(depth: number): readonly Argument[] {
-    const found: Argument[] = [];
-    do {
-      this.#at += 1;
-      const token = this.#tokens[this.#at];
-      if (typeof token === 'string' && /^[a-z]/.test(token)) {
-        // A word of an Enum needs no quotation marks.
-        found.push({ quoted: token });
-        this.#at += 1;
-      } else if (typeof token === 'string') found.push(this.#type(depth + 1));
-      else {
-        if (token === undefined) throw this.#unreadable();
-        found.push(token);
-        this.#at += 1;
-      }
-    } while (this.#tokens[this.#at] === ',');
-    if (this.#tokens[this.#at] !== ']') throw this.#unreadable();
-    this.#at += 1;
-    return found;
+  /** An alias can refer to itself. It never fits a value by way of itself alone. */
+  #alias(name: string, definition: string): Rule {
+    const defined: { rule?: Rule } = {};
+    const guarded = <T>(otherwise: (value: ParameterValue) => T, work: (value: ParameterValue) => T) => {
+      const inProgress = new Set<ParameterValue>();
+      return (value: ParameterValue): T => {
+        if (inProgress.has(value)) return otherwise(value);
+        inProgress.add(value);
+        const result = work(value);
+        inProgress.delete(value);
+        return result;
+      };
+    };
+    const reference: Rule = {
+      what: `a ${name}`,
+      fits: guarded(
+        () => false,
+        (value) => defined.rule?.fits(value) ?? false,
+      ),
+      convert: guarded(
+        (value) => value,
+        (value) => converted(defined.rule, value),
+      ),
+    };
+    this.#aliases.set(name.toLowerCase(), reference);
+    const rule = this.parse(definition);
+    defined.rule = rule;
+    return rule.what.length > 80 ? reference : { ...reference, what: `a ${name} (${rule.what})` };
   }
 }
 
-type Argument = number | { readonly quoted: string } | Expression | ParameterType;
-
-export const jsonOfText = (text: string): ParameterValue => {
-  const read = readParameter(text, 'it');
-  return read.ok ? read.value : text;
-};
-
-/** Undefined if the arguments don't fit. */
-type MakeType = (given: readonly Argument[]) => ParameterType | undefined;
+/** Returns undefined if the arguments don't fit. `ruleOf` is for those that must be types. */
+type MakeRule = (given: readonly Syntax[], ruleOf: (syntax: Syntax) => Rule) => Rule | undefined;
 
 const plain =
-  (type: ParameterType): MakeType =>
+  (rule: Rule): MakeRule =>
   (given) =>
-    given.length === 0 ? type : undefined;
+    given.length === 0 ? rule : undefined;
 
-const takeIf =
-  (fits: (value: ParameterValue) => boolean): ParameterType['take'] =>
-  (value) =>
-    fits(value) ? value : undefined;
+const isWord = (syntax: Syntax | undefined, word: string): boolean =>
+  syntax?.kind === 'word' && syntax.text === word;
 
-/** With a least and a greatest size, as `Integer[1, 10]` or `String[1]`. */
-const sized =
-  (
-    { take, ...type }: ParameterType,
-    unit: string,
-    sizeOf: (value: ParameterValue) => number | undefined,
-  ): MakeType =>
-  (given) => {
-    const [least = -Infinity, most = Infinity] = given;
-    if (given.length > 2 || typeof least !== 'number' || typeof most !== 'number' || least > most)
-      return undefined;
-    const range = [
-      ...(least > -Infinity ? [`at least ${least}`] : []),
-      ...(most < Infinity ? [`at most ${most}`] : []),
-    ];
-    return {
-      ...type,
-      what: range.length === 0 ? type.what : `${type.what} of ${range.join(' and ')}${unit}`,
-      take: (value) => {
-        const size = sizeOf(value);
-        return size !== undefined && size >= least && size <= most ? take(value) : undefined;
-      },
-    };
+const stringIn = (syntax: Syntax | undefined): string | undefined =>
+  syntax?.kind === 'string' || syntax?.kind === 'word' ? syntax.text : undefined;
+
+const boundOf = (syntax: Syntax | undefined, open: number): number | bigint | undefined => {
+  if (syntax === undefined || isWord(syntax, 'default')) return open;
+  return syntax.kind === 'number' ? syntax.value : undefined;
+};
+
+/** With a minimum and a maximum, as `Integer[1, 10]` or `String[1]`. */
+const sized = (
+  rule: Rule,
+  bounds: readonly Syntax[],
+  unit: string,
+  sizeOf: (value: ParameterValue) => number | bigint | undefined,
+): Rule | undefined => {
+  const [first] = bounds;
+  if (bounds.length === 1 && first?.kind === 'type' && first.name === 'Integer' && unit !== '')
+    return sized(rule, first.given, unit, sizeOf);
+  const [least, most] = [boundOf(first, -Infinity), boundOf(bounds[1], Infinity)];
+  if (bounds.length > 2 || least === undefined || most === undefined || least > most) return undefined;
+  const range = [
+    ...(least > -Infinity ? [`at least ${least}`] : []),
+    ...(most < Infinity ? [`at most ${most}`] : []),
+  ].join(' and ');
+  if (range === '') return rule;
+  return {
+    ...rule,
+    what: `${rule.what}${unit === items ? ', with' : ' of'} ${range}${unit}`,
+    fits: (value) => {
+      const size = sizeOf(value);
+      return size !== undefined && size >= least && size <= most && rule.fits(value);
+    },
+  };
+};
+
+const items = ' items';
+const countOf = (value: ParameterValue): number | undefined =>
+  isList(value) ? value.length : isMap(value) ? Object.keys(value).length : undefined;
+
+/** The leading arguments that are types, and the bounds after them. */
+const typesAndBounds = (given: readonly Syntax[]): readonly [readonly Syntax[], readonly Syntax[]] => {
+  const count = given.filter(({ kind }) => kind === 'type').length;
+  return [given.slice(0, count), given.slice(count)];
+};
+
+/** The last rule applies to all further items. */
+const listOf = (what: string, rules: readonly Rule[]): Rule => {
+  const ruleAt = (index: number): Rule => rules[index] ?? rules.at(-1) ?? anything;
+  return {
+    what,
+    fits: (value) => isList(value) && value.every((item, index) => ruleAt(index).fits(item)),
+    convert: (value) => (isList(value) ? value.map((item, index) => converted(ruleAt(index), item)) : value),
+    isOpen: rules.length === 0 || rules.some(({ isOpen }) => isOpen),
+  };
+};
+
+/** `ruleFor` returns undefined for a key that is not allowed. */
+const mapOf = (what: string, ruleFor: (key: string) => Rule | undefined, isOpen = false): Rule => ({
+  what,
+  fits: (value) => isMap(value) && Object.entries(value).every(([key, one]) => ruleFor(key)?.fits(one)),
+  convert: (value) =>
+    isMap(value)
+      ? Object.fromEntries(Object.entries(value).map(([key, one]) => [key, converted(ruleFor(key), one)]))
+      : value,
+  isOpen,
+});
+
+const struct: MakeRule = ([members, ...rest], ruleOf) => {
+  if (rest.length > 0 || (members !== undefined && members.kind !== 'hash')) return undefined;
+  const rules = new Map<string, Rule>();
+  const isNeeded = new Map<string, () => boolean>();
+  for (const [key, syntax] of members?.entries ?? []) {
+    const name = stringIn(key.kind === 'type' ? key.given[0] : key);
+    if (name === undefined) return undefined;
+    const rule = ruleOf(syntax);
+    rules.set(name, rule);
+    // Asked late: an alias that refers to itself is not complete yet.
+    isNeeded.set(name, () => (key.kind === 'type' ? key.name !== 'Optional' : !rule.fits(null)));
+  }
+  const described = [...rules].map(
+    ([name, { what }]) => `${shown(name)} (${isNeeded.get(name)?.() === true ? '' : 'optional: '}${what})`,
+  );
+  const map = mapOf(
+    rules.size === 0 ? 'an empty map' : `a map with ${described.join(', ')}`,
+    (key) => rules.get(key),
+    [...rules.values()].some(({ isOpen }) => isOpen),
+  );
+  const isComplete = (value: ValueMap): boolean =>
+    [...isNeeded].every(([name, needed]) => Object.hasOwn(value, name) || !needed());
+  return { ...map, fits: (value) => isMap(value) && isComplete(value) && map.fits(value) };
+};
+
+const enumeration = (given: readonly Syntax[]): Rule | undefined => {
+  const ignoresCase = isWord(given.at(-1), 'true') && given.some(({ kind }) => kind === 'string');
+  const words = (ignoresCase ? given.slice(0, -1) : given).map(stringIn);
+  if (words.length === 0 || !words.every((word) => word !== undefined)) return undefined;
+  const folded = (text: string): string => (ignoresCase ? text.toLowerCase() : text);
+  return {
+    what: `one of ${words.map(shown).join(', ')}`,
+    fits: (value) => isText(value) && words.some((word) => folded(word) === folded(value)),
+  };
+};
+
+const pattern = (given: readonly Syntax[]): Rule | undefined => {
+  const sources = given
+    .map((one) => (one.kind === 'type' && one.name === 'Regexp' ? one.given[0] : one))
+    .map((one) => (one?.kind === 'regexp' ? one.text : stringIn(one)));
+  if (!sources.every((source) => source !== undefined)) return undefined;
+  if (sources.length === 0) return { what: 'a text', fits: isText };
+  const matchers = sources.map((source) => {
+    const matcher = rubyMatcher(source);
+    if (typeof matcher !== 'string') return matcher;
+    throw new TypeProblem(`${shown(matcher)} is not supported in a pattern here`);
+  });
+  return {
+    what: `a text like ${sources.map((source) => `/${source}/`).join(' or ')}`,
+    fits: (value) => isText(value) && matchers.some((matches) => matches(value)),
+  };
+};
+
+/** For a type around one other. A string in its place stands for itself. */
+const around =
+  (wrap: (rule: Rule) => Rule): MakeRule =>
+  (given, ruleOf) => {
+    const [inner, ...rest] = given;
+    if (inner === undefined) return wrap(anything);
+    const rule = inner.kind === 'type' ? ruleOf(inner) : enumeration(given);
+    return rule === undefined || rest.length > 0 ? undefined : wrap(rule);
   };
 
-const isList = (value: ParameterValue): value is readonly ParameterValue[] => Array.isArray(value);
-const isText = (value: ParameterValue): value is string => typeof value === 'string';
-const isTargets = (value: ParameterValue): boolean => isText(value) || (isList(value) && value.every(isText));
-const numberOf = (value: ParameterValue): number | undefined =>
-  typeof value === 'number' ? value : value instanceof WholeFloat ? value.number : undefined;
+const number =
+  (rule: Rule): MakeRule =>
+  (given) =>
+    sized(rule, given, '', numberOf);
 
-const typeIn = ([type, ...others]: readonly Argument[]): ParameterType | undefined =>
-  typeof type === 'object' && 'take' in type && others.length === 0 ? type : undefined;
+const scalar = plain({ what: 'a text, a number, true or false', fits: isScalar, isOpen: true });
+const targets = plain({
+  what: 'the name of a node, a pattern, or a list of these',
+  fits: (value) => isText(value) || (isList(value) && value.every(isText)),
+});
 
-const listOf =
-  (type: ParameterType): ParameterType['take'] =>
-  (value) => {
-    const items = isList(value) ? value.map(type.take) : [undefined];
-    return items.some((item) => item === undefined) ? undefined : items.map((item) => item ?? null);
-  };
-
-const isType = (argument: Argument): argument is ParameterType =>
-  typeof argument === 'object' && 'take' in argument;
-
-const types: Readonly<Record<string, MakeType>> = {
+const types: Readonly<Record<string, MakeRule>> = {
   Any: plain(anything),
-  Array: (given) => {
-    const type = given.length === 0 ? anything : typeIn(given);
-    if (type === undefined) return undefined;
-    return {
-      what: type === anything ? 'a list' : `a list, and each item ${type.what}`,
-      take: listOf(type),
-      ofText: jsonOfText,
-      ...(type.isOpen && { isOpen: true }),
-    };
+  Array: (given, ruleOf) => {
+    const [written, bounds] = typesAndBounds(given);
+    const rules = written.map(ruleOf);
+    const [rule = anything] = rules;
+    const what = rule === anything ? 'a list' : `a list, and each item ${rule.what}`;
+    return rules.length > 1 ? undefined : sized(listOf(what, rules), bounds, items, countOf);
   },
-  Boolean: plain({
-    what: 'true or false',
-    take: takeIf((value) => typeof value === 'boolean'),
-    ofText: jsonOfText,
-  }),
-  Enum: (given) => {
-    const words = given.flatMap((word) =>
-      typeof word === 'object' && 'quoted' in word ? [word.quoted] : [],
-    );
-    if (words.length === 0 || words.length < given.length) return undefined;
-    return {
-      what: `one of ${words.map(shown).join(', ')}`,
-      take: takeIf((value) => isText(value) && words.includes(value)),
-    };
+  Boolean: ([only, ...rest]) => {
+    const values = [true, false].filter((value) => only === undefined || isWord(only, String(value)));
+    if (values.length === 0 || rest.length > 0) return undefined;
+    return { what: values.join(' or '), fits: (value) => values.some((one) => one === value) };
   },
-  Float: sized(
-    {
-      what: 'a number',
-      take: (value) => (Number.isInteger(value) ? new WholeFloat(Number(value)) : value),
-      ofText: jsonOfText,
-    },
-    '',
-    numberOf,
-  ),
+  Collection: (given) => {
+    const fits = (value: ParameterValue): boolean => countOf(value) !== undefined;
+    return sized({ what: 'a list or a map', fits, isOpen: true }, given, items, countOf);
+  },
   Data: plain(anything),
-  Hash: plain({
-    what: 'a map',
-    take: takeIf(
-      (value) =>
-        typeof value === 'object' && value !== null && !isList(value) && !(value instanceof WholeFloat),
+  Enum: enumeration,
+  Float: number({
+    what: 'a number',
+    fits: (value) => numberOf(value) !== undefined && !isInteger(value),
+    convert: (value) => (Number.isInteger(value) ? new WholeFloat(Number(value)) : value),
+  }),
+  Hash: (given, ruleOf) => {
+    const [written, bounds] = typesAndBounds(given);
+    if (written.length !== 0 && written.length !== 2) return undefined;
+    const [keys = anything, values = anything] = written.map(ruleOf);
+    const what =
+      written.length === 0 ? 'a map' : `a map, each key ${keys.what} and each value ${values.what}`;
+    const map = mapOf(what, (key) => (keys.fits(key) ? values : undefined), values.isOpen);
+    return sized(map, bounds, items, countOf);
+  },
+  Integer: number({
+    what: 'a whole number',
+    fits: isInteger,
+    convert: (value) => (value instanceof WholeFloat ? value.number : value),
+  }),
+  NotUndef: around((rule) => ({
+    ...rule,
+    what: rule === anything ? 'anything but null' : rule.what,
+    fits: (value) => value !== null && rule.fits(value),
+  })),
+  Numeric: number({ what: 'a number', fits: (value) => numberOf(value) !== undefined }),
+  Optional: around((rule) => ({ ...rule, fits: (value) => value === null || rule.fits(value) })),
+  Pattern: pattern,
+  RichData: plain(anything),
+  Scalar: scalar,
+  ScalarData: scalar,
+  Sensitive: around((rule) => rule),
+  String: (given) =>
+    sized({ what: 'a text', fits: isText }, given, ' characters', (value) =>
+      isText(value) ? Array.from(value).length : undefined,
     ),
-    ofText: jsonOfText,
-    isOpen: true,
-  }),
-  Integer: sized(
-    { what: 'a whole number', take: (value) => numberOf(value), ofText: jsonOfText },
-    '',
-    (value) => {
-      const number = numberOf(value);
-      return Number.isSafeInteger(number) ? number : undefined;
-    },
-  ),
-  Numeric: sized({ what: 'a number', take: (value) => value, ofText: jsonOfText }, '', numberOf),
-  Optional: (given) => {
-    const type = typeIn(given);
-    if (type === undefined) return undefined;
-    return { ...type, take: (value) => (value === null ? null : type.take(value)), isOptional: true };
+  Struct: struct,
+  TargetSpec: targets,
+  Tuple: (given, ruleOf) => {
+    const [written, bounds] = typesAndBounds(given);
+    const rules = written.map(ruleOf);
+    const what = rules.length === 0 ? 'a list' : `a list of ${rules.map((one) => one.what).join(', then ')}`;
+    const list = listOf(what, rules);
+    if (bounds.length > 0 || rules.length === 0) return sized(list, bounds, items, countOf);
+    return { ...list, fits: (value) => countOf(value) === rules.length && list.fits(value) };
   },
-  Pattern: (given) => {
-    const patterns = given.flatMap((one) => (typeof one === 'object' && 'pattern' in one ? [one] : []));
-    if (patterns.length === 0 || patterns.length < given.length) return undefined;
-    return {
-      what: `a text like ${patterns.map((one) => `/${one.written}/`).join(' or ')}`,
-      take: takeIf((value) => isText(value) && patterns.some((one) => one.pattern.test(value))),
-    };
-  },
-  Sensitive: (given) => (given.length === 0 ? anything : typeIn(given)),
-  String: sized({ what: 'a text', take: (value) => value }, ' characters', (value) =>
-    isText(value) ? value.length : undefined,
-  ),
-  TargetSpec: plain({
-    what: 'the name of a node, a pattern, or a list of these',
-    take: takeIf(isTargets),
-  }),
-  Undef: plain({ what: 'nothing', take: takeIf((value) => value === null), isOptional: true }),
-  Variant: (given) => {
-    const all = given.filter(isType);
-    if (all.length === 0 || all.length < given.length) return undefined;
-    const take = (value: ParameterValue): ParameterValue | undefined => {
-      for (const type of all) {
-        const taken = type.take(value);
-        if (taken !== undefined) return taken;
-      }
-      return undefined;
-    };
+  Undef: plain({ what: 'nothing', fits: (value) => value === null }),
+  Variant: (given, ruleOf) => {
+    const all = given.map(ruleOf);
+    if (all.length === 0) return undefined;
+    const fits = (value: ParameterValue): boolean => all.some((rule) => rule.fits(value));
     return {
       what: all.map(({ what }) => what).join(', or '),
-      take,
-      // A text is one if that is allowed.
-      ofText: (text) => (take(text) === undefined ? jsonOfText(text) : text),
-      ...(all.some(({ isOptional }) => isOptional) && { isOptional: true }),
-      ...(all.some(({ isOpen }) => isOpen) && { isOpen: true }),
+      fits,
+      convert: (value) => all.map((rule) => converted(rule, value)).find(fits) ?? value,
+      isOpen: all.some(({ isOpen }) => isOpen),
     };
   },
 };
+
+/** Puppet ignores the case of type names. */
+const makers: ReadonlyMap<string, MakeRule> = new Map([
+  ...Object.entries(types).map(([name, make]) => [name.toLowerCase(), make] as const),
+  ['boltlib::targetspec', targets],
+]);
+
+/** Puppet's types that no JSON value is an instance of. */
+const beyondJson: ReadonlySet<string> = new Set(
+  'binary callable catalogentry class default deferred error object regexp resource runtime semver semverrange timespan timestamp type uri'.split(
+    ' ',
+  ),
+);

@@ -4,7 +4,8 @@ import { isClassName, isClassParameter, isEnvironment, isServiceName, isTag } fr
 import type { ClassSection, RebootWork, ScriptWork, Work } from '../order.ts';
 import type { GivenValue } from '../plan.ts';
 import { jsonText, WholeFloat } from '../parameter-values.ts';
-import { taskValues, taskWorkOf, type KnownTask, type TaskValues } from '../tasks.ts';
+import { taskValues, type TaskValues } from '../task-values.ts';
+import { taskWorkOf, type KnownTask } from '../tasks.ts';
 import { isMap, SaidValue } from './parts.ts';
 import type { Part } from './parts.ts';
 import { shown } from './problems.ts';
@@ -132,10 +133,10 @@ export const taskWork = (
   const values = taskValues(
     found.facts,
     Object.fromEntries(given.map(([one, value]) => [one, value ?? null])),
-    true,
     said,
   );
   for (const problem of values.problems) (parameters ?? task).problem(problem);
+  for (const warning of values.warnings) (parameters ?? task).warning(warning);
   const exposed = said.find((one) => found.facts.parameters?.get(one)?.isSensitive);
   if (exposed !== undefined)
     all?.problem(`${exposed} is sensitive, and what a step says can be read by all who may see the run`);

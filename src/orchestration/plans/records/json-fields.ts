@@ -1,6 +1,6 @@
 /** Reads JSON that somebody else has written, field by field. Each problem names the place of the field and what it must be. */
 import { limits, parseJson } from '../../../protocol/index.ts';
-import { WholeFloat, wholeFloatsIn } from '../parameter-values.ts';
+import { LongNumber, WholeFloat, WrittenNumber, writtenNumbersIn } from '../parameter-values.ts';
 import type { ParameterValue } from '../parameter-values.ts';
 
 export type Read<T> =
@@ -8,7 +8,7 @@ export type Read<T> =
   /** The problem quotes nothing from the text but names of fields, in printable characters. */
   | { readonly ok: false; readonly problem: string };
 
-export type Json = ReturnType<typeof parseJson<WholeFloat>>;
+export type Json = ReturnType<typeof parseJson<WrittenNumber>>;
 export type JsonObject = Extract<Json, ReadonlyMap<string, Json>>;
 
 export type ReadField<T> = (place: string, json: Json) => T;
@@ -44,7 +44,7 @@ function parse(value: Uint8Array | string, what: string, bytesMax: number): Json
     return refuse(what, 'is not UTF-8');
   }
   try {
-    return parseJson(text, { depthMax: 64, valuesMax: bytesMax }, wholeFloatsIn(text));
+    return parseJson(text, { depthMax: 64, valuesMax: bytesMax }, writtenNumbersIn(text));
   } catch (error) {
     return refuse(what, `is not JSON: ${error instanceof Error ? error.message : 'unreadable'}`);
   }
@@ -151,28 +151,24 @@ export const recordOf =
       [...objectOf(place, json)].map(([name, value]) => [name, read(`${place}.${printable(name)}`, value)]),
     );
 
-/** Any JSON, as plain data. */
-export function dataOf(place: string, json: Json): ParameterValue {
-  if (typeof json === 'number' && !Number.isFinite(json))
-    return refuse(place, 'is a number that would be rounded: write it as a text');
-  if (json === null || typeof json !== 'object' || json instanceof WholeFloat) return json;
-  return json instanceof Map ? recordOf(dataOf)(place, json) : listOf(dataOf)(place, json);
-}
-
-/** Less than `readJson` takes, so that there is room for a record around it. */
-const printedDepthMax = 60;
-
-/** JSON that a program has printed; undefined if it is none. A number that would be rounded becomes a text with all its digits. */
-export const readPrinted = (text: string): ParameterValue | undefined => {
-  const wholeFloat = wholeFloatsIn(text);
-  const number = (value: number, start: number, end: number): WholeFloat | string | undefined =>
-    Number.isFinite(value) ? wholeFloat(value, start, end) : text.slice(start, end);
-  try {
-    return dataOf('it', parseJson(text, { depthMax: printedDepthMax, valuesMax: text.length }, number));
-  } catch {
-    return undefined;
-  }
+/** Any JSON, as plain data. `longNumber` returns what stands for a number that JavaScript might round. */
+export const dataWith = (
+  longNumber: (place: string, number: LongNumber) => ParameterValue,
+): ReadField<ParameterValue> => {
+  const read: ReadField<ParameterValue> = (place, json) => {
+    if (json instanceof LongNumber) return longNumber(place, json);
+    if (json === null || typeof json !== 'object' || json instanceof WrittenNumber) return json;
+    return json instanceof Map ? recordOf(read)(place, json) : listOf(read)(place, json);
+  };
+  return read;
 };
+
+export const dataOf = dataWith((place) =>
+  refuse(place, 'is a number that would be rounded: write it as a text'),
+);
+
+/** For tasks, which get all digits of a number. */
+export const exactDataOf = dataWith((_, number) => number);
 
 /** The value of a parameter, as somebody has typed it. `what` names it in problems. */
 export const readParameter = (text: string, what: string): Read<ParameterValue> =>

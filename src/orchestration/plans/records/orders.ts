@@ -36,6 +36,7 @@ import type {
 } from '../order.ts';
 import {
   dataOf,
+  exactDataOf,
   Fields,
   integerFrom,
   listOf,
@@ -115,6 +116,10 @@ export const sentBytesMax = 16 * 1024 * 1024;
 
 /** When it is decrypted. */
 export const readSent = (text: string): Read<Sent> => readJson(text, 'what was sent', Infinity, sentOf);
+
+/** See `sentModesName`. */
+export const readSentModes = (value: Uint8Array): Read<Readonly<Record<string, number>>> =>
+  readJson(value, 'the modes of the files', sentBytesMax, recordOf(integerFrom(0)));
 
 /** The text of a signature. */
 export const readSignedWork = (text: string): Read<SignedWork> =>
@@ -212,7 +217,7 @@ const taskProgramOf = onlyKnownFields((fields): TaskProgram => ({
 
 /** They become names of variables, and metaparameters begin with `_`. */
 function taskParametersOf(place: string, json: Json): TaskWork['parameters'] {
-  const parameters = recordOf(dataOf)(place, json);
+  const parameters = recordOf(exactDataOf)(place, json);
   const wrong = Object.keys(parameters).find((name) => !isTaskParameter(name));
   return wrong === undefined
     ? parameters
@@ -305,6 +310,7 @@ function resultOf(place: string, json: Json): OrderResult {
     ...fields.given('output', outputOf),
     ...fields.given('exitCode', integerFrom(0)),
     ...fields.given('data', recordOf(dataOf)),
+    ...(fields.optional('isResultOnNode', yesOrNoOf) === true && { isResultOnNode: true }),
     ...fields.given('catalogs', listOf(catalogValuesOf)),
     ...(fields.optional('wasLost', yesOrNoOf) === true && { wasLost: true }),
   };

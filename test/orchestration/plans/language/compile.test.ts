@@ -377,12 +377,8 @@ steps: [{ name: a, command: rm -r $path, targets: web1 }]`,
 });
 
 test.each([
-  [
-    'Pattern[/\\A[[:alpha:]]+\\z/]',
-    'type: [:alpha:] is known only to Ruby: write the characters out, as [a-z]',
-  ],
-  ['Pattern[/\\A\\h+\\z/]', 'type: \\h is known only to Ruby: write the characters out, as [a-z]'],
-  ['Pattern[/\\A\\p{Alpha}+\\z/]', 'type: \\p is known only to Ruby: write the characters out, as [a-z]'],
+  ['Pattern[/[a-z&&b]/]', 'type: "&& inside a character class" is not supported in a pattern here'],
+  ['Pattern[/\\A[[:upper:]]+\\z/]', 'default: must be a text like /\\A[[:upper:]]+\\z/'],
   ['Pattern[/\\A\\d+\\z/]', 'default: must be a text like /\\A\\d+\\z/'],
   ['Pattern[/\\\\home\\\\Admin/]', 'default: must be a text like /\\\\home\\\\Admin/'],
 ])('%s is not read in another way than Puppet reads it', (type, problem) => {

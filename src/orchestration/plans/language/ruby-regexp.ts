@@ -1,0 +1,143 @@
+/** Translates Ruby's regular expressions, which Puppet's `Pattern` uses, into JavaScript's. */
+
+/** Only thrown and caught in this file. */
+class Unsupported extends Error {}
+
+const space = ' \\t\\r\\n\\f\\v';
+const hex = '0-9a-fA-F';
+
+/** POSIX brackets and `\p{…}` properties, as the contents of a character class. In Ruby they cover all of Unicode. */
+const namedClasses: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    alnum: '\\p{Alphabetic}\\p{Nd}',
+    alpha: '\\p{Alphabetic}',
+    ascii: '\\x00-\\x7f',
+    blank: '\\p{Zs}\\t',
+    cntrl: '\\p{Cc}',
+    digit: '\\p{Nd}',
+    graph: '\\p{L}\\p{M}\\p{N}\\p{P}\\p{S}\\p{Cf}\\p{Co}',
+    lower: '\\p{Lowercase}',
+    print: '\\p{L}\\p{M}\\p{N}\\p{P}\\p{S}\\p{Cf}\\p{Co}\\p{Z}',
+    punct: '\\p{P}$+<=>\\^`|~',
+    space: '\\p{White_Space}',
+    upper: '\\p{Uppercase}',
+    word: '\\p{Alphabetic}\\p{M}\\p{Nd}\\p{Pc}',
+    xdigit: hex,
+  }),
+);
+
+/** The result has no `m` flag, so `^` and `$` are the ends of the string there. */
+const outsideClasses: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    '\\A': '^',
+    '\\z': '$',
+    '\\Z': '(?=\\n?$)',
+    '^': '(?:^|(?<=\\n)(?!$))',
+    $: '(?=\\n|$)',
+    '\\H': `[^${hex}]`,
+    '\\S': `[^${space}]`,
+    '\\b': '\\b',
+    '\\B': '\\B',
+    '{': '\\{',
+    '}': '\\}',
+    ']': '\\]',
+  }),
+);
+
+const escape = String.raw`\\(?:[pP]\{[^}]*\}|x[\da-fA-F]{2}|u[\da-fA-F]{4}|k<\w+>|0[0-7]{0,2}|[^])`;
+const classPart = new RegExp(String.raw`\[:\^?[a-z]+:\]|${escape}|&&|[^]`, 'gu');
+const part = new RegExp(
+  [
+    escape,
+    String.raw`\[\^?\]?(?:\[:\^?[a-z]+:\]|\\[^]|[^\]\\])*\]`,
+    String.raw`\(\?#[^)]*\)`,
+    String.raw`\(\?[imx]*(?:-[imx]*)?[:)]`,
+    String.raw`\(\?(?:<?[=!]|<\w+>)`,
+    String.raw`\{(?:\d+,?\d*|,\d+)\}`,
+    '[^]',
+  ].join('|'),
+  'gu',
+);
+
+const byCode = (code: number): string => `\\x${code.toString(16).padStart(2, '0')}`;
+
+/** One escape or POSIX bracket, as the contents of a character class. */
+const escaped = (text: string): string => {
+  const [, name] = /^(?:\[:|\\p\{)(\w+)/.exec(text) ?? [];
+  const named = namedClasses.get(name?.toLowerCase() ?? '');
+  if (named !== undefined) return named;
+  if (text === '\\h') return hex;
+  if (text === '\\s') return space;
+  if (text === '\\e') return byCode(27);
+  if (text.startsWith('\\0')) return byCode(Number.parseInt(text.slice(1), 8));
+  if (/^\\(?:[dDwWStnrfvb]$|[pPxu].)/.test(text)) return text;
+  if (/^\\[\0-/:-@[-`{-\x7f]$/.test(text)) return byCode(text.charCodeAt(1));
+  throw new Unsupported(text);
+};
+
+const letters = Array.from({ length: 26 }, (_, index) => String.fromCharCode(97 + index));
+
+const characterClass = (text: string, ignoresCase: boolean): string => {
+  const start = text.startsWith('[^') ? '[^' : '[';
+  const parts = (text.slice(start.length, -1).match(classPart) ?? []).map((one) => {
+    if (one === '[' || one === '&&') throw new Unsupported(`${one} inside a character class`);
+    if (one === ']' || one === '^') return `\\${one}`;
+    return one.startsWith('\\') || one.startsWith('[:') ? escaped(one) : one;
+  });
+  // A dash that is not between two single characters stands for itself.
+  const isSet = (one: string | undefined): boolean =>
+    one === undefined || /^\\[dDwWSpP]|^[^\\].{2}/.test(one);
+  const body = parts
+    .map((one, at) => (one === '-' && (isSet(parts[at - 1]) || isSet(parts[at + 1])) ? '\\-' : one))
+    .join('');
+  if (!ignoresCase) return `${start}${body}]`;
+  const members = new RegExp(`[${body}]`, 'u');
+  const both = letters.filter((letter) => members.test(letter + letter.toUpperCase())).join('');
+  return `${start}${body}${both}${both.toUpperCase()}]`;
+};
+
+/** Node.js 20 has no inline options such as `(?i:…)`, so they are applied here. */
+const translate = (ruby: string): string => {
+  const outer: string[] = [];
+  let options = '';
+  let isComment = false;
+  return ruby.replaceAll(part, (text) => {
+    if (isComment || (text === '#' && options.includes('x'))) {
+      isComment = text !== '\n';
+      return '';
+    }
+    if (text.startsWith('(?#') || (options.includes('x') && /^\s$/.test(text))) return '';
+    if (text.startsWith('(')) {
+      if (!text.endsWith(')')) outer.push(options);
+      const [, on, off = ''] = /^\(\?([imx]*)(?:-([imx]*))?[:)]/.exec(text) ?? [];
+      if (on === undefined) return text;
+      options = (options + on).replaceAll(/./g, (option) => (off.includes(option) ? '' : option));
+      return text.endsWith(')') ? '' : '(?:';
+    }
+    if (text === ')') options = outer.pop() ?? options;
+    if (text === '.') return options.includes('m') ? '[^]' : '[^\\n]';
+    const known = outsideClasses.get(text);
+    if (known !== undefined) return known;
+    if (text.startsWith('{')) return text.replace('{,', '{0,');
+    if (text.startsWith('[') && text.length > 1) return characterClass(text, options.includes('i'));
+    if (/^\\[1-9k]/.test(text)) return text;
+    if (text.startsWith('\\')) return `[${escaped(text)}]`;
+    const cases = text.toLowerCase() + text.toUpperCase();
+    return options.includes('i') && cases !== text + text ? `[${cases}]` : text;
+  });
+};
+
+/** Returns a test for strings, or the construct that JavaScript lacks. */
+export const rubyMatcher = (ruby: string): ((text: string) => boolean) | string => {
+  try {
+    const source = translate(ruby);
+    const unicode = new RegExp(source, 'u');
+    // V8 can fall back to its linear-time engine only without the `u` flag.
+    const plain = /\\[pP]\{/.test(source) ? unicode : new RegExp(source);
+    return (text) => (/[\u{10000}-\u{10ffff}]/u.test(text) ? unicode : plain).test(text);
+  } catch (error) {
+    if (error instanceof Unsupported) return error.message;
+    if (error instanceof SyntaxError) return `/${ruby}/`;
+    throw error;
+  }
+};
