@@ -7,6 +7,9 @@ const minuteMs = 60_000;
 /** Also a node that is busy with something else has to begin within it. */
 export const defaultBeginWithinMs = 10 * minuteMs;
 
+/** The time that nodes get to reach a new leader. An election adds at most this to a timeout. */
+export const reconnectMs = minuteMs;
+
 /** Some servers test their memory for minutes before they start. */
 export const defaultBackWithinMs = 10 * minuteMs;
 

@@ -1,6 +1,7 @@
 import { endsRelay, takenBack, type Order, type OrderResult, type Work } from '../order.ts';
 import type { PlanResult, Step } from '../plan.ts';
 import type { OrderFacts, RunFacts } from './facts.ts';
+import { reconnectMs } from '../default-limits.ts';
 import { preparedRun } from './prepared-run.ts';
 import { resultOf } from './result.ts';
 import { failsPlan, isShutOut } from './rules.ts';
@@ -45,7 +46,7 @@ const placeKeptMs = 60_000;
  * What a run does next. It follows from the facts alone. So any server can go on with the run, and two servers that decide at the same
  * time decide the same.
  *
- * `heardSinceMs`: since when a server leads and hears what the nodes say. Before that, their time did not run.
+ * `heardSinceMs`: since when this server leads. No order times out before its node has had `reconnectMs` to reach that server.
  */
 export const decide = (facts: RunFacts, nowMs: number, heardSinceMs = 0): Decision => {
   const { result, run, startedAtMs } = facts;
@@ -140,8 +141,12 @@ const next = (
       if (coming.atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, coming.atMs);
       else {
         const known = shared[attempt === 0 ? 0 : 1];
-        const order = known.get(coming.work) ?? orderOf(facts, step, coming.work, nowMs, attempt === 0);
-        known.set(coming.work, order);
+        const usual = known.get(coming.work) ?? orderOf(facts, step, coming.work, nowMs, attempt === 0);
+        known.set(coming.work, usual);
+        const order =
+          coming.isExtension === true
+            ? { ...usual, beginByMs: Math.min(usual.beginByMs, nowMs + reconnectMs) }
+            : usual;
         const turn = attempt === 0 ? turnToBegin(facts, step, step.targets[place] ?? '') : undefined;
         const windowEndMs = windowEndFor(facts, step, attempt === 0);
         orders.push({
@@ -189,12 +194,12 @@ const limitOf = (
     if (isInTheWay && orderedAtMs + placeKeptMs < atMs)
       return { atMs: orderedAtMs + placeKeptMs, result: takenBack, unlessBegun: true };
     // Without a server that hears it, no node can begin. And one that the window has kept from it is not to blame either.
-    const wasHeard = heardSinceMs <= orderedAtMs && atMs !== untilMs;
+    const wasHeard = heardSinceMs <= Math.max(orderedAtMs, atMs - reconnectMs) && atMs !== untilMs;
     const ended = wasHeard ? timedOut(words.neverBegun(order.beginByMs - orderedAtMs)) : takenBack;
     return { atMs, result: ended, unlessBegun: true };
   }
   if (endsRelay(order.work)) {
-    const atMs = Math.max(begunAtMs, heardSinceMs) + order.timeoutMs;
+    const atMs = Math.max(begunAtMs + order.timeoutMs, heardSinceMs + Math.min(order.timeoutMs, reconnectMs));
     return { atMs, result: timedOut(words.gone(order)), unlessBegun: false };
   }
   const atMs = Math.max(begunAtMs + order.timeoutMs, heardSinceMs) + sayEndWithinMs;

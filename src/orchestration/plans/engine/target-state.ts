@@ -1,4 +1,5 @@
 /** How far one target is with one step, as its orders tell. */
+import { reconnectMs } from '../default-limits.ts';
 import { isOk, isTakenBack, type OrderResult, type Outcome, type Work } from '../order.ts';
 import { orderKey } from '../keys.ts';
 import type { Step } from '../plan.ts';
@@ -24,6 +25,8 @@ export interface TargetState {
 }
 
 interface NextOrder {
+  /** It replaces an order whose time to begin ran out just after an election. */
+  readonly isExtension?: true;
   readonly key: string;
   readonly work: Work;
   readonly atMs: number;
@@ -143,8 +146,13 @@ const follow = (
     if (isOver && !isBack) return state;
     const key = orderKey(node, facts.id, `${name}.${number + 1}`);
     const another = facts.orders.get(key);
-    if (another === undefined)
-      return { ...state, next: { key, work, atMs: isBack ? 0 : endedAtMs + trySleepMs } };
+    if (another === undefined) {
+      // Taken back much later: no server was there at the deadline, so the node gets its whole time again.
+      const overdueMs = endedAtMs - (order.order?.beginByMs ?? Infinity);
+      const isExtension = isBack && overdueMs > 0 && overdueMs <= reconnectMs;
+      const atMs = isBack ? 0 : endedAtMs + trySleepMs;
+      return { ...state, next: { key, work, atMs, ...(isExtension && { isExtension }) } };
+    }
     order = another;
   }
 };

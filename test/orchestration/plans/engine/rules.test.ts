@@ -415,6 +415,37 @@ describe('time', () => {
     ]);
   });
 
+  // Promise: elections-do-not-restart-timeouts
+  test.each([
+    [
+      'back_within',
+      { work: { kind: 'reboot', backWithinMs: 10 * minuteMs }, timeoutMs: 60 * minuteMs },
+      true,
+    ],
+    ['the restart of a relay', { work: { kind: 'restart' }, timeoutMs: 10 * minuteMs }, true],
+    ['timeout', { timeoutMs: 9 * minuteMs }, true],
+    ['begin_within', { beginWithinMs: 10 * minuteMs }, false],
+  ] as const)('elections add at most a minute to %s', (_limit, step, begins) => {
+    const endedAfterMs = (electionsMs: readonly number[]): number => {
+      const model = start(stepOf('web', { targets: ['web1'], ...step }));
+      const startMs = model.nowMs;
+      model.go();
+      if (begins) model.begin('web1/web.1');
+      while (model.result === undefined) {
+        model.nowMs += 1000;
+        if (electionsMs.includes(model.nowMs - startMs)) model.heardSinceMs = model.nowMs;
+        model.go();
+      }
+      return model.nowMs - startMs;
+    };
+    const usualMs = endedAfterMs([]);
+    expect(usualMs).toBeLessThanOrEqual(10 * minuteMs + 1000);
+    expect(endedAfterMs([minuteMs, 5 * minuteMs, 8 * minuteMs])).toBe(usualMs);
+    const lateMs = endedAfterMs([10 * minuteMs - 5000]);
+    expect(lateMs).toBeGreaterThanOrEqual(11 * minuteMs - 5000);
+    expect(lateMs).toBeLessThanOrEqual(usualMs + minuteMs + 1000);
+  });
+
   test('a relay that does not come back from its restart needs a supervisor', () => {
     const restart = { work: { kind: 'restart' }, timeoutMs: 2 * minuteMs } as const;
     const model = start(stepOf('web', { targets: ['web1'], ...restart }));
