@@ -15,7 +15,11 @@ interface WarningsLogger {
 /** What is known once the server runs. */
 interface RunningServer {
   /** See `ServerStatus`. */
-  status(): { readonly clockAheadMs: number; readonly policies: PolicyDocument | undefined };
+  status(): {
+    readonly clockAheadMs: number;
+    readonly clusterTimeAheadMs?: number;
+    readonly policies: PolicyDocument | undefined;
+  };
 }
 
 /** Tokens are accepted with a difference of half a minute, and new certificates with one of five. */
@@ -52,6 +56,7 @@ export class ServerWarnings {
   readonly #timer: NodeJS.Timeout;
   #server: RunningServer | undefined;
   #clockProblem: string | undefined;
+  #clusterTimeProblem: string | undefined;
   #clockLoggedMs = -Infinity;
 
   /** Looks at once, and then every minute until `close`. `now`: milliseconds since 1970. */
@@ -91,6 +96,7 @@ export class ServerWarnings {
   /** For the status of this server. */
   get texts(): readonly string[] {
     return [
+      ...(this.#clusterTimeProblem === undefined ? [] : [this.#clusterTimeProblem]),
       ...(this.#clockProblem === undefined ? [] : [this.#clockProblem]),
       ...this.#certificates.warnings,
     ];
@@ -98,7 +104,14 @@ export class ServerWarnings {
 
   look(): void {
     this.#certificates.look();
-    const aheadMs = this.#server?.status().clockAheadMs ?? 0;
+    const { clockAheadMs: aheadMs = 0, clusterTimeAheadMs = 0 } = this.#server?.status() ?? {};
+    const wasRight = this.#clusterTimeProblem === undefined;
+    this.#clusterTimeProblem = clusterTimeProblem(clusterTimeAheadMs);
+    if (wasRight && this.#clusterTimeProblem !== undefined)
+      this.#logger.warn(
+        { aheadMs: clusterTimeAheadMs, problem: this.#clusterTimeProblem },
+        "cluster time differs from the servers' clocks",
+      );
     this.#clockProblem = clockProblem(aheadMs, this.#now());
     const problem = this.#clockProblem;
     // The wall clock may jump when it is corrected.
@@ -122,4 +135,13 @@ const clockProblem = (aheadMs: number, nowMs: number): string | undefined => {
     `the clock (${new Date(nowMs).toISOString()}) is ${Math.round(Math.abs(aheadMs) / 1000)} s ${where} those of other servers: ` +
     'check the time synchronisation of this machine'
   );
+};
+
+const clusterTimeProblem = (aheadMs: number): string | undefined => {
+  if (Math.abs(aheadMs) < clockDifferenceMsMax) return undefined;
+  const seconds = Math.round(Math.abs(aheadMs) / 1000);
+  // Cluster time never goes back, so only a cluster that is behind can be set right by a restart.
+  return aheadMs > 0
+    ? `cluster time is ${seconds} s ahead of the servers' clocks, so schedules and windows are early: check the clocks; if they are right, the difference shrinks by 86 s a day`
+    : `cluster time is ${seconds} s behind the servers' clocks, so schedules and windows are late: check the clocks; if they are right, stop all servers, then start them again`;
 };

@@ -165,6 +165,24 @@ test('a clock that differs by more than a minute is logged once, and shown in th
   expect(warnings.texts).toEqual([]);
 });
 
+test("cluster time that is far from the servers' clocks is logged once, and shown in the status", () => {
+  const warnings = open();
+  let clusterTimeAheadMs = -59_000;
+  warnings.watch({ status: () => ({ clockAheadMs: 0, clusterTimeAheadMs, policies: undefined }) });
+  const textsAt = (aheadMs: number): string => {
+    clusterTimeAheadMs = aheadMs;
+    warnings.look();
+    return warnings.texts.join();
+  };
+  expect(textsAt(-59_000)).toBe('');
+  expect(textsAt(-90_000)).toMatch(
+    /^cluster time is 90 s behind the servers' clocks, so schedules and windows are late/,
+  );
+  expect(textsAt(3_600_000)).toMatch(/^cluster time is 3600 s ahead of/);
+  expect(logged.map(({ message }) => message)).toEqual(["cluster time differs from the servers' clocks"]);
+  expect(textsAt(0)).toBe('');
+});
+
 describe('a server that is started', () => {
   test('with an expired certificate says what to run, and names the clock', () => {
     expect(() => readServerFiles(configuration(), nowMs + 826 * dayMs)).toThrow(

@@ -353,12 +353,13 @@ export class World {
     const machine = this.#machineOf.get(life);
     const process = machine?.process;
     if (machine === undefined || process === undefined || process.life !== life) return;
-    const { raft, soft } = process.server.inspect();
+    const { raft, soft, isTimeGuessed } = process.server.inspect();
     const view = raft.invariantView();
     this.judge(() => {
       this.consensus.observe(view);
       if (soft.role === 'leader' && view.role === 'leader')
         this.clusterTime.leads(machine.id, view.term, view.lastIndex, this.time.nowMs);
+      this.clusterTime.guesses(machine.id, isTimeGuessed);
       this.#looks += 1;
       if (this.#looks % deepCheckEvery === 0) raft.checkInvariants();
     });

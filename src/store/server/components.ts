@@ -138,6 +138,7 @@ export class Components {
       commands: this.commands,
       feed: this.feed,
       isDraining: () => this.drain.isOn,
+      clusterMs: () => this.clusterMs(),
     });
     this.gateways = this.#gatewaysOf();
     this.rivals = new RivalSessions({

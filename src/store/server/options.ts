@@ -63,6 +63,8 @@ export interface ServerStatus extends PeerStatus {
   readonly subscriptions: number;
   /** By how much this server's clock is ahead of those of most servers; negative if it is behind. See `clockDifference`. */
   readonly clockAheadMs: number;
+  /** By how much cluster time is ahead of the clocks of most servers; negative if it is behind. 0 except on the leader. */
+  readonly clusterTimeAheadMs: number;
   /** The policies that were applied to the whole cluster; undefined if the policy file counts. */
   readonly policies: PolicyDocument | undefined;
 }

@@ -151,6 +151,8 @@ export class Server {
     readonly raft: Raft;
     readonly store: Store;
     readonly clusterMs: () => number;
+    /** See `ClusterClock.isGuess`. */
+    readonly isTimeGuessed: boolean;
     /** The role that the server has acted on. Within a turn, raft may be ahead of it. */
     readonly soft: SoftState;
   } {
@@ -158,6 +160,7 @@ export class Server {
       raft: this.#raft,
       store: this.#parts.state.store,
       clusterMs: () => this.#parts.clusterMs(),
+      isTimeGuessed: this.#parts.clock.isGuess,
       soft: this.#soft,
     };
   }
@@ -295,6 +298,7 @@ export class Server {
     views.tick(nowMs, this.#soft.leader !== undefined);
     membership.tick(nowMs);
     if (this.#soft.role === 'leader') {
+      if (this.#parts.clock.isGuess) this.#correctClock(nowMs);
       housekeeping.tellOfLost(state.store, nowMs);
       housekeeping.renewTicketKeys(state.store.ticketKeys, this.#parts.clusterMs());
     }
@@ -503,6 +507,18 @@ export class Server {
       this.#raft.step({ kind: 'compact', index: compactedTo.index });
     }
     this.#schedule();
+  }
+
+  #correctClock(nowMs: number): void {
+    const { clock, peerStatuses, membership } = this.#parts;
+    const byMs = Math.round(
+      clock.correctGuess(peerStatuses.clocksAheadMs(nowMs), membership.others.length + 1),
+    );
+    if (byMs > 0)
+      this.#options.logger.warn(
+        { byMs },
+        'cluster time was moved forward: a clock was wrong when the cluster started',
+      );
   }
 
   #roleChanged(soft: SoftState): void {

@@ -1,6 +1,7 @@
 /**
  * Checks that cluster time does not jump. Monotonic clocks continue it, also from one leader to the next. Only a leader whose
- * process has never heard of cluster time may start it again from its wall clock. Each such leader may cause one jump.
+ * process has never heard of cluster time may start it again from its wall clock. Each such leader may cause one jump,
+ * and a second one when it corrects a guess from clocks that disagreed.
  *
  * A follower with a fast clock runs ahead of its leader until it compares the two. If it is elected, cluster time jumps, but
  * by no more than clocks drift in the time since that comparison began. Over a series of leaders the drift of each moment
@@ -53,6 +54,8 @@ export class ClusterTimeChecks {
   readonly #lengths = new Map<number, number>();
   /** By index and term: when the entry was appended. Removed once the entry is applied. */
   readonly #made = new Map<string, number>();
+  /** The members whose process has started cluster time from a guess, and has not settled that yet. */
+  readonly #guessing = new Set<number>();
   #applied = 0;
   /** The entry at which cluster time was furthest ahead of simulated time. */
   #furthest: Entry | undefined;
@@ -60,6 +63,7 @@ export class ClusterTimeChecks {
   /** A process has started, and knows no cluster time. */
   started(member: number): void {
     this.#knowing.delete(member);
+    this.#guessing.delete(member);
     this.#ledUntil.delete(member);
   }
 
@@ -100,6 +104,12 @@ export class ClusterTimeChecks {
     if (term === this.#latestTerm) this.#ledUntil.set(member, atMs);
     if (before === undefined) return;
     for (let index = before + 1; index <= lastIndex; index += 1) this.#made.set(`${index}@${term}`, atMs);
+  }
+
+  /** Called after each event of a leader. */
+  guesses(member: number, isGuess: boolean): void {
+    if (isGuess) this.#guessing.add(member);
+    else if (this.#guessing.delete(member)) this.#unseenBeginnings += 1;
   }
 
   #elected(member: number, term: number): void {

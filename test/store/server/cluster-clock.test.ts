@@ -64,3 +64,49 @@ describe('a server that restarts with a wrong clock', () => {
     },
   );
 });
+
+// Promise: nothing-starts-after-its-window
+describe('after an outage of all servers, with the clock of one of the first two a day behind', () => {
+  const outageMs = 90_000;
+
+  const restart = async (): Promise<ServerCluster> => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    await writeWithTtl(cluster, cluster.leader as number, 'k');
+    await cluster.time.run(2000);
+    for (const id of cluster.ids) cluster.crash(id);
+    await cluster.time.run(outageMs);
+    setClock(cluster, 1, -dayMs);
+    for (const id of [1, 2]) await cluster.start(id);
+    await cluster.newLeader();
+    await cluster.time.run(5000);
+    // One clock alone moves nothing.
+    expect(await stateOf(cluster, 2, 'k')).toBe('resolved');
+    return cluster;
+  };
+
+  const behindMs = (cluster: ServerCluster): number =>
+    -cluster.status(cluster.leader as number).clusterTimeAheadMs;
+
+  test.each([
+    ['that clock is corrected', (cluster: ServerCluster) => Promise.resolve(setClock(cluster, 1, 0))],
+    ['the third server is back', (cluster: ServerCluster) => cluster.start(3)],
+  ])('cluster time catches up when %s', async (_when, heal) => {
+    const cluster = await restart();
+    await heal(cluster);
+    await cluster.time.run(3000);
+    expect(Math.abs(behindMs(cluster))).toBeLessThan(1000);
+    expect(await stateOf(cluster, 2, 'k')).toBe('expired');
+    // Only once: later jumps of the clocks move nothing.
+    for (const id of cluster.ids) setClock(cluster, id, dayMs);
+    await cluster.time.run(3000);
+    expect(behindMs(cluster)).toBeGreaterThan(dayMs - 1000);
+  });
+
+  test('the leader only reports the difference if the clocks agree more than ten minutes later', async () => {
+    const cluster = await restart();
+    await cluster.time.run(600_000);
+    setClock(cluster, 1, 0);
+    await cluster.time.run(3000);
+    expect(behindMs(cluster)).toBeGreaterThan(outageMs - 1000);
+  });
+});

@@ -21,6 +21,7 @@ export interface SelfDescriptionParts {
   readonly commands: Commands;
   readonly feed: Feed;
   readonly isDraining: () => boolean;
+  readonly clusterMs: () => number;
 }
 
 export class SelfDescription {
@@ -70,7 +71,9 @@ export class SelfDescription {
 
   /** The status for operators and tests. */
   status(): ServerStatus {
-    const { options, raft, store, commands, feed, statuses } = this.#parts;
+    const { options, raft, store, commands, feed, statuses, clusterMs } = this.#parts;
+    const clockAheadMs = clockDifference(statuses.clocksAheadMs(options.environment.monotonicMs()));
+    const leads = raft.status().role === 'leader';
     return {
       ...this.own(),
       leader: raft.status().leader,
@@ -79,7 +82,8 @@ export class SelfDescription {
       sessions: store().sessions,
       waits: feed.counts.waits,
       subscriptions: feed.counts.subscriptions,
-      clockAheadMs: clockDifference(statuses.clocksAheadMs(options.environment.monotonicMs())),
+      clockAheadMs,
+      clusterTimeAheadMs: leads ? clusterMs() - (options.environment.wallMs() - clockAheadMs) : 0,
       policies: store().access?.policies?.document,
     };
   }

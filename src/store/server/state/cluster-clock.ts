@@ -6,7 +6,8 @@
  * server that was restarted knows cluster time again before it can be elected.
  *
  * Wall clocks count only when no server that can be reached knows cluster time, because all were restarted. One of them may
- * be wrong, so the new leader goes by the median.
+ * be wrong, so the new leader goes by the median. If the clocks disagreed, that is a guess, which may lack the time of the outage.
+ * The leader moves cluster time forward once if a majority of the clocks soon shows that the guess was too early.
  *
  * Otherwise a leader's time drifts towards its wall clock by at most one part in a thousand. So it stays near the time of
  * day, and no TTL is shortened by more than that.
@@ -19,6 +20,12 @@ const slewMax = 1 / 1000;
 
 /** For how long a follower measures how far it is ahead of the leader, before it corrects its estimate. */
 const comparisonMs = 5000;
+
+/** Clocks that differ by no more than this agree. */
+const agreementMs = 5000;
+
+/** How long a guess can be corrected. A correction shortens the TTLs that were set since the guess. */
+const correctableMs = 600_000;
 
 /** What one server tells another about the time. */
 export type TimeMessage = Pick<PeerBatch, 'clusterTimeMs' | 'wallTimeMs'>;
@@ -37,6 +44,9 @@ export class ClusterClock {
   #ahead: { leastMs: number; readonly sinceMs: number } | undefined;
   /** The wall clocks of peers that did not know cluster time either, each as its distance from this monotonic clock. */
   readonly #wallClocks = new Map<number, number>();
+
+  /** Cluster time was started from clocks that disagreed. `aheadMsMax`: by how much the latest of them was ahead of it. */
+  #guess: { readonly atMs: number; readonly aheadMsMax: number } | undefined;
 
   constructor(environment: Environment) {
     this.#environment = environment;
@@ -95,7 +105,42 @@ export class ClusterClock {
     this.#advance();
     this.#leading = true;
     this.#isFromLeader = true;
+    const isKnown = this.#timeMs !== undefined;
     this.#set(Math.max(floorMs, this.#timeMs ?? this.#medianOfWallClocks()));
+    if (isKnown) return;
+    const aheadMs = Math.max(...this.#sortedWallClocks()) - this.nowMs(floorMs);
+    // If all clocks are behind the log, they set no bound.
+    if (Math.abs(aheadMs) > agreementMs)
+      this.#guess = { atMs: this.#atMs, aheadMsMax: aheadMs > 0 ? aheadMs : Infinity };
+  }
+
+  /** Whether this server has started cluster time from clocks that disagreed, and may still correct it. */
+  get isGuess(): boolean {
+    return this.#guess !== undefined;
+  }
+
+  /**
+   * Compares a guess with the wall clocks, and returns by how much cluster time was moved forward. `othersAheadMs`: by how much the
+   * clocks of other members are ahead of this server's. `members` includes this server and those that are down.
+   */
+  correctGuess(othersAheadMs: readonly number[], members: number): number {
+    this.#advance();
+    const guess = this.#guess;
+    const timeMs = this.#timeMs;
+    if (guess === undefined || timeMs === undefined || !this.#leading) return 0;
+    const wallMs = this.#environment.wallMs();
+    const ahead = [0, ...othersAheadMs].map((ms) => wallMs + ms - timeMs).sort((a, b) => b - a);
+    const majority = Math.floor(members / 2) + 1;
+    const isConfirmed = ahead.filter((ms) => Math.abs(ms) <= agreementMs).length >= majority;
+    if (isConfirmed || this.#atMs - guess.atMs > correctableMs) {
+      this.#guess = undefined;
+      return 0;
+    }
+    const stepMs = Math.min(ahead[majority - 1] ?? 0, guess.aheadMsMax);
+    if (stepMs <= agreementMs) return 0;
+    this.#guess = undefined;
+    this.#set(timeMs + stepMs);
+    return stepMs;
   }
 
   follow(): void {
@@ -108,10 +153,14 @@ export class ClusterClock {
    * values would be lost that nobody can bring back.
    */
   #medianOfWallClocks(): number {
+    const sorted = this.#sortedWallClocks();
+    return sorted[Math.floor((sorted.length - 1) / 2)] ?? this.#environment.wallMs();
+  }
+
+  #sortedWallClocks(): readonly number[] {
     const nowMs = this.#environment.monotonicMs();
     const heard = [...this.#wallClocks.values()].map((distanceMs) => nowMs + distanceMs);
-    const sorted = [this.#environment.wallMs(), ...heard].sort((a, b) => a - b);
-    return sorted[Math.floor((sorted.length - 1) / 2)] ?? this.#environment.wallMs();
+    return [this.#environment.wallMs(), ...heard].sort((a, b) => a - b);
   }
 
   #set(timeMs: number): void {
