@@ -184,6 +184,9 @@ describe.skipIf(missing !== undefined)('a machine with dnf', () => {
       await offer('2', { glibc: '' });
       await machine.ask('dnf -y --refresh install glibc');
       expect(await needsRestart()).toBe(true);
+      // Minimal installations lack this plugin.
+      await machine.ask('rm /usr/lib/python3/dist-packages/dnf-plugins/needs_restarting.py');
+      expect(await needsRestart()).toBe(true);
     });
 
     test('a source that cannot be read is a failure', async () => {

@@ -120,9 +120,15 @@ describe('a node that is to restart', () => {
     await expect.poll(asked).toBe('reboot --message=Futurestore: a test\n');
   });
 
-  test('waits for a program that inhibits it, such as apt while it installs', async () => {
-    const line = 'apt-get 0 root 4711 apt-get shutdown APT is installing or removing packages block';
-    const inhibit = `#!/bin/sh\n[ -e busy ] || exit 0\nrm busy\necho '${line}'\n`;
+  const paragraph = (what: string, mode: string): string =>
+    `     Who: RPM (UID 0/root, PID 4711/dnf)\n    What: ${what}\n     Why: Transaction running\n    Mode: ${mode}\n\n`;
+  test.each([
+    ['apt', 'apt-get 0 root 4711 apt-get shutdown APT is installing or removing packages block'],
+    ['rpm on RHEL 8', paragraph('shutdown:sleep:idle', 'block')],
+  ])('waits for a program that inhibits it, such as %s while it installs', async (_who, listed) => {
+    const harmless = paragraph('shutdown', 'delay') + paragraph('sleep', 'block');
+    // The systemd of RHEL 8 does not know --no-legend.
+    const inhibit = `#!/bin/sh\n[ "$*" = --list ] || exit 1\necho '${harmless}'\n[ -e busy ] || exit 0\nrm busy\necho '${listed}'\n`;
     writeFileSync(join(site.directory, 'systemd-inhibit'), inhibit, { mode: 0o755 });
     writeFileSync(join(site.directory, 'busy'), '');
     const command = rebootCommand(reboot, { noop: false, purpose: '' }, '/bin/echo');
@@ -167,16 +173,18 @@ describe('a node that is to restart', () => {
 });
 
 describe('with if_required, a machine restarts', () => {
-  /** Whether it would, with these files and this `dnf`. */
-  const restarts = (files: readonly string[], dnf?: string): boolean => {
+  /** True if it would, with these files, this `dnf` and this `rpm`. Or why it has failed. */
+  const restarts = (files: readonly string[], dnf?: string, rpm = ''): boolean | string => {
     const root = join(site.directory, 'root');
     for (const directory of ['bin', 'run', 'boot']) mkdirSync(join(root, directory), { recursive: true });
-    for (const file of files) writeFileSync(join(root, file), '');
-    if (dnf !== undefined) writeFileSync(join(root, 'bin', 'dnf'), `#!/bin/sh\n${dnf}\n`, { mode: 0o755 });
+    for (const file of files) writeFileSync(join(root, file), 'content');
+    for (const [name, script] of Object.entries({ dnf: dnf ?? 'exit 127', rpm }))
+      writeFileSync(join(root, 'bin', name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
     const order = { noop: false, purpose: '' };
     const command = rebootCommand({ ...reboot, ifRequired: true }, order, '/bin/true', root);
     const env = { PATH: `${join(root, 'bin')}:/usr/bin:/bin` };
     const { status, stdout } = spawnSync(command.program, command.arguments, { env, encoding: 'utf8' });
+    if (status === 1) return stdout;
     if (status !== 0) expect([status, stdout]).toEqual([99, 'no update needs a restart\n']);
     return status === 0;
   };
@@ -188,11 +196,25 @@ exit 1`;
     ['if the packages of Debian or Ubuntu say so', ['run/reboot-required'], undefined, true],
     ['if dnf says so', [], needed, true],
     ['not if dnf says no', [], "echo 'Reboot should not be necessary.'", false],
-    ['not if dnf fails', [], "echo 'No such command: needs-restarting' >&2; exit 1", false],
     ['if a kernel is newer than the boot, whatever dnf says', ['boot/vmlinuz-6.1'], 'exit 0', true],
     ['not if there is no reason', [], undefined, false],
   ])('%s', (_when, files, dnf, is) => {
     expect(restarts(files, dnf)).toBe(is);
+  });
+
+  test('by the times in the rpm database if needs-restarting is missing, and "cannot tell" is a failure', () => {
+    const missing = "echo 'No such command: needs-restarting' >&2; exit 1";
+    expect(restarts([], missing, 'echo 1000 glibc')).toBe(false);
+    expect(restarts([], missing, 'echo 1000 dbus; echo "$(date +%s) glibc"')).toBe(true);
+    expect(restarts([], missing, 'exit 1')).toMatch(/^can't tell whether a restart is needed/);
+  });
+
+  test.each([
+    ['initramfs-6.1.img', 'initramfs-6.2.img'],
+    ['initrd.img-6.1', 'initrd.img-6.2'],
+  ])('not into a new kernel without an initramfs like %s', (old, fresh) => {
+    expect(restarts([`boot/${old}`, 'boot/vmlinuz-6.2'])).toMatch(/the new kernel 6.2 has no initramfs/);
+    expect(restarts([`boot/${fresh}`])).toBe(true);
   });
 
   test('and otherwise it is unchanged', async () => {

@@ -4,10 +4,23 @@ import { puppetPath } from './puppet-settings.ts';
 import { notNeeded } from './task.ts';
 import type { Command } from './task.ts';
 
+/** Defines `new_kernels`, which lists the versions that were installed since the boot. `root`: where the machine's files are. */
+const newKernels = (root: string): string => `
+started=$(sed -n 's/^btime //p' /proc/stat)
+new_kernels() {
+  for kernel in '${root}'/boot/vmlinuz-*; do
+    if [ -e "$kernel" ] && [ "$(stat -c %Z "$kernel")" -gt "$started" ]; then echo "\${kernel##*/vmlinuz-}"; fi
+  done
+}
+`;
+
+/** What `needs-restarting -r` looks at. */
+const corePackages =
+  'kernel kernel-core kernel-rt glibc linux-firmware microcode_ctl systemd dbus dbus-broker dbus-daemon';
+
 /**
  * Debian and Ubuntu have a file for it, which their packages make. Red Hat has a command, whose exit code is 1 also if it has failed, so its
- * words count. Not all packages and sources say so. So a kernel that was installed since the machine has started is a reason, too.
- * `root`: where the machine's files are.
+ * words decide. If that command is missing or fails, rpm is asked instead. Not all packages report it, so a new kernel is a reason, too.
  */
 const isNeeded = (root: string): string => `
 needed() {
@@ -15,28 +28,55 @@ needed() {
     echo "needed by $(sort -u '${root}/run/reboot-required.pkgs' 2>/dev/null | tr '\\n' ' ')"
     return 0
   fi
+  [ -z "$(new_kernels)" ] || return 0
   for ask in 'dnf needs-restarting' 'needs-restarting'; do
     command -v "\${ask%% *}" >/dev/null || continue
-    case "$(LC_ALL=C $ask -r 2>&1)" in *'Reboot is required'*) return 0;; esac
+    case "$(LC_ALL=C $ask -r 2>&1)" in
+      *'Reboot is required'*) return 0;;
+      *'Reboot should not be necessary'*) return 1;;
+    esac
   done
-  started=$(sed -n 's/^btime //p' /proc/stat)
-  for kernel in '${root}'/boot/vmlinuz-*; do
-    [ -e "$kernel" ] && [ "$(stat -c %Z "$kernel")" -gt "$started" ] && return 0
-  done
-  return 1
+  command -v rpm >/dev/null || return 1
+  packages=$(rpm -qa --qf '%{INSTALLTIME} %{NAME}\\n' ${corePackages}) || {
+    echo "can't tell whether a restart is needed: both needs-restarting and rpm have failed"
+    exit 1
+  }
+  echo "$packages" | awk -v started="$started" '$1 > started { print "needed by " $2; found = 1 } END { exit !found }'
 }
 needed || { echo 'no update needs a restart'; exit ${notNeeded}; }
 `;
 
-/** While packages are installed, their manager inhibits a restart. `systemctl` does not care if root asks it. */
-const restart = `
+/**
+ * While packages are installed, their manager inhibits a restart. `systemctl` does not care if root asks it. systemd lists inhibitors as a
+ * table, but on RHEL 8 as paragraphs.
+ */
+const waitForInhibitors = `
+inhibitors() {
+  LC_ALL=C systemd-inhibit --list 2>/dev/null | awk '
+    $1 == "Who:" { who = $0; sub(/^ *Who: /, "", who) }
+    $1 == "What:" { what = $2 }
+    $1 == "Mode:" && $2 == "block" && what ~ /shutdown/ { print who }
+    $1 != "Why:" && /shutdown.* block(-weak)? *$/' | grep .
+}
 tries=300
-while who=$(systemd-inhibit --list --no-legend 2>/dev/null | grep 'shutdown.* block *$'); do
+while who=$(inhibitors); do
   tries=$((tries - 1))
   if [ "$tries" -eq 0 ]; then echo "a program inhibits it: $who"; exit 1; fi
   sleep 1
 done
-exec "$1" reboot --message="$2"
+`;
+
+/** A full /boot leaves a new kernel without an initramfs, and the machine would not come back. Some machines never have one. */
+const refuseUnbootable = (root: string): string => `
+if ls '${root}/boot' 2>/dev/null | grep -Eq '^init(rd|ramfs).*-[0-9]'; then
+  for version in $(new_kernels); do
+    for image in "initramfs-$version.img" "initrd.img-$version" "initrd-$version"; do
+      [ -s '${root}/boot/'"$image" ] && continue 2
+    done
+    echo "not restarted: the new kernel $version has no initramfs in /boot. Make room there, and reinstall or remove that kernel"
+    exit 1
+  done
+fi
 `;
 
 export const rebootCommand = (
@@ -49,7 +89,13 @@ export const rebootCommand = (
   program: '/bin/sh',
   arguments: [
     '-c',
-    `${ifRequired === true ? isNeeded(root) : ''}${noop ? '' : restart}`,
+    [
+      newKernels(root),
+      ifRequired === true ? isNeeded(root) : '',
+      noop ? '' : waitForInhibitors,
+      refuseUnbootable(root),
+      noop ? '' : 'exec "$1" reboot --message="$2"',
+    ].join(''),
     'reboot',
     systemctl,
     message ?? `Futurestore: ${purpose}`,
