@@ -15,6 +15,7 @@ import {
   unlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import process from 'node:process';
 import { jsonText, readCatalog, takenBack } from '../../orchestration/plans/index.ts';
@@ -24,8 +25,9 @@ import { after } from '../timeouts.ts';
 import { becomesFree, disabledWith, takeLock } from './catalog-lock.ts';
 import { causeIn } from './failure-cause.ts';
 import { endOfOutput, keepResult, outputName, OutputWriter, resultName } from './kept-output.ts';
+import { betweenTransactions } from './package-transactions.ts';
 import { Pipe } from './pipe.ts';
-import { endTree, processId } from './processes.ts';
+import { endTree, pidsOfTree, processId } from './processes.ts';
 import { programEnvironment } from './program-environment.ts';
 import { anotherRun, disabled, puppetOutcome } from './puppet-outcome.ts';
 import type { Ending } from './puppet-outcome.ts';
@@ -61,7 +63,12 @@ export const carryOut = async (directory: string, cancelled: AbortSignal): Promi
   const stop = AbortSignal.any([cancelled, late.signal]);
   let result = await carryOutAll(directory, task, stop).catch(failedBy);
   inTime();
-  if (cancelled.aborted)
+  if (readFileIfThere(directory, taskFiles.waited) !== undefined) {
+    const why = cancelled.aborted ? 'it was cancelled' : `it took more than ${task.timeoutMs / 1000} s`;
+    const failure = result.outcome === 'failed' ? `; then ${result.cause}` : '';
+    const cause = `${why}, and was left to finish changing packages${failure}`;
+    result = { ...result, outcome: cancelled.aborted ? 'cancelled' : 'timed_out', cause };
+  } else if (cancelled.aborted)
     result = { ...result, outcome: 'cancelled', cause: 'it was ended before it was done' };
   else if (late.signal.aborted) {
     const why = result.outcome === 'skipped' ? `: ${result.cause}` : '';
@@ -196,7 +203,7 @@ const run = async (
       stdio: [read ?? 'ignore', said.input, errors.input],
     });
     for (const pipe of pipes) pipe.given();
-    exitCode = await exitOf(child, stop);
+    exitCode = await exitOf(child, stop, directory);
   } finally {
     if (read !== undefined) closeSync(read);
     for (const pipe of pipes) await pipe.close();
@@ -266,10 +273,16 @@ const notStarted = (program: string, error: Error): Error => {
 };
 
 /** Null if a signal has ended it. */
-const exitOf = async (child: ChildProcess, stop: AbortSignal): Promise<number | null> => {
+const exitOf = async (child: ChildProcess, stop: AbortSignal, directory: string): Promise<number | null> => {
   let ending: Promise<void> | undefined;
   const end = (): void => {
-    if (child.pid !== undefined) ending ??= endTree(child.pid, killAfterMs);
+    const { pid } = child;
+    if (pid === undefined) return;
+    ending ??= betweenTransactions(() => pidsOfTree(pid), {
+      stop: () => endTree(pid, killAfterMs),
+      // A transaction can fill the disk.
+      onWait: () => writeFile(join(directory, taskFiles.waited), '').catch(() => undefined),
+    });
   };
   stop.addEventListener('abort', end);
   try {

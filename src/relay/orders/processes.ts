@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isInTransaction } from './package-transactions.ts';
 
 export interface ProcessId {
   readonly pid: number;
@@ -50,6 +51,10 @@ const treeOf = (all: readonly Shown[], isRoot: (one: Shown) => boolean): Readonl
   return found;
 };
 
+/** The ids of a process and its descendants. Empty if it has exited. */
+export const pidsOfTree = (root: number): readonly number[] =>
+  [...treeOf(everyProcess(), ({ pid }) => pid === root)].map(({ pid }) => pid);
+
 const isAmong = (processes: Iterable<ProcessId>): ((one: ProcessId) => boolean) => {
   const starts = new Map([...processes].map(({ pid, startedAt }) => [pid, startedAt]));
   return ({ pid, startedAt }) => starts.get(pid) === startedAt;
@@ -96,12 +101,10 @@ export const endTree = async (root: number, graceMs: number): Promise<void> => {
   }
 };
 
-/** Kills what is left of a session whose leader has died, and the descendants of that. */
+/** Kills what is left of a session whose leader has died, and the descendants of that, unless they are changing packages. */
 export const killSession = (leader: number, isOurs: (environment: string) => boolean): void => {
-  send(
-    treeOf(everyProcess(), ({ pid, session }) => session === leader && isOurs(environmentOf(pid))),
-    'SIGKILL',
-  );
+  const left = treeOf(everyProcess(), ({ pid, session }) => session === leader && isOurs(environmentOf(pid)));
+  if (![...left].some(({ pid }) => isInTransaction(pid))) send(left, 'SIGKILL');
 };
 
 const environmentOf = (pid: number): string => {

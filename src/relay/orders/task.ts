@@ -57,8 +57,14 @@ export interface PuppetRun {
 /** The exit code of a command that has found nothing to do. */
 export const notNeeded = 99;
 
-/** The names of the files. */
-export const taskFiles = { task: 'task.json', begun: 'begun', ended: 'ended', log: 'log' } as const;
+/** The names of the files. `waited` exists if a package transaction has delayed the order's end. */
+export const taskFiles = {
+  task: 'task.json',
+  begun: 'begun',
+  ended: 'ended',
+  log: 'log',
+  waited: 'waited',
+} as const;
 
 /** The directory with a script, or with the files of a task. */
 export const filesName = 'files';
