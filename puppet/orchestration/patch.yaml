@@ -3,6 +3,10 @@ parameters:
   nodes: { type: TargetSpec, description: 'such as etcd*, or role=web' }
   updates: { type: "Enum['all', 'security']", default: all }
   packages: { type: 'Optional[Array[String[1]]]', description: 'only these, as ["openssl"]' }
+  old_libraries:
+    type: "Optional[Enum['report', 'restart', 'reboot']]"
+    description: name the services that still use replaced libraries (default), restart them, or reboot the machine
+  update_timeout: { type: 'Optional[String[1]]', description: for the update of one node (default 1h) }
   at_once: { type: 'Integer[1]', default: 1, description: how many nodes may be at work }
   turn:
     type: Optional[String[1]]
@@ -30,7 +34,8 @@ steps:
     max_failures: $failures
   - name: update
     task: futurestore::patch
-    parameters: { updates: $updates, packages: $packages }
+    parameters: { updates: $updates, packages: $packages, old_libraries: $old_libraries }
+    timeout: $update_timeout
     targets: $nodes
     wait_for_all: true
     concurrency: $at_once

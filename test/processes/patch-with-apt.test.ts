@@ -15,6 +15,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import process from 'node:process';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { carryOut } from '../../src/relay/orders/carry-out.ts';
+import type { Task } from '../../src/relay/orders/task.ts';
 
 const isPossible = existsSync('/usr/bin/apt-get') && process.getuid?.() === 0;
 if (!isPossible) console.warn('SKIPPED: the task patch is not tried with apt, which needs apt-get and root');
@@ -61,10 +63,16 @@ const offer = (suite: string, ...packages: readonly Package[]): void => {
   appendFileSync(at('etc/apt/sources.list'), `deb [trusted=yes] file:${at('source')} ${suite} main\n`);
 };
 
+const task = resolve('puppet/tasks/patch.sh');
+const environment = (): Record<string, string> => ({
+  PATH: `${at('bin')}:/usr/bin:/bin`,
+  APT_CONFIG: at('apt.conf'),
+});
+
 /** What it says, or why it has failed. */
 const patch = (parameters: Readonly<Record<string, string>> = {}): string => {
-  const env = { PATH: `${at('bin')}:/usr/bin:/bin`, APT_CONFIG: at('apt.conf'), ...parameters };
-  const { status, stdout, stderr } = spawnSync('/bin/sh', [resolve('puppet/tasks/patch.sh')], {
+  const env = { ...environment(), ...parameters };
+  const { status, stdout, stderr } = spawnSync('/bin/sh', [task], {
     env,
     encoding: 'utf8',
   });
@@ -124,6 +132,49 @@ describe.skipIf(!isPossible)('with apt, the task patch', () => {
     expect(patch()).toMatch(/^failed/);
     for (const parameters of [{}, { PT_packages: '["db"]' }])
       expect(patch(parameters)).toContain('failed: an earlier installation has not ended: db.');
+  });
+
+  test('takes a trigger that has not run for an unfinished installation', () => {
+    write('build/DEBIAN/triggers', 'interest update-initramfs\n');
+    install({ name: 'initramfs', version: '1' });
+    execFileSync('dpkg-trigger', [`--admindir=${at('var/lib/dpkg')}`, '--no-await', 'update-initramfs']);
+    expect(patch({ PT_packages: '[]' })).toContain(
+      'failed: an earlier installation has not ended: initramfs.',
+    );
+  });
+
+  test("says that it can't tell security updates from others without a source for them", () => {
+    install({ name: 'ssl', version: '1' });
+    offer('site', { name: 'ssl', version: '1' });
+    expect(patch({ PT_updates: 'security' })).toMatch(/^nothing to update\n.* no source .*-security/);
+    offer('mirror', { name: 'ssl', version: '2' });
+    expect(patch({ PT_updates: 'security' })).toMatch(
+      /^failed: updates are waiting for ssl\ncan't tell security updates from others/,
+    );
+  });
+
+  test.each([
+    ['the task', `exec sh ${task}`, 'db 1 -> 2\nweb 1 -> 2\n'],
+    ['any other order', 'apt-get update && apt-get -y upgrade; sleep 600', ''],
+  ])('is left to finish its transaction when %s is cancelled', async (_what, script, printed) => {
+    for (const name of ['db', 'web']) install({ name, version: '1' });
+    const postinst = `touch ${at('begun')}; until [ -e ${at('go')} ]; do sleep 0.05; done`;
+    offer('stable', { name: 'db', version: '2', postinst }, { name: 'web', version: '2' });
+    const command = { title: '', program: '/bin/sh', arguments: ['-c', script], environment: environment() };
+    const order: Task = { commands: [{ ...command, tells: 'task' }], timeoutMs: 600_000 };
+    write('order/task.json', JSON.stringify(order));
+    const cancel = new AbortController();
+    const ended = carryOut(at('order'), cancel.signal);
+    await expect.poll(() => existsSync(at('begun'))).toBe(true);
+    cancel.abort();
+    write('go', '');
+    await ended;
+    expect(JSON.parse(readFileSync(at('order/ended'), 'utf8'))).toMatchObject({
+      outcome: 'cancelled',
+      cause: expect.stringMatching(/^it was cancelled, and was left to finish changing packages/) as string,
+      output: { text: expect.stringContaining(printed) as string },
+    });
+    expect(dpkg('--list').match(/^ii +\w+ +2 /gm)).toHaveLength(2);
   });
 
   test('waits for another program that is half way through an installation', async () => {

@@ -135,6 +135,36 @@ describe.skipIf(missing !== undefined)('the plan patch', { timeout: patienceMs }
     expect(await turns()).not.toContain('db1');
   });
 
+  test('names the services that still use a replaced library, and restarts them or the machine', async () => {
+    const db2 = on('db2');
+    const task = '/opt/futurestore/puppet/tasks/patch.sh';
+    const old = async (what: string): Promise<string> =>
+      (JSON.parse(await db2.ask(`PT_packages=[] PT_old_libraries=${what} sh ${task}`)) as { _output: string })
+        ._output;
+    // As dpkg does it. Nothing else on the machine has this library loaded.
+    const library = await db2.ask('readlink -f /usr/lib/*/libapt-pkg.so.?.?');
+    const replace = `cp ${library} ${library}.dpkg-new && mv ${library}.dpkg-new ${library}`;
+    const start = (name: string, type: string): string =>
+      `systemd-run --no-block --unit ${name} -p Type=${type} -E LD_PRELOAD=${library} sleep infinity &&
+      until grep -qs libapt /proc/$(systemctl show -P MainPID ${name})/maps; do sleep 0.1; done`;
+    await db2.ask([replace, start('shop', 'exec'), start('backup', 'oneshot'), replace].join(' && '));
+    const named = 'services that still use old libraries:';
+    expect(await old('report')).toBe(`nothing to update\n${named} backup.service, shop.service\n`);
+    const { code, stdout } = await run([
+      'plan',
+      'run',
+      'patch',
+      'nodes=db2',
+      'old_libraries=restart',
+      '--profile',
+      cluster.path('admin.yaml'),
+    ]);
+    expect(code, stdout).toBe(0);
+    expect(stdout).toMatch(new RegExp(`restarted shop.service\\s+${named} backup.service$`, 'm'));
+    expect(await old('reboot')).toContain('marked the machine for a reboot');
+    await db2.ask('rm /run/reboot-required /run/reboot-required.pkgs && systemctl stop backup shop');
+  });
+
   test('leaves the others alone if a machine stays away', async () => {
     publish('3.0');
     const { code, stdout } = await patch('reboot={"if_required": true, "back_within": "15s"}');

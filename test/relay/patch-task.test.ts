@@ -1,4 +1,4 @@
-/** The task futurestore::patch with programs in place of apt and dnf. `test/processes/patch-with-apt.test.ts` has a real apt. */
+/** The task futurestore::patch with programs in place of apt and dnf. `test/processes/patch-with-*.test.ts` have the real ones. */
 import { spawnSync } from 'node:child_process';
 import {
   existsSync,
@@ -58,6 +58,8 @@ const apt = (): void => {
   program(
     'apt-get',
     `case "$*" in
+indextargets*) echo stable-security;;
+*--download-only*) ;;
 *--simulate*' install libssl3') grep libssl3 plan;;
 *--simulate*) cat plan;;
 *upgrade*) cp after before;;
@@ -74,7 +76,7 @@ test('apt updates all packages, and new ones are told', () => {
     _changed: true,
     _output: 'libssl3 3.0.14-1 -> 3.0.15-1\nlinux-image-6.1.0-28 new 6.1.119-1\nnginx 1.22.1-8 -> 1.22.1-9\n',
   });
-  expect(asked.at(-2)).toMatch(/^apt-get .*force-confold --with-new-pkgs upgrade$/);
+  expect(asked).toContainEqual(expect.stringMatching(/^apt-get .*force-confold --with-new-pkgs upgrade$/));
 });
 
 test('apt only says with noop what it would do, also for security alone', () => {
@@ -86,7 +88,9 @@ test('apt only says with noop what it would do, also for security alone', () => 
   });
   const { said, asked } = patch({ PT__noop: 'true', PT_updates: 'security' });
   expect(said).toEqual({ _changed: true, _output: 'would update libssl3 3.0.14-1 -> 3.0.15-1\n' });
-  expect(asked.filter((line) => line.startsWith('apt-get') && !/simulate|update$/.test(line))).toEqual([]);
+  expect(
+    asked.filter((line) => line.startsWith('apt-get') && !/simulate|indextargets|update$/.test(line)),
+  ).toEqual([]);
 });
 
 test('a package that is not installed is not updated, and a source that can not be read is a failure', () => {
@@ -108,7 +112,7 @@ test('a package that apt keeps back is no change', () => {
   });
 });
 
-test('dnf gets the same parameters', () => {
+test('dnf gets --security after its command, as dnf 5 needs it, and its lists may have wrapped lines', () => {
   program(
     'rpm',
     'if [ "$4" != -a ]; then echo openssl; elif [ -e done ]; then echo "openssl 3.0.7-28.el9"; else echo "openssl 3.0.7-27.el9"; fi',
@@ -116,7 +120,11 @@ test('dnf gets the same parameters', () => {
   program(
     'dnf',
     `case "$*" in
-*check-update*) echo; echo 'openssl.x86_64  1:3.0.7-28.el9  baseos'; echo 'Obsoleting Packages'; echo 'new.noarch 2 baseos'; echo '    old.noarch 1 @baseos'; exit 100;;
+*updateinfo*) echo RHSA-1;;
+*check-update*) [ -e done ] && exit
+  printf '\\nopenssl.x86_64\\n     1:3.0.7-28.el9  baseos\\nObsoleting Packages\\nnew.noarch 2 baseos\\n    old.noarch 1 @baseos\\n'; exit 100;;
+*--assumeno*) printf 'Upgrading:\\n openssl x86_64\\nInstalling:\\n new noarch\\nOperation aborted.\\n'; exit 1;;
+*--downloadonly*) ;;
 *upgrade*) echo >done;;
 esac`,
   );
@@ -127,7 +135,8 @@ esac`,
   });
   const { said, asked } = patch(security);
   expect(said).toEqual({ _changed: true, _output: 'openssl 3.0.7-27.el9 -> 3.0.7-28.el9\n' });
-  expect(asked).toContain('dnf -y --security upgrade openssl');
+  expect(asked).toContain('dnf -y upgrade --security openssl');
+  expect(asked).toContain('dnf -q check-update --security openssl');
   program('dnf', 'echo "Error: Failed to download metadata" >&2; exit 1');
   expect(patch({})).toMatchObject({ status: 1, said: 'Error: Failed to download metadata' });
 });
