@@ -25,14 +25,45 @@ interface AddOptions extends ClientOptions {
   readonly replace?: true;
 }
 
+const zoneOf = async (
+  { variables }: CommandEnvironment,
+  given: string | undefined,
+  at: string | undefined,
+): Promise<string> => {
+  const { zoneProblem } = await import('../../orchestration/schedules/index.ts');
+  const { machineZone } = await import('./machine-zone.ts');
+  const zone = given ?? machineZone(variables['TZ']) ?? '';
+  const problem = zoneProblem(zone);
+  if (problem === undefined) return zone;
+  if (given !== undefined) throw badOption('--zone', given, problem);
+  // A time with an offset is the same in every zone.
+  if (at !== undefined && /(?:Z|[+-]\d\d:\d\d)$/.test(at)) return 'UTC';
+  const source = variables['TZ'] === undefined ? '/etc/localtime' : `TZ=${variables['TZ']}`;
+  throw new UsageError(
+    `the time zone of this machine (${source}) has no unambiguous name: give one, such as --zone Europe/Berlin`,
+  );
+};
+
+/** The answer of a command that changes a schedule: with --json, the schedule as `schedule list` prints it. */
+const writeStanding = async (
+  environment: CommandEnvironment,
+  client: VerbClient,
+  name: string,
+  times: { readonly nowMs: number; readonly timeoutMs: number },
+): Promise<void> => {
+  const { findSchedule, standingOf } = await import('./known-schedules.ts');
+  const known = await findSchedule(client, name, times.timeoutMs);
+  await writeJson(environment, asJson(await standingOf(client, known, times)));
+};
+
 const add = async (
   environment: CommandEnvironment,
   [name, text, words]: readonly [string, string, readonly string[]],
-  { at, every, zone = new Intl.DateTimeFormat().resolvedOptions().timeZone, noop, ...options }: AddOptions,
+  { at, every, zone: givenZone, noop, ...options }: AddOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const window = await optionalDuration('windowMs', '--window', options.window);
-  const { calendarProblem, isZone, nextTime, timeIn, timeText } =
+  const { calendarProblem, nextTime, timeIn, timeText } =
     await import('../../orchestration/schedules/index.ts');
   const { isSegment } = await import('../../protocol/scopes/index.ts');
   const { knownNodes } = await import('./known-nodes.ts');
@@ -44,7 +75,7 @@ const add = async (
     throw new UsageError(
       "say when: either --at '2026-12-24 03:00', or --every '0 3 * * sun' for each Sunday at 3:00",
     );
-  if (!isZone(zone)) throw badOption('--zone', zone, 'not a time zone, such as Europe/Berlin or UTC');
+  const zone = await zoneOf(environment, givenZone, at);
   await withVerbs(environment, options, async (client) => {
     const nowMs = await clusterTime(environment, client, timeoutMs);
     const problem = every === undefined ? undefined : calendarProblem(every, zone, nowMs);
@@ -66,6 +97,7 @@ const add = async (
       { known: await knownNodes(client, timeoutMs), timeoutMs },
     );
     await addSchedule(client, { name, schedule, replaces: options.replace === true }, { nowMs, timeoutMs });
+    if (options.json === true) return writeStanding(environment, client, name, { nowMs, timeoutMs });
     const nextMs = nextTime(schedule, nowMs) ?? nowMs;
     environment.stdout.write(
       `${visible(name)} begins ${visible(schedule.plan)} on ${timeText(nextMs, zone)}, in ${roughly(nextMs - nowMs)}\n`,
@@ -173,6 +205,7 @@ const pause = async (
     const nowMs = await clusterTime(environment, client, timeoutMs);
     const times = { nowMs, timeoutMs };
     await pauseSchedule(client, await findSchedule(client, name, timeoutMs), isPaused, times);
+    if (options.json === true) return writeStanding(environment, client, name, times);
     const standing = await standingOf(client, await findSchedule(client, name, timeoutMs), times);
     const plan = visible(standing.plan);
     const resumed =
@@ -229,6 +262,7 @@ const remove = async (
   const { removeSchedule } = await import('./known-schedules.ts');
   await withVerbs(environment, options, async (client) => {
     await removeSchedule(client, name, timeoutMs);
+    if (options.json === true) return writeJson(environment, { name, removed: true });
     environment.stdout.write(`${visible(name)} begins nothing any more. A run that has begun goes on.\n`);
   });
 };

@@ -25,12 +25,25 @@ export const lastTime = ({ begins, zone }: Times, untilMs: number): number | und
     ?.getTime();
 };
 
-export const isZone = (zone: string): boolean => {
+const isZone = (zone: string): boolean => {
   try {
     return new Intl.DateTimeFormat('en', { timeZone: zone }).format(0) !== '';
   } catch {
     return false;
   }
+};
+
+/** The abbreviations that Node.js understands as everybody means them, all year. */
+const unambiguous: ReadonlySet<string> = new Set(
+  'UTC UCT GMT CET EET MET WET HST JST PRC ROC ROK'.split(' '),
+);
+
+/** Why a new schedule can't have this zone. Node.js takes BST for Bangladesh, IST for India, and EST for Panama, which has no summer time. */
+export const zoneProblem = (zone: string): string | undefined => {
+  if (!isZone(zone)) return 'not a time zone, such as Europe/Berlin or UTC';
+  return /^[a-z]{3}$/i.test(zone) && !unambiguous.has(zone.toUpperCase())
+    ? 'an ambiguous abbreviation: name a place, such as Europe/London or America/New_York'
+    : undefined;
 };
 
 /** What is wrong with the calendar. `zone` must be right. */

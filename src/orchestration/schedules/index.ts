@@ -9,7 +9,7 @@
  *   the servers will do.
  * - A run is begun with the nodes that there are then, or it says why it can't.
  */
-export { calendarProblem, isZone, nextTime, timeIn, timeText } from './calendar.ts';
+export { calendarProblem, nextTime, timeIn, timeText, zoneProblem } from './calendar.ts';
 export { dueAt, type Due } from './due.ts';
 export { knownSchedule, readKnownSchedule, type KnownSchedule } from './known-schedule.ts';
 export { scheduledPlan, type ScheduledPlan } from './scheduled-plan.ts';

@@ -1,6 +1,7 @@
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { machineZone } from '../../../src/cli/plans/machine-zone.ts';
 import {
   readSchedule,
   scheduleKey,
@@ -250,5 +251,46 @@ describe('the other commands', () => {
     ]);
     expect(stdout).toContain('web: web2 changed');
     expect(cluster.matching('plans/release/runs/*')).toHaveLength(1);
+  });
+});
+
+describe('without --zone', () => {
+  const add = async (TZ: string, line = nightly): Promise<string | undefined> => {
+    const cluster = new FakeCluster(nodes);
+    const variables = { FUTURESTORE_PROFILE: join(directory.path, 'profile.yaml'), TZ };
+    const { stderr } = await schedule(cluster, line, { variables });
+    return stored(cluster)?.zone ?? stderr;
+  };
+
+  test.each([
+    ['Europe/London', 'Europe/London'],
+    [':posix/Europe/London', 'Europe/London'],
+    ['', 'UTC'],
+    ['UTC0', 'UTC'],
+  ])('TZ=%s is %s', async (variable, zone) => {
+    expect(await add(variable)).toBe(zone);
+  });
+
+  test.each(['BST', 'CET-1CEST,M3.5.0,M10.5.0/3', 'Europe/Berln', 'UTC+3', ':/none'])(
+    'TZ=%s asks for it, unless the time has an offset',
+    async (variable) => {
+      expect(await add(variable)).toContain(
+        `(TZ=${variable}) has no unambiguous name: give one, such as --zone`,
+      );
+      expect(await add(variable, [...nightly.slice(0, 4), '--at', '2099-01-01T03:00+01:00'])).toBe('UTC');
+    },
+  );
+
+  test.each([
+    ['Europe/Oslo', 'CET-1CEST,M3.5.0,M10.5.0/3', 'Europe/Oslo'],
+    ['Etc/UTC', 'UTC0', 'UTC'],
+    ['Etc/GMT-2', '<+02>-2', 'Etc/GMT-2'],
+    ['UTC', 'CET-1CEST,M3.5.0,M10.5.0/3', undefined],
+  ])('a link to the file %s with the rule %s is %s', (name, rule, zone) => {
+    const target = join(directory.path, 'zoneinfo', name);
+    mkdirSync(dirname(target), { recursive: true });
+    writeFileSync(target, `TZif2\n${rule}\n`);
+    symlinkSync(target, `${target}.link`);
+    expect([machineZone(undefined, `${target}.link`), machineZone(`:${target}.link`)]).toEqual([zone, zone]);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import {
   calendarProblem,
-  isZone,
+  zoneProblem,
   nextTime,
   timeIn,
   timeText,
@@ -93,5 +93,9 @@ test.each([
 });
 
 test('a time zone must be known', () => {
-  expect(['Europe/Berlin', 'UTC', 'Mars/Base'].map(isZone)).toEqual([true, true, false]);
+  for (const zone of ['Europe/Berlin', 'UTC', 'CET', 'Japan']) expect(zoneProblem(zone)).toBeUndefined();
+  for (const zone of ['Mars/Base', 'CEST', 'UTC+2', ''])
+    expect(zoneProblem(zone)).toMatch(/^not a time zone/);
+  for (const zone of ['BST', 'ist', 'CST', 'EST', 'AST'])
+    expect(zoneProblem(zone)).toMatch(/ambiguous|^not a/);
 });
