@@ -2,8 +2,10 @@
 import type { Command } from 'commander';
 import type { ClientOptions } from '../command-options.ts';
 import { clientCommand, collect, nodesHelp, timeoutOf, withVerbs } from '../command-options.ts';
+import { selectNodes } from '../../orchestration/plans/index.ts';
 import type { ProgramWork, Work } from '../../orchestration/plans/index.ts';
 import type { CommandEnvironment, VerbClient } from '../environment.ts';
+import { UsageError } from '../exit-codes.ts';
 import type { ShownOutput } from './follow-command.ts';
 import { limitsOf, runWork, signerOf, withNodeOptions } from './order-commands.ts';
 import type { Chosen, NodeOptions } from './order-commands.ts';
@@ -52,17 +54,46 @@ const runCommand = (
 ): Promise<void> =>
   runProgram(environment, options, { name: 'command', workFor: () => ({ kind: 'command', command }) });
 
+/** The arguments of the script that directly follow a value of --nodes. Commander doesn't say where an argument stood. */
+const argumentsBehindNodes = (command: Command): readonly string[] => {
+  const line = command.parent?.args ?? [];
+  const words = line.includes('--') ? line.slice(0, line.indexOf('--')) : line;
+  const given = new Set(command.args.slice(1));
+  return words.flatMap((word, index) => {
+    if (word !== '--nodes' && !word.startsWith('--nodes=')) return [];
+    const behind = words.slice(index + (word === '--nodes' ? 2 : 1));
+    const end = behind.findIndex((one) => !given.has(one));
+    return end < 0 ? behind : behind.slice(0, end);
+  });
+};
+
+/** `--nodes web1 web2` would run on web1 alone, with web2 as an argument. */
+const refuseNodesAsArguments = (words: readonly string[], { known }: Chosen): void => {
+  const stray = words.find((word) => {
+    const selected = selectNodes(word, known);
+    return selected.ok || selected.wanted.some(({ kind }) => kind !== 'file');
+  });
+  if (stray !== undefined)
+    throw new UsageError(
+      `${stray} behind --nodes would be an argument of the script: write --nodes A,B for several nodes, or put the arguments behind --`,
+    );
+};
+
 const runScript = async (
   environment: CommandEnvironment,
   file: string,
   given: readonly string[],
   options: ProgramOptions,
+  behindNodes: readonly string[],
 ): Promise<void> => {
   const { scriptWork, sendLuggage } = await import('./sent-work.ts');
   const { work, luggage } = await scriptWork(file, given, environment.workingDirectory);
   await runProgram(environment, options, {
     name: 'script',
-    workFor: (client, chosen) => sendLuggage(client, work, luggage, chosen),
+    workFor: (client, chosen) => {
+      refuseNodesAsArguments(behindNodes, chosen);
+      return sendLuggage(client, work, luggage, chosen);
+    },
   });
 };
 
@@ -150,8 +181,8 @@ export const addProgramCommands = (program: Command, environment: CommandEnviron
     .description('run a script of this machine on nodes, and print what it prints: exit codes as plan run')
     .argument('<file>', 'the script')
     .argument('[argument...]', 'for the script. Those that begin with a dash stand behind --')
-    .action((file: string, given: string[], options: ProgramOptions) =>
-      runScript(environment, file, given, options),
+    .action((file: string, given: string[], options: ProgramOptions, command: Command) =>
+      runScript(environment, file, given, options, argumentsBehindNodes(command)),
     );
   const task = program
     .command('task')

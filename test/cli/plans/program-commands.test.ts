@@ -241,3 +241,24 @@ test('a node that wants signatures is told to those who have given none', async 
   });
   expect([signed.code, signed.stderr]).toEqual([0, '']);
 });
+
+test.each([
+  ['script run s.sh --nodes web1 web2', 2],
+  ['script run s.sh --nodes=web1 fast web*', 2],
+  ['script run --nodes web1 s.sh web2', 0],
+  ['script run s.sh web2 --nodes web1', 0],
+  ['script run s.sh --nodes web1 fast', 0],
+  ['script run s.sh --nodes web1 -- web2', 0],
+  ['command run id --nodes web1 web2', 2],
+])('a second node behind --nodes is not dropped: %s', async (line, exit) => {
+  const directory = temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  writeFileSync(join(directory.path, 's.sh'), 'true');
+  const card = cardOf({ takes, knows: takes, catalogKey });
+  const cluster = new FakeCluster({ web1: card, web2: card });
+  const { code } = await runCommand(line.split(' '), {
+    client: cluster.client,
+    workingDirectory: directory.path,
+  });
+  expect([code, cluster.matching('nodes/*/orders/*/*').length]).toEqual([exit, exit === 0 ? 1 : 0]);
+});
