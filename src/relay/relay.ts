@@ -107,7 +107,10 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   await cache.load();
   const queue = new WriteQueue(state, clock, limits);
   await queue.load();
-  queue.onCommitted = (operation, result) => cache.written(operation, result);
+  queue.onCommitted = (operation, result) => {
+    cache.written(operation, result);
+    running.orders?.written(operation);
+  };
   const uplink = new Uplink({
     makeClient: options.makeClient,
     state,

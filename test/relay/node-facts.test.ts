@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { nodeCardKey, readNodeCard } from '../../src/orchestration/plans/index.ts';
 import type { NodeCard } from '../../src/orchestration/plans/index.ts';
 import { readFactNames } from '../../src/relay/index.ts';
@@ -67,6 +67,7 @@ describe.skipIf(!puppetVersion)('a relay', () => {
     mkdirSync(facter);
     writeFileSync(join(facter, 'site.rb'), "Facter.add(:datacenter) { setcode { 'north' } }\n");
     writeFileSync(join(facter, 'broken.rb'), "Facter.add(:broken) { setcode { raise 'no' } }\n");
+    writeFileSync(join(facter, 'large.rb'), "Facter.add(:large) { setcode { ['x'] * 2000 } }\n");
     process.env['FACTERLIB'] = facter;
     const names = ['os.family', 'os.name', 'os.release.major', 'datacenter'];
     const { stdout } = spawnSync('facter', ['--json', ...names], { encoding: 'utf8' });
@@ -82,14 +83,14 @@ describe.skipIf(!puppetVersion)('a relay', () => {
       }
     })().catch(() => undefined);
     const node = new Node(site);
-    // The first one also names what is no single value, what is not there, and what fails.
-    const first = await site.relay(node.with({ facts: [...names, 'os', 'nothing', 'broken'] }));
+    // The first one also names what is too large, what is not there, and what fails.
+    const first = await site.relay(node.with({ facts: [...names, 'large', 'nothing', 'broken'] }));
     await expect.poll(() => cards.at(-1)?.facts).toEqual(facts);
     // Facter does not say which fact has failed.
     expect(cards.at(-1)?.lacks).toBeUndefined();
     await first.close();
 
-    const working = node.with({ facts: [...names, 'os', 'nothing'] });
+    const working = node.with({ facts: [...names, 'large', 'nothing'] });
     const second = await site.relay(working);
     await expect.poll(() => cards.at(-1)?.lacks).toEqual(['nothing']);
     await second.close();
@@ -105,3 +106,37 @@ describe.skipIf(!puppetVersion)('a relay', () => {
     delete process.env['FACTERLIB'];
   });
 });
+
+test.each(['an ordinary Puppet run', 'an order'])(
+  'facts of any shape are read again after %s',
+  async (cause) => {
+    const file = join(directory, 'facts.json');
+    const setGroup = (group: string): void =>
+      writeFileSync(file, JSON.stringify({ groups: [group, 'all'], site: { rack: 4 } }));
+    writeFileSync(join(directory, 'facter'), `#!/bin/sh\ncat ${file}\n`, { mode: 0o755 });
+    vi.stubEnv('PATH', `${directory}:${process.env['PATH']}`);
+    const site = await Site.start();
+    onTestFinished(async () => {
+      vi.unstubAllEnvs();
+      await site.close();
+    });
+    setGroup('tonight');
+    const node = new Node(site);
+    const relay = await site.relay(
+      node.with({ facts: ['groups', 'site'], settings: { ...node.settings, take: ['command'] } }),
+    );
+    const client = site.connect();
+    const card = async (): Promise<NodeCard | false> => {
+      const read = readNodeCard((await client.await(nodeCardKey('web1'))).value ?? new Uint8Array());
+      return read.ok && read.value;
+    };
+    await expect.poll(card).toMatchObject({
+      facts: { 'groups.0': 'tonight', 'groups.1': 'all', 'site.rack': '4' },
+      structured: ['groups', 'site'],
+    });
+    setGroup('never');
+    if (cause === 'an order') await node.result(await node.give({ kind: 'command', command: 'true' }));
+    else await relay.post('/v1/resolve', { key: 'nodes/web1/run', json: { outcome: 'changed' } });
+    await expect.poll(card).toMatchObject({ facts: { 'groups.0': 'never' } });
+  },
+);

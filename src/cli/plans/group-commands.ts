@@ -5,10 +5,11 @@ import {
   groupKey,
   nearestName,
   recordContentType,
+  selectGroup,
   selectNodes,
   writeGroup,
 } from '../../orchestration/plans/index.ts';
-import type { FurtherFacts, KnownNode } from '../../orchestration/plans/index.ts';
+import type { FurtherFacts, KnownNode, SelectedNodes } from '../../orchestration/plans/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import type { ClientOptions } from '../command-options.ts';
 import { clientCommand, failure, nodesHelp, timeoutOf, withVerbs, writeJson } from '../command-options.ts';
@@ -19,11 +20,18 @@ import { readGroups, selectedNodes, withWanted } from './further-facts.ts';
 import { knownNodes, namesOf } from './known-nodes.ts';
 import { readNodeFile } from './node-files.ts';
 
+interface SetOptions extends ClientOptions {
+  readonly allowEmpty?: true;
+}
+
+/** Older versions can't read a group without selectors. */
+const noNodes = 'not *';
+
 const set = async (
   environment: CommandEnvironment,
   name: string,
   specs: readonly string[],
-  options: ClientOptions,
+  options: SetOptions,
 ): Promise<void> => {
   if (!isSegment(name))
     throw new UsageError('the name of a group has only letters, digits and . _ ~ @ : = -');
@@ -31,9 +39,13 @@ const set = async (
   const { workingDirectory } = environment;
   await withVerbs(environment, options, async (client) => {
     // The group has what the file says now.
-    const words = specs.flatMap((spec) =>
+    const given = specs.flatMap((spec) =>
       spec.startsWith('@') ? readNodeFile(spec.slice(1), workingDirectory) : [spec],
     );
+    const allowsEmpty = options.allowEmpty === true;
+    if (given.length === 0 && !allowsEmpty)
+      throw new UsageError('no nodes are named: name at least one, or empty the group with --allow-empty');
+    const words = given.length === 0 ? [noNodes] : given;
     const nodes = await knownNodes(client, timeoutMs);
     // With the new words, so that a circle is found.
     const groups = new Map(await readGroups(client, timeoutMs)).set(name, words);
@@ -42,41 +54,70 @@ const set = async (
       throw new UsageError(
         'a group has no files: give @FILE as a word of its own, and its lines become part of the group',
       );
-    const found = await selectedNodes(environment, client, words, {
-      nodes,
-      timeoutMs,
-      further: { groups },
-    });
+    const found = allowsEmpty
+      ? await nodesOfGroup({ client, timeoutMs, workingDirectory }, name, nodes, { groups })
+      : await selectedNodes(environment, client, words, { nodes, timeoutMs, further: { groups } });
     const value = writeGroup({ nodes: words });
     const written = resolveOperation(groupKey(name), value, {
       contentType: recordContentType,
       supersede: true,
     });
     await client.batch([written], { timeoutMs });
-    environment.stdout.write(`${visible(name)} has ${countOf(found)}: ${namesOf(new Set(found))}\n`);
+    const names = found.length === 0 ? '' : `: ${namesOf(new Set(found))}`;
+    if (options.json === true) await writeJson(environment, { group: name, words, nodes: found });
+    else environment.stdout.write(`${visible(name)} has ${countOf(found)}${names}\n`);
   });
 };
 
 const countOf = ({ length }: readonly string[]): string => `${length} ${length === 1 ? 'node' : 'nodes'}`;
 
-/** The nodes of a group now, for each of its words. A word without nodes has the reason. */
-const membersOf = async (
-  asking: Parameters<typeof withWanted>[0],
-  words: readonly string[],
+type Asking = Parameters<typeof withWanted>[0];
+
+/** Fetches what `select` needs, until it has an answer. */
+const answered = async (
+  asking: Asking,
+  known: FurtherFacts,
+  select: (further: FurtherFacts) => SelectedNodes,
+): Promise<{ readonly selected: SelectedNodes; readonly further: FurtherFacts }> => {
+  const selected = select(known);
+  return selected.ok || selected.wanted.length === 0
+    ? { selected, further: known }
+    : answered(asking, await withWanted(asking, known, selected.wanted), select);
+};
+
+/** There may be none. Throws a UsageError if the group can't be used. */
+const nodesOfGroup = async (
+  asking: Asking,
+  name: string,
   nodes: readonly KnownNode[],
   known: FurtherFacts,
-): Promise<readonly { readonly word: string; readonly nodes: readonly string[] | string }[]> => {
-  const members = [];
-  let further = known;
-  for (const word of words) {
-    let selected = selectNodes(word, nodes, further);
-    while (!selected.ok && selected.wanted.length > 0) {
-      further = await withWanted(asking, further, selected.wanted);
-      selected = selectNodes(word, nodes, further);
-    }
-    members.push({ word, nodes: selected.ok ? selected.nodes : selected.problems.join('; ') });
-  }
-  return members;
+): Promise<readonly string[]> => {
+  const { selected } = await answered(asking, known, (further) => selectGroup(name, nodes, further));
+  if (!selected.ok) throw new UsageError(selected.problems.join('; '));
+  return selected.nodes;
+};
+
+/** The nodes of a group now, and those that each of its words contributes. A word without nodes has the reason. */
+const membersOf = async (
+  asking: Asking,
+  name: string,
+  nodes: readonly KnownNode[],
+  known: FurtherFacts,
+): Promise<{
+  readonly all: readonly string[];
+  readonly members: readonly { readonly word: string; readonly nodes: readonly string[] | string }[];
+}> => {
+  const { selected: whole, further } = await answered(asking, known, (facts) =>
+    selectGroup(name, nodes, facts),
+  );
+  const all = new Set(whole.ok ? whole.nodes : []);
+  const members = (known.groups?.get(name) ?? []).map((word) => {
+    const selected = selectNodes(word, nodes, further);
+    if (!selected.ok) return { word, nodes: selected.problems.join('; ') };
+    const left = selected.nodes.filter((node) => !whole.ok || all.has(node));
+    return { word, nodes: left.length === 0 ? 'all are excluded' : left };
+  });
+  return { all: [...all], members };
 };
 
 const show = async (environment: CommandEnvironment, name: string, options: ClientOptions): Promise<void> => {
@@ -87,10 +128,11 @@ const show = async (environment: CommandEnvironment, name: string, options: Clie
     if (words === undefined) throw await unknown(name, groups);
     const { workingDirectory } = environment;
     const nodes = await knownNodes(client, timeoutMs);
-    const members = await membersOf({ client, timeoutMs, workingDirectory }, words, nodes, { groups });
+    const { all, members } = await membersOf({ client, timeoutMs, workingDirectory }, name, nodes, {
+      groups,
+    });
     if (options.json === true) {
-      const nodes = new Set(members.flatMap((one) => (typeof one.nodes === 'string' ? [] : one.nodes)));
-      await writeJson(environment, { group: name, words, nodes: [...nodes] });
+      await writeJson(environment, { group: name, words, nodes: all });
       return;
     }
     new Table(environment.stdout, ['WORDS', 'NODES']).write(
@@ -129,7 +171,8 @@ const remove = async (
     const groups = await readGroups(client, timeoutMs);
     if (!groups.has(name)) throw await unknown(name, groups);
     await client.batch([deleteOperation(groupKey(name))], { timeoutMs });
-    environment.stdout.write(`${visible(name)} is deleted\n`);
+    if (options.json === true) await writeJson(environment, { group: name, deleted: true });
+    else environment.stdout.write(`${visible(name)} is deleted\n`);
   });
 };
 
@@ -138,10 +181,9 @@ export const addGroupCommands = (program: Command, environment: CommandEnvironme
   clientCommand(group, 'set')
     .description('say which nodes a group has. They are chosen anew whenever somebody writes group=NAME')
     .argument('<name>')
-    .argument('<node...>', nodesHelp)
-    .action((name: string, specs: string[], options: ClientOptions) =>
-      set(environment, name, specs, options),
-    );
+    .argument('[node...]', nodesHelp)
+    .option('--allow-empty', 'accept selectors that match no node now, or none at all')
+    .action((name: string, specs: string[], options: SetOptions) => set(environment, name, specs, options));
   clientCommand(group, 'show')
     .description('print the words of a group, and the nodes that it has now')
     .argument('<name>')

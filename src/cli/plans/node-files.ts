@@ -15,7 +15,7 @@ const wordsIn = (text: string): readonly string[] =>
     .map((line) => line.replace(/^- +/, '').replace(/[\s;,]+$/, ''))
     .filter((line) => line !== '');
 
-/** The lines that name nodes. Throws a UsageError if there are none. */
+/** The lines that name nodes. Throws a UsageError if the file can't be read. */
 export const readNodeFile = (path: string, workingDirectory: string): readonly string[] => {
   let bytes: Uint8Array;
   try {
@@ -28,7 +28,5 @@ export const readNodeFile = (path: string, workingDirectory: string): readonly s
   }
   const text = decodeTextFile(bytes);
   if (text === undefined) throw new UsageError(`${path} ${encodingProblem(bytes)}`);
-  const words = wordsIn(text);
-  if (words.length === 0) throw new UsageError(`${path} names no nodes: write one on each line`);
-  return words;
+  return wordsIn(text);
 };

@@ -283,6 +283,8 @@ export interface NodeCard {
   readonly facts?: Readonly<Record<string, string>>;
   /** Facts that the profile names, and that the node is known not to have. */
   readonly lacks?: readonly string[];
+  /** Arrays and hashes whose leaves are all in `facts`. */
+  readonly structured?: readonly string[];
   /** Changes with each start of the relay. */
   readonly start: string;
   /** How long the servers keep the session of the relay without a connection. Absent: the relay is older. */
@@ -298,9 +300,6 @@ export interface NodeCard {
 
 /** Those on a card if nobody has chosen others. */
 export const usualFacts = ['os.family', 'os.name', 'os.release.major'] as const;
-
-/** A longer value of a fact is left off the card. */
-export const factLengthMax = 256;
 
 /** The first relays did not say it. */
 const firstKinds: readonly string[] = ['apply', 'agent', 'restart', 'update'];

@@ -6,9 +6,16 @@ import { execFile } from 'node:child_process';
 import type { ExecFileException } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import process from 'node:process';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { sectionOfProfile } from '../../client/index.ts';
-import { factLengthMax, usualFacts } from '../../orchestration/plans/index.ts';
+import {
+  factLengthMax,
+  isFactPublishable,
+  publishedFacts,
+  structuredFactLengthMax,
+  usualFacts,
+} from '../../orchestration/plans/index.ts';
 import type { NodeCard } from '../../orchestration/plans/index.ts';
 import { Bell } from '../bell.ts';
 import type { StateDirectory } from '../state-directory.ts';
@@ -16,8 +23,8 @@ import type { Timers } from '../timers.ts';
 import type { RelayLogger } from '../uplink.ts';
 import { puppetPath } from './puppet-settings.ts';
 
-/** An empty text: the node has no such fact. */
-type Facts = Readonly<Record<string, string>>;
+/** By name, as Facter prints them in JSON. Null or an empty string: the node has no such fact. */
+type Facts = Readonly<Record<string, unknown>>;
 
 /** All nodes' facts are read whenever somebody chooses nodes, so there must be few. */
 const factsMax = 32;
@@ -95,6 +102,8 @@ interface NodeFactsOptions {
 
 const recordName = 'facts';
 const facterTimeoutMs = 60_000;
+/** Many short orders in a row must not keep Facter running all the time. */
+const pauseMs = 5_000;
 const dayMs = 24 * 3600 * 1000;
 
 export class NodeFacts {
@@ -104,17 +113,18 @@ export class NodeFacts {
   readonly #others: readonly string[];
   #values: Facts = {};
   #isAsking = false;
+  /** Something may have changed the facts since Facter was last started. */
+  #isOutdated = false;
+  /** What the last warning named, so that each run of Puppet doesn't repeat it. */
+  #warnedOf = '';
 
   constructor(options: NodeFactsOptions) {
     this.#options = options;
     this.#others = options.facts.filter((name) => !usualFacts.some((usual) => usual === name));
   }
 
-  get onCard(): Pick<NodeCard, 'facts' | 'lacks'> {
-    const all = Object.entries(this.#values);
-    const lacks = all.filter(([, value]) => value === '').map(([name]) => name);
-    const facts = Object.fromEntries(all.filter(([, value]) => value !== ''));
-    return { facts, ...(lacks.length > 0 && { lacks }) };
+  get onCard(): Pick<NodeCard, 'facts' | 'lacks' | 'structured'> {
+    return publishedFacts(this.#values);
   }
 
   /**
@@ -124,34 +134,49 @@ export class NodeFacts {
   async load(signal: AbortSignal): Promise<void> {
     const before = this.#others.length === 0 ? undefined : await this.#options.state.read(recordName);
     this.#set({ ...factsIn(before), ...readSystemFacts() });
-    this.#refresh(signal);
+    this.refresh(signal);
     signal.addEventListener(
       'abort',
-      this.#options.host.every(dayMs, () => this.#refresh(signal)),
+      this.#options.host.every(dayMs, () => this.refresh(signal)),
     );
   }
 
-  #refresh(signal: AbortSignal): void {
-    if (this.#isAsking) return;
+  /** Reads the facts again. A call while Facter is running leads to one more run, since that one may have read the old values. */
+  refresh(signal: AbortSignal): void {
+    this.#isOutdated = true;
+    if (!this.#isAsking) void this.#askUntilCurrent(signal);
+  }
+
+  async #askUntilCurrent(signal: AbortSignal): Promise<void> {
     this.#isAsking = true;
-    this.#ask(signal)
-      .catch((error: unknown) => {
+    while (this.#isOutdated && !signal.aborted) {
+      this.#isOutdated = false;
+      await this.#ask(signal).catch((error: unknown) => {
         if (!signal.aborted)
-          this.#options.logger.warn(
+          this.#warn(
             { err: error, facts: this.#others },
             'Facter does not tell the facts that the profile names: is it installed?',
           );
-      })
-      .finally(() => (this.#isAsking = false));
+      });
+      if (this.#others.length > 0) await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
+    }
+    this.#isAsking = false;
+  }
+
+  #warn(fields: { readonly err?: unknown; readonly facts: readonly string[] }, message: string): void {
+    const subject = `${message} ${fields.facts.join()}`;
+    if (subject !== this.#warnedOf) this.#options.logger.warn(fields, message);
+    this.#warnedOf = subject;
   }
 
   async #ask(signal: AbortSignal): Promise<void> {
     const told = this.#others.length === 0 ? {} : await askFacter(this.#others, signal);
-    const missing = this.#others.filter((name) => (told[name] ?? '') === '');
-    if (missing.length > 0)
-      this.#options.logger.warn(
+    const missing = this.#others.filter((name) => isAbsent(told[name]));
+    if (missing.length === 0) this.#warnedOf = '';
+    else
+      this.#warn(
         { facts: missing },
-        `this node has no such facts, or they are no single values of at most ${factLengthMax} characters`,
+        `this node has no such facts, or they are too large: at most ${factLengthMax} characters in a value, and ${structuredFactLengthMax} in an array or a hash`,
       );
     if (this.#set({ ...told, ...readSystemFacts() }) && this.#others.length > 0)
       this.#options.state.put(recordName, told);
@@ -186,15 +211,14 @@ const askFacter = async (names: readonly string[], signal: AbortSignal): Promise
   // With --puppet, its warnings and errors come before the answer.
   const told = factsIn(JSON.parse(stdout.slice(Math.max(0, stdout.search(/^\{/m)))));
   // A fact that has failed looks like one that the node does not have.
-  return Object.fromEntries(Object.entries(told).filter(([, value]) => value !== '' || !hasFailed));
+  return Object.fromEntries(Object.entries(told).filter(([, value]) => !isAbsent(value) || !hasFailed));
 };
 
-/** Only single values: a person has to type them. */
+const isAbsent = (value: unknown): boolean => (value ?? '') === '';
+
 const factsIn = (json: unknown): Facts =>
   Object.fromEntries(
-    Object.entries(typeof json === 'object' && json !== null ? json : {}).flatMap(([name, value]) => {
-      if (typeof value === 'object' && value !== null) return [];
-      const text = String(value ?? '');
-      return text.length > factLengthMax ? [] : [[name, text]];
-    }),
+    Object.entries(typeof json === 'object' && json !== null ? json : {}).filter(([, value]) =>
+      isFactPublishable(value),
+    ),
   );

@@ -22,6 +22,7 @@ import { Results } from './results.ts';
 import { SeenOrders } from './seen-orders.ts';
 import { Updates } from './updates.ts';
 
+const outcomeKey = /^nodes\/[^/]+\/(?:run|orders\/.+\/result)$/;
 const retryMs = 5_000;
 const tidyUpMs = 3_600_000;
 
@@ -89,6 +90,11 @@ export class Orders {
       this.#again(() => intake.work()),
       this.#relay.strangers === undefined && this.#again(() => this.#tidyUp()),
     ]);
+  }
+
+  /** Called for each committed write of this relay. The outcome of a Puppet run or of an order means that facts may have changed. */
+  written({ kind, key }: Operation): void {
+    if (kind === 'resolve' && outcomeKey.test(key)) this.#facts.refresh(this.#stopping.signal);
   }
 
   /** Also a node that gets no more orders forgets what the last ones have printed. */

@@ -59,7 +59,23 @@ describe('a group', () => {
     });
   });
 
+  test('loses what it excludes, and excludes nobody when it is emptied', async () => {
+    const cluster = site();
+    expect((await asked(cluster, 'group', 'set', 'frozen', 'web*', 'not web2')).stdout).toBe(
+      'frozen has 1 node: web1\n',
+    );
+    const shown = await asked(cluster, 'group', 'show', 'frozen', '--json');
+    expect(JSON.parse(shown.stdout)).toMatchObject({ nodes: ['web1'] });
+    for (const words of [['role=held'], []])
+      expect((await asked(cluster, 'group', 'set', 'frozen', '--allow-empty', ...words)).stdout).toBe(
+        'frozen has 0 nodes\n',
+      );
+    expect(await ranOn(cluster, 'web*', 'not group=frozen')).toEqual(['web1', 'web2']);
+  });
+
   test.each([
+    ['no nodes', ['shop'], 'empty the group with --allow-empty'],
+    ['itself, also if it may be empty', ['shop', '--allow-empty', 'group=shop'], 'a part of itself'],
     ['a typing error', ['shop', 'role=wep'], 'no node has role=wep: did you mean web?'],
     ['itself', ['shop', 'group=shop'], "the group shop, which has shop: a group can't be a part of itself"],
     [

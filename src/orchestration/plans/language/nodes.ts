@@ -1,7 +1,8 @@
 /** Chooses nodes as people think of them: by name, by what is known of them, or by a name that was given to several. */
+import { factValues, isFactKnown } from '../facts.ts';
 import type { NodeCard } from '../order.ts';
 import { advice, knownNames, listed, shown } from './problems.ts';
-import { parseItems } from './selection.ts';
+import { isExclusion, parseItems } from './selection.ts';
 import type { Item, Selection } from './selection.ts';
 
 export interface KnownNode {
@@ -32,7 +33,7 @@ export type Wanted =
   | { readonly kind: 'file'; readonly path: string };
 
 export type SelectedNodes =
-  /** Each node once. There is at least one. The warning names nodes that may be missing. */
+  /** Each node once. The warning names nodes that may be missing. */
   | { readonly ok: true; readonly nodes: readonly string[]; readonly warning?: string }
   /** Each problem says what is wrong and what to do. If something is wanted, nothing is known yet. */
   | { readonly ok: false; readonly problems: readonly string[]; readonly wanted: readonly Wanted[] };
@@ -59,14 +60,22 @@ const matcher = (pattern: string): ((text: string) => boolean) => {
 const ownValue = (values: Readonly<Record<string, string>> | undefined, name: string): string | undefined =>
   values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
 
-/** A card has only a few of the node's facts. So the node may well have one that is not there. */
-const hasTold = ({ card }: KnownNode, fact: string): boolean =>
-  ownValue(card?.facts, fact) !== undefined || card?.lacks?.includes(fact) === true;
-
 const factPrefix = 'facts.';
 type Names = ReadonlySet<string>;
 const noNames: Names = new Set();
 const inBoth = (a: Names, b: Names): Names => new Set([...a].filter((name) => b.has(name)));
+
+/** The items of one list, however they were written: with commas, as several arguments, or as lines of a file. */
+interface List {
+  /** What each item that is no exclusion selects. */
+  readonly added: (readonly string[])[];
+  /** The nodes that all exclusions leave. Undefined: there is no exclusion. */
+  remaining?: Names;
+  /** An item such as `not web3 or web4`. Beside other items it reads as an exclusion, but it would add almost all nodes. */
+  ambiguous?: string;
+}
+
+const isBoolean = (text: string): boolean => text === 'true' || text === 'false';
 
 const fewNames = 5;
 /** More problems than this are only counted: a file can name thousands of nodes that are gone. */
@@ -74,7 +83,8 @@ const problemsMax = 10;
 
 /**
  * The nodes that are meant, in the order in which they are named. docs/choose-nodes.md describes the words. Each word must fit a node that is
- * known, so that a typing error is noticed. Only the words of a group may fit none: its nodes come and go.
+ * known, so that a typing error is noticed. The words of a group may fit none, because its nodes come and go, and so may an
+ * exclusion that is clearly no typing error.
  */
 export const selectNodes = (
   spec: string | readonly string[],
@@ -84,8 +94,20 @@ export const selectNodes = (
   const texts = (typeof spec === 'string' ? [spec] : spec).filter((text) => /[^\s,]/.test(text));
   if (texts.length === 0) return refused(['no nodes are named: name at least one, or * for all']);
   const selector = new Selector(nodes, further);
-  const found = new Set<string>();
-  for (const text of new Set(texts)) for (const name of selector.namedBy(text)) found.add(name);
+  return answerOf(selector, selector.namedBy([...new Set(texts)]));
+};
+
+/** The nodes that a group in `further` has now. Unlike other selections, it may be empty. */
+export const selectGroup = (
+  name: string,
+  nodes: readonly KnownNode[],
+  further: FurtherFacts,
+): SelectedNodes => {
+  const selector = new Selector(nodes, further);
+  return answerOf(selector, selector.membersOf(name));
+};
+
+const answerOf = (selector: Selector, found: Names): SelectedNodes => {
   const { problems, wanted } = selector;
   if (problems.length === 0 && wanted.size === 0) {
     const { warning } = selector;
@@ -114,6 +136,8 @@ class Selector {
   /** The groups whose members are being looked up, each one within the one before. */
   readonly #within: string[] = [];
   #isInFile = false;
+  /** How many `not` are around the word that is being looked up. */
+  #negations = 0;
   #asksForFacts = false;
   /** How often a group was looked up that somebody has set. */
   #groupsAsked = 0;
@@ -142,16 +166,72 @@ class Selector {
       : `"not" and "!=" choose no node that has not told its facts or classes: ${someOf([...this.#doubtful])}`;
   }
 
-  namedBy(text: string): readonly string[] {
-    if (this.#names.has(text.trim())) return [text.trim()];
-    const parsed = parseItems(text);
-    if (!parsed.ok) return this.#asOneValue(text) ?? this.#problem(parsed.problem);
-    if (this.#nodes === nodesAsNamed) return parsed.items.map((item) => item.text);
-    if (this.#nodes.length === 0)
-      return this.#problem(
+  /** All that the items select, in their order, without all that any item excludes. Exclusions alone start from all nodes. */
+  namedBy(items: readonly (string | Item)[]): Names {
+    const before = this.problems.length;
+    const list: List = { added: [] };
+    for (const item of items)
+      if (typeof item === 'string') this.#addText(list, item);
+      else this.#addItem(list, item);
+    const { added, remaining, ambiguous } = list;
+    if (ambiguous !== undefined && (added.length > 1 || remaining !== undefined))
+      this.#problem(
+        `${shown(ambiguous)} would add nodes to the list instead of excluding them: write not (A or B) to exclude several`,
+      );
+    if (remaining === undefined) return new Set(added.flat());
+    const found = added.length === 0 ? sorted(remaining) : added.flat().filter((name) => remaining.has(name));
+    if (found.length === 0 && this.problems.length === before && this.wanted.size === 0)
+      return this.#empty(() => {
+        const texts = items.map((item) => (typeof item === 'string' ? item : item.text));
+        return `no node is ${shown(texts.join(', '))}: ${this.#doubt ?? 'all nodes are excluded'}`;
+      });
+    return new Set(found);
+  }
+
+  membersOf(group: string): Names {
+    this.#within.push(group);
+    const found = this.namedBy(this.#further.groups?.get(group) ?? []);
+    this.#within.pop();
+    return found;
+  }
+
+  #addText(list: List, text: string): void {
+    const parsed = this.#names.has(text.trim()) ? undefined : parseItems(text);
+    if (parsed === undefined) list.added.push([text.trim()]);
+    else if (!parsed.ok) list.added.push(this.#asOneValue(text) ?? this.#problem(parsed.problem));
+    else if (this.#nodes === nodesAsNamed) list.added.push(parsed.items.map((item) => item.text));
+    else if (this.#nodes.length === 0)
+      this.#problem(
         `you can see no node, so there is no ${shown(text)}: start a relay on each node, and use a profile that may see them, as the administrator's may`,
       );
-    return parsed.items.flatMap((item) => this.#chosenBy(item));
+    else for (const item of parsed.items) this.#addItem(list, item);
+  }
+
+  #addItem(list: List, item: Item): void {
+    const { selection } = item;
+    if (selection.kind === 'file') this.#addFile(list, selection.path);
+    else if (isExclusion(selection))
+      list.remaining = inBoth(list.remaining ?? this.#names, this.#of(selection));
+    else {
+      if (selection.kind === 'or' && selection.of.some(isExclusion)) list.ambiguous = item.text;
+      list.added.push(this.#chosenBy(item));
+    }
+  }
+
+  /** Groups come from the store, and must not tell this machine which files to read. */
+  #addFile(list: List, path: string): void {
+    const lines = this.#further.files?.get(path);
+    if (this.#within.length > 0 || this.#isInFile)
+      this.#problem(`${shown(`@${path}`)} can't be a part of a group or of another file`);
+    else if (lines === undefined) this.#want({ kind: 'file', path });
+    else if (lines.length === 0) {
+      this.#empty(() => `${shown(path)} names no nodes: write one on each line`);
+      list.added.push([]);
+    } else {
+      this.#isInFile = true;
+      for (const line of lines) this.#addText(list, line);
+      this.#isInFile = false;
+    }
   }
 
   #chosenBy({ text, selection }: Item): readonly string[] {
@@ -159,17 +239,17 @@ class Selector {
     const groupsAsked = this.#groupsAsked;
     const found = this.#of(selection);
     if (this.wanted.size > 0) return [];
-    if (found.size > 0 && this.problems.length === before)
-      return selection.kind === 'file' ? [...found] : sorted(found);
+    if (found.size > 0 && this.problems.length === before) return sorted(found);
     // Otherwise a node could join a group by a variable on its card.
     const asOneValue = this.#groupsAsked === groupsAsked ? this.#asOneValue(text) : undefined;
     if (asOneValue !== undefined) {
       this.problems.length = before;
       return asOneValue;
     }
-    if (this.problems.length === before && this.#within.length === 0)
-      this.#problem(
-        `no node is ${shown(text)}: ${this.#doubt ?? 'each part of it fits some node, but no node fits as a whole'}`,
+    if (this.problems.length === before)
+      this.#empty(
+        () =>
+          `no node is ${shown(text)}: ${this.#doubt ?? 'each part of it fits some node, but no node fits as a whole'}`,
       );
     return [];
   }
@@ -191,11 +271,13 @@ class Selector {
       case 'query':
         return this.#answered(selection.query);
       case 'file':
-        return this.#inFile(selection.path);
+        return this.namedBy([{ text: `@${selection.path}`, selection }]);
+      case 'list':
+        return this.namedBy(selection.items);
       case 'not':
         return this.#not(selection.of);
       case 'or':
-        return new Set(selection.of.flatMap((one) => [...this.#of(one)]));
+        return this.#either(selection.of);
       case 'and':
         // All of them are looked at, because each one can have a mistake.
         return selection.of.map((one) => this.#of(one)).reduce(inBoth);
@@ -204,11 +286,29 @@ class Selector {
     }
   }
 
+  /** `web* or not web3` is valid logic, but nobody names a node in order to select all nodes. */
+  #either(alternatives: readonly Selection[]): Names {
+    const before = this.problems.length;
+    const found = new Set(alternatives.flatMap((one) => [...this.#of(one)]));
+    const [excluded] = alternatives.flatMap((one) =>
+      one.kind === 'not' && one.of.kind === 'name' ? [one.of.name] : [],
+    );
+    if (excluded === undefined || found.size < this.#names.size || this.problems.length > before)
+      return found;
+    if (this.#within.length === 0)
+      this.#problem(
+        `"or" with "not" selects all nodes, ${shown(excluded)} too: write "and not" to exclude it`,
+      );
+    return found;
+  }
+
   /** A node that has not told its classes could be the very database that is to be spared. */
   #not(selection: Selection): Names {
     const outer = this.#untold;
     this.#untold = new Set();
+    this.#negations += 1;
     const others = this.#of(selection);
+    this.#negations -= 1;
     const untold = this.#untold;
     this.#untold = new Set([...outer, ...untold]);
     const rest = [...this.#names].filter((name) => !others.has(name));
@@ -256,16 +356,27 @@ class Selector {
 
   #withFact(name: string, value: string): Names {
     this.#asksForFacts = true;
-    for (const node of this.#nodes) if (!hasTold(node, name)) this.#untold.add(node.name);
-    const found = this.#having((card) => ownValue(card.facts, name), value);
+    for (const { name: node, card } of this.#nodes)
+      if (card === undefined || !isFactKnown(card, name)) this.#untold.add(node);
+    const found = this.#having((card) => factValues(card, name), value);
     if (found.size > 0) return found;
-    return this.#nobody(() => {
-      const known = this.#values((card) => Object.keys(card.facts ?? {}));
-      if (!known.includes(name))
-        return `no relay tells the fact ${shown(name)}: ${advice(name, known)}. The setting "facts" in the profile of a relay says which ones it tells`;
-      const values = this.#values((card) => ownValue(card.facts, name) ?? []);
-      return `no node has ${shown(`${factPrefix}${name}=${value}`)}: ${advice(value, values)}`;
-    });
+    const values = this.#values((card) => factValues(card, name));
+    const known = this.#values((card) => Object.keys(card.facts ?? {}));
+    const part = values.length === 0 ? known.find((leaf) => leaf.startsWith(`${name}.`)) : undefined;
+    if (part !== undefined)
+      return this.#nobody(
+        () => `the fact ${shown(name)} is a hash: name one of its keys, such as ${shown(factPrefix + part)}`,
+      );
+    if (values.length === 0 && !this.#nodes.some(({ card }) => card?.lacks?.includes(name)))
+      return this.#nobody(
+        () =>
+          `no relay tells the fact ${shown(name)}: ${advice(name, known)}. The setting "facts" in the profile of a relay says which ones it tells`,
+      );
+    const problem = (): string =>
+      `no node has ${shown(`${factPrefix}${name}=${value}`)}: ${values.length === 0 ? 'no node has this fact now' : advice(value, values)}`;
+    // A flag that is false or absent everywhere is no typing error. Any other value could be one.
+    const isFlag = values.length === 0 || [value, ...values].every(isBoolean);
+    return isFlag ? this.#empty(problem) : this.#nobody(problem);
   }
 
   #withClass(written: string, withVariable: Names): Names {
@@ -290,8 +401,7 @@ class Selector {
   #inGroup(name: string, withVariable: Names): Names {
     const { groups } = this.#further;
     if (groups === undefined) return this.#want({ kind: 'groups' });
-    const members = groups.get(name);
-    if (members === undefined) {
+    if (!groups.has(name)) {
       // Also within a group, since somebody has deleted what it relies on.
       if (withVariable.size === 0)
         this.#problem(`there is no group ${shown(name)}: ${advice(name, [...groups.keys()])}`);
@@ -306,11 +416,9 @@ class Selector {
       return noNames;
     }
     const before = this.problems.length;
-    this.#within.push(name);
-    const found = new Set(members.flatMap((text) => this.namedBy(text)));
-    this.#within.pop();
+    const found = this.membersOf(name);
     if (found.size > 0 || this.problems.length > before) return found;
-    return this.#nobody(
+    return this.#empty(
       () => `the group ${shown(name)} has no nodes now: futurestore group show ${shown(name)} says why`,
     );
   }
@@ -324,24 +432,9 @@ class Selector {
     return noNames;
   }
 
-  /** Groups come from the store, and must not tell this machine which files to read. */
-  #inFile(path: string): Names {
-    const lines = this.#further.files?.get(path);
-    if (this.#within.length > 0 || this.#isInFile)
-      return new Set(this.#problem(`${shown(`@${path}`)} can't be a part of a group or of another file`));
-    if (lines === undefined) return this.#want({ kind: 'file', path });
-    this.#isInFile = true;
-    const found = new Set(lines.flatMap((line) => this.namedBy(line)));
-    this.#isInFile = false;
-    return found;
-  }
-
-  #having(valueOf: (card: NodeCard) => string | undefined, wanted: string): Names {
+  #having(valuesOf: (card: NodeCard) => string | readonly string[] | undefined, wanted: string): Names {
     const isWanted = matcher(wanted);
-    const found = this.#nodes.filter(({ card }) => {
-      const value = card && valueOf(card);
-      return value !== undefined && isWanted(value);
-    });
+    const found = this.#nodes.filter(({ card }) => [(card && valuesOf(card)) ?? []].flat().some(isWanted));
     return new Set(found.map(({ name }) => name));
   }
 
@@ -359,6 +452,11 @@ class Selector {
   #nobody(problem: () => string): Names {
     if (this.#within.length === 0) this.#problem(this.problems.length < problemsMax ? problem() : '');
     return noNames;
+  }
+
+  /** The word is spelled right, and fits no node now. As an exclusion it excludes nobody. */
+  #empty(problem: () => string): Names {
+    return this.#negations > 0 ? noNames : this.#nobody(problem);
   }
 
   #problem(problem: string): readonly string[] {

@@ -11,7 +11,15 @@ export type Selection =
   /** A question to PuppetDB, in its own language: `inventory[certname] { … }`. */
   | { readonly kind: 'query'; readonly query: string }
   | { readonly kind: 'not'; readonly of: Selection }
-  | { readonly kind: 'and' | 'or'; readonly of: readonly Selection[] };
+  | { readonly kind: 'and' | 'or'; readonly of: readonly Selection[] }
+  /** `(web*, not web3)` */
+  | { readonly kind: 'list'; readonly items: readonly Item[] };
+
+/** It only says which nodes are not meant. In a list, it removes nodes instead of adding all others. */
+export const isExclusion = (selection: Selection): boolean =>
+  selection.kind === 'not' ||
+  (selection.kind === 'and' && selection.of.every(isExclusion)) ||
+  (selection.kind === 'list' && selection.items.every((item) => isExclusion(item.selection)));
 
 /** One of several with commas between them. */
 export interface Item {
@@ -65,9 +73,7 @@ class SelectionReader {
     do {
       this.#take(spaces);
       if (this.#at === this.#text.length || this.#text[this.#at] === ',') continue;
-      const start = this.#at;
-      const selection = this.#either();
-      items.push({ text: this.#text.slice(start, this.#at).trim(), selection });
+      items.push(this.#item());
     } while (this.#takeMark(','));
     const rest = this.#text.slice(this.#at);
     if (rest.startsWith(')')) throw this.#wrong('there is a ) without a ( before it');
@@ -75,10 +81,15 @@ class SelectionReader {
     return items;
   }
 
-  /** In parentheses, a comma is an `or`. */
+  #item(): Item {
+    const start = this.#at;
+    const selection = this.#either();
+    return { text: this.#text.slice(start, this.#at).trim(), selection };
+  }
+
   #either(): Selection {
     const of = [this.#all()];
-    while (this.#take(or) !== undefined || (this.#depth > 0 && this.#takeMark(','))) of.push(this.#all());
+    while (this.#take(or) !== undefined) of.push(this.#all());
     return of.length === 1 && of[0] !== undefined ? of[0] : { kind: 'or', of };
   }
 
@@ -101,9 +112,11 @@ class SelectionReader {
     this.#take(spaces);
     if (this.#take(not) !== undefined) return { kind: 'not', of: this.#one() };
     if (this.#takeMark('(')) {
-      const found = this.#either();
+      const first = this.#item();
+      const items = [first];
+      while (this.#takeMark(',')) items.push(this.#item());
       if (!this.#takeMark(')')) throw this.#wrong('a ) is missing');
-      return found;
+      return items.length === 1 ? first.selection : { kind: 'list', items };
     }
     if (this.#take(file) !== undefined) return { kind: 'file', path: this.#value('the path of a file') };
     const query = this.#query();

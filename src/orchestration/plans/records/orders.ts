@@ -328,6 +328,7 @@ function cardOf(place: string, json: Json): NodeCard {
     variables: fields.get('variables', recordOf(textOf)),
     ...fields.given('facts', recordOf(textOf)),
     ...fields.given('lacks', listOf(textOf)),
+    ...fields.given('structured', listOf(textOf)),
     start: fields.get('start', textOf),
     ...fields.given('sessionGraceMs', integerFrom(0)),
     ...fields.given('catalogKey', recordOf(textOf)),

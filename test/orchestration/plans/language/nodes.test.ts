@@ -1,5 +1,6 @@
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { nodesAsNamed, selectNodes } from '../../../../src/orchestration/plans/index.ts';
+import { nodesAsNamed, publishedFacts, selectNodes } from '../../../../src/orchestration/plans/index.ts';
 import type { FurtherFacts, KnownNode } from '../../../../src/orchestration/plans/index.ts';
 
 const node = (
@@ -28,6 +29,7 @@ const further: FurtherFacts = {
     ['old', ['web1', 'gone1', 'role=gone']],
     ['webs', ['web*', 'group=canary and not role=db']],
     ['empty', ['gone1']],
+    ['spared', ['web*', 'not web2']],
     ['round', ['db1', 'group=trip']],
     ['trip', ['group=round']],
     ['broken', ['group=deleted']],
@@ -45,6 +47,9 @@ const further: FurtherFacts = {
   files: new Map([
     ['nodes.txt', ['web2', 'role=db']],
     ['itself', ['@itself']],
+    ['repair.txt', ['not web2']],
+    ['webs.txt', ['web*', 'not web2']],
+    ['empty.txt', []],
   ]),
 };
 
@@ -112,7 +117,10 @@ describe('says what is wrong with', () => {
     ['class=profile::wep', 'no node has the class profile::wep: did you mean profile::web?'],
     ['group=canray', 'there is no group canray: did you mean canary?'],
     ['group=empty', 'the group empty has no nodes now: futurestore group show empty says why'],
-    ['group=broken', 'there is no group deleted: known are canary, old, webs, empty, round, trip, broken'],
+    [
+      'group=broken',
+      'there is no group deleted: known are canary, old, webs, empty, spared, round, trip, broken',
+    ],
     ['group=round', "the group round, which has trip, which has round: a group can't be a part of itself"],
     // A mistake behind "not" would choose everything.
     ['web* and not role=wep', 'no node has role=wep: did you mean web?'],
@@ -230,4 +238,117 @@ test('where nobody knows the nodes, each word stands for itself, and must be rea
     nodes: ['web*', 'group=a and (b, c)'],
   });
   expect(selectNodes('web* and (', nodesAsNamed)).toMatchObject({ ok: false });
+});
+
+describe('an exclusion', () => {
+  test.each([
+    [['web*, not web2']],
+    [['web*', 'not web2']],
+    [['not web2', 'web*']],
+    [['(web*, not web2)']],
+    [['* and (web*, not web2)']],
+    [['web*, (not web2, not db1)']],
+    [['web*, not web2 and not db1']],
+    [['web*, db1, not (web2, db1)']],
+    [['not web2, not db*, not mon1']],
+    [['web*, facts.os.family!=Debian']],
+    [['@webs.txt']],
+    [['@webs.txt and *']],
+    [['web*, @repair.txt']],
+    [['group=spared']],
+  ])('removes nodes from a list, and adds none: %j', (specs) => {
+    expect(selected(...specs)).toEqual(['web1', 'web10']);
+  });
+
+  test('never widens a list, wherever it is added', () => {
+    const word = fc.constantFrom<string>(
+      'web1',
+      'db*',
+      'role=web',
+      'group=canary',
+      '@nodes.txt',
+      'web* and not web1',
+    );
+    fc.assert(
+      fc.property(fc.array(word, { minLength: 1 }), word, fc.nat(), (list, excluded, at) => {
+        const found = selectNodes(
+          list.toSpliced(at % (list.length + 1), 0, `not (${excluded})`),
+          nodes,
+          further,
+        );
+        const wanted = selected(...list).filter((name) => !selected(excluded).includes(name));
+        expect(found.ok ? found.nodes : []).toEqual(wanted);
+      }),
+    );
+  });
+
+  test.each([
+    ['web* or not web2', /"or" with "not" selects all nodes, web2 too/],
+    ['not web2 or not db1', /"or" with "not" selects all nodes/],
+    ['web*, not web2 or web10', /would add nodes to the list instead of excluding them/],
+    ['web2, not web*', /all nodes are excluded/],
+    ['web*, not wbe2', /there is no node wbe2/],
+    ['web*, not group=emtpy', /there is no group emtpy/],
+    ['web*, not facts.os.family=true', /no node has facts.os.family=true/],
+    ['web*, not nodes { certname = "x" }', /PuppetDB knows no node/],
+    ['web*, @empty.txt', /empty.txt names no nodes/],
+  ])('is refused in %s', (text, problem) => {
+    expect(selected(text)).toEqual([expect.stringMatching(problem)]);
+  });
+
+  test.each([
+    'web* and not group=empty',
+    'web*, group!=empty',
+    'web*, not (group=empty, @empty.txt)',
+    'web*, not @empty.txt',
+  ])('that fits no node excludes none: %s', (text) => {
+    expect(selected(text)).toEqual(['web1', 'web2', 'web10']);
+  });
+});
+
+describe('facts of every shape', () => {
+  const withFacts = (name: string, values: Readonly<Record<string, unknown>>): KnownNode => ({
+    name,
+    card: { version: '1', takes: [], variables: {}, start: 's', ...publishedFacts(values) },
+  });
+  const all = [
+    withFacts('a', {
+      roles: ['web', 'db'],
+      site: { rack: 4 },
+      users: [{ name: 'ann' }],
+      held: false,
+      hold: null,
+    }),
+    withFacts('b', { roles: ['web'], site: { city: 'Tromsø' }, users: [], held: false, hold: '' }),
+    withFacts('c', {
+      roles: [],
+      site: null,
+      users: [{ name: 'bo' }, { name: 'ann' }],
+      held: false,
+      hold: {},
+    }),
+  ];
+
+  test.each([
+    ['facts.roles=web', ['a', 'b']],
+    ['facts.roles.1=db', ['a']],
+    ['facts.roles!=db', ['b', 'c']],
+    ['facts.site.rack=4', ['a']],
+    ['facts.site.city!=Tromsø', ['a', 'c']],
+    ['facts.users.name=ann', ['a', 'c']],
+    ['facts.held=false', ['a', 'b', 'c']],
+    ['not facts.held=true', ['a', 'b', 'c']],
+    ['not facts.hold=*', ['a', 'b', 'c']],
+  ])('select nodes: %s', (text, chosen) => {
+    expect(selectNodes(text, all)).toEqual({ ok: true, nodes: chosen });
+  });
+
+  test.each([
+    ['not facts.site=4', 'the fact site is a hash: name one of its keys, such as facts.site.rack'],
+    ['facts.held=true', 'no node has facts.held=true'],
+    ['not facts.held=ture', 'no node has facts.held=ture'],
+    ['not facts.site.rakc=4', 'no relay tells the fact site.rakc: did you mean site.rack?'],
+  ])('do not hide a mistake: %s', (text, problem) => {
+    expect(selectNodes(text, all)).toMatchObject({ problems: [expect.stringContaining(problem)] });
+  });
 });

@@ -1,0 +1,55 @@
+/**
+ * Facts in a node record. The record holds only strings, so an array or a hash is stored as its leaves, under the dotted names that Facter
+ * uses for them: `roles.0`, `os.release.major`.
+ */
+import type { NodeCard } from './order.ts';
+
+/** The records of all nodes are read for each selection. A fact with a longer string, or with more JSON in all, is not published. */
+export const factLengthMax = 256;
+export const structuredFactLengthMax = 4096;
+
+type Leaf = readonly [name: string, value: string];
+
+const leavesOf = (name: string, value: unknown): readonly Leaf[] => {
+  if (typeof value === 'object' && value !== null)
+    return Object.entries(value).flatMap(([part, inner]) => leavesOf(`${name}.${part}`, inner));
+  const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
+  return isScalar && value !== '' ? [[name, String(value)]] : [];
+};
+
+/** A fact is published whole or not at all: with half of an array, `!=` would select the wrong nodes. */
+export const isFactPublishable = (value: unknown): boolean =>
+  JSON.stringify(value ?? null).length <= structuredFactLengthMax &&
+  leavesOf('', value).every(([, text]) => text.length <= factLengthMax);
+
+/** `values`: by name, as Facter prints them in JSON. */
+export const publishedFacts = (
+  values: Readonly<Record<string, unknown>>,
+): Pick<NodeCard, 'facts' | 'lacks' | 'structured'> => {
+  const facts = Object.entries(values).map(([name, value]) => ({
+    name,
+    value,
+    leaves: leavesOf(name, value),
+  }));
+  const lacks = facts.filter(({ leaves }) => leaves.length === 0).map(({ name }) => name);
+  const structured = facts
+    .filter(({ value, leaves }) => leaves.length > 0 && typeof value === 'object')
+    .map(({ name }) => name);
+  return {
+    facts: Object.fromEntries(facts.flatMap(({ leaves }) => leaves)),
+    ...(lacks.length > 0 && { lacks }),
+    ...(structured.length > 0 && { structured }),
+  };
+};
+
+const indexes = /\.\d+(?=\.|$)/g;
+
+/** The value of a fact, or all elements if it is an array. `users.name` also finds `users.0.name`. */
+export const factValues = ({ facts = {} }: NodeCard, name: string): readonly string[] =>
+  Object.entries(facts)
+    .filter(([leaf]) => leaf === name || leaf.replaceAll(indexes, '') === name)
+    .map(([, value]) => value);
+
+/** Whether the record has the whole fact, or says that the node has none. Otherwise the node may have any value. */
+export const isFactKnown = ({ facts = {}, lacks = [], structured = [] }: NodeCard, name: string): boolean =>
+  Object.hasOwn(facts, name) || [...lacks, ...structured].some((whole) => `${name}.`.startsWith(`${whole}.`));
