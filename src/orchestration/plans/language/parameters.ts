@@ -1,12 +1,13 @@
 /** The parameters of a plan: what it declares, what it is given, and where it uses them. */
 import { WholeFloat } from '../parameter-values.ts';
 import type { ParameterValue } from '../parameter-values.ts';
-import { isList, isMap, missing, Part, SaidValue } from './parts.ts';
+import { Interpolated, isList, isMap, missing, Part, SaidValue } from './parts.ts';
 import { advice, knownNames, shown } from './problems.ts';
 import { anything, parseType } from './types.ts';
 import type { ParameterType } from './types.ts';
 
-export type Values = ReadonlyMap<string, ParameterValue>;
+/** Each is a `ParameterValue`. A string that an outer plan has put together is still `Interpolated`. */
+export type Values = ReadonlyMap<string, unknown>;
 
 interface Declared {
   readonly part: Part;
@@ -92,11 +93,20 @@ const valueOfCommand = (
   return value === undefined ? told.problem(`must be ${type.what}`) : value;
 };
 
+/** `check: curl $url` can become the whole command of a sub-plan, where the URL must still be data. */
+const withOrigins = (value: unknown, given: Part | undefined): unknown => {
+  if (given?.raw instanceof Interpolated) return given.value === value ? given.raw : value;
+  if (!isMap(value) || !isMap(given?.value)) return value;
+  return Object.fromEntries(
+    Object.entries(value).map(([name, one]) => [name, withOrigins(one, given.field(name))]),
+  );
+};
+
 /** The values of all parameters. What is missing or wrong is reported, and has no value. */
 export const valuesOf = (plan: Part, given: Given): Values => {
   const part = plan.field('parameters');
   const declared = part === undefined ? new Map<string, Declared>() : declaredBy(part);
-  const values = new Map<string, ParameterValue>();
+  const values = new Map<string, unknown>();
   for (const name of given.values.keys())
     if (!declared.has(name))
       (given.part ?? plan).problem(
@@ -110,9 +120,9 @@ export const valuesOf = (plan: Part, given: Given): Values => {
     if (one instanceof Part) value = valueFor(type, one);
     else if (one !== undefined) value = valueOfCommand(type, one, told);
     else if (byDefault !== undefined) ({ value } = byDefault);
-    else if (type.isOptional === true) value = null;
+    else if (type.isOptional) value = null;
     else told.problem(`${about}needs a value: ${type.what}`);
-    if (value !== undefined) values.set(name, value);
+    if (value !== undefined) values.set(name, one instanceof Part ? withOrigins(value, one) : value);
   }
   return values;
 };
@@ -154,7 +164,7 @@ export const filled = (
   const [, step = '', path = ''] = /^\$([a-z0-9][\w-]*)((?:\.[\w-]+)+)$/i.exec(value) ?? [];
   if (steps.has(step) && !declared.includes(step)) return new SaidValue(step, saidPath(path.slice(1)));
   if (value.includes('$$')) part.warning('$$ is one dollar sign: write ${$}, which nobody can take for two');
-  const valueOf = (name: string): ParameterValue | undefined => {
+  const valueOf = (name: string): unknown => {
     if (name === '$') return '$';
     const found = values.get(name);
     // A declared parameter without a value has been reported already.
@@ -171,19 +181,34 @@ export const filled = (
   }
   let isWhole = true;
   let areNumbers = true;
-  const text = value.replaceAll(reference, (all, bare?: string, braced?: string) => {
+  const first = { after: '' };
+  const inserted: { readonly name: string; readonly value: string; after: string }[] = [];
+  let at = 0;
+  const addText = (text: string): void => void ((inserted.at(-1) ?? first).after += text);
+  for (const { 0: all, 1: bare, 2: braced, index } of value.matchAll(reference)) {
+    addText(value.slice(at, index));
+    at = index + all.length;
     const name = bare ?? braced ?? '';
-    const one = valueOf(name);
+    const found = valueOf(name);
+    const one = found instanceof Interpolated ? found.text : found;
     const isNumber = typeof one === 'number' || one instanceof WholeFloat;
     areNumbers &&= isNumber;
-    if (isNumber || typeof one === 'string' || typeof one === 'boolean') return String(one);
-    if (one !== undefined) part.problem(`$${name} is no text or number, so it must stand alone`);
-    isWhole = false;
-    return all;
-  });
+    if (name === '$') addText('$');
+    else if (isNumber || typeof one === 'string' || typeof one === 'boolean')
+      inserted.push({ name, value: String(one), after: '' });
+    else {
+      if (one !== undefined) part.problem(`$${name} is no text or number, so it must stand alone`);
+      isWhole = false;
+    }
+    // A block scalar ends with a line break, and is still only this parameter.
+    if (found instanceof Interpolated && value.trim() === all)
+      return found.between(value.slice(0, index), value.slice(at));
+  }
+  addText(value.slice(at));
+  const result = new Interpolated(first.after, inserted);
   if (isWhole && (comparison.test(value) || (areNumbers && calculation.test(value))))
     part.problem(
-      `nothing is computed here, so this would be the text ${shown(text)}: compute it in the class, or write ${shown(value.replaceAll(/\$(\w+)/g, '${$1}'))} if you mean the text`,
+      `nothing is computed here, so this would be the text ${shown(result.text)}: compute it in the class, or write ${shown(value.replaceAll(/\$(\w+)/g, '${$1}'))} if you mean the text`,
     );
-  return isWhole ? text : missing;
+  return isWhole ? result : missing;
 };

@@ -20,6 +20,30 @@ export class SaidValue {
   }
 }
 
+/** A string with the values of parameters in it. Commands and selectors must know which parts are values. */
+export class Interpolated {
+  readonly text: string;
+  /** What stands before the first value. */
+  readonly start: string;
+  readonly values: readonly { readonly name: string; readonly value: string; readonly after: string }[];
+
+  constructor(start: string, values: Interpolated['values']) {
+    this.text = start + values.map(({ value, after }) => value + after).join('');
+    this.start = start;
+    this.values = values;
+  }
+
+  between(before: string, behind: string): Interpolated {
+    const last = this.values.at(-1);
+    return last === undefined
+      ? new Interpolated(before + this.start + behind, [])
+      : new Interpolated(before + this.start, [
+          ...this.values.slice(0, -1),
+          { ...last, after: last.after + behind },
+        ]);
+  }
+}
+
 /** One file, and where its problems are collected. */
 export interface Source {
   readonly file: string;
@@ -64,6 +88,12 @@ export const readUnquoted = (value: unknown, written: string): unknown => {
   return value;
 };
 
+const valueOfRaw = (raw: unknown): unknown => {
+  if (raw instanceof Unquoted) return raw.value;
+  if (raw instanceof Interpolated) return raw.text;
+  return raw instanceof WholeFloat ? raw.number : raw;
+};
+
 export class Part {
   readonly value: unknown;
   /** With how it is written, where that matters. */
@@ -75,7 +105,7 @@ export class Part {
 
   constructor(source: Source, raw: unknown, place: string, where: string) {
     this.raw = raw;
-    this.value = raw instanceof Unquoted ? raw.value : raw instanceof WholeFloat ? raw.number : raw;
+    this.value = valueOfRaw(raw);
     this.#source = source;
     this.#place = place;
     this.#where = where;

@@ -6,7 +6,7 @@ import { knowsKind, type Work } from '../order.ts';
 import type { Check, Comparison, Condition, GivenValue, Step, StepTurn } from '../plan.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { saidPath } from './parameters.ts';
-import { isMap } from './parts.ts';
+import { Interpolated, isMap } from './parts.ts';
 import type { Part } from './parts.ts';
 import { listed, shown } from './problems.ts';
 import { agentWork, applyWork, commandWork, rebootWork, restartWork, scriptWork, taskWork } from './work.ts';
@@ -237,10 +237,23 @@ const turnOf = (turn: Part | undefined): StepTurn | undefined => {
   return { name, atMost: turn.field('at_most')?.count(1) ?? 1 };
 };
 
+/** In `$nodes and not db1`, the exclusion is for all of `$nodes`, also if that is `web*, db*`. */
+const selectorOf = (item: Part): string | undefined => {
+  const text = item.text();
+  if (text === undefined || !(item.raw instanceof Interpolated)) return text;
+  return item.raw.values.reduce((before, { value, after }) => {
+    const isAlone =
+      /(?:^|[,(]|\b(?:and|or|not)\s)\s*$/i.test(before) && /^(?:\s*(?:[,)]|$)|\s+(?:and|or)\b)/i.test(after);
+    const isOperand = /\b(?:and|not)\s+$/i.test(before) || /^\s+and\b/i.test(after);
+    const isCompound = /,|\s(?:and|or)[\s(]/i.test(value);
+    return before + (isAlone && isOperand && isCompound ? `(${value})` : value) + after;
+  }, item.raw.start);
+};
+
 const targetsOf = (step: Part, select: Surroundings['select']): readonly string[] | undefined => {
   const part = step.field('targets');
   if (part === undefined) return step.problem('it has no targets: name the nodes, such as targets: web*');
-  const texts = part.texts();
+  const texts = part.items().flatMap((item) => selectorOf(item) ?? []);
   // A wrong item has been reported.
   if (texts.length < part.items().length) return undefined;
   const selected = select(texts);

@@ -6,9 +6,10 @@ import type { GivenValue } from '../plan.ts';
 import { jsonText, WholeFloat } from '../parameter-values.ts';
 import { taskValues, type TaskValues } from '../task-values.ts';
 import { taskWorkOf, type KnownTask } from '../tasks.ts';
-import { isMap, SaidValue } from './parts.ts';
+import { Interpolated, isMap, SaidValue } from './parts.ts';
 import type { Part } from './parts.ts';
 import { shown } from './problems.ts';
+import { shellLine } from './shell-line.ts';
 
 /** The parameters that stand in the plan. The others are noted. */
 const withoutSaid = (parameters: Part | undefined, keepValue: Programs['keepValue']): Part | undefined => {
@@ -80,7 +81,9 @@ export const agentWork = (agent: Part): Work | undefined => {
 
 /** A line for the shell. */
 export const commandWork = (command: Part): Work | undefined => {
-  const line = command.text();
+  const text = command.text();
+  const line =
+    text !== undefined && command.raw instanceof Interpolated ? shellLine(command.raw, command) : text;
   return line === undefined ? undefined : { kind: 'command', command: line };
 };
 

@@ -1,0 +1,136 @@
+/**
+ * Puts the values of parameters into a line for the shell, so that they arrive as data. A value without special characters is put in
+ * unchanged, since the profile of a relay may list its commands word for word. Where no quoting is safe, the value is refused.
+ */
+import type { Interpolated, Part } from './parts.ts';
+import { contextAfter, isEndOf } from './shell-context.ts';
+import type { OpenCommand, ShellContext } from './shell-context.ts';
+
+/** Words that no shell gives a meaning to, in any context. */
+const plain = /^(?:[\w@%+=:,./ -]|[^\0-\x7f])*$/;
+const reserved = /^(?:if|then|else|elif|fi|do|done|case|esac|while|until|for|in|function|select|coproc)$/;
+const assignment = /^[A-Za-z_]\w*\+?=/;
+/** What can stand before an assignment, or before the program. */
+const beforeProgram = /^(?:[A-Za-z_]\w*\+?=|-|(?:[!{]|if|then|else|elif|do|while|until|exec|env|sudo)$)/;
+const declaration = /^(?:export|readonly|local|declare)$/;
+const shell = /(?:^|\/)(?:(?:a|ba|da|k|z)?sh|su|runuser|flock)$/;
+
+const singleQuoted = (text: string): string => text.replaceAll("'", String.raw`'\''`);
+const asWord = (text: string): string =>
+  plain.test(text) && !text.includes(' ') && !reserved.test(text) ? text : `'${singleQuoted(text)}'`;
+
+const fromProgramOn = (words: readonly string[]): readonly string[] => {
+  const at = words.findIndex((word) => !beforeProgram.test(word));
+  return at < 0 ? [] : words.slice(at);
+};
+
+/** Here the shell would not split one of its own variables either, and a second word would become a command or an argument. */
+const takesOneWord = ({ words, word, redirection }: OpenCommand): boolean => {
+  const [program, ...rest] = fromProgramOn(words);
+  if (redirection !== undefined || (program === 'case' && rest.length === 0)) return true;
+  return assignment.test(word) && (program === undefined || declaration.test(program));
+};
+
+const unquoted = (value: string, command: OpenCommand, after: string): string => {
+  const isOneWord = takesOneWord(command);
+  const text = isOneWord
+    ? asWord(value)
+    : value
+        .split(/[ \t\n]/)
+        .map(asWord)
+        .join(' ');
+  const lastWord = (command.word + text).split(' ').at(-1) ?? '';
+  // Without the empty quotes, 2> would be a redirection, and # would start a comment.
+  const joinsNext =
+    lastWord === ''
+      ? isOneWord || after.startsWith('#')
+      : !isOneWord && /^\d+$/.test(lastWord) && /^[<>]/.test(after);
+  return joinsNext ? `${text}''` : text;
+};
+
+/** Whether a second shell parses the value, as in `sh -c "deploy $version"`. In `sh -c "$command"`, that is what the author wants. */
+const isParsedAgain = ({ quoting, command }: ShellContext, after: string): boolean => {
+  const [program = '', ...rest] = fromProgramOn(command.words);
+  if (quoting === 'document')
+    return program === 'ssh' || (shell.test(program) && rest.every((word) => word.startsWith('-')));
+  if (command.redirection !== undefined) return false;
+  const isWholeWord =
+    /^["']?$/.test(command.word) && new RegExp(`^${command.word}(?:[\\s;&|)]|$)`).test(after);
+  if (program === 'eval' || program === 'ssh')
+    return !isWholeWord || rest.length !== (program === 'ssh' ? 1 : 0);
+  const isScript =
+    command.words.some((word) => shell.test(word)) && /^-[a-z]*c$/.test(command.words.at(-1) ?? '');
+  return isScript && !isWholeWord;
+};
+
+interface Refusal {
+  /** Where the value stands. */
+  readonly where: string;
+}
+
+const quoted = (value: string, context: ShellContext, after: string): string | Refusal => {
+  const { quoting, command, document, isSure } = context;
+  const isPlain = plain.test(value);
+  if (quoting === 'arithmetic')
+    return /^[\w +*/%.-]*$/.test(value) ? value : { where: 'in an arithmetic expression' };
+  if (quoting === 'prefixed')
+    return isPlain && /^[^ ]+$/.test(value) ? value : { where: 'directly after $ or a backslash' };
+  if (!isPlain && !isSure) return { where: 'after syntax that shells read in different ways' };
+  if (!isPlain && isParsedAgain(context, after)) return { where: 'in a command for another shell' };
+  if (!isPlain && command.redirection?.match(/^<<-?$/))
+    return { where: 'in the delimiter of a here-document' };
+  switch (quoting) {
+    case 'none':
+      return unquoted(value, command, after);
+    case 'single':
+      return singleQuoted(value);
+    case 'double':
+      return value.replaceAll(/["$`\\]/g, String.raw`\$&`);
+    case 'document':
+      return document?.isQuoted === true ? value : value.replaceAll(/[$`\\]/g, String.raw`\$&`);
+    case 'comment':
+      return isPlain ? value : '';
+    case 'expansion':
+      return isPlain ? value : { where: "in ${…} or $'…'" };
+    default:
+      return quoting satisfies never;
+  }
+};
+
+/** `after`: the text up to the next value. */
+const asData = (value: string, context: ShellContext, after: string): string | Refusal => {
+  let text = quoted(value, context, after);
+  if (typeof text !== 'string') return text;
+  const { document, backticks } = context;
+  if (document !== undefined) {
+    const lines = `${document.line}${text}${after.split('\n', 1)[0] ?? ''}`.split('\n');
+    if (lines.some((line) => isEndOf(document, line)))
+      return { where: 'in a here-document that it would end' };
+    if (document.stripsTabs && /(?:^|\n)\t/.test(text))
+      return { where: 'in a here-document that strips tabs' };
+    // Bash joins continued lines before it looks at the quotes of a substitution.
+    if (backticks > 0 ? !plain.test(value) : context.quoting !== 'document' && value.includes('\n'))
+      return { where: 'in a substitution within a here-document' };
+  }
+  for (let level = 0; level < backticks; level += 1) text = text.replaceAll(/[$`\\]/g, String.raw`\$&`);
+  return text;
+};
+
+/** Undefined if a value can't be put in, which is reported at `part`. */
+export const shellLine = ({ start, values, text }: Interpolated, part: Part): string | undefined => {
+  // A parameter that is the whole command is a command.
+  if (values.length === 1 && `${start}${values[0]?.after ?? ''}`.trim() === '') return text;
+  let line = start;
+  for (const { name, value, after } of values) {
+    const context = contextAfter(line);
+    const data = asData(value, context, after);
+    if (typeof data !== 'string')
+      return part.problem(
+        `the value of $${name} can't be passed as data ${data.where}: pass it in env_vars, and use that variable`,
+      );
+    if (context.quoting === 'none' && /\*|(?:^|\s)~/.test(value))
+      part.warning(`the value of $${name} is passed as data, so the shell does not expand its * or ~`);
+    line += data + after;
+  }
+  return line;
+};
