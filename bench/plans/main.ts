@@ -3,9 +3,12 @@
  * one. Then a command on as many nodes, with ten lines from each. Prints how long the orders and the output take, and how many writes the
  * orchestrator makes. The times are those of the log, so it does not matter how late this process learns of them. Then it prints how long other
  * writes take while 30,000 nodes get orders. With `--other-writes` it measures only that.
+ *
+ * Last, on a new cluster, what finished runs cost: after 300 commands and after ten times as many. `--finished-runs` measures only that,
+ * and `--runs N` replaces the 300.
  */
-import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
 import { connect, loadProfile, type Client } from '../../src/client/index.ts';
 import {
   orderResultKey,
@@ -18,7 +21,8 @@ import {
 } from '../../src/orchestration/plans/index.ts';
 import { processorSeconds } from '../machine.ts';
 import { percentile } from '../statistics.ts';
-import { futurestore } from '../systems/futurestore.ts';
+import { futurestore, type RunningFuturestore } from '../systems/futurestore.ts';
+import { FinishedRuns } from './finished-runs.ts';
 import { measureOtherWrites } from './other-writes.ts';
 import { measureOutputs } from './outputs.ts';
 import { stepFor } from './steps.ts';
@@ -100,17 +104,56 @@ const printOtherWrites = async (client: Client): Promise<void> => {
   }
 };
 
-console.log(' '.repeat(60) + 'goal'.padStart(16));
-const cluster = await futurestore.start();
-const client = connect(loadProfile(cluster.profile));
-try {
-  if (!process.argv.includes('--other-writes')) {
-    await printNodes(client, cluster.pids);
-    const shownMs = await measureOutputs(client, cluster.profile, nodes, workMs);
-    print('ten lines of each are shown after the last one', `${shownMs.toFixed(0)} ms`, '1000 ms');
+const printFinishedRuns = async (
+  cluster: RunningFuturestore,
+  client: Client,
+  count: number,
+): Promise<void> => {
+  const runs = new FinishedRuns(cluster, client);
+  await runs.start();
+  try {
+    for (const total of [count, 10 * count]) {
+      const { peakBytes, takeOverSeconds } = await runs.measure(total);
+      print(`${total} commands: most memory of a server`, `${(peakBytes / 1e6).toFixed(0)} MB`, '600 MB');
+      print('processor time until a new leader has decided', `${takeOverSeconds.toFixed(1)} s`, '2 s');
+    }
+  } finally {
+    await runs.stop();
   }
-  await printOtherWrites(client);
-} finally {
-  await client.close();
-  await cluster.stop();
-}
+};
+
+const withCluster = async (
+  work: (cluster: RunningFuturestore, client: Client) => Promise<void>,
+): Promise<void> => {
+  const cluster = await futurestore.start();
+  const client = connect(loadProfile(cluster.profile));
+  try {
+    await work(cluster, client);
+  } finally {
+    await client.close();
+    await cluster.stop();
+  }
+};
+
+const { values: flags } = parseArgs({
+  options: {
+    'other-writes': { type: 'boolean', default: false },
+    'finished-runs': { type: 'boolean', default: false },
+    runs: { type: 'string', default: '300' },
+  },
+});
+if (!/^[1-9]\d*$/.test(flags.runs))
+  throw new Error(`--runs must be a positive whole number, not ${flags.runs}`);
+
+console.log(' '.repeat(60) + 'goal'.padStart(16));
+if (!flags['finished-runs'])
+  await withCluster(async (cluster, client) => {
+    if (!flags['other-writes']) {
+      await printNodes(client, cluster.pids);
+      const shownMs = await measureOutputs(client, cluster.profile, nodes, workMs);
+      print('ten lines of each are shown after the last one', `${shownMs.toFixed(0)} ms`, '1000 ms');
+    }
+    await printOtherWrites(client);
+  });
+if (!flags['other-writes'])
+  await withCluster((cluster, client) => printFinishedRuns(cluster, client, Number(flags.runs)));

@@ -10,6 +10,7 @@
  * - A run does only what whoever has started it may do, at that moment.
  * - Two servers that both believe to lead do no harm: a verdict or an order is given once, no order after the end of its run, and no turn to
  *   more nodes than may have it.
+ * - It holds only the runs in progress, and the store keeps a bounded amount of finished ones.
  * - No error in it harms the server, and no record that causes one keeps the others from going on.
  */
 export { startOrchestrator, type Orchestrator, type OrchestratorOptions } from './orchestrator.ts';

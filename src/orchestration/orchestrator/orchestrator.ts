@@ -7,6 +7,7 @@ import {
 import { CircleWatch } from './circle-watch.ts';
 import { Part, type PartOptions } from './part.ts';
 import { PlanRuns } from './plan-runs.ts';
+import { defaultRunLimits, type RunLimits } from './run-limits.ts';
 import { Schedules } from './schedules.ts';
 import type { Environment, Logger, ServerEvent, ServerPort } from './server-port.ts';
 import { Turns } from './turns.ts';
@@ -20,6 +21,8 @@ export interface OrchestratorOptions {
   readonly policies: PolicyDocument;
   readonly environment: Environment;
   readonly logger: Logger;
+  /** Tests use smaller ones. */
+  readonly limits?: Partial<RunLimits>;
 }
 
 export interface Orchestrator<Event = ServerEvent> {
@@ -62,15 +65,11 @@ export const startOrchestrator = (options: OrchestratorOptions): Orchestrator =>
       policies: () => policies,
       monotonicMs: () => environment.monotonicMs(),
       logger,
+      limits: { ...defaultRunLimits, ...options.limits },
+      runsChanged: () => vainWaits.runsChanged(),
     });
-    const vainWaits = new VainWaitWatch({ ...tools, waits: () => circles, runs: () => runs.atWork() });
-    return {
-      patterns: runs.patterns,
-      changed: (changes, caughtUp) => {
-        runs.changed(changes, caughtUp);
-        vainWaits.runsChanged();
-      },
-    };
+    const vainWaits = new VainWaitWatch({ ...tools, waits: () => circles, runs: () => runs.allAtWork() });
+    return runs;
   });
   const schedules = part(
     'schedules',

@@ -46,8 +46,10 @@ export interface Tools {
 export interface Work {
   /** The keys that it follows. */
   readonly patterns: readonly string[];
-  /** Whole revisions. `caughtUp`: with these changes, all that was there at the beginning is known. */
-  readonly changed: (changes: readonly Change[], caughtUp: boolean) => void;
+  /** It is not told the present state, because it lists what it needs of that. */
+  readonly onlyNew?: boolean;
+  /** Whole revisions, up to `revision`. `caughtUp`: with these changes, all that was there at the beginning is known. */
+  readonly changed: (changes: readonly Change[], caughtUp: boolean, revision: number) => void;
 }
 
 export interface PartOptions {
@@ -119,7 +121,7 @@ export class Part {
         setTimer: (delayMs, later) => this.#setTimer(delayMs, later),
       });
       this.#current = { connection, client, work };
-      client.subscribe(work.patterns, (answer) => {
+      client.subscribe(work.patterns, work.onlyNew === true ? 'only_new' : 'present_state', (answer) => {
         if (answer.kind === 'failed') this.#beginAnew(answer.failure.message);
       });
     });
@@ -157,6 +159,7 @@ export class Part {
       work.changed(
         event.changes.map(({ change }) => change),
         event.caughtUp,
+        event.revision,
       );
     }
   }

@@ -15,10 +15,11 @@ import { turnPartOf, turnPatterns, type PlanTurn } from '../../protocol/waiting/
 import { TurnLines } from '../waits/index.ts';
 import type { Tools, Work } from './part.ts';
 import { RunAtWork, type RunPort } from './run-at-work.ts';
+import { limitRefusal, type RunLimits } from './run-limits.ts';
+import { RunLoader } from './run-loader.ts';
 import { actorOf, judgeWrite, missingRight } from './run-rights.ts';
-import { parts } from './run-writes.ts';
 import type { Environment, Logger, Timer } from './server-port.ts';
-import { leftoversOf, type Leftovers } from './tidy-runs.ts';
+import { RunTidier } from './tidy-runs.ts';
 import { deleted, leftToNode } from './turn-writes.ts';
 
 const anyOrder = orderKey('*', '*', '*');
@@ -30,18 +31,20 @@ const restFactor = 4;
 
 /** After a failure that may pass. */
 const retryMs = 100;
-const tidyEachMs = 60_000;
+const leftOverTurnsEachMs = 60_000;
 
 export interface PlanRunsOptions extends Omit<Tools, 'writeAs'> {
   /** Those in force now. */
   readonly policies: () => Policies;
   readonly monotonicMs: Environment['monotonicMs'];
   readonly logger: Logger;
+  readonly limits: RunLimits;
+  readonly runsChanged: () => void;
 }
 
 interface TurnNews {
-  /** The runs that stood in the line before the changes. */
-  readonly before: readonly RunAtWork[];
+  /** The ids of the runs that stood in the line before the changes. */
+  readonly before: readonly string[];
   /** Of the last change. */
   readonly revision: number;
 }
@@ -55,16 +58,15 @@ export class PlanRuns implements Work {
     orderResultKey(anyOrder),
     ...turnPatterns(),
   ];
+  readonly onlyNew = true;
   readonly #options: PlanRunsOptions;
   readonly #port: RunPort;
-  /** By the id of the run. */
-  readonly #runs = new Map<string, RunAtWork>();
+  readonly #loader: RunLoader;
+  readonly #tidier: RunTidier;
   /** Those about which there is something to decide. */
   readonly #due = new Set<RunAtWork>();
   readonly #turns = new TurnLines();
   readonly #alarms = new Map<RunAtWork, Timer>();
-  /** All runs and orders are known. Before that, an order could be given twice. */
-  #isCaughtUp = false;
   /** Cluster time, as of the last change. */
   #nowMs = 0;
   /** Time has passed without a change, so the clock has to be asked. */
@@ -75,43 +77,81 @@ export class PlanRuns implements Work {
   #isResting = false;
 
   constructor(options: PlanRunsOptions) {
-    const { policies, logger, setTimer } = options;
+    const { policies, logger, setTimer, client, limits } = options;
     this.#options = options;
     this.#port = {
       write: (producer, operations, done) => this.#write(producer, operations, done),
       endForNodes: (operations, done) => this.#endForNodes(operations, done),
       missingRight: (producer, facts) => missingRight(policies(), producer, facts),
+      limitRefusal: (producer, targets) => this.#limitRefusal(producer, targets),
       wakeAfter: (run, delayMs) => this.#wakeAfter(run, delayMs),
       isResting: () => this.#isResting,
       turns: this.#turns,
       logger,
     };
-    setTimer(tidyEachMs, () => this.#tidyUp());
+    this.#loader = new RunLoader({
+      client,
+      setTimer,
+      create: () => new RunAtWork(this.#port),
+      isPaused: () => this.#tidier.isBehind,
+      turnListed: (future) => this.#turns.set(future.key, future),
+      started: () => this.#started(),
+      surveyed: () => this.#tidier.start(),
+      loaded: (run) => this.#loaded(run),
+    });
+    this.#tidier = new RunTidier({ ...this.#port, client, setTimer, loader: this.#loader, limits });
   }
 
-  /** Those that go on. */
-  atWork(): readonly RunAtWork[] {
-    return [...this.#runs.values()].filter(({ records, hasEnded }) => records.run !== undefined && !hasEnded);
+  /** The runs in progress. None while some of them are not loaded yet: no conclusion may be drawn from a part. */
+  allAtWork(): readonly RunAtWork[] {
+    if (!this.#loader.isComplete) return [];
+    return [...this.#loader.runs.values()].filter(
+      ({ records, hasEnded }) => records.run !== undefined && !hasEnded,
+    );
   }
 
-  changed(changes: readonly Change[], caughtUp: boolean): void {
+  changed(changes: readonly Change[], caughtUp: boolean, revision: number): void {
     const turns = new Map<string, TurnNews>();
     for (const change of changes) {
       const future = change.kind === 'deleted' ? undefined : change.future;
       const part = runPartOf(change.key);
       if (part === undefined) {
-        this.#turnChanged(change, future, turns);
+        if (this.#loader.acceptsTurn(change)) this.#turnChanged(change, future, turns);
         continue;
       }
-      const run = this.#runs.get(part.run) ?? new RunAtWork(this.#port);
-      this.#runs.set(part.run, run);
-      run.changed(part, future, change.revision);
+      const run = this.#loader.changed(part, change);
       this.#nowMs = Math.max(this.#nowMs, future?.changedAtMs ?? 0);
-      this.#due.add(run);
+      if (run !== undefined) this.#due.add(run);
+      // For example, a schedule has written a run together with its failure.
+      else if (part.kind === 'result' && future !== undefined) this.#tidier.runFinished();
     }
     for (const [turn, news] of turns) this.#tellRuns(turn, news);
-    this.#isCaughtUp ||= caughtUp;
+    this.#loader.reached(revision, caughtUp);
     this.#decideSoon();
+    this.#options.runsChanged();
+  }
+
+  #started(): void {
+    const { client, monotonicMs } = this.#options;
+    // The nodes are heard from now on, not only from the first decision.
+    client.clock((nowMs) => {
+      if (nowMs !== undefined) this.#hearing.since(nowMs, monotonicMs());
+    });
+    // A finished run may still have to end its turns.
+    for (const turn of this.#turns.names) for (const id of this.#runsInLine(turn)) this.#loader.want(id);
+    this.#options.setTimer(leftOverTurnsEachMs, () => this.#endLeftOverTurns());
+  }
+
+  #loaded(run: RunAtWork): void {
+    this.#isClockOld = true;
+    this.#due.add(run);
+    this.#decideSoon();
+    this.#options.runsChanged();
+  }
+
+  #limitRefusal(producer: string, targets: number): string | undefined {
+    const others = [...this.#loader.runs.values()].flatMap((run) => run.targets ?? []);
+    return limitRefusal(this.#options.limits, others, targets) ?? this.#tidier.refusalFor(producer);
   }
 
   /** The line of a turn is put together only before and after all changes that come together: it can have thousands of nodes. */
@@ -125,28 +165,30 @@ export class PlanRuns implements Work {
 
   /** It matters to runs that take this turn, and to those that have it or had it, even if they have ended. */
   #tellRuns(turn: string, { before, revision }: TurnNews): void {
-    const taking = this.atWork().filter((run) => run.takes(turn));
-    for (const run of new Set([...before, ...this.#runsInLine(turn), ...taking])) {
+    const present = this.#runsInLine(turn);
+    const inLine = new Set([...before, ...present]);
+    if (this.#loader.hasStarted) for (const id of present) this.#loader.want(id);
+    for (const [id, run] of this.#loader.runs) {
+      if (!inLine.has(id) && (run.hasEnded || !run.takes(turn))) continue;
       run.saw(revision);
       this.#due.add(run);
     }
   }
 
-  #runsInLine(turn: string): readonly RunAtWork[] {
-    return this.#turns
-      .get(turn)
-      .flatMap(({ plan, planRequest }) => this.#runs.get((plan ?? planRequest)?.run ?? '') ?? []);
+  /** Their ids. */
+  #runsInLine(turn: string): readonly string[] {
+    return this.#turns.get(turn).flatMap(({ plan, planRequest }) => (plan ?? planRequest)?.run ?? []);
   }
 
   /** Who has started the run, for `judgeWrite`. */
   starterOf(run: string): string | undefined {
-    const future = this.#runs.get(run)?.records.run;
+    const future = this.#loader.index.get(run)?.records.run;
     return future && actorOf(future);
   }
 
   /** After everything that has already arrived. */
   #decideSoon(): void {
-    if (this.#isDeciding || this.#isResting || !this.#isCaughtUp || this.#due.size === 0) return;
+    if (this.#isDeciding || this.#isResting || this.#due.size === 0) return;
     this.#isDeciding = true;
     const { client, defer } = this.#options;
     defer(() => {
@@ -169,8 +211,16 @@ export class PlanRuns implements Work {
     const heardSinceMs = this.#hearing.since(this.#nowMs, beganMs);
     let hasDecided = false;
     for (const run of due) hasDecided = run.decide(this.#nowMs, heardSinceMs) || hasDecided;
+    for (const [id, run] of this.#loader.runs) if (run.isOver) this.#release(id, run);
     this.#isDeciding = false;
     if (hasDecided) this.#rest(Math.max(restMs, restFactor * (monotonicMs() - beganMs)));
+  }
+
+  #release(id: string, run: RunAtWork): void {
+    this.#loader.release(id);
+    this.#wakeAfter(run, undefined);
+    this.#due.delete(run);
+    this.#tidier.runFinished();
   }
 
   #rest(delayMs: number): void {
@@ -219,23 +269,17 @@ export class PlanRuns implements Work {
     });
   }
 
-  #tidyUp(): void {
-    for (const [id, { records }] of this.#runs)
-      if (records.run === undefined && records.orders.size + records.strays.length === 0)
-        this.#runs.delete(id);
+  #endLeftOverTurns(): void {
     this.#endForNodes(this.#turnsLeftOver(), () => undefined);
-    this.#options.client.clock((nowMs) =>
-      this.#remove(this.#isCaughtUp && nowMs !== undefined ? leftoversOf(this.#runs.values(), nowMs) : []),
-    );
+    this.#options.setTimer(leftOverTurnsEachMs, () => this.#endLeftOverTurns());
   }
 
   /** What nobody else ends: their runs were deleted, or a program of the node has given the turn back in the meantime. */
   #turnsLeftOver(): readonly Operation[] {
-    if (!this.#isCaughtUp) return [];
     const isGone = ({ run }: Partial<PlanTurn> = {}): boolean =>
       run !== undefined && this.starterOf(run) === undefined;
     const isOver = (request: Partial<PlanTurn>): boolean =>
-      isGone(request) || this.#runs.get(request.run ?? '')?.hasEnded === true;
+      isGone(request) || this.#loader.index.get(request.run ?? '')?.hasFinished === true;
     return [...this.#turns.names].flatMap((turn) => [
       ...this.#turns
         .get(turn)
@@ -246,20 +290,6 @@ export class PlanRuns implements Work {
         .filter(({ request, isInLine }) => (isInLine ? isGone(request) : isOver(request)))
         .map(({ future }) => deleted(future)),
     ]);
-  }
-
-  /** One write after the other: nobody waits for this. */
-  #remove(leftovers: readonly Leftovers[]): void {
-    const writes = leftovers.flatMap(({ producer, operations }) =>
-      parts(operations).map((some) => ({ producer, operations: some })),
-    );
-    const next = (): void => {
-      const write = writes.shift();
-      if (write === undefined) this.#options.setTimer(tidyEachMs, () => this.#tidyUp());
-      // What could not be removed is tried again the next time.
-      else this.#write(write.producer, write.operations, next);
-    };
-    next();
   }
 }
 

@@ -3,10 +3,12 @@ import {
   decide,
   failedResult,
   orchestratorName,
+  readOrderResult,
   resultKeyOfRun,
   RunRecords,
   runPartOf,
   workLeftOf,
+  writeOrderResult,
   type PlanResult,
   type RunFacts,
   type RunPart,
@@ -22,6 +24,7 @@ import {
   type Operation,
   type Preconditions,
 } from '../../protocol/index.ts';
+import { targetsOf } from './run-limits.ts';
 import { actorOf } from './run-rights.ts';
 import { catalogRemoval, copyWrite, endsAfter, resultWrite, writesOf, type RunWrite } from './run-writes.ts';
 import type { TurnLines } from '../waits/index.ts';
@@ -38,6 +41,8 @@ export interface RunPort {
   readonly endForNodes: (operations: readonly Operation[], done: () => void) => void;
   /** Why the run may not give its orders. */
   readonly missingRight: (producer: string, facts: RunFacts) => string | undefined;
+  /** Why no further run with this many targets is accepted now. */
+  readonly limitRefusal: (producer: string, targets: number) => string | undefined;
   /** Has `decide` called after this time, and not at an earlier one. Undefined: only after a change. */
   readonly wakeAfter: (run: RunAtWork, delayMs: number | undefined) => void;
   readonly turns: TurnLines;
@@ -60,6 +65,18 @@ const cannotRun = (problem: string): PlanResult => ({
   steps: [],
 });
 
+/** Shorter results are not worth trimming. */
+const shortResultBytes = 256;
+
+/** An order's result without what the node has printed. */
+const trimmed = (future: Future): Future => {
+  const read = future.value === undefined ? undefined : readOrderResult(future.value);
+  if (read?.ok !== true) return future;
+  const { output: _output, data: _data, catalogs: _catalogs, ...result } = read.value;
+  // The copy does not keep a shared buffer alive.
+  return { ...future, value: new Uint8Array(writeOrderResult(result)) };
+};
+
 export class RunAtWork {
   readonly records = new RunRecords();
   readonly #port: RunPort;
@@ -80,6 +97,9 @@ export class RunAtWork {
   #hasRights = false;
   #hasRemovedCatalogs = false;
   #warned = false;
+  #isOver = false;
+  /** Set when the run is accepted. */
+  #targets: number | undefined;
 
   constructor(port: RunPort) {
     this.#port = port;
@@ -88,6 +108,16 @@ export class RunAtWork {
   get hasEnded(): boolean {
     const { result } = this.records;
     return result !== undefined && result.state !== 'pending';
+  }
+
+  /** As of the last decision, nothing is left to write, and no turn is left to end. So it need not stay in memory. */
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  /** What it counts towards the limits. Undefined unless it is accepted and in progress, and its writes are allowed. */
+  get targets(): number | undefined {
+    return this.hasEnded || this.#warned ? undefined : this.#targets;
   }
 
   /** The name of the plan. */
@@ -116,7 +146,11 @@ export class RunAtWork {
 
   changed(part: RunPart, future: Future | undefined, revision: number): void {
     try {
-      this.records.set(part, future);
+      const isLong = part.kind === 'order_result' && (future?.value?.length ?? 0) > shortResultBytes;
+      this.records.set(
+        part,
+        future !== undefined && isLong && !this.#usesOutput() ? trimmed(future) : future,
+      );
     } catch (error) {
       this.#unreadable = error;
     }
@@ -127,18 +161,25 @@ export class RunAtWork {
     if (part.kind === 'result' && this.hasEnded) this.#writes = [];
   }
 
+  /** Whether a step depends on what an earlier one has printed. */
+  #usesOutput(): boolean {
+    const steps = this.records.facts?.run.plan.steps;
+    return steps?.some(({ only = [], values = [] }) => only.length + values.length > 0) ?? true;
+  }
+
   /** Returns false if it has to wait for its own last write. `heardSinceMs`: see `decide` in the room `plans`. */
   decide(nowMs: number, heardSinceMs: number): boolean {
     this.#hasMissed = this.#isWriting;
+    this.#isOver = false;
     if (this.#isWriting || this.#seenRevision < this.#writtenRevision) return false;
-    const { result, orders, copies } = this.records;
+    const { run, result, copies } = this.records;
     this.#resultRevision = result?.revision ?? 0;
-    // Most of the runs that a new leader finds. They need not be read.
-    const isOver = this.hasEnded && orders.size === 0 && !this.#hasTurn();
-    if (!isOver) this.#writes = this.#decision(nowMs, heardSinceMs);
+    this.#writes = this.#decision(nowMs, heardSinceMs);
     for (const copy of copies)
       if (copy.result === undefined || copy.result.state === 'pending')
         this.#writes = [...this.#writes, copyWrite(copy.run)];
+    this.#isOver =
+      run?.state !== 'resolved' || (this.hasEnded && this.#writes.length === 0 && !this.#hasTurn());
     this.#next();
     return true;
   }
@@ -168,6 +209,8 @@ export class RunAtWork {
       if (facts === undefined)
         return problem === undefined || this.hasEnded ? [] : this.#end(cannotRun(problem));
       if (this.hasEnded) this.#removeCatalogs(facts);
+      const excess = this.hasEnded ? undefined : this.#accept(facts);
+      if (excess !== undefined) return this.#end(failedResult(facts, `the run was refused: ${excess}`));
       const decision = decide({ ...facts, turns: this.#port.turns }, nowMs, heardSinceMs);
       const { wakeAtMs, result } = decision;
       this.#port.wakeAfter(this, wakeAtMs && Math.max(1, wakeAtMs - nowMs));
@@ -190,6 +233,16 @@ export class RunAtWork {
       this.#port.logger.error({ err: error, key, producer }, message);
     }
     return this.#end(cannotRun(problem));
+  }
+
+  /** Returns why the run is refused. One that has given orders was accepted by an earlier leader. */
+  #accept({ run, orders }: RunFacts): string | undefined {
+    if (this.#targets !== undefined) return undefined;
+    const targets = targetsOf(run);
+    const problem =
+      orders.size === 0 ? this.#port.limitRefusal(this.records.run?.producer ?? '', targets) : undefined;
+    if (problem === undefined) this.#targets = targets;
+    return problem;
   }
 
   /** Asked once, before the first order. Later the writes themselves are refused. */

@@ -65,6 +65,8 @@ export type ServerEvent =
       readonly changes: readonly { readonly change: Change }[];
       /** With these changes, all that was there at the beginning is known. */
       readonly caughtUp: boolean;
+      /** All changes up to this one have been reported. */
+      readonly revision: number;
       readonly bytes: number;
     }
   /** A subscription has ended. */

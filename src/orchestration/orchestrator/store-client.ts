@@ -23,6 +23,8 @@ export interface StoreClientOptions {
 
 export type GotFuture = { readonly revision: number; readonly future: Future | undefined };
 
+export type Page = Pick<Extract<AnswerBody, { readonly kind: 'listed' }>, 'futures' | 'next'>;
+
 /** Without the numbers that the client adds. */
 type Asked = ServerRequest extends infer Request
   ? Request extends ServerRequest
@@ -44,8 +46,12 @@ export class StoreClient {
   }
 
   /** The answer to the subscription's request comes to `done`. */
-  subscribe(patterns: readonly string[], done: (answer: AnswerBody) => void): void {
-    const body: RequestBody = { kind: 'subscribe', patterns, start: { kind: 'present_state' } };
+  subscribe(
+    patterns: readonly string[],
+    start: 'present_state' | 'only_new',
+    done: (answer: AnswerBody) => void,
+  ): void {
+    const body: RequestBody = { kind: 'subscribe', patterns, start: { kind: start } };
     this.#ask(body, done);
   }
 
@@ -75,6 +81,31 @@ export class StoreClient {
         else next(answer.next);
       });
     next('');
+  }
+
+  /** The futures after a key, as this server has them. Undefined if they can't be read now. */
+  listPage(
+    query: { readonly pattern: string; readonly after: string; readonly values: boolean },
+    done: (page: Page | undefined) => void,
+  ): void {
+    this.#ask({ kind: 'list', ...query, limit: limits.listPageFuturesMax, stale: true }, (answer) => {
+      if (answer.kind !== 'listed') return done(undefined);
+      // A list omits sensitive values.
+      const isWhole = ({ sensitive, state }: Future): boolean =>
+        !query.values || !sensitive || state !== 'resolved';
+      const futures: (Future | undefined)[] = [...answer.futures];
+      const complete = (from: number): void => {
+        const place = answer.futures.findIndex((future, at) => at >= from && !isWhole(future));
+        const key = answer.futures[place]?.key;
+        if (key === undefined) return done({ ...answer, futures: futures.flatMap((one) => one ?? []) });
+        this.#ask({ kind: 'get', key, stale: true }, (got) => {
+          if (got.kind !== 'got') return done(undefined);
+          futures[place] = got.future;
+          complete(place + 1);
+        });
+      };
+      complete(0);
+    });
   }
 
   /** The first futures that match, without values, as this server has them. Undefined if they can't be read now. */

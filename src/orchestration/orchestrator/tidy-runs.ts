@@ -1,75 +1,225 @@
-/** What of the runs that have ended is not needed any more. */
-import { runPartOf } from '../plans/index.ts';
-import type { Future, Operation } from '../../protocol/index.ts';
-import type { RunAtWork } from './run-at-work.ts';
+/** Deletes what is not needed any more of finished runs, one write after the other, with the rights of whoever has written it. */
+import { ordersOfRunPattern, runPartOf } from '../plans/index.ts';
+import type { Future } from '../../protocol/index.ts';
+import { visitAll, type ListingTools } from './listing.ts';
+import { isOld, isOldResult, newestFirst, retentionOf, type Expired } from './retention.ts';
+import { mayPass, type RunPort } from './run-at-work.ts';
+import type { IndexedRun } from './run-index.ts';
+import { undeletableRefusal, type RunLimits } from './run-limits.ts';
+import type { RunLoader } from './run-loader.ts';
 import { actorOf } from './run-rights.ts';
+import { parts } from './run-writes.ts';
+import type { Timer } from './server-port.ts';
+import { deleted } from './turn-writes.ts';
 
-/** Until then one can look up what each order was. The result of the run says the rest. */
-const ordersKeptMs = 3600 * 1000;
-/** Of each plan. */
-const runsKept = 50;
+const tidyEachMs = 60_000;
+/** After a run has finished, and while a limit is exceeded. */
+const soonMs = 1000;
+/** The policies may have been changed since they refused a deletion. */
+const retryRefusedMs = 600_000;
 
-export interface Leftovers {
-  readonly producer: string;
-  readonly operations: readonly Operation[];
+export interface RunTidierOptions extends ListingTools, Pick<RunPort, 'write' | 'logger'> {
+  readonly loader: RunLoader;
+  readonly limits: RunLimits;
 }
 
-export const leftoversOf = (runs: Iterable<RunAtWork>, nowMs: number): readonly Leftovers[] => {
-  const all: Leftovers[] = [];
-  const ended = new Map<string, RunAtWork[]>();
-  /** Results of orders that are not there, by producer. */
-  const ownerless = new Map<string, Future[]>();
-  for (const run of runs) {
-    const { run: future, result, orders, copies, strays } = run.records;
-    for (const { run: copy, result: end, approvals } of copies)
-      if (isOld(end, nowMs))
-        all.push({ producer: actorOf(copy), operations: removalOf([copy, end, ...approvals]) });
-    for (const stray of strays)
-      if (isOld(stray, nowMs)) all.push({ producer: stray.producer, operations: removalOf([stray]) });
-    for (const stray of future === undefined ? resultsWithoutOrder(run) : [])
-      if (isOld(stray, nowMs)) {
-        const same = ownerless.get(stray.producer) ?? [];
-        ownerless.set(stray.producer, same);
-        same.push(stray);
+type Job = (done: () => void) => void;
+type Outcome = 'deleted' | 'failed' | 'refused';
+
+export class RunTidier {
+  readonly #options: RunTidierOptions;
+  /** Undefined before the first round, and during a round. */
+  #timer: Timer | undefined;
+  #isWantedSoon = false;
+
+  constructor(options: RunTidierOptions) {
+    this.#options = options;
+  }
+
+  /** Runs finish faster than they are deleted, so new ones have to wait. What earlier leaders have left delays nobody. */
+  get isBehind(): boolean {
+    const { loader, limits } = this.#options;
+    const own = this.#finished().filter(
+      ({ records, refusedAtMs }) =>
+        refusedAtMs === undefined && (records.result?.revision ?? 0) > loader.startRevision,
+    );
+    const bytes = newestFirst(own)
+      .slice(1)
+      .reduce((sum, run) => sum + run.orderBytes, 0);
+    return bytes > 2 * limits.orderBytesMax;
+  }
+
+  /** Why this principal may start no more runs. */
+  refusalFor(starter: string): string | undefined {
+    const { loader, limits } = this.#options;
+    const bytes = loader.index
+      .all()
+      .filter(({ records, refusedAtMs }) => refusedAtMs !== undefined && records.run?.producer === starter)
+      .reduce((sum, run) => sum + run.orderBytes + run.recordBytes, 0);
+    return bytes > limits.orderBytesMax ? undeletableRefusal(starter, bytes) : undefined;
+  }
+
+  /** Call it once, when the index has the sizes of all runs. */
+  start(): void {
+    this.#round();
+  }
+
+  runFinished(): void {
+    if (this.#isWantedSoon) return;
+    this.#isWantedSoon = true;
+    if (this.#timer !== undefined) this.#schedule();
+  }
+
+  #schedule(): void {
+    this.#timer?.cancel();
+    this.#timer = this.#options.setTimer(this.#isWantedSoon ? soonMs : tidyEachMs, () => this.#round());
+  }
+
+  #finished(): readonly IndexedRun[] {
+    const { loader } = this.#options;
+    return loader.index.all().filter((run) => run.hasFinished && !loader.holds(run.id));
+  }
+
+  /** What could not be deleted is tried again in a later round. */
+  #round(): void {
+    const { client, loader } = this.#options;
+    this.#timer = undefined;
+    loader.index.dropEmpty();
+    client.clock((nowMs) => {
+      const jobs = nowMs === undefined ? [] : this.#jobs(nowMs).toReversed();
+      const next = (): void => {
+        loader.resume();
+        const job = jobs.pop();
+        if (job === undefined) this.#schedule();
+        else job(next);
+      };
+      next();
+    });
+  }
+
+  #jobs(nowMs: number): readonly Job[] {
+    const { loader, limits } = this.#options;
+    const finished = this.#finished();
+    // A run that can't be deleted must not push out all others.
+    const deletable = finished.filter(({ refusedAtMs }) => refusedAtMs === undefined);
+    const { expired, isOverLimit } = retentionOf(deletable, limits, nowMs);
+    this.#isWantedSoon = isOverLimit;
+    const retried = finished
+      .filter(({ refusedAtMs = Infinity }) => refusedAtMs + retryRefusedMs <= nowMs)
+      .map((run): Expired => ({ run, what: run.ordersSinceMs === undefined ? 'run' : 'orders' }));
+    return [
+      ...[...expired, ...retried].map(
+        (one): Job =>
+          (done) =>
+            this.#expire(one, nowMs, done),
+      ),
+      ...loader.index.all().flatMap((run) => this.#strayJobs(run, nowMs)),
+    ];
+  }
+
+  #expire({ run, what }: Expired, nowMs: number, done: () => void): void {
+    const { loader, logger, setTimer } = this.#options;
+    const { run: record, result, approvals } = run.records;
+    if (record === undefined || result === undefined || !run.hasFinished || loader.holds(run.id))
+      return void setTimer(0, done);
+    const { key, producer } = record;
+    const finish = (outcome: Outcome): void => {
+      if (outcome === 'refused' && run.refusedAtMs === undefined)
+        logger.warn({ key, producer }, 'a finished run is kept, because its starter may not delete it');
+      run.refusedAtMs = outcome === 'refused' ? nowMs : undefined;
+      done();
+    };
+    // The orders go first. Without the run, nobody would know any more what they were for.
+    this.#deleteOrders(run, actorOf(record), (outcome) => {
+      if (outcome !== 'deleted' || what === 'orders') finish(outcome);
+      else this.#delete(actorOf(record), [record, result, ...approvals], finish);
+    });
+  }
+
+  #deleteOrders(run: IndexedRun, producer: string, done: (outcome: Outcome) => void): void {
+    const { orderBytes, ordersSinceMs } = run;
+    if (ordersSinceMs === undefined) return done('deleted');
+    this.#listOrders(run, (futures) =>
+      // An order is listed, and so deleted, before its result. A node would repeat an order that has lost its result.
+      this.#delete(producer, futures, (outcome) => {
+        if (outcome !== 'deleted') {
+          run.orderBytes += orderBytes;
+          run.ordersSinceMs = ordersSinceMs;
+        }
+        done(outcome);
+      }),
+    );
+  }
+
+  /** What is written from now on is counted anew. */
+  #listOrders(run: IndexedRun, done: (futures: readonly Future[]) => void): void {
+    run.forgetOrders();
+    const futures: Future[] = [];
+    const visit = (future: Future): void => {
+      if (runPartOf(future.key) !== undefined) futures.push(future);
+    };
+    const query = { pattern: ordersOfRunPattern(run.id), values: false };
+    visitAll(this.#options, [query], visit, () => done(futures));
+  }
+
+  /** For what belongs to no run, or to a run that has copied the id of another one. */
+  #strayJobs(run: IndexedRun, nowMs: number): readonly Job[] {
+    const { copies, strays } = run.records;
+    const removal =
+      (producer: string, futures: readonly Future[]): Job =>
+      (done) =>
+        this.#delete(producer, futures, done);
+    const jobs = [
+      ...copies.flatMap(({ run: copy, result, approvals }) =>
+        result !== undefined && isOldResult(result, nowMs)
+          ? [removal(actorOf(copy), [copy, result, ...approvals])]
+          : [],
+      ),
+      ...strays.filter((stray) => isOldResult(stray, nowMs)).map((stray) => removal(stray.producer, [stray])),
+    ];
+    if (run.records.run === undefined && isOld(run.ordersSinceMs, nowMs))
+      jobs.push((done) => this.#deleteStrayResults(run.id, nowMs, done));
+    return jobs;
+  }
+
+  /** A relay that was offline for long may still report the result of a deleted order. Anybody else may write such results, too. */
+  #deleteStrayResults(id: string, nowMs: number, done: () => void): void {
+    const run = this.#options.loader.index.getOrAdd(id);
+    this.#listOrders(run, (futures) => {
+      const keys = new Set(futures.map(({ key }) => key));
+      const byProducer = new Map<string, Future[]>();
+      for (const future of futures) {
+        const part = runPartOf(future.key);
+        if (part?.kind !== 'order_result' || keys.has(part.order) || future.state === 'pending') continue;
+        if (!isOldResult(future, nowMs)) run.countOrder(future);
+        else if (byProducer.get(future.producer)?.push(future) === undefined)
+          byProducer.set(future.producer, [future]);
       }
-    const part = future === undefined ? undefined : runPartOf(future.key);
-    if (future === undefined || part?.kind !== 'run' || !run.hasEnded) continue;
-    const same = ended.get(part.plan) ?? [];
-    ended.set(part.plan, [...same, run]);
-    if (orders.size > 0 && isOld(result, nowMs))
-      all.push({ producer: actorOf(future), operations: removalOf(ordersOf(run)) });
+      const left = [...byProducer];
+      const next = (outcome?: Outcome): void => {
+        if (outcome !== undefined && outcome !== 'deleted') run.ordersSinceMs ??= nowMs;
+        const [producer, results = []] = left.pop() ?? [];
+        if (producer === undefined) done();
+        else this.#delete(producer, results, next);
+      };
+      next();
+    });
   }
-  for (const [producer, results] of ownerless) all.push({ producer, operations: removalOf(results) });
-  for (const same of ended.values()) {
-    const newestFirst = same.toSorted((one, other) => startOf(other) - startOf(one));
-    for (const { records } of newestFirst.slice(runsKept)) {
-      // The orders come first. Without the run, nobody would know any more what they were for.
-      if (records.run === undefined || records.orders.size > 0) continue;
-      const futures = [records.run, records.result, ...records.approvals];
-      all.push({ producer: actorOf(records.run), operations: removalOf(futures) });
-    }
+
+  /** In this order, up to the first write that fails. */
+  #delete(producer: string, futures: readonly Future[], done: (outcome: Outcome) => void): void {
+    const writes = parts(futures.map(deleted)).toReversed();
+    const next = (): void => {
+      const operations = writes.pop();
+      if (operations === undefined) return done('deleted');
+      this.#options.write(producer, operations, (answer) => {
+        if (answer.kind !== 'failed') return next();
+        const { code } = answer.failure;
+        done(
+          mayPass.has(code) || code === 'PRECONDITION_FAILED' || code === 'NOT_FOUND' ? 'failed' : 'refused',
+        );
+      });
+    };
+    next();
   }
-  return all;
-};
-
-/** It has ended long ago. */
-const isOld = (result: Future | undefined, nowMs: number): boolean =>
-  result !== undefined && result.state !== 'pending' && result.changedAtMs + ordersKeptMs <= nowMs;
-
-const startOf = ({ records }: RunAtWork): number => records.run?.changedAtMs ?? 0;
-
-/** A relay that was away for long may still say how an order went that has been deleted. Anybody else may write such results, too. */
-const resultsWithoutOrder = ({ records }: RunAtWork): readonly Future[] =>
-  [...records.orders.values()].flatMap(({ order, result }) =>
-    order === undefined && result !== undefined ? [result] : [],
-  );
-
-const ordersOf = ({ records }: RunAtWork): readonly (Future | undefined)[] =>
-  [...records.orders.values()].flatMap(({ order, result }) => [order, result]);
-
-const removalOf = (futures: readonly (Future | undefined)[]): readonly Operation[] =>
-  futures.flatMap((future) =>
-    future === undefined
-      ? []
-      : [{ kind: 'delete', key: future.key, preconditions: { ifRevision: future.revision } }],
-  );
+}

@@ -1,95 +1,267 @@
-/** What the orchestrator keeps in memory about runs. */
+/** Finished runs cost bounded memory: what the orchestrator holds, what the store keeps, and what is refused. */
 import { setImmediate } from 'node:timers/promises';
-import { expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { collectGarbage } from '../../../src/cli/collect-garbage.ts';
-import { PlanRuns } from '../../../src/orchestration/orchestrator/plan-runs.ts';
-import type { StoreClient } from '../../../src/orchestration/orchestrator/store-client.ts';
-import { orderKey, orderResultKey } from '../../../src/orchestration/plans/index.ts';
-import { TurnLines } from '../../../src/orchestration/waits/index.ts';
-import type { Change, Future, Operation } from '../../../src/protocol/index.ts';
-import { compilePolicies } from '../../../src/protocol/scopes/index.ts';
-import { turnGrantedKey } from '../../../src/protocol/waiting/index.ts';
-import { silentLogger } from '../../../src/store/server/index.ts';
-import { minuteMs } from '../plans/engine/support/plans.ts';
-import { openPolicies } from './support/plan-cluster.ts';
+import { Listing } from '../../../src/orchestration/orchestrator/listing.ts';
+import { RunAtWork } from '../../../src/orchestration/orchestrator/run-at-work.ts';
+import type { RunLimits } from '../../../src/orchestration/orchestrator/run-limits.ts';
+import {
+  orderKey,
+  orderResultKey,
+  planResultKey,
+  planRunKey,
+  runPartOf,
+  writePlanResult,
+  writePlanRun,
+  type OrderResult,
+} from '../../../src/orchestration/plans/index.ts';
+import { resolveTo } from '../../../src/protocol/index.ts';
+import type { PolicyDocument } from '../../../src/protocol/scopes/index.ts';
+import { resolveOperation } from '../../store/server/support/server-cluster.ts';
+import { minuteMs, planOf, runOf, stepOf } from '../plans/engine/support/plans.ts';
+import { openPolicies, PlanCluster, textOf } from './support/plan-cluster.ts';
 
-const key = orderResultKey(orderKey('web1', 'never', 'web.1'));
+let cluster: PlanCluster;
 
-const resultAt = (changedAtMs: number): Future => ({
-  key,
-  generation: 1,
-  state: 'resolved',
-  revision: 7,
-  value: new Uint8Array(100_000),
-  contentType: 'application/json',
-  sensitive: false,
-  producer: 'agents:web1',
-  changedAtMs,
+const printing: OrderResult = {
+  outcome: 'changed',
+  runs: [],
+  exitCode: 0,
+  output: { text: 'line '.repeat(2000), bytes: 10_000 },
+};
+/** Its orders use between 30,000 and 35,000 bytes. */
+const threeNodes = runOf(planOf(stepOf('web')));
+const cancelled = textOf(writePlanResult({ outcome: 'cancelled', steps: [] }));
+
+const begin = async (
+  limits: Partial<RunLimits> = {},
+  servers = 1,
+  policies = openPolicies,
+): Promise<void> => {
+  cluster = await PlanCluster.begin({ servers, limits, policies });
+  cluster.nodes.behave = () => printing;
+};
+
+const finish = async (...ids: readonly string[]): Promise<void> => {
+  for (const id of ids) {
+    await cluster.start(threeNodes, id);
+    await cluster.end(id);
+  }
+};
+
+const pass = async (ms: number): Promise<void> => {
+  await cluster.servers.time.run(ms);
+  cluster.nodes.work();
+};
+
+/** The ids of the runs that have this in the store. */
+const runsWith = (...kinds: readonly string[]): readonly string[] => {
+  const parts = [...cluster.nodes.futures.keys()].flatMap((key) => runPartOf(key) ?? []);
+  return [...new Set(parts.filter(({ kind }) => kinds.includes(kind)).map(({ run }) => run))].toSorted();
+};
+const withOrders = (): readonly string[] => runsWith('order', 'order_result');
+
+/** The runs that any orchestrator reads from now on. Unlike a spy, this keeps none of them alive. */
+const watchRuns = (): Map<string, WeakRef<RunAtWork>> => {
+  const seen = new Map<string, WeakRef<RunAtWork>>();
+  RunAtWork.prototype.changed = function (this: RunAtWork, part, ...rest) {
+    seen.set(part.run, new WeakRef(this));
+    changed.call(this, part, ...rest);
+  };
+  return seen;
+};
+const changed = Reflect.get(RunAtWork.prototype, 'changed');
+
+afterEach(() => {
+  RunAtWork.prototype.changed = changed;
+  vi.restoreAllMocks();
 });
 
-test('the result of an order that never existed is not kept', async () => {
-  let nowMs = 1_000_000;
-  const timers: (() => void)[] = [];
-  const deleted: string[] = [];
-  const runs = new PlanRuns({
-    client: {
-      clock: (done: (ms: number) => void) => done(nowMs),
-      write: (_: unknown, operations: readonly Operation[], done: (answer: unknown) => void) => {
-        deleted.push(...operations.map((operation) => operation.key));
-        done({ kind: 'written', result: { revision: 8, results: [] } });
-      },
-    } as unknown as StoreClient,
-    defer: (work) => timers.push(work),
-    setTimer: (_, work) => {
-      timers.push(work);
-      return { cancel() {} };
+// Promise: finished-runs-cost-bounded-memory
+describe('the orchestrator', () => {
+  test('holds only the runs in progress, without what their nodes have printed', async () => {
+    await begin();
+    const seen = watchRuns();
+    await finish('r1');
+    await cluster.write([resolveOperation(orderResultKey(orderKey('web1', 'never', 'web.1')), '{}')]);
+    cluster.nodes.behave = (node) => (node === 'web1' ? printing : 'works');
+    await cluster.start(threeNodes, 'r2');
+    const key = orderKey('web1', 'r2', 'web.1');
+    await cluster.until('one node is done', () => cluster.nodes.futures.has(orderResultKey(key)));
+    await pass(2000);
+    // An object that a WeakRef was made for stays until the next turn.
+    await setImmediate();
+    collectGarbage();
+    expect([...seen].filter(([, run]) => run.deref() !== undefined).map(([id]) => id)).toEqual(['r2']);
+    const { records } = seen.get('r2')?.deref() ?? {};
+    expect(records?.facts?.orders.get(key)?.result).toEqual({ outcome: 'changed', runs: [], exitCode: 0 });
+    expect(records?.orders.get(key)?.result?.value?.length).toBeLessThan(100);
+  });
+
+  test('of a new leader loads no finished run, unless it has open orders', async () => {
+    await begin({}, 3);
+    await finish('r1', 'r2');
+    cluster.nodes.behave = () => 'works';
+    for (const id of ['r3', 'r4']) await cluster.start(threeNodes, id);
+    const open = orderResultKey(orderKey('web3', 'r4', 'web.1'));
+    await cluster.until('the nodes work', () => cluster.nodes.futures.has(open));
+    // The leader learns of the cancellation, and dies before it does anything about it.
+    const decide = vi.spyOn(RunAtWork.prototype, 'decide').mockReturnValue(false);
+    await cluster.write([resolveOperation(planResultKey('release', 'r4'), cancelled)]);
+    await pass(100);
+    decide.mockRestore();
+    const seen = watchRuns();
+    await cluster.loseLeader();
+    await cluster.until(
+      'the order is cancelled',
+      () => cluster.nodes.futures.get(open)?.state === 'resolved',
+    );
+    await pass(2 * minuteMs);
+    expect([...seen.keys()]).toEqual(['r3', 'r4']);
+  });
+
+  test('cancels an order of a finished run that has lost its result', async () => {
+    await begin();
+    await finish('r1');
+    await pass(2000);
+    cluster.nodes.behave = () => undefined;
+    const key = orderResultKey(orderKey('web1', 'r1', 'web.1'));
+    await cluster.write([{ kind: 'delete', key, preconditions: {} }]);
+    await pass(2000);
+    expect(textOf(cluster.nodes.futures.get(key)?.value)).toContain('"cancelled"');
+  });
+
+  test('carries out a run that was written as a sensitive value', async () => {
+    await begin();
+    const options = { contentType: 'application/json', sensitive: true };
+    await cluster.write([resolveTo(planRunKey('release', 'r1'), writePlanRun(threeNodes), options)]);
+    await cluster.end();
+    expect(cluster.resultOf()?.outcome).toBe('ok');
+  });
+});
+
+test('a listing counts when the subscription has reached it, and the newer state of a key wins', () => {
+  const listing = new Listing();
+  expect(listing.accepts({ key: 'a', revision: 5 })).toBe(true);
+  expect(listing.accepts({ key: 'a', revision: 4 })).toBe(false);
+  expect(listing.accepts({ key: 'b', revision: 3 })).toBe(true);
+  expect(listing.isComplete(5)).toBe(false);
+  listing.finishReading();
+  expect([4, 5].map((revision) => listing.isComplete(revision))).toEqual([false, true]);
+});
+
+// Promise: finished-runs-cost-bounded-memory
+describe('of finished runs', () => {
+  test('the oldest lose their orders first when all together exceed the limit, and keep their results', async () => {
+    await begin({ orderBytesMax: 80_000 });
+    await finish('r1', 'r2');
+    await pass(2 * minuteMs);
+    expect(withOrders()).toEqual(['r1', 'r2']);
+    await finish('r3', 'r4');
+    await pass(3000);
+    expect(withOrders()).toEqual(['r3', 'r4']);
+    expect(cluster.resultOf('r1')?.steps[0]?.done).toEqual(['web1', 'web2', 'web3']);
+    expect(cluster.nodes.orders).toHaveLength(12);
+  });
+
+  test('a new leader counts what the one before has left', async () => {
+    await begin({ orderBytesMax: 80_000 }, 3);
+    await finish('r1', 'r2');
+    await cluster.loseLeader();
+    await finish('r3');
+    await pass(10_000);
+    expect(withOrders()).toEqual(['r2', 'r3']);
+  });
+
+  test('the newest keeps its orders, however large they are', async () => {
+    await begin({ orderBytesMax: 1000 });
+    await finish('r1', 'r2');
+    await pass(2 * minuteMs);
+    expect(withOrders()).toEqual(['r2']);
+  });
+
+  test.each([{ finishedRunsMax: 2 }, { recordBytesMax: 3000 }])(
+    'the oldest are deleted with their orders beyond %o',
+    async (limits) => {
+      await begin(limits);
+      await finish('r1', 'r2', 'r3', 'r4');
+      await pass(10_000);
+      expect(runsWith('run', 'result', 'order', 'order_result')).toEqual(['r3', 'r4']);
     },
-    monotonicMs: () => nowMs,
-    policies: () => compilePolicies(openPolicies),
-    logger: silentLogger,
+  );
+
+  test('those of a busy plan go before the only one of another plan', async () => {
+    await begin({ finishedRunsMax: 52 });
+    const write = (plan: string, id: string): Promise<void> =>
+      cluster.write([
+        resolveOperation(planRunKey(plan, id), textOf(writePlanRun(threeNodes))),
+        resolveOperation(planResultKey(plan, id), cancelled),
+      ]);
+    await write('weekly', 'a');
+    for (let number = 10; number < 70; number += 1) await write('busy', `r${number}`);
+    await pass(10_000);
+    expect(runsWith('run').slice(0, 2)).toEqual(['a', 'r19']);
   });
-  const pass = (ms: number): void => {
-    nowMs += ms;
-    for (const work of timers.splice(0)) work();
-  };
-  const told = (): WeakRef<Future> => {
-    const future = resultAt(nowMs);
-    const change: Change = { kind: 'future', revision: 7, key, future };
-    runs.changed([change], true);
-    return new WeakRef(future);
-  };
-  const result = told();
-  for (let minute = 0; minute < 70; minute += 1) pass(minuteMs);
-  expect(deleted).toContain(key);
-  runs.changed([{ kind: 'deleted', revision: 8, key }], false);
-  pass(minuteMs);
-  pass(minuteMs);
-  // An object that a WeakRef was made for stays until the next turn.
-  await setImmediate();
-  collectGarbage();
-  expect(result.deref()).toBeUndefined();
-  expect(runs.atWork()).toEqual([]);
 });
 
-test('a new leader puts the line of a turn together once, and not for each of its nodes', () => {
-  const runs = new PlanRuns({
-    client: {} as StoreClient,
-    defer: () => undefined,
-    setTimer: () => ({ cancel() {} }),
-    monotonicMs: () => 0,
-    policies: () => compilePolicies(openPolicies),
-    logger: silentLogger,
+// Promise: finished-runs-cost-bounded-memory
+describe('a new run', () => {
+  test.each([
+    [{ runsMax: 2 }, '2 runs are in progress, and the limit is 2'],
+    [
+      { targetsMax: 8 },
+      'its steps have 3 targets, runs in progress have 6, and the limit for all together is 8',
+    ],
+  ])('is refused beyond %o, until others have finished', async (limits, problem) => {
+    await begin(limits, 3);
+    cluster.nodes.behave = () => 'works';
+    for (const id of ['r1', 'r2', 'r3']) await cluster.start(threeNodes, id);
+    await cluster.end('r3');
+    expect(cluster.resultOf('r3')).toMatchObject({
+      outcome: 'failed',
+      cause: `the run was refused: ${problem}. Start it again when others have finished: futurestore plan list shows them`,
+    });
+    expect(withOrders()).toEqual(['r1', 'r2']);
+    await cluster.loseLeader();
+    cluster.nodes.behave = () => printing;
+    for (const id of ['r1', 'r2']) await cluster.end(id);
+    await finish('r4');
+    expect(['r1', 'r2', 'r4'].map((id) => cluster.resultOf(id)?.outcome)).toEqual(['ok', 'ok', 'ok']);
   });
-  const changes = Array.from({ length: 500 }, (_, index) => {
-    const future = {
-      ...resultAt(0),
-      key: turnGrantedKey(`web${index}`, 'etcd'),
-      state: 'pending',
-      revision: index,
+
+  test('that is alone may have more targets', async () => {
+    await begin({ targetsMax: 2 });
+    await finish('r1');
+    expect(cluster.resultOf()?.outcome).toBe('ok');
+  });
+
+  test('waits while runs finish faster than they are deleted', async () => {
+    await begin({ orderBytesMax: 40_000 });
+    let most = 0;
+    for (let number = 1; number <= 12; number += 1) {
+      await finish(`r${number}`);
+      await pass(50);
+      most = Math.max(most, withOrders().length);
+    }
+    expect(most).toBe(4);
+  });
+
+  test('is refused if its starter has left too much that it may not delete', async () => {
+    const policies: PolicyDocument = {
+      ...openPolicies,
+      policies: { ...openPolicies.policies, keeper: [{ deny: ['delete'], on: '**' }] },
+      bindings: [...openPolicies.bindings, { realm: 'agents', principal: 'ann', policies: ['keeper'] }],
     };
-    return { kind: 'changed', key: future.key, revision: index, future } as unknown as Change;
+    await begin({ orderBytesMax: 40_000 }, 1, policies);
+    const ann = await cluster.operator('ann');
+    for (const id of ['r1', 'r2', 'r3', 'r4']) {
+      await cluster.start(threeNodes, id, ann);
+      await cluster.end(id);
+      await pass(10_000);
+    }
+    expect(cluster.resultOf('r4')?.cause).toContain('that can not be deleted. Allow agents:ann to delete');
+    expect(cluster.logged).toContain('a finished run is kept, because its starter may not delete it');
+    await finish('r5');
+    expect(cluster.resultOf('r5')?.outcome).toBe('ok');
   });
-  const lines = vi.spyOn(TurnLines.prototype, 'get');
-  runs.changed(changes, true);
-  expect(lines).toHaveBeenCalledTimes(2);
 });

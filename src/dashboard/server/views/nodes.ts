@@ -152,7 +152,7 @@ const owedBy = ({ facts, waits }: Picture, node: string): readonly OwedKey[] => 
 
 const ordersShown = 5;
 
-/** The newest first. They are in the store for an hour after the end of their run. */
+/** The newest first. They are in the store for up to an hour after the end of their run. */
 const ordersOf = ({ plans }: Picture, node: string): readonly NodeOrder[] => {
   const found: NodeOrder[] = [];
   for (const { facts } of plans.runs) {

@@ -2,6 +2,7 @@
 import {
   startOrchestrator,
   superviseOrchestrator,
+  type OrchestratorOptions,
 } from '../../../../src/orchestration/orchestrator/index.ts';
 import type { PolicyDocument } from '../../../../src/protocol/scopes/index.ts';
 import { silentLogger } from '../../../../src/store/server/index.ts';
@@ -13,6 +14,7 @@ export const orchestrate = (
   id: number,
   policies: PolicyDocument,
   logged: string[] = [],
+  limits: OrchestratorOptions['limits'] = {},
 ): void => {
   const environment = cluster.time.environment(
     cluster.clocks.get(id) ?? { wallOffsetMs: 0, stoppedUntilMs: 0 },
@@ -27,6 +29,6 @@ export const orchestrate = (
     policies,
     environment,
     logger,
-    start: (options) => startOrchestrator({ ...options, environment, logger }),
+    start: (options) => startOrchestrator({ ...options, environment, logger, limits }),
   });
 };

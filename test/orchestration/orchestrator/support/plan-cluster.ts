@@ -1,5 +1,6 @@
 /** Servers with their orchestrators, an operator who starts runs of plans, and nodes that carry out their orders. */
 import { expect } from 'vitest';
+import type { RunLimits } from '../../../../src/orchestration/orchestrator/run-limits.ts';
 import {
   planResultKey,
   planRunKey,
@@ -53,18 +54,28 @@ export class PlanCluster {
   nodes: Nodes;
 
   readonly #policies: PolicyDocument;
+  readonly #limits: Partial<RunLimits>;
 
-  private constructor(servers: ServerCluster, policies: PolicyDocument) {
+  private constructor(servers: ServerCluster, policies: PolicyDocument, limits: Partial<RunLimits>) {
     this.servers = servers;
     this.#policies = policies;
-    for (const id of servers.ids) orchestrate(servers, id, policies, this.logged);
+    this.#limits = limits;
+    for (const id of servers.ids) orchestrate(servers, id, policies, this.logged, limits);
     this.agent = servers.agent(servers.followers[0] ?? 1);
     this.nodes = new Nodes(this.agent);
   }
 
   /** `policies`: those of the policy files. */
-  static async begin({ servers = 3, policies = openPolicies } = {}): Promise<PlanCluster> {
-    const cluster = new PlanCluster(await ServerCluster.start({ servers }), policies);
+  static async begin({
+    servers = 3,
+    policies = openPolicies,
+    limits = {},
+  }: {
+    servers?: number;
+    policies?: PolicyDocument;
+    limits?: Partial<RunLimits>;
+  } = {}): Promise<PlanCluster> {
+    const cluster = new PlanCluster(await ServerCluster.start({ servers }), policies, limits);
     await cluster.servers.answer(cluster.agent, cluster.agent.open());
     return cluster;
   }
@@ -88,7 +99,7 @@ export class PlanCluster {
 
   async #restart(server: number): Promise<void> {
     await this.servers.start(server);
-    orchestrate(this.servers, server, this.#policies, this.logged);
+    orchestrate(this.servers, server, this.#policies, this.logged, this.#limits);
   }
 
   async #reconnect(): Promise<void> {

@@ -1,0 +1,91 @@
+/** What to delete of finished runs: by age, and the oldest first when they exceed a limit. */
+import { runPartOf } from '../plans/index.ts';
+import type { Future } from '../../protocol/index.ts';
+import { isSettled, type IndexedRun } from './run-index.ts';
+import type { RunLimits } from './run-limits.ts';
+
+/** Until then one can look up what each order was. The result of the run says the rest. */
+const ordersKeptMs = 3600 * 1000;
+/** Of each plan, once their orders are an hour old. */
+const runsKept = 50;
+/** Whatever the limits say: a command that follows the run may still be reading its last results. */
+const graceMs = 5000;
+
+export interface Expired {
+  readonly run: IndexedRun;
+  /** `run`: its orders, and then the run itself. */
+  readonly what: 'orders' | 'run';
+}
+
+export interface Retention {
+  /** The oldest first. */
+  readonly expired: readonly Expired[];
+  /** A limit is exceeded by runs that have only just finished. */
+  readonly isOverLimit: boolean;
+}
+
+export const isOld = (atMs: number | undefined, nowMs: number): boolean =>
+  atMs !== undefined && atMs + ordersKeptMs <= nowMs;
+
+/** It was settled more than an hour ago. */
+export const isOldResult = (result: Future | undefined, nowMs: number): boolean =>
+  isSettled(result) && isOld(result.changedAtMs, nowMs);
+
+export const newestFirst = (finished: readonly IndexedRun[]): readonly IndexedRun[] =>
+  finished.toSorted((one, other) => endOf(other).revision - endOf(one).revision);
+
+const endOf = ({ records }: IndexedRun): Pick<Future, 'revision' | 'changedAtMs'> =>
+  records.result ?? { revision: 0, changedAtMs: 0 };
+
+export const retentionOf = (finished: readonly IndexedRun[], limits: RunLimits, nowMs: number): Retention => {
+  const runs = newestFirst(finished);
+  const surplus = surplusOfPlans(runs);
+  const tooManyOrders = beyond(runs, limits.orderBytesMax, (run) => run.orderBytes);
+  // One busy plan must not push out the few runs of another plan, which a schedule may want to resume.
+  const byWorth = [...runs.filter((run) => !surplus.has(run)), ...surplus];
+  const tooManyRuns = new Set([
+    ...byWorth.slice(limits.finishedRunsMax),
+    ...beyond(byWorth, limits.recordBytesMax, (run) => run.recordBytes),
+  ]);
+  const expired: Expired[] = [];
+  let isOverLimit = false;
+  for (const run of runs.toReversed()) {
+    const { changedAtMs } = endOf(run);
+    const hasAged = isOld(changedAtMs, nowMs);
+    const isWhole = tooManyRuns.has(run) || (hasAged && surplus.has(run));
+    const hasOrders = run.ordersSinceMs !== undefined;
+    if (!isWhole && !(hasOrders && (hasAged || tooManyOrders.has(run)))) continue;
+    if (changedAtMs + graceMs > nowMs) isOverLimit = true;
+    else expired.push({ run, what: isWhole ? 'run' : 'orders' });
+  }
+  return { expired, isOverLimit };
+};
+
+/** The first run is kept whatever its size. */
+const beyond = (
+  runs: readonly IndexedRun[],
+  bytesMax: number,
+  bytesOf: (run: IndexedRun) => number,
+): ReadonlySet<IndexedRun> => {
+  let bytes = 0;
+  const first = runs.findIndex((run, place) => (bytes += bytesOf(run)) > bytesMax && place > 0);
+  return new Set(first < 0 ? [] : runs.slice(first));
+};
+
+const startOf = ({ records }: IndexedRun): number => records.run?.revision ?? 0;
+
+/** All but the runs of each plan that were started last. */
+const surplusOfPlans = (runs: readonly IndexedRun[]): ReadonlySet<IndexedRun> => {
+  const counts = new Map<string, number>();
+  return new Set(
+    runs
+      .toSorted((one, other) => startOf(other) - startOf(one))
+      .filter(({ records }) => {
+        const part = runPartOf(records.run?.key ?? '');
+        const plan = part?.kind === 'run' ? part.plan : '';
+        const count = (counts.get(plan) ?? 0) + 1;
+        counts.set(plan, count);
+        return count > runsKept;
+      }),
+  );
+};

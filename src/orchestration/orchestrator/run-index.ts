@@ -1,0 +1,140 @@
+/** A small entry for each run in the store: enough to know whether it needs attention, and when to delete it. It has no values. */
+import { RunRecords, runPartOf, type RunPart } from '../plans/index.ts';
+import { rejectionCodes, type Future } from '../../protocol/index.ts';
+import { visitAll, type ListingTools } from './listing.ts';
+
+/** What a future uses in a server beside its key and its value, rounded up. */
+const futureOverheadBytes = 256;
+
+const sizeOf = ({ key, value, rejection }: Future): number =>
+  futureOverheadBytes + key.length + (value?.length ?? 0) + (rejection?.message.length ?? 0);
+
+const withoutValue = (future: Future): Future => {
+  const { value: _value, ...rest } = future;
+  return rest;
+};
+
+export const isSettled = (future: Future | undefined): future is Future =>
+  future !== undefined && future.state !== 'pending';
+
+/** A node that was lost may still be working, so its order has to be cancelled when the run finishes. */
+export const closesOrder = (result: Future | undefined): boolean =>
+  isSettled(result) && result.rejection?.code !== rejectionCodes.producerLost;
+
+export class IndexedRun {
+  readonly id: string;
+  /** Without values, and without orders. */
+  readonly records = new RunRecords();
+  /** Of its orders and their results. An upper bound: what was replaced or deleted by others still counts. */
+  orderBytes = 0;
+  /** When the oldest of its orders and their results was written. Undefined if there are none. */
+  ordersSinceMs: number | undefined;
+  /** When the policies last refused to delete a part of it. */
+  refusedAtMs: number | undefined;
+  readonly #recordSizes = new Map<string, number>();
+
+  constructor(id: string) {
+    this.id = id;
+  }
+
+  get recordBytes(): number {
+    return [...this.#recordSizes.values()].reduce((sum, size) => sum + size, 0);
+  }
+
+  get hasFinished(): boolean {
+    return this.records.run !== undefined && isSettled(this.records.result);
+  }
+
+  /** The run, or a run of another plan with the same id, still needs a result. */
+  get isInProgress(): boolean {
+    const { run, copies } = this.records;
+    return (
+      run?.state === 'resolved' && (!this.hasFinished || copies.some(({ result }) => !isSettled(result)))
+    );
+  }
+
+  get isEmpty(): boolean {
+    return this.#recordSizes.size === 0 && this.ordersSinceMs === undefined;
+  }
+
+  /** Undefined: the key was deleted. */
+  setRecord(part: RunPart, key: string, future: Future | undefined): void {
+    this.records.set(part, future && withoutValue(future));
+    if (future === undefined) this.#recordSizes.delete(key);
+    else this.#recordSizes.set(key, sizeOf(future));
+  }
+
+  /** For a record that was listed without its value. */
+  measureRecord(future: Future): void {
+    const known = this.#recordSizes.get(future.key);
+    if (known !== undefined) this.#recordSizes.set(future.key, Math.max(known, sizeOf(future)));
+  }
+
+  /** An order or its result. */
+  countOrder(future: Future): void {
+    if (future.state !== 'pending') this.orderBytes += sizeOf(future);
+    this.ordersSinceMs = Math.min(this.ordersSinceMs ?? Infinity, future.changedAtMs);
+  }
+
+  forgetOrders(): void {
+    this.orderBytes = 0;
+    this.ordersSinceMs = undefined;
+  }
+}
+
+export class RunIndex {
+  readonly #runs = new Map<string, IndexedRun>();
+
+  get(id: string): IndexedRun | undefined {
+    return this.#runs.get(id);
+  }
+
+  getOrAdd(id: string): IndexedRun {
+    const run = this.#runs.get(id) ?? new IndexedRun(id);
+    this.#runs.set(id, run);
+    return run;
+  }
+
+  all(): readonly IndexedRun[] {
+    return [...this.#runs.values()];
+  }
+
+  dropEmpty(): void {
+    for (const [id, run] of this.#runs) if (run.isEmpty) this.#runs.delete(id);
+  }
+
+  /**
+   * Measures what earlier leaders have left, without keeping any of it. Later revisions are counted as the subscription reports them.
+   * `done` gets the ids of runs for which an earlier leader may have left work: open orders, or encrypted catalogs.
+   */
+  survey(tools: ListingTools, upToRevision: number, done: (ids: ReadonlySet<string>) => void): void {
+    /** The id of the run, by the key of the order. A result is listed after its order. */
+    const open = new Map<string, string>();
+    const withCatalogs = new Set<string>();
+    const visit = (future: Future): void => {
+      const part = runPartOf(future.key);
+      if (part === undefined) return;
+      if (!('order' in part)) {
+        this.get(part.run)?.measureRecord(future);
+        if (part.kind === 'run' && mayHaveCatalogs(future)) withCatalogs.add(part.run);
+        return;
+      }
+      if (future.revision <= upToRevision) this.getOrAdd(part.run).countOrder(future);
+      if (part.kind === 'order') open.set(part.order, part.run);
+      else if (closesOrder(future)) open.delete(part.order);
+    };
+    const queries = [runRecordsPattern, allOrdersPattern].map((pattern) => ({ pattern, values: true }));
+    visitAll(tools, queries, visit, () => {
+      const recent = [...withCatalogs].filter((id) => this.get(id)?.ordersSinceMs !== undefined);
+      done(new Set([...open.values(), ...recent]));
+    });
+  }
+}
+
+/** Matches all runs, with their results and approvals. */
+export const runRecordsPattern = 'plans/*/runs/**';
+const allOrdersPattern = 'nodes/*/orders/**';
+
+const mayHaveCatalogs = ({ value }: Future): boolean =>
+  value !== undefined &&
+  Buffer.from(value.buffer, value.byteOffset, value.length).includes('encrypted_catalog');

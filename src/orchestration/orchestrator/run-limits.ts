@@ -1,0 +1,46 @@
+/** How much work the orchestrator accepts at once, and how much the store keeps of finished runs. */
+import type { PlanRun } from '../plans/index.ts';
+
+export interface RunLimits {
+  /** Runs in progress. */
+  readonly runsMax: number;
+  /** Of all steps of all runs in progress. A run that is alone may have more: the size of its record limits it. */
+  readonly targetsMax: number;
+  /** The orders of all finished runs, with their results. */
+  readonly orderBytesMax: number;
+  readonly finishedRunsMax: number;
+  /** The records of all finished runs: their plans, results and approvals. */
+  readonly recordBytesMax: number;
+}
+
+const mebibyte = 1024 * 1024;
+
+export const defaultRunLimits: RunLimits = {
+  runsMax: 1000,
+  targetsMax: 100_000,
+  orderBytesMax: 128 * mebibyte,
+  finishedRunsMax: 2000,
+  recordBytesMax: 32 * mebibyte,
+};
+
+export const targetsOf = ({ plan }: PlanRun): number =>
+  plan.steps.reduce((sum, { targets }) => sum + targets.length, 0);
+
+const advice = 'Start it again when others have finished: futurestore plan list shows them';
+
+/** Why a new run is refused. `inProgress`: the number of targets of each run in progress. */
+export const limitRefusal = (
+  { runsMax, targetsMax }: RunLimits,
+  inProgress: readonly number[],
+  targets: number,
+): string | undefined => {
+  if (inProgress.length >= runsMax)
+    return `${inProgress.length} runs are in progress, and the limit is ${runsMax}. ${advice}`;
+  const others = inProgress.reduce((sum, count) => sum + count, 0);
+  if (inProgress.length === 0 || others + targets <= targetsMax) return undefined;
+  return `its steps have ${targets} targets, runs in progress have ${others}, and the limit for all together is ${targetsMax}. ${advice}`;
+};
+
+export const undeletableRefusal = (starter: string, bytes: number): string =>
+  `earlier runs of ${starter} use ${Math.ceil(bytes / mebibyte)} MiB that can not be deleted. ` +
+  `Allow ${starter} to delete nodes/*/orders/** and plans/*/runs/**, and start it again ten minutes later`;
