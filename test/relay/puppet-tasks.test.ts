@@ -184,6 +184,24 @@ describe('a task', () => {
     });
   });
 
+  test.each([[['task']], [['task', 'script']]] as const)(
+    "futurestore::patch is the node's own version, whichever the order names: with %j",
+    async (take) => {
+      const modulepath = write({
+        'futurestore/tasks/patch.sh': 'echo own',
+        'futurestore/tasks/other.sh': '',
+      });
+      const found = new TaskLibrary([modulepath]).find('futurestore::patch');
+      if (typeof found === 'string') throw new Error(found);
+      await site.relay(node.with({ settings: { ...node.settings, take, modulepath } }));
+      const work = { ...taskWorkOf(found, {}), sums: { 'futurestore/tasks/patch.sh': 'a'.repeat(64) } };
+      expect((await node.result(await node.give(work))).output?.text).toBe('own\n');
+      const programs = work.programs.map((program) => ({ ...program, file: 'futurestore/tasks/other.sh' }));
+      const other = { ...work, programs, sums: { 'futurestore/tasks/other.sh': sumOf(Buffer.from('')) } };
+      expect((await node.result(await node.give(other))).cause).toMatch(/^the order names another version/);
+    },
+  );
+
   test('can only be what the node has under this name, with parameters that fit', async () => {
     const parameters = { mode: { type: 'Enum[a, b]' } };
     const modulepath = write({

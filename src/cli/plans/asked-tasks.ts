@@ -1,7 +1,7 @@
 /** Where the command gets a task: on this machine, or by asking a node, which has it in its own modules or from its Puppet server. */
 import { randomBytes } from 'node:crypto';
 import { declareOperation, deleteOperation } from '../../client/index.ts';
-import { readTaskAnswer, taskQuestionKey } from '../../orchestration/plans/index.ts';
+import { patchTask, readTaskAnswer, taskQuestionKey } from '../../orchestration/plans/index.ts';
 import type { KnownNode, TaskAnswer, TaskDescription } from '../../orchestration/plans/index.ts';
 import { formatDuration } from '../../protocol/index.ts';
 import { TaskLibrary, taskPlacesOf } from '../../relay/index.ts';
@@ -49,6 +49,24 @@ export const takersOf = (
 ): readonly string[] => {
   const taking = new Set(known.filter(({ card }) => card?.takes.includes(kind)).map(({ name }) => name));
   return nodes.filter((node) => taking.has(node));
+};
+
+/**
+ * Older relays that accept no scripts run the patch task only if the order names their version of it. Newer relays run their own version
+ * anyway. Undefined if there is no such relay among the nodes, or it does not answer.
+ */
+export const patchOfOlderRelays = async (
+  client: Pick<VerbClient, 'batch' | 'await'>,
+  asked: Asked,
+): Promise<TaskDescription | undefined> => {
+  const older = asked.known.filter(
+    ({ card }) =>
+      card?.knows !== undefined &&
+      card.runsOwnPatch !== true &&
+      (!card.takes.includes('script') || card.signed?.includes('script') === true),
+  );
+  const found = await taskOfNodes(client, patchTask, { ...asked, known: older });
+  return typeof found === 'string' ? undefined : found;
 };
 
 /** Or why no node can run it. */

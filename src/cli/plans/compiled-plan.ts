@@ -1,5 +1,5 @@
 /** A plan from its file, with its parameters and targets filled in. */
-import { compilePlan, nodesAsNamed, planProblemText } from '../../orchestration/plans/index.ts';
+import { compilePlan, patchTask, nodesAsNamed, planProblemText } from '../../orchestration/plans/index.ts';
 import type {
   FurtherFacts,
   Plan,
@@ -9,7 +9,7 @@ import type {
 } from '../../orchestration/plans/index.ts';
 import type { CommandEnvironment } from '../environment.ts';
 import { EndedWith, exitCodes, UsageError } from '../exit-codes.ts';
-import { taskOfNodes } from './asked-tasks.ts';
+import { patchOfOlderRelays, taskOfNodes } from './asked-tasks.ts';
 import { withWanted } from './further-facts.ts';
 import type { AskedCluster } from './graph-check.ts';
 import { refuseUnfitNodes } from './known-nodes.ts';
@@ -60,6 +60,14 @@ export const compiledPlan = async (
       further = await withWanted({ ...cluster, workingDirectory }, further, result.wanted);
     ({ found, result } = compiled());
   }
+  const older = result.ok && cluster !== undefined ? await olderPatch(result.plan, cluster) : undefined;
+  if (older !== undefined) {
+    environment.stderr.write(
+      `warning: some nodes have older relays, which run their older ${patchTask}: futurestore update upgrades them\n`,
+    );
+    tasks.set(patchTask, older);
+    ({ found, result } = compiled());
+  }
   const { files, modes } = found;
   const { secrets } = result.ok ? result : { secrets: new Map<unknown, never>() };
   if (!result.ok) {
@@ -84,6 +92,16 @@ export const compiledPlan = async (
     };
   };
   return { plan: result.plan, luggageOf };
+};
+
+const olderPatch = (
+  { steps }: Plan,
+  { client, nodes: known, timeoutMs }: AskedCluster,
+): Promise<TaskDescription | undefined> => {
+  const nodes = steps.flatMap(({ work, targets }) =>
+    work.kind === 'task' && work.name === patchTask ? targets : [],
+  );
+  return patchOfOlderRelays(client, { known, nodes, timeoutMs });
 };
 
 const askedTask = (name: string, cluster: AskedCluster | undefined): ReturnType<typeof taskOfNodes> => {

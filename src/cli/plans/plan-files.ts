@@ -104,18 +104,17 @@ export const findPlan = (
       script,
       task: (wanted) => {
         library ??= ownTasks(undefined, workingDirectory);
+        const asked = ofNodes.get(wanted);
+        if (typeof asked === 'object') return knownTaskOf(wanted, library.withAliases(wanted, asked));
         const found = library.find(wanted);
         if (typeof found !== 'string') {
           for (const content of found.files.values()) files.set(sumOf(content), content);
           for (const [path, mode] of found.modes) modes.set(path, mode);
           return found;
         }
-        const asked = ofNodes.get(wanted);
-        if (asked === undefined) missing.add(wanted);
-        if (asked === undefined) return found;
-        return typeof asked === 'string'
-          ? `${found}; ${asked}`
-          : knownTaskOf(wanted, library.withAliases(wanted, asked));
+        if (asked !== undefined) return `${found}; ${asked}`;
+        missing.add(wanted);
+        return found;
       },
       read: (plan) => {
         const path = pathOf(plan);

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import {
   knownTaskOf,
+  patchTask,
   readTaskJson,
   taskValues,
   taskWorkOf,
@@ -11,7 +12,7 @@ import {
 import type { KnownTask, ParameterValue, TaskParameter, TaskWork } from '../../orchestration/plans/index.ts';
 import type { VerbClient } from '../environment.ts';
 import { UsageError } from '../exit-codes.ts';
-import { ownTasks, takersOf, taskOfNodes } from './asked-tasks.ts';
+import { ownTasks, patchOfOlderRelays, takersOf, taskOfNodes } from './asked-tasks.ts';
 import type { Chosen } from './order-commands.ts';
 import { sendLuggage } from './sent-work.ts';
 import type { Luggage } from './sent-work.ts';
@@ -71,9 +72,14 @@ const findTask = async (
   const library = ownTasks(modulepath, workingDirectory);
   const own = library.find(name);
   const isOwn = typeof own !== 'string';
-  if (isOwn && (takersOf(chosen, 'script').length > 0 || takersOf(chosen, 'task').length === 0))
+  const older = name === patchTask ? await patchOfOlderRelays(client, chosen) : undefined;
+  if (
+    older === undefined &&
+    isOwn &&
+    (takersOf(chosen, 'script').length > 0 || takersOf(chosen, 'task').length === 0)
+  )
     return { task: own, luggage: { files: own.files, modes: own.modes } };
-  const asked = await taskOfNodes(client, name, chosen);
+  const asked = older ?? (await taskOfNodes(client, name, chosen));
   const task = typeof asked === 'string' ? asked : knownTaskOf(name, library.withAliases(name, asked));
   if (typeof task !== 'string') return { task, luggage: { files: new Map() } };
   throw new UsageError(isOwn ? task : `${own}; ${task}`);

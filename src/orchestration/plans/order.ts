@@ -275,6 +275,8 @@ export interface NodeCard {
   readonly knows?: readonly string[];
   /** The kinds that it takes only with an operator's signature, beside catalogs and updates. */
   readonly signed?: readonly string[];
+  /** It runs its own version of the patch task, whichever version an order names. Absent: the relay is older, or accepts no tasks. */
+  readonly runsOwnPatch?: true;
   /** Who has the classes for `apply`. Absent: the node itself. */
   readonly classes?: ClassSource;
   /** Those of its identity, as policies know them: `role`, for example. */

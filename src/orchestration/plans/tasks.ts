@@ -210,6 +210,9 @@ export const readTask = (name: string, { files, metadata, aliases = {} }: TaskSo
   };
 };
 
+/** The task that comes with Futurestore. Its file differs between versions, which run beside each other. */
+export const patchTask = 'futurestore::patch';
+
 export interface KnownTask {
   readonly facts: TaskFacts;
   /** SHA-256 of each file, by its path from the module on. */

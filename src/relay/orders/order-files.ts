@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import {
   jsonText,
   knownTaskOf,
+  patchTask,
   readSent,
   readSentModes,
   sentModesName,
@@ -87,11 +88,15 @@ export const filesOf = async (
   if (sent?.ok === false) throw new FuturestoreError('DATA_DAMAGED', sent.problem);
   const { files: packed = {}, parameters: secrets = {} } = sent?.value ?? {};
   const given = takesFiles ? packed : {};
-  if (!takesFiles && work.kind === 'task') {
+  let sums = work.kind === 'script' ? { [work.name]: work.sum } : work.sums;
+  // Otherwise every upgrade would break the schedules that were made before it.
+  const isOwnPatch = work.name === patchTask && Object.keys(given).length === 0;
+  if (work.kind === 'task' && (!takesFiles || isOwnPatch)) {
     const { task, problem = '' } = await tasks.answer(work.name, signal);
     const own = task === undefined ? problem : knownTaskOf(work.name, task);
     if (typeof own === 'string') throw new FuturestoreError('NOT_FOUND', own);
-    refuseOther(work, secrets, own);
+    if (isOwnPatch) ({ sums } = own);
+    refuseOther({ ...work, sums }, secrets, own);
   }
   const files = new Map<string, Uint8Array>();
   const modes = new Map<string, number>();
@@ -100,7 +105,6 @@ export const filesOf = async (
     if (mode !== undefined) modes.set(name, mode & 0o777);
   };
   const givenModes = modesIn(given);
-  const sums = work.kind === 'script' ? { [work.name]: work.sum } : work.sums;
   const missing = new Set<string>();
   const problems: string[] = [];
   for (const [name, sum] of Object.entries(sums)) {

@@ -114,6 +114,7 @@ export class Orders {
       version,
       takes: take,
       knows: workKinds,
+      ...(take.includes('task') && { runsOwnPatch: true as const }),
       ...(signed !== undefined && { signed }),
       ...(take.includes('apply') && classes === 'server' && { classes }),
       start: this.#relay.start,

@@ -5,7 +5,7 @@ import type { ClassSection, RebootWork, ScriptWork, Work } from '../order.ts';
 import type { GivenValue } from '../plan.ts';
 import { jsonText, WholeFloat } from '../parameter-values.ts';
 import { taskValues, type TaskValues } from '../task-values.ts';
-import { taskWorkOf, type KnownTask } from '../tasks.ts';
+import { patchTask, taskWorkOf, type KnownTask } from '../tasks.ts';
 import { Interpolated, isMap, SaidValue } from './parts.ts';
 import type { Part } from './parts.ts';
 import { shown } from './problems.ts';
@@ -130,7 +130,10 @@ export const taskWork = (
     said.push(value.parameter);
     keepValue(value);
   });
-  const given = (parameters?.fields() ?? []).map(([one, field]) => [one, field.data()] as const);
+  const given = (parameters?.fields() ?? [])
+    .map(([one, field]) => [one, field.data()] as const)
+    // Older versions of that task would refuse a parameter that is newer than they are, even without a value.
+    .filter(([, value]) => name !== patchTask || value !== null);
   // What is wrong with a value has been said.
   if (given.some(([, value]) => value === undefined)) return undefined;
   const values = taskValues(

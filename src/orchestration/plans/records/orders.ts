@@ -323,6 +323,7 @@ function cardOf(place: string, json: Json): NodeCard {
     version: fields.get('version', textOf),
     takes: workKinds.filter((kind) => takes.includes(kind)),
     ...fields.given('knows', listOf(textOf)),
+    ...(fields.optional('runsOwnPatch', yesOrNoOf) === true && { runsOwnPatch: true }),
     ...fields.given('signed', listOf(textOf)),
     ...(fields.optional('classes', textOf) === 'server' && { classes: 'server' }),
     variables: fields.get('variables', recordOf(textOf)),
