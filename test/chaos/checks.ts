@@ -8,6 +8,7 @@ import type { LoadReport } from './load.ts';
 import type { ChaosServers } from './servers.ts';
 
 const checkTimeoutMs = 30_000;
+const readingsMax = 3;
 const examplesMax = 5;
 
 interface ServerState {
@@ -63,9 +64,14 @@ export const checkEnd = async (servers: ChaosServers, load: LoadReport): Promise
       await client.resolve(`end/${id}`, 'served', { timeoutMs: checkTimeoutMs });
       await client.get(`end/${id}`, { timeoutMs: checkTimeoutMs });
     }
-    await settled(servers);
     const states = new Map<number, ServerState>();
-    for (const [id, client] of clients) states.set(id, await stateOf(client));
+    // The session of a killed command may expire while the states are read. A real difference stays.
+    for (let attempt = 0; attempt < readingsMax; attempt += 1) {
+      await settled(servers);
+      for (const [id, client] of clients) states.set(id, await stateOf(client));
+      if (new Set([...states.values()].map(({ revision, digest }) => `${revision} ${digest}`)).size === 1)
+        break;
+    }
     for (const [id, state] of states) violations.push(...lost(id, state, load.acknowledged));
     const told = [...states].map(
       ([id, { revision, digest }]) => ({ id, state: `revision ${revision}, digest ${digest}` }) as const,

@@ -3,6 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
 import { damageSomething, isWorthDamage } from './damage.ts';
 import type { Network, Party } from './network.ts';
+import { nodeFaultKinds } from './node-faults.ts';
+import type { ChaosNodes } from './nodes.ts';
 import type { ChaosServers, End } from './servers.ts';
 
 export interface FaultContext {
@@ -11,6 +13,9 @@ export interface FaultContext {
   readonly electionTimeoutMs: number;
   /** The running servers that no other fault uses at present. */
   readonly free: readonly number[];
+  readonly nodes: ChaosNodes | undefined;
+  /** The nodes that no other fault uses at present. */
+  readonly freeNodes: readonly string[];
   /** The share of the run that is over, from 0 to 1. */
   readonly progress: number;
   /** Whether no other fault uses the network at present. */
@@ -19,6 +24,7 @@ export interface FaultContext {
 
 export interface FaultPlan {
   readonly servers: readonly number[];
+  readonly node?: string;
   readonly network?: true;
   readonly target: string;
   /** Resolves when the fault has ended, with its outcome in words. Rejects if there was a violation. */
@@ -28,7 +34,7 @@ export interface FaultPlan {
 export interface FaultKind {
   readonly name: string;
   /** What the fault needs, if not every machine has it. */
-  readonly needs?: 'network' | 'delay' | 'loss' | 'narrow' | 'disks' | 'replacement';
+  readonly needs?: 'network' | 'delay' | 'loss' | 'narrow' | 'disks' | 'replacement' | 'nodes';
   /** Returns undefined if the fault is not possible now. */
   plan(context: FaultContext): Promise<FaultPlan | undefined>;
 }
@@ -379,6 +385,7 @@ export const faultKinds: readonly FaultKind[] = [
     await network.narrow(server, kilobits);
     return `${kilobits} kbit/s`;
   }),
+  ...nodeFaultKinds,
 ];
 
 /** Why this kind is not possible on this machine; undefined if it is. */
@@ -386,6 +393,7 @@ export const missingFor = ({ needs }: FaultKind, servers: ChaosServers): string 
   const { network } = servers;
   switch (needs) {
     case undefined:
+    case 'nodes':
       return undefined;
     case 'disks':
       return servers.noDisks;

@@ -1,6 +1,6 @@
 /**
- * npm run chaos [-- --servers 3|5 --seconds N --seed S --faults LIST --history FILE]: real servers under load from real
- * clients while processes, disks and network fail, then a check of all that was promised. Ends with 1 if something
+ * npm run chaos [-- --servers 3|5 --nodes N --seconds N --seed S --faults LIST --history FILE]: real servers under load from real
+ * clients and relays while processes, disks and network fail, then a check of all that was promised. Ends with 1 if something
  * was not kept; the servers' files and logs are kept then.
  *
  * The seed draws faults and load; what real processes make of them differs from run to run.
@@ -11,7 +11,7 @@ import { faultKinds } from './faults.ts';
 import { faultHead, runChaos } from './run.ts';
 import type { ChaosOptions, ChaosReport } from './run.ts';
 
-const usage = `usage: npm run chaos -- [--servers 3|5] [--seconds N] [--seed S] [--faults ${faultKinds.map(({ name }) => name).join(',')}] [--history FILE]`;
+const usage = `usage: npm run chaos -- [--servers 3|5] [--nodes N] [--seconds N] [--seed S] [--faults ${faultKinds.map(({ name }) => name).join(',')}] [--history FILE]`;
 
 const wholeNumber = (name: string, text: string): number => {
   const value = Number(text);
@@ -24,6 +24,7 @@ const optionsOf = (args: readonly string[]): ChaosOptions => {
     args: [...args],
     options: {
       servers: { type: 'string', default: '3' },
+      nodes: { type: 'string', default: '3' },
       seconds: { type: 'string', default: '60' },
       seed: { type: 'string' },
       faults: { type: 'string', default: '' },
@@ -34,6 +35,7 @@ const optionsOf = (args: readonly string[]): ChaosOptions => {
   if (servers !== 3 && servers !== 5) throw new RangeError(`--servers ${servers}: 3 or 5`);
   return {
     servers,
+    nodes: wholeNumber('nodes', values.nodes),
     seconds: wholeNumber('seconds', values.seconds),
     seed: values.seed === undefined ? Math.floor(Math.random() * 2 ** 32) : wholeNumber('seed', values.seed),
     faults: values.faults.split(',').filter((name) => name !== ''),
@@ -45,7 +47,7 @@ const optionsOf = (args: readonly string[]): ChaosOptions => {
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 
 const print = (report: ChaosReport): void => {
-  const { load, faults, durationsMs } = report;
+  const { load, nodes, faults, durationsMs } = report;
   const counts = new Map<string, number>();
   for (const { name } of faults) counts.set(name, (counts.get(name) ?? 0) + 1);
   const unknown = load.history.filter((operation) => operation.output === 'unknown').length;
@@ -60,6 +62,13 @@ const print = (report: ChaosReport): void => {
     ['awaits', `${load.awaitsEnded} of ${load.awaitsMade} ended`],
     ['pushes', `${load.pushes}, ${load.resets} resets`],
     ['reconnects', `${load.reconnects}`],
+    ...(nodes === undefined
+      ? []
+      : ([
+          ['turns', `${nodes.turns.ok} commands ok, ${nodes.turns.failed} failed`],
+          ['plans', `${nodes.plans.ok} runs ok, ${nodes.plans.failed} failed`],
+          ['work', `started ${nodes.starts} times on the nodes`],
+        ] as const)),
     ['outage', `the longest without an acknowledged write: ${seconds(report.longestOutageMs)}`],
     [
       'durations',

@@ -9,6 +9,9 @@ import { startLoad } from './load-process.ts';
 import type { LoadHandle } from './load-process.ts';
 import { nowMs } from './load.ts';
 import type { LoadReport } from './load.ts';
+import { NodeLoad } from './node-load.ts';
+import type { NodeReport } from './node-load.ts';
+import { ChaosNodes } from './nodes.ts';
 import { ChaosServers } from './servers.ts';
 
 export interface ChaosOptions {
@@ -23,6 +26,8 @@ export interface ChaosOptions {
   /** A file for the clients' history, as JSON lines. */
   readonly history?: string;
   readonly clients?: number;
+  /** Nodes with real relays, which take turns and run plans. Default: none. */
+  readonly nodes?: number;
   readonly electionTimeoutMs?: number;
   /** Ends the faults early. Healing and checks follow. */
   readonly signal?: AbortSignal;
@@ -44,6 +49,7 @@ export interface ChaosReport {
   readonly faults: readonly FaultRecord[];
   readonly skipped: readonly string[];
   readonly load: LoadReport;
+  readonly nodes: NodeReport | undefined;
   readonly longestOutageMs: number;
   readonly durationsMs: Readonly<Record<string, number>>;
   readonly violations: readonly string[];
@@ -69,6 +75,7 @@ class Faults {
   readonly records: FaultRecord[] = [];
   readonly violations: string[] = [];
   readonly #servers: ChaosServers;
+  readonly #nodes: ChaosNodes | undefined;
   readonly #load: LoadHandle;
   readonly #options: ChaosOptions;
   readonly #random: () => number;
@@ -77,8 +84,15 @@ class Faults {
   readonly #active = new Set<FaultPlan>();
   #deck: FaultKind[] = [];
 
-  constructor(servers: ChaosServers, load: LoadHandle, kinds: readonly FaultKind[], options: ChaosOptions) {
+  constructor(
+    servers: ChaosServers,
+    nodes: ChaosNodes | undefined,
+    load: LoadHandle,
+    kinds: readonly FaultKind[],
+    options: ChaosOptions,
+  ) {
     this.#servers = servers;
+    this.#nodes = nodes;
     this.#load = load;
     this.#kinds = kinds;
     this.#options = options;
@@ -139,6 +153,9 @@ class Faults {
       random: this.#random,
       electionTimeoutMs: this.#options.electionTimeoutMs ?? defaults.electionTimeoutMs,
       free: this.#servers.present.filter((id) => !taken.has(id)),
+      nodes: this.#nodes,
+      freeNodes:
+        this.#nodes?.names.filter((name) => ![...this.#active].some(({ node }) => node === name)) ?? [],
       progress: (nowMs() - this.#startedMs) / (this.#options.seconds * 1000),
       networkFree: ![...this.#active].some((plan) => plan.network === true),
     };
@@ -149,6 +166,7 @@ class Faults {
     return [...this.#active].some(
       (other) =>
         (plan.network === true && other.network === true) ||
+        (plan.node !== undefined && plan.node === other.node) ||
         plan.servers.some((id) => other.servers.includes(id)),
     );
   }
@@ -228,7 +246,8 @@ const heal = async (servers: ChaosServers): Promise<string[]> => {
 /** Throws a RangeError for faults that there are not. */
 export const runChaos = async (options: ChaosOptions): Promise<ChaosReport> => {
   const { log = () => undefined, electionTimeoutMs = defaults.electionTimeoutMs } = options;
-  const wanted = wantedKinds(options.faults);
+  const { nodes: nodeCount = 0 } = options;
+  const wanted = wantedKinds(options.faults).filter(({ needs }) => needs !== 'nodes' || nodeCount > 0);
   const durationsMs: Record<string, number> = {};
   const timed = async <T>(name: string, work: () => Promise<T>): Promise<T> => {
     const startedMs = nowMs();
@@ -248,6 +267,8 @@ export const runChaos = async (options: ChaosOptions): Promise<ChaosReport> => {
   );
   const violations: string[] = servers.violations;
   let kept = true;
+  let nodes: ChaosNodes | undefined;
+  let nodeLoad: NodeLoad | undefined;
   try {
     const skipped = wanted.flatMap((kind) => {
       const missing = missingFor(kind, servers);
@@ -257,12 +278,14 @@ export const runChaos = async (options: ChaosOptions): Promise<ChaosReport> => {
       skipped.push(`replacement: SKIPPED, damaged servers stay away: ${servers.noReplacement}`);
     for (const line of skipped) log(line);
     const kinds = wanted.filter((kind) => missingFor(kind, servers) === undefined);
+    if (nodeCount > 0) nodes = await timed('relays', () => ChaosNodes.start(servers.processes, nodeCount));
+    nodeLoad = nodes && new NodeLoad(nodes, options.seed);
     const load = await startLoad({
       profile: servers.processes.path('admin.yaml'),
       clients: options.clients ?? defaults.clients,
       seed: options.seed,
     });
-    const faults = new Faults(servers, load, kinds, options);
+    const faults = new Faults(servers, nodes, load, kinds, options);
     await timed('faults', () => faults.run());
     violations.push(...faults.violations);
     violations.push(...(await timed('healing', () => heal(servers))));
@@ -270,6 +293,8 @@ export const runChaos = async (options: ChaosOptions): Promise<ChaosReport> => {
     const { longestOutageMs } = load.progress();
     const report = await timed('end of load', () => load.stop());
     violations.push(...report.violations);
+    const nodeReport = await timed('nodes', async () => nodeLoad?.finish());
+    violations.push(...(nodeReport?.violations ?? []), ...(nodes?.violations ?? []));
     if (options.history !== undefined) writeHistory(options.history, report.history);
     const end = await timed('state', () => checkEnd(servers, report));
     const judged = await timed('history', async () => checkHistory(report.history));
@@ -279,6 +304,7 @@ export const runChaos = async (options: ChaosOptions): Promise<ChaosReport> => {
       faults: faults.records,
       skipped,
       load: report,
+      nodes: nodeReport,
       longestOutageMs,
       durationsMs,
       violations,
@@ -289,6 +315,8 @@ export const runChaos = async (options: ChaosOptions): Promise<ChaosReport> => {
     log(`the servers' files are kept in ${servers.processes.directory}`);
     throw error;
   } finally {
+    nodeLoad?.stop();
+    await nodes?.close();
     await servers.close(kept);
   }
 };

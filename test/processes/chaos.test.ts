@@ -19,3 +19,19 @@ describe('under the load of six clients nothing that was promised is broken', ()
     expect(report.load.awaitsEnded).toBeGreaterThan(50);
   });
 });
+
+test('turns and plans keep their limits while relays and servers are killed', async () => {
+  const report = await runChaos({
+    servers: 3,
+    nodes: 3,
+    clients: 1,
+    seconds: 8,
+    faultsMin: 4,
+    seed: 3,
+    faults: ['kill-leader', 'pause-leader', 'kill-relay', 'stop-relay'],
+  });
+  console.log([faultHead, ...report.faults.map(faultLine)].join('\n'));
+  expect(report.violations, `the files are in ${report.directory ?? 'no place'}`).toEqual([]);
+  expect(report.nodes?.turns.ok).toBeGreaterThanOrEqual(3);
+  expect(report.nodes?.plans.ok).toBeGreaterThanOrEqual(1);
+});
