@@ -497,6 +497,78 @@ paths:
                   won: { type: boolean }
                   winner: { type: string, description: The name of the one that has the key }
         default: { $ref: '#/components/responses/Error' }
+  /v1/turn:
+    post:
+      summary: Acquires or ends a turn for a local program
+      description: >
+        Every action can be repeated, also after a restart of the relay. If the program exits without an ending, the node keeps the turn
+        if the program was told `held`, and leaves the queue otherwise. `acquire` fails with FUTURE_REJECTED if an operator has removed the
+        request.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [action, turn]
+              properties:
+                action:
+                  enum: [status, acquire, release, keep, leave]
+                  description: >
+                    `release`: the work has succeeded. `keep`: it has failed, and the other nodes must wait. `leave`: it was not started.
+                turn: { type: string, description: The name of the turn }
+                holder:
+                  type: string
+                  description: All but `status`. One segment of a key, chosen by the program and never used again
+                at_most:
+                  { type: integer, default: 1, description: '`acquire`: how many nodes may hold the turn' }
+                what: { type: string, description: '`acquire`: what the node does, for people' }
+                run: { type: string, description: '`acquire`: the id of the Puppet run' }
+                pids:
+                  type: array
+                  items: { type: integer }
+                  maxItems: 8
+                  description: '`acquire`: the program is running as long as one of these processes is, or its lifeline is open'
+                pid_namespace:
+                  type: string
+                  description: "`acquire`: the target of the program's /proc/self/ns/pid. If the relay has another one, it ignores `pids`"
+                lifeline: { type: string, description: '`acquire`: needed without `pids`' }
+                timeout_ms:
+                  type: integer
+                  description: '`acquire`: when to answer `waiting`. The program keeps its place. Absent: no limit'
+                reason: { type: string, description: '`keep`: what has failed. Cut to 1,000 characters' }
+                after_reboot:
+                  type: boolean
+                  description: '`release` and `keep`: the turn is in use until the machine has rebooted, and ends then'
+      responses:
+        '200':
+          description: >
+            `status`: `free`, `kept` (an earlier program has left the turn held) or `busy`. `acquire`: `waiting` or `held`. The others: `done`
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [state]
+                properties:
+                  state: { enum: [free, kept, busy, waiting, held, done] }
+                  why: { type: string, description: With `waiting` }
+                  awaited: { type: string, description: 'With `waiting`: the key for a waiting record' }
+                  grant:
+                    enum: [new, kept, shared]
+                    description: 'With `held`. `kept`: from an earlier program. `shared`: with a plan'
+                  owes:
+                    { type: string, description: 'With `held`: the key that a waiting record lists as owed' }
+        '202':
+          description: The ending is on disk, and takes effect when a server can be reached or the machine has rebooted
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [state]
+                properties:
+                  state: { enum: [queued] }
+        default: { $ref: '#/components/responses/Error' }
   /v1/queue:
     get:
       summary: The writes that still wait to be sent to the servers, in the order of sending

@@ -92,6 +92,8 @@ export interface VerbClient {
   clock?(options: RequestOptions): Promise<number>;
   /** Only of a relay: its principal, as 'realm:name'. Undefined if it has never reached a server. */
   identify?(): Promise<string | undefined>;
+  /** Only of a relay: POST /v1/turn. Relays of earlier releases answer NOT_FOUND. */
+  turn?(body: Readonly<Record<string, unknown>>, options: AwaitOptions): Promise<unknown>;
   subscribe(
     patterns: readonly string[],
     options: { readonly from: 'present' | 'new'; readonly signal: AbortSignal },

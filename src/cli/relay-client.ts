@@ -108,7 +108,7 @@ const errorOf = ({ code, message, details = {} }: JsonError): FuturestoreError =
 };
 
 /** The usual advice for its code is about profiles and servers, which are not to blame. */
-class SocketError extends FuturestoreError {
+export class SocketError extends FuturestoreError {
   readonly hasAdvice = true;
 }
 
@@ -339,6 +339,15 @@ export class RelayClient implements VerbClient {
   async identify(): Promise<string | undefined> {
     const status = await this.#json({ method: 'GET', path: '/v1/status', timeoutMs: slackMs });
     return (status as { readonly principal: string | null }).principal ?? undefined;
+  }
+
+  async turn(
+    body: Readonly<Record<string, unknown>>,
+    { timeoutMs, signal }: { readonly timeoutMs?: number; readonly signal?: AbortSignal },
+  ): Promise<unknown> {
+    // A relay in another container cannot see this process.
+    const lifeline = body['action'] === 'acquire' ? await this.#ownLifeline() : undefined;
+    return this.#json({ method: 'POST', path: '/v1/turn', body: { ...body, lifeline }, timeoutMs, signal });
   }
 
   /** A connection that lasts as long as this process. With its end, the relay rejects what was declared with it. */

@@ -14,7 +14,7 @@ import { findSettings } from './authority/taken-settings.ts';
 import { leaveMark } from './data-marks.ts';
 import { admitAdministrator } from './restored-access.ts';
 import type { AdmittedAdministrator, NewCluster } from './restored-access.ts';
-import { haltWork, type HaltedWork } from './restored-work.ts';
+import { detachTurns, haltWork, type HaltedWork } from './restored-work.ts';
 
 export interface RestoredCluster extends InitializedCluster, Restored, HaltedWork {
   /** How the new administrator gets in; undefined if the snapshot's policies and revocations are left out. */
@@ -116,6 +116,7 @@ export const restoreCluster = async (
     let restored: Restored | undefined;
     let halted: HaltedWork = { cancelledRuns: [], pausedSchedules: [] };
     const changeFutures: RestoreOptions['changeFutures'] = (futures) => {
+      detachTurns(futures);
       if (!keepRunning) halted = haltWork(futures);
     };
     for (const member of ids) {

@@ -19,6 +19,14 @@ import {
 } from '../orchestration/plans/index.ts';
 import { dueAt, knownSchedule, type KnownSchedule } from '../orchestration/schedules/index.ts';
 import { resolveTo, type Future, type Operation } from '../protocol/index.ts';
+import {
+  detachRestored,
+  turnAtWorkKey,
+  turnGrantedKey,
+  turnKey,
+  turnPartOf,
+  turnPlanKey,
+} from '../protocol/waiting/index.ts';
 import type { RestoredFutures } from '../store/index.ts';
 
 export interface HaltedWork {
@@ -35,6 +43,17 @@ export const haltWork = (futures: RestoredFutures): HaltedWork => ({
   cancelledRuns: futures.list(planRunsPattern).flatMap((run) => cancelRun(futures, run)),
   pausedSchedules: futures.list(schedulesPattern).flatMap((schedule) => pauseSchedule(futures, schedule)),
 });
+
+/** Also where runs continue: see `detachRestored`. */
+export const detachTurns = ({ list, get, write }: RestoredFutures): void => {
+  for (const { key } of list(turnKey('*', '*'))) {
+    const { node = '', turn = '' } = turnPartOf(key) ?? {};
+    const [granted, atWork, plan] = [turnGrantedKey, turnAtWorkKey, turnPlanKey].map((of) =>
+      get(of(node, turn)),
+    );
+    for (const operation of detachRestored({ node, turn, granted, atWork, plan })) write(operation);
+  }
+};
 
 /** A run that can't be read is left to the servers, which fail it without giving an order. */
 const cancelRun = (futures: RestoredFutures, run: Future): HaltedWork['cancelledRuns'] => {

@@ -10,7 +10,7 @@ import {
   type TurnSeeker,
 } from '../orchestration/waits/index.ts';
 import { isSegment } from '../protocol/scopes/index.ts';
-import { turnAtWorkKey, turnGrantedKey, turnPatterns, turnReleased } from '../protocol/waiting/index.ts';
+import { revokeTurn, turnPatterns } from '../protocol/waiting/index.ts';
 import {
   clientCommand,
   durationOption,
@@ -30,6 +30,9 @@ interface TurnOptions extends ClientOptions {
   readonly atMost: string;
   readonly until?: string;
   readonly within: string;
+  readonly reboot?: true;
+  readonly ifKept?: true;
+  readonly relayPatience: string;
 }
 
 const checkName = (turn: string): void => {
@@ -51,10 +54,13 @@ const turn = async (
     command,
     ...(until !== undefined && { until }),
     withinMs: await durationOption('--within', options.within),
+    reboots: options.reboot === true,
+    ifKept: options.ifKept === true,
+    relayPatienceMs: await durationOption('--relay-patience', options.relayPatience),
     ...(await optionalDuration('timeoutMs', '--timeout', options.timeout)),
   };
   // Loaded here, so that `turns` starts quickly.
-  const { workInTurn } = await import('./own-turn.ts');
+  const { workInTurn } = await import('./turn/work-in-turn.ts');
   await withVerbs(environment, options, (client) => workInTurn(environment, client, asked));
 };
 
@@ -94,9 +100,6 @@ const readTurns = async (
   return new Map(lines.filter(([, line]) => line.length > 0).sort(([a], [b]) => (a < b ? -1 : 1)));
 };
 
-/** Long enough for everybody to see why. */
-const releaseKeptMs = 7 * 24 * 3600 * 1000;
-
 const release = async (
   client: VerbClient,
   turn: string | undefined,
@@ -106,7 +109,6 @@ const release = async (
   if (turn === undefined)
     throw new UsageError('--release needs the name of the turn: futurestore turns NAME --release NODE');
   if (reason === '') throw new UsageError('--release needs a --reason, which everybody sees');
-  const { deleteOperation, rejectOperation } = await import('../client/index.ts');
   const line = (await readTurns(client, turn, timeoutMs)).get(turn) ?? [];
   const seeker = line.find((one) => one.node === node);
   if (seeker === undefined || releaseOf(seeker) !== undefined)
@@ -115,22 +117,15 @@ const release = async (
     throw new UsageError(
       `${visible(node)} is at work in its turn, and another node would begin at the same time: end that first, or say --force`,
     );
-  const { granted, atWork, planRequest } = seeker;
+  const { planRequest } = seeker;
   if (!hasTurn(seeker) && planRequest !== undefined)
     throw new UsageError(
       `${visible(node)} waits for a plan, which would ask again: end that first, with futurestore cancel ${visible(planRequest.run ?? '')}`,
     );
-  const rejection = rejectOperation(turnGrantedKey(node, turn), {
-    code: turnReleased,
-    message: reason,
-    supersede: true,
-    ttlMs: releaseKeptMs,
-    ifRevision: granted.revision,
-  });
-  // One by one, because a relay takes no batches.
-  await client.batch([rejection], { timeoutMs });
-  if (atWork !== undefined && atWork.state !== 'pending')
-    await client.batch([deleteOperation(turnAtWorkKey(node, turn))], { timeoutMs });
+  const operations = revokeTurn(seeker.futures, reason);
+  // A relay takes one operation at a time. The first one releases the turn.
+  for (const write of client.identify === undefined ? [operations] : operations.map((one) => [one]))
+    await client.batch(write, { timeoutMs });
 };
 
 /** Undefined: there is nothing to say of this node any more. */
@@ -191,6 +186,9 @@ export const addTurnCommands = (program: Command, environment: CommandEnvironmen
       'for the shell: it succeeds when the next node may go on (default: as soon as the command succeeds)',
     )
     .option('--within <duration>', 'how long --until may take to succeed. It is tried every 2 s', '10m')
+    .option('--reboot', 'the command reboots the machine: hold the turn until it is back')
+    .option('--if-kept', 'do nothing unless the node has kept this turn, such as across a reboot')
+    .option('--relay-patience <duration>', 'how long to wait for a relay that does not answer', '60s')
     .addHelpText(
       'after',
       '\nIf the command or the check fails, the node keeps its turn, and the others wait. docs/turns.md says what to do then.',

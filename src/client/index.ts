@@ -86,7 +86,17 @@ export type { SealedResult } from './sealed/index.ts';
 export type { Subscription } from './subscription.ts';
 export type { TokenSource } from './tokens.ts';
 export { takeTurn } from './turns.ts';
-export type { Turn, TurnOptions, TurnPort } from './turns.ts';
+export type { Turn, TurnOptions } from './turns.ts';
+export {
+  advanceTurn,
+  isTransient,
+  readNodeTurn,
+  turnBusyMs,
+  turnQueuedMs,
+  turnRetryMs,
+  whyQueued,
+} from './turn-port.ts';
+export type { TurnPort, TurnStore } from './turn-port.ts';
 export { bytesOf, jsonOf, textOf } from './values.ts';
 export type { WaitingRecord } from '../protocol/waiting/index.ts';
 export { FuturestoreError, errorDefinitions } from '../protocol/index.ts';

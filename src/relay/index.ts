@@ -15,6 +15,8 @@
  *   servers have refused gives none.
  * - On disk, sensitive values are only in queued writes. They are never in a listing, a watch or a log.
  * - Every request, body, watch, queue and cache has a limit.
+ * - A turn that a program has taken through the relay lasts as long as the program's processes, and ends as the program has asked,
+ *   also across a restart of the relay.
  * - No order is carried out unless the profile allows it, and none twice, even if this process is killed.
  */
 export { startRelay } from './relay.ts';
@@ -29,6 +31,7 @@ export { encryptCatalog } from './orders/encrypted-catalogs.ts';
 export { puppetErrorsIn } from './orders/puppet-outcome.ts';
 export { manifestOf } from './orders/puppet-literals.ts';
 export { readFactNames } from './orders/node-facts.ts';
+export { LocalProcesses, ownPidNamespace } from './turns/processes.ts';
 export { ownCertificate, ownNames } from './orders/own-names.ts';
 export { processRunners } from './orders/runner-processes.ts';
 export { readOrderSettings } from './orders/settings.ts';

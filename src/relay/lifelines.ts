@@ -168,6 +168,10 @@ export class Lifelines {
     this.#promises.settled(key);
   }
 
+  isOpen(id: string): boolean {
+    return this.#held.has(id);
+  }
+
   /** Throws NOT_FOUND if the program is gone. */
   check(id: string): void {
     this.#get(id);

@@ -18,6 +18,8 @@ export const relayLimits = {
   watchesMax: 32,
   /** Each holds a connection. A machine has few programs of this kind, such as a Puppet run. */
   lifelinesMax: 64,
+  /** Programs that hold a turn or wait for one. Each reads the store every few seconds. */
+  turnHoldersMax: 64,
   /** Each await of a local program holds a connection. */
   connectionsMax: 512,
   /** JSON can need six bytes for one (\u0000), so that a file of 1 MiB with control characters fits. */

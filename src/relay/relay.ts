@@ -22,6 +22,7 @@ import { Promises } from './promises.ts';
 import { Reads } from './reads.ts';
 import { Sender } from './sender.ts';
 import { StateDirectory } from './state-directory.ts';
+import { Turns } from './turns/turns.ts';
 import { Uplink, readAnchor } from './uplink.ts';
 import type { RelayLogger, UplinkOptions } from './uplink.ts';
 import { WriteQueue } from './write-queue.ts';
@@ -150,6 +151,19 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
     logger.debug({ err: error }, 'old waiting records were not looked for');
   });
   void lifelines.watchEarlier(uplink, queue, running.stopping.signal);
+  const stopping = running.stopping.signal;
+  const turns = new Turns({
+    uplink,
+    state,
+    write: (operations) => queue.volatile(operations, stopping),
+    isOpen: (lifeline) => lifelines.isOpen(lifeline),
+    host,
+    bootId: machine.bootId,
+    holdersMax: limits.turnHoldersMax,
+    logger,
+    stopping,
+  });
+  await turns.start();
   const watches = { most: limits.watchesMax, taken: 0 };
   const metrics = new RelayMetrics({
     version: options.version,
@@ -180,6 +194,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
     watches,
     lifelines,
     lifelinesMax: limits.lifelinesMax,
+    turns,
     status: async () => {
       await uplink.check();
       return statusOf({ uplink, queue, cache, follower, version: options.version });

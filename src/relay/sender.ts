@@ -121,7 +121,10 @@ export class Sender {
     entry.attempts += 1;
     try {
       const operation = aged(entry.operation, this.#queue.ageMs(entry));
-      const { results } = await this.#uplink.send(operation, { session, sequence: entry.id });
+      const { results } = await this.#uplink.send([operation, ...(entry.volatile?.rest ?? [])], {
+        session,
+        sequence: entry.id,
+      });
       const [result] = results;
       if (result === undefined)
         throw new FuturestoreError('PROTOCOL_ERROR', 'the server answered a write without its result');
@@ -232,7 +235,7 @@ export class Sender {
 
   #end(entry: Entry, how: Parameters<WriteQueue['end']>[1]): void {
     const { id, operation } = entry;
-    if (how.state === 'failed' && entry.isReply !== true) {
+    if (how.state === 'failed' && entry.volatile === undefined) {
       const { kind, key } = operation;
       this.#logger.warn({ id, kind, key, code: how.error.code }, 'a write has failed');
     }

@@ -153,8 +153,8 @@ export class Uplink {
   }
 
   /** For the sender only: `name` holds the write's number in the queue. */
-  send(operation: Operation, name: WriteName): ReturnType<Client['batch']> {
-    return this.#current().batch([operation], { name });
+  send(operations: readonly Operation[], name: WriteName): ReturnType<Client['batch']> {
+    return this.#current().batch(operations, { name });
   }
 
   #current(): Client {

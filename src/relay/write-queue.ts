@@ -48,8 +48,8 @@ export interface Entry {
   readonly acceptedAt: Moment;
   readonly request: RequestMark | undefined;
   readonly bytes: number;
-  /** It came through `reply`: only its number is on disk, and its outcome is not kept. */
-  readonly isReply?: true;
+  /** Only its number is on disk, and its outcome is not kept. `rest`: the other operations of the same write. */
+  readonly volatile?: { readonly rest: readonly Operation[]; ending?: Ending };
   /** How often this process has sent it. */
   attempts: number;
   lastError: FuturestoreError | undefined;
@@ -246,25 +246,36 @@ export class WriteQueue {
    * only one reply is queued at a time, it needs no room, and it displaces no outcome. If it is lost, the reader asks again.
    */
   reply(operation: Operation, signal: AbortSignal): Promise<void> {
-    const sent = this.#lastReply.then(async () => {
-      signal.throwIfAborted();
-      checkOperation(operation);
-      const id = this.#next;
-      this.#next += 1;
-      await this.#write({
-        id,
-        operation,
-        acceptedAt: this.#clock.moment(),
-        request: undefined,
-        bytes: 0,
-        isReply: true,
-        attempts: 0,
-        lastError: undefined,
-      });
-      await until([this.changed], () => (this.#entries.has(id) ? undefined : true), signal);
-    });
+    const sent = this.#lastReply.then(() => this.volatile([operation], signal));
     this.#lastReply = sent.catch(() => undefined);
     return sent;
+  }
+
+  /**
+   * Makes one write of these operations, in its place in the queue. Only its number is on disk, so the next process does not repeat it: it is
+   * for callers that read the store and decide anew. It needs no room, and each caller waits for its last one. Rejects if the write has failed.
+   */
+  async volatile(operations: readonly Operation[], signal: AbortSignal): Promise<void> {
+    const [operation, ...rest] = operations;
+    assert(operation !== undefined, 'a write needs an operation');
+    signal.throwIfAborted();
+    for (const one of operations) checkOperation(one);
+    const id = this.#next;
+    this.#next += 1;
+    const volatile: Entry['volatile'] = { rest };
+    const acceptedAt = this.#clock.moment();
+    await this.#write({
+      id,
+      operation,
+      acceptedAt,
+      request: undefined,
+      bytes: 0,
+      volatile,
+      attempts: 0,
+      lastError: undefined,
+    });
+    const ending = await until([this.changed], () => volatile.ending, signal);
+    if (ending.state === 'failed') throw ending.error;
   }
 
   /** Throws QUEUE_FULL unless there is room for all of these writes. */
@@ -281,7 +292,8 @@ export class WriteQueue {
   end(entry: Entry, how: Ending): void {
     const { id, operation, request } = entry;
     assert(entry === this.first, `write ${id} has ended before write ${this.first?.id}`);
-    if (entry.isReply === true) {
+    if (entry.volatile !== undefined) {
+      entry.volatile.ending = how;
       this.#entries.delete(id);
       this.changed.ring();
       return;
@@ -312,7 +324,7 @@ export class WriteQueue {
     this.#bytes += bytes;
     this.#accepting += 1;
     const record = { operation: operationToRecord(operation), acceptedAt, request };
-    if (entry.isReply !== true) this.#state.put(entryPrefix + numberName(id), record);
+    if (entry.volatile === undefined) this.#state.put(entryPrefix + numberName(id), record);
     this.#state.put(nextName, this.#next);
     if (this.#accepting === 1 && this.#entries.size === 0) this.onFirst(id);
     await this.#state.synced();

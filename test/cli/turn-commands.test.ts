@@ -1,12 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, test } from 'vitest';
-import type { Future, Operation } from '../../src/protocol/index.ts';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { SocketError } from '../../src/cli/relay-client.ts';
+import { isRebootCommand } from '../../src/cli/turn/reboots.ts';
+import { resolveOperation } from '../../src/client/index.ts';
+import { FuturestoreError, type Future, type Operation } from '../../src/protocol/index.ts';
 import {
   turnAtWorkKey,
   turnGrantedKey,
   turnKey,
   writeTurnRequest,
 } from '../../src/protocol/waiting/index.ts';
+import { keys, TurnStore } from '../support/turn-store.ts';
 import { future, nowMs, runCommand } from './support/command.ts';
 
 const written = {
@@ -17,29 +22,29 @@ const written = {
 describe('turn', () => {
   /** A cluster in which the node gets its turn after it has looked twice why it waits. */
   const slowly = (why?: string) => {
-    const operations: Operation[] = [];
+    const store = new TurnStore();
+    const port = store.port('a');
     let looks = 0;
-    let granted = (): void => undefined;
     const client = {
-      state: { kind: 'connected', server: { serverName: 'server-1', principal: 'puppet:db1.example.com' } },
+      state: { kind: 'connected', server: { serverName: 'server-1', principal: 'puppet:db1' } },
       clock: () => Promise.resolve(nowMs),
       get: (key: string) => {
-        if (!key.endsWith('/why')) return Promise.resolve(undefined);
+        if (!key.endsWith('/why')) return port.get(key);
         looks += 1;
-        if (looks === 2) granted();
+        if (looks === 2) store.onWait();
         return Promise.resolve(why === undefined ? undefined : future(key, { value: Buffer.from(why) }));
       },
-      batch: (some: readonly Operation[]) => {
-        operations.push(...some);
-        return Promise.resolve(written);
+      batch: async (operations: readonly Operation[]) => {
+        await port.batch?.(operations);
+        return written;
       },
-      await: () => new Promise<never>((resolve) => (granted = () => resolve({ futures: [] } as never))),
+      await: () => new Promise<never>(() => undefined),
     };
-    return { client, operations };
+    return { client, store };
   };
 
   test('does not wait longer for the first answer of a server than --timeout says', async () => {
-    const { calls } = await runCommand(['turn', 'galera', '--timeout', '20s', '--', 'true'], {
+    const { calls } = await runCommand(['turn', 't', '--timeout', '20s', '--', 'true'], {
       client: slowly().client,
     });
     expect(calls[0]).toEqual(['clock', { timeoutMs: 20_000 }]);
@@ -48,33 +53,96 @@ describe('turn', () => {
   test('can wait for longer than a timer of Node.js', async () => {
     const { client } = slowly();
     const late = { ...client, get: (key: string) => sleep(20).then(() => client.get(key)) };
-    expect(
-      (await runCommand(['turn', 'galera', '--timeout', '30d', '--', 'true'], { client: late })).code,
-    ).toBe(0);
+    expect((await runCommand(['turn', 't', '--timeout', '30d', '--', 'true'], { client: late })).code).toBe(
+      0,
+    );
   });
 
   test('says once why it waits, runs the command, and gives the turn back', async () => {
-    const { client, operations } = slowly('db2 has the turn');
-    const { code, stderr } = await runCommand(['turn', 'galera', '--at-most', '2', '--', 'true'], { client });
-    expect([code, stderr]).toEqual([
+    const { client, store } = slowly('db2 has the turn');
+    const { code, stderr } = await runCommand(['turn', 't', '--at-most', '2', '--', 'true'], { client });
+    expect([code, stderr]).toEqual([0, 'futurestore: db1 waits for its turn of t: db2 has the turn\n']);
+    expect(store.keys).toEqual([]);
+  });
+
+  test('keeps no turn for a command that cannot be started', async () => {
+    const { client, store } = slowly();
+    const { code, stderr } = await runCommand(['turn', 't', '--', '/no/such/program'], { client });
+    expect([code, stderr]).toEqual([127, expect.stringContaining('program could not be started (ENOENT)')]);
+    expect(store.keys).toEqual([]);
+  });
+
+  test('passes on its arguments and variables as they are, also those that a shell would drop', async () => {
+    vi.stubEnv('odd.name', 'a b');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const script = 'process.exit(process.env["odd.name"] === "a b" && process.argv[1] === "$x;y" ? 0 : 1)';
+    const line = ['turn', 't', '--', process.execPath, '-e', script, '$x;y'];
+    expect((await runCommand(line, { client: slowly().client })).code).toBe(0);
+  });
+
+  test('holds the turn across a reboot without running the check, which --if-kept does after the boot', async () => {
+    const { client, store } = slowly();
+    const resume = ['turn', 't', '--if-kept', '--until', 'true', '--timeout', '200ms', '--', 'true'];
+    expect([(await runCommand([...resume.slice(0, -1), 'false'], { client })).code, store.keys]).toEqual([
       0,
-      'futurestore: db1.example.com waits for its turn of galera: db2 has the turn\n',
+      [],
     ]);
-    const own = (key: string): string => key.replace('nodes/db1.example.com/turns/galera', '…');
-    expect(operations.map(({ kind, key }) => `${kind} ${own(key)}`)).toEqual([
-      'declare …/at_work',
-      'resolve …',
-      'declare …/granted',
-      'delete …/granted',
-      'delete …/why',
-      'delete …',
-      'delete …/at_work',
+    const rebooting = await runCommand(['turn', 't', '--reboot', '--until', 'true', '--', 'true'], {
+      client,
+    });
+    expect([rebooting.code, store.view.granted.state]).toEqual([0, 'resolved']);
+    const waiting = { ...client, get: (key: string) => sleep(1).then(() => client.get(key)) };
+    expect((await runCommand(resume, { client: waiting })).code).toBe(4);
+    const afterBoot = Buffer.from(store.view.request?.value ?? [])
+      .toString()
+      .replace('"scope":"', '"scope":"old');
+    store.apply([resolveOperation(keys.request, afterBoot, { supersede: true })]);
+    expect([(await runCommand(resume.toSpliced(5, 2), { client })).code, store.keys]).toEqual([0, []]);
+  });
+
+  test.each([
+    ['systemctl reboot', true],
+    ['/usr/bin/systemctl --no-wall kexec', true],
+    ['shutdown -r +5', true],
+    ['reboot', true],
+    ['systemctl restart reboot', false],
+    ['systemctl reboot --dry-run', false],
+    ['shutdown -r -k now', false],
+  ])('takes %s for a reboot: %s', (line, expected) => {
+    expect(isRebootCommand(line.split(' '))).toBe(expected);
+  });
+
+  test('fails when its relay has not answered for --relay-patience, and says so', async () => {
+    const client = {
+      identify: () => Promise.resolve('puppet:db1'),
+      turn: () => Promise.reject(new SocketError('UNAVAILABLE', 'the relay cannot be reached')),
+    };
+    const { code, stderr } = await runCommand(['turn', 't', '--relay-patience', '30s', '--', 'true'], {
+      client,
+    });
+    expect([code, stderr]).toEqual([
+      exitCodes.unavailable,
+      expect.stringContaining('has not answered for 30s'),
     ]);
+  });
+
+  test('makes the steps itself through a relay that has no route for turns', async () => {
+    const { client, store } = slowly();
+    const older = {
+      ...client,
+      identify: () => Promise.resolve('puppet:db1'),
+      turn: () => Promise.reject(new FuturestoreError('NOT_FOUND', 'there is no /v1/turn here')),
+    };
+    const { code, calls } = await runCommand(['turn', 't', '--', 'false'], { client: older });
+    expect([code, store.view.atWork?.rejection?.code]).toEqual([1, 'TURN_FAILED']);
+    const sizes = calls.flatMap(([name, operations]) =>
+      name === 'batch' ? [(operations as []).length] : [],
+    );
+    expect(new Set(sizes)).toEqual(new Set([1]));
   });
 
   test.each([
     [['--', 'sh', '-c', 'exit 7'], 7, 'sh ended with exit code 7'],
-    [['--', '/no/such/program'], 127, 'program could not be started (ENOENT)'],
     [
       ['--until', 'exit 3', '--within', '5s', '--', 'true'],
       4,
@@ -86,17 +154,14 @@ describe('turn', () => {
       'the check has not succeeded within 1s: it hangs',
     ],
   ])('%j keeps the turn, and says why', async (line, exit, reason) => {
-    const { client, operations } = slowly('db2 has the turn');
-    const { code, stderr } = await runCommand(['turn', 'galera', ...line], { client });
+    const { client, store } = slowly('db2 has the turn');
+    const { code, stderr } = await runCommand(['turn', 't', ...line], { client });
     expect([code, stderr]).toEqual([exit, expect.stringContaining(`${reason}. So this node keeps its turn`)]);
-    expect(operations.at(-1)).toMatchObject({
-      kind: 'reject',
-      rejection: { code: 'TURN_FAILED', message: reason },
-    });
+    expect(store.view.atWork?.rejection).toEqual({ code: 'TURN_FAILED', message: reason });
   });
 
   test('does not wait in silence if no server grants turns', async () => {
-    const { stderr } = await runCommand(['turn', 'galera', '--', 'true'], { client: slowly().client });
+    const { stderr } = await runCommand(['turn', 't', '--', 'true'], { client: slowly().client });
     expect(stderr).toMatch(
       /no server has answered the request: if the leader is of an older release, upgrade it/,
     );
@@ -178,6 +243,7 @@ describe('turns', () => {
         supersede: true,
         rejection: { message: 'gone' },
       },
+      { kind: 'delete', key: turnAtWorkKey('db1', 'galera') },
     ]);
     const other = await runCommand(['turns', 'galera', '--release', 'db9', '--reason', 'x'], { client });
     expect([other.code, other.stderr]).toEqual([8, expect.stringContaining('db9 has no turn of galera')]);

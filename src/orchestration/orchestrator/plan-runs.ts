@@ -11,7 +11,13 @@ import {
 import { timerMsMax } from '../../protocol/index.ts';
 import type { AnswerBody, Change, Future, Operation } from '../../protocol/index.ts';
 import type { Policies } from '../../protocol/scopes/index.ts';
-import { turnPartOf, turnPatterns, type PlanTurn } from '../../protocol/waiting/index.ts';
+import {
+  deleted,
+  planAbandons,
+  turnPartOf,
+  turnPatterns,
+  type PlanTurn,
+} from '../../protocol/waiting/index.ts';
 import { TurnLines } from '../waits/index.ts';
 import type { Tools, Work } from './part.ts';
 import { RunAtWork, type RunPort } from './run-at-work.ts';
@@ -20,7 +26,6 @@ import { RunLoader } from './run-loader.ts';
 import { actorOf, judgeWrite, missingRight } from './run-rights.ts';
 import type { Environment, Logger, Timer } from './server-port.ts';
 import { RunTidier } from './tidy-runs.ts';
-import { deleted, leftToNode } from './turn-writes.ts';
 
 const anyOrder = orderKey('*', '*', '*');
 
@@ -283,8 +288,8 @@ export class PlanRuns implements Work {
     return [...this.#turns.names].flatMap((turn) => [
       ...this.#turns
         .get(turn)
-        .filter(({ plan, planRequest }) => isGone(plan ?? planRequest))
-        .map(leftToNode),
+        .filter(({ plan, planRequest, atWork }) => isGone(plan ?? planRequest) && atWork?.state !== 'pending')
+        .map(({ futures }) => planAbandons(futures)),
       ...this.#turns
         .plans(turn)
         .filter(({ request, isInLine }) => (isInLine ? isGone(request) : isOver(request)))

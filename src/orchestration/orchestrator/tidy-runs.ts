@@ -10,7 +10,7 @@ import type { RunLoader } from './run-loader.ts';
 import { actorOf } from './run-rights.ts';
 import { parts } from './run-writes.ts';
 import type { Timer } from './server-port.ts';
-import { deleted } from './turn-writes.ts';
+import { deleted } from '../../protocol/waiting/index.ts';
 
 const tidyEachMs = 60_000;
 /** After a run has finished, and while a limit is exceeded. */

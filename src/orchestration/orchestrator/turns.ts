@@ -1,13 +1,17 @@
 /** Grants turns while this server leads: see `protocol/waiting/turns.ts`. The rule is `nextInLine` in the room `waits`. */
-import { defaultContentType, resolveTo, type Change, type Operation } from '../../protocol/index.ts';
+import type { Change, Operation } from '../../protocol/index.ts';
 import type { Policies } from '../../protocol/scopes/index.ts';
 import {
+  explainWait,
+  grantTurn,
+  isAbandoned,
+  missTurn,
+  reclaimTurn,
+  turnAtWorkKey,
   turnKey,
-  turnMissed,
   turnPartsPattern,
   turnPlanKey,
   turnsGrantedPattern,
-  turnWhyKey,
 } from '../../protocol/waiting/index.ts';
 import {
   hasTurn,
@@ -47,7 +51,12 @@ export interface TurnsOptions extends Tools {
 }
 
 export class Turns implements Work {
-  readonly patterns = [turnsGrantedPattern, turnKey('*', '*'), turnPlanKey('*', '*')];
+  readonly patterns = [
+    turnsGrantedPattern,
+    turnKey('*', '*'),
+    turnAtWorkKey('*', '*'),
+    turnPlanKey('*', '*'),
+  ];
   readonly #options: TurnsOptions;
   /** As the subscription has told them. */
   readonly #lines = new TurnLines();
@@ -88,16 +97,30 @@ export class Turns implements Work {
   #look(turn: string): void {
     const line = inLine(this.#lines.get(turn));
     if (!line.every(hasTurn)) this.#tellLater(turn, tellAfterMs);
-    if (nextInLine(line).length === 0) return;
+    const abandoned = this.#lines.get(turn).filter(({ futures }) => isAbandoned(futures));
+    if (abandoned.length === 0 && nextInLine(line).length === 0) return;
     this.#busy.add(turn);
     const done = (delayMs: number): void => {
       this.#busy.delete(turn);
       this.#lookSoon(turn, delayMs);
     };
+    this.#reclaim(abandoned, (delayMs) => this.#grantNext(turn, done, delayMs));
+  }
+
+  /** Work that never started keeps no turn. */
+  #reclaim(seekers: TurnSeeker[], done: (delayMs: number) => void, delayMs = restMs): void {
+    const seeker = seekers.shift();
+    if (seeker === undefined) return done(delayMs);
+    this.#write(seeker, reclaimTurn(seeker.futures), (isWritten) =>
+      this.#reclaim(seekers, done, isWritten ? delayMs : retryMs),
+    );
+  }
+
+  #grantNext(turn: string, done: (delayMs: number) => void, delayMs: number): void {
     // A subscription leaves out states that were replaced since, so it may not have told of all who are before these nodes.
     this.#readLine(turn, (present) => {
       if (present === undefined) done(retryMs);
-      else this.#grant([...nextInLine(present)], done);
+      else this.#grant([...nextInLine(present)], done, delayMs);
     });
   }
 
@@ -111,24 +134,16 @@ export class Turns implements Work {
   }
 
   /** One after the other: each write has the rights of its own node. */
-  #grant(seekers: TurnSeeker[], done: (delayMs: number) => void, delayMs = restMs): void {
+  #grant(seekers: TurnSeeker[], done: (delayMs: number) => void, delayMs: number): void {
     const seeker = seekers.shift();
     if (seeker === undefined) return done(delayMs);
     const next = (isWritten: boolean): void => this.#grant(seekers, done, isWritten ? delayMs : retryMs);
-    const { turn, node } = seeker;
-    const { key, revision, producerGoneSinceMs } = seeker.granted;
-    // Only if the node has not left the line, or asked anew, since the line was read.
-    const preconditions = { ifRevision: revision };
-    if (producerGoneSinceMs === undefined) {
-      const value = new TextEncoder().encode(`${node} has its turn of ${turn}`);
-      const operation = resolveTo(key, value, { contentType: defaultContentType, preconditions });
-      return this.#write(seeker, [operation], next);
-    }
+    const { producerGoneSinceMs } = seeker.granted;
+    if (producerGoneSinceMs === undefined) return this.#write(seeker, grantTurn(seeker.futures), next);
     // Nobody would use the turn now. But nobody may overtake this node as long as another server could let it go on.
     this.#options.client.clock((nowMs) => {
       if (nowMs === undefined || nowMs - producerGoneSinceMs < missedAfterMs) return next(false);
-      const rejection = { code: turnMissed, message: `${node} had no connection when its turn came` };
-      this.#write(seeker, [{ kind: 'reject', key, preconditions, rejection, supersede: false }], next);
+      this.#write(seeker, missTurn(seeker.futures), next);
     });
   }
 
@@ -151,7 +166,7 @@ export class Turns implements Work {
     const seeker = waiting.shift();
     if (seeker === undefined) return done();
     const next = (): void => this.#tell(line, waiting, done);
-    const { granted, turn, node, why } = seeker;
+    const { granted, why } = seeker;
     const isFar = line.indexOf(seeker) >= toldMax;
     if (isFar && why?.state === 'resolved') return next();
     const text = isFar
@@ -159,19 +174,7 @@ export class Turns implements Work {
       : whyNoTurn(line, seeker, (key) => this.#options.mayKnow(granted.producer, key));
     const value = new TextEncoder().encode(text);
     if (why?.value !== undefined && Buffer.compare(why.value, value) === 0) return next();
-    // This changes nothing, because somebody else has declared the future. It fails if the node waits no longer.
-    const guard = {
-      kind: 'declare',
-      key: granted.key,
-      preconditions: { ifRevision: granted.revision },
-      renew: false,
-      tied: false,
-    } as const;
-    const telling = resolveTo(turnWhyKey(node, turn), value, {
-      contentType: defaultContentType,
-      supersede: true,
-    });
-    this.#write(seeker, [guard, telling], next);
+    this.#write(seeker, explainWait(seeker.futures, value), next);
   }
 
   /** With the rights of whoever has asked for the turn. For a step of a plan, that is whoever has started the run. */

@@ -2,14 +2,15 @@
 import type { Future } from '../../protocol/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import {
-  planTurnContentType,
+  isPlanGrant,
+  notReleased,
   readPlanTurn,
   readTurnRequest,
   turnAtWorkKey,
   turnPartOf,
   turnReleased,
 } from '../../protocol/waiting/index.ts';
-import type { PlanTurn, TurnPart, TurnRequest } from '../../protocol/waiting/index.ts';
+import type { AskedTurn, PlanTurn, TurnPart, TurnRequest } from '../../protocol/waiting/index.ts';
 import type { MayKnow } from './phrases.ts';
 import { shownText } from './shown-text.ts';
 
@@ -42,12 +43,12 @@ export interface TurnSeeker {
   readonly atWork?: Told;
   /** What the node was told last about its wait. */
   readonly why?: Told;
+  /** What writes are decided on. */
+  readonly futures: AskedTurn;
 }
 
 export const hasTurn = ({ granted }: TurnSeeker): boolean => granted.state === 'resolved';
 export const isWaiting = ({ granted }: TurnSeeker): boolean => granted.state === 'pending';
-const isUsedByPlan = (seeker: TurnSeeker): boolean =>
-  hasTurn(seeker) && seeker.granted.contentType === planTurnContentType;
 
 const places = { resolved: 0, pending: 1, rejected: 2, expired: 3 } as const;
 
@@ -68,7 +69,7 @@ export const turnsIn = (futures: Iterable<Told>): ReadonlyMap<string, readonly T
     const [turn = '', node = ''] = id.split('/');
     const line = lines.get(turn) ?? [];
     lines.set(turn, line);
-    const plan = granted.contentType === planTurnContentType ? readPlanTurn(granted.value) : undefined;
+    const plan = isPlanGrant(granted) ? readPlanTurn(granted.value) : undefined;
     const own = readTurnRequest(request?.value);
     const planRequest = wanted && readTurnRequest(wanted.value);
     const atMost = Math.min(planRequest?.atMost ?? Infinity, request || !wanted ? own.atMost : Infinity);
@@ -81,6 +82,7 @@ export const turnsIn = (futures: Iterable<Told>): ReadonlyMap<string, readonly T
       ...(plan !== undefined && { plan }),
       ...(atWork !== undefined && { atWork }),
       ...(why !== undefined && { why }),
+      futures: { node, turn, request, granted, atWork, plan: wanted },
     });
   }
   for (const line of lines.values())
@@ -174,8 +176,8 @@ export const nextInLine = (line: readonly TurnSeeker[]): readonly TurnSeeker[] =
 /** Why nothing goes on where the node has its turn. Undefined if it is at work. The run of a plan ends by itself. */
 export const turnTrouble = (seeker: TurnSeeker): string | undefined => {
   const { atWork } = seeker;
-  if (isUsedByPlan(seeker)) return undefined;
-  if (atWork === undefined) return 'it has ended without giving its turn back';
+  if (isPlanGrant(seeker.granted)) return undefined;
+  if (atWork === undefined) return notReleased.message;
   const { state, producerGoneSinceMs, rejection } = atWork;
   if (state === 'pending') return producerGoneSinceMs === undefined ? undefined : 'it has no connection';
   return rejection?.code === 'PRODUCER_LOST'

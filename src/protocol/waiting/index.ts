@@ -7,6 +7,7 @@
  * Promises:
  * - A record that this version can't use is refused as a whole, with what is wrong. Unknown fields are ignored.
  * - A record that is written can be read.
+ * - Every change to a turn is one conditional write that is built here. It fails if what it was decided on has changed.
  */
 export * from './record.ts';
 export {
@@ -16,4 +17,7 @@ export {
   writeWaitingRecord,
 } from './record-codec.ts';
 export type { ReadRecord } from './record-codec.ts';
+export { deleted } from './turn-operations.ts';
+export * from './turn-steps.ts';
+export * from './turn-writes.ts';
 export * from './turns.ts';

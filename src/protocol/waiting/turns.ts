@@ -1,20 +1,19 @@
 /**
- * Turns: of the nodes that would do the same to one cluster, such as restart its servers, only some do it at a time.
+ * The stored form of turns. A turn is a distributed semaphore: of the nodes that ask for it, only a limited number hold it at a time.
  *
- * A node has these futures for each turn. All of them are its own:
+ * Each node has these futures for each turn:
  *
- *     nodes/NODE/turns/TURN           what it wants to do, and how many nodes may do so at a time
- *     nodes/NODE/turns/TURN/granted   pending: it waits for its turn; resolved: it has its turn, with the value of `writePlanTurn` for a plan
- *     nodes/NODE/turns/TURN/at_work   pending: a program of the node is at work; rejected: why it ended without giving the turn back
- *     nodes/NODE/turns/TURN/why       why the node still waits, for people. Written by the orchestrator
- *     nodes/NODE/turns/TURN/plan      what a step of a plan wants to do, as long as it needs the turn. Written by the orchestrator
+ *     nodes/NODE/turns/TURN           the request: the limit, what the node does, and the holder (the program that uses the turn)
+ *     nodes/NODE/turns/TURN/granted   pending: the node is queued; resolved: it holds the turn, with the value of `writePlanTurn` for a plan
+ *     nodes/NODE/turns/TURN/at_work   pending: the holder is running; rejected: why it exited without releasing the turn
+ *     nodes/NODE/turns/TURN/why       why the node is still queued, for people
+ *     nodes/NODE/turns/TURN/plan      the request of a plan's step, as long as the step needs the turn
  *
- * The first one is written first. A node that gives its turn back deletes `granted`.
- *
- * For a step of a plan, the orchestrator writes them. Programs of the node, such as an ordinary run of Puppet, then work in the turn of the
- * plan: they say so in `at_work` and leave `granted` alone, and the orchestrator gives the turn back when none of them is at work.
+ * Every change to them is one conditional write from `turn-steps.ts` (programs) or `turn-writes.ts` (everyone else). Programs of earlier
+ * releases write the same keys one by one and name no holder, so the keys and their meanings must stay as they are.
  */
-import { parseJson } from '../index.ts';
+import { parseJson, rejectionCodes } from '../index.ts';
+import type { Future, Rejection } from '../index.ts';
 import { shortened } from './record-codec.ts';
 
 export interface TurnRequest {
@@ -26,6 +25,42 @@ export interface TurnRequest {
   readonly run?: string;
   /** The run is that of a plan, and this is its step. */
   readonly step?: string;
+}
+
+/** Lets another program on the same machine find out whether a holder is still running. */
+export interface TurnProcesses {
+  /** The boot and the PID namespace in which `ids` are valid. */
+  readonly scope: string;
+  /** As 'PID@START'. The holder is running as long as one of them is. */
+  readonly ids: readonly string[];
+  /** The holder counts as running until the machine has rebooted. */
+  readonly untilReboot?: boolean;
+}
+
+/** The program that uses a node's turn, or waits for it. A node has at most one for each turn. */
+export interface TurnHolder {
+  readonly id: string;
+  readonly processes?: TurnProcesses | undefined;
+  /** Of the holder's own `at_work`. Absent until the holder has read it. */
+  readonly generation?: number | undefined;
+  readonly phase: 'claimed' | 'queued' | 'started';
+  /** Why the node had kept the turn before this holder came. */
+  readonly earlier?: Rejection | undefined;
+}
+
+export type TurnFuture = Pick<
+  Future,
+  'key' | 'state' | 'generation' | 'revision' | 'contentType' | 'rejection'
+> & { readonly value?: Uint8Array };
+
+/** The futures of one node for one turn, as they were read. */
+export interface NodeTurn {
+  readonly node: string;
+  readonly turn: string;
+  readonly request?: TurnFuture | undefined;
+  readonly granted?: TurnFuture | undefined;
+  readonly atWork?: TurnFuture | undefined;
+  readonly plan?: TurnFuture | undefined;
 }
 
 /** The step of a plan that uses the turn of a node. */
@@ -76,15 +111,65 @@ export const turnReleased = 'TURN_RELEASED';
 /** What the node did in its turn has failed, or the check after it. */
 export const turnFailed = 'TURN_FAILED';
 
-export const writeTurnRequest = ({ atMost, what, run, step }: TurnRequest): Uint8Array =>
+/** A holder names at most so many processes. */
+export const turnProcessesMax = 8;
+
+export const writeTurnRequest = ({ atMost, what, run, step }: TurnRequest, holder?: TurnHolder): Uint8Array =>
   new TextEncoder().encode(
     JSON.stringify({
       at_most: atMost,
       ...(what !== undefined && { what: shortened(what) }),
       run,
       step,
+      holder: holder && {
+        id: holder.id,
+        phase: holder.phase,
+        generation: holder.generation,
+        scope: holder.processes?.scope,
+        processes: holder.processes?.ids,
+        until_reboot: holder.processes?.untilReboot,
+        earlier_code: holder.earlier?.code,
+        earlier_message: holder.earlier?.message,
+      },
     }),
   );
+
+const phases = ['claimed', 'queued', 'started'] as const;
+
+/** The holder that a request names, whether or not it still is the holder. */
+export const readTurnHolder = (value: Uint8Array | undefined): TurnHolder | undefined => {
+  const fields: unknown = fieldsOf(value).get('holder');
+  if (!(fields instanceof Map)) return undefined;
+  const text = (name: string): string | undefined => {
+    const found: unknown = fields.get(name);
+    return typeof found === 'string' ? found : undefined;
+  };
+  const [id, scope, code] = [text('id'), text('scope'), text('earlier_code')];
+  const phase = phases.find((one) => one === text('phase'));
+  if (id === undefined || phase === undefined) return undefined;
+  const generation = Number(fields.get('generation'));
+  const listed: unknown = fields.get('processes');
+  const ids = Array.isArray(listed) ? listed.filter((one) => typeof one === 'string') : [];
+  const untilReboot = fields.get('until_reboot') === true;
+  return {
+    id,
+    phase,
+    ...(Number.isSafeInteger(generation) && { generation }),
+    ...(scope !== undefined && { processes: { scope, ids, ...(untilReboot && { untilReboot }) } }),
+    ...(code !== undefined && { earlier: { code, message: text('earlier_message') ?? '' } }),
+  };
+};
+
+/** Undefined if there is none, or if `at_work` has since been written by a plan or by a program of an earlier release. */
+export const holderOf = ({ request, atWork }: NodeTurn): TurnHolder | undefined => {
+  const holder = readTurnHolder(request?.value);
+  if (holder === undefined || request === undefined || atWork === undefined) return undefined;
+  const isCurrent =
+    holder.generation === undefined
+      ? atWork.revision <= request.revision || atWork.rejection?.code === rejectionCodes.producerLost
+      : atWork.generation === holder.generation;
+  return isCurrent ? holder : undefined;
+};
 
 /** Any node can write anything. What can't be read counts as a request of the strictest kind. */
 export const readTurnRequest = (value: Uint8Array | undefined): TurnRequest => {
@@ -105,6 +190,9 @@ export const readTurnRequest = (value: Uint8Array | undefined): TurnRequest => {
 
 /** Only `granted` of a plan has it, so that it can be told apart in listings without values, too. */
 export const planTurnContentType = 'application/json';
+
+export const isPlanGrant = (granted: TurnFuture | undefined): boolean =>
+  granted?.state === 'resolved' && granted.contentType === planTurnContentType;
 
 export const writePlanTurn = ({ run, step }: PlanTurn): Uint8Array =>
   new TextEncoder().encode(JSON.stringify({ plan_run: run, step }));

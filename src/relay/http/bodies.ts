@@ -14,13 +14,15 @@ import { readWaitingRecord } from '../../protocol/waiting/index.ts';
 import type { WaitingRecord } from '../../protocol/waiting/index.ts';
 import { ExactJson } from './exact-json.ts';
 
-const whole = (least: number) =>
+export const whole = (least: number) =>
   v.pipe(
     v.number(),
     v.safeInteger('it must be a whole number'),
     v.minValue(least, `it must be at least ${least}`),
   );
-const timeoutMs = v.optional(v.pipe(whole(0), v.maxValue(limits.durationMsMax, 'it is more than ten years')));
+export const timeoutMs = v.optional(
+  v.pipe(whole(0), v.maxValue(limits.durationMsMax, 'it is more than ten years')),
+);
 const key = v.string();
 const keys = v.pipe(
   v.array(key),
@@ -118,7 +120,10 @@ const deleteBody = v.strictObject({ key, ...conditions, ...delivery });
 const invalid = (message: string): FuturestoreError => new FuturestoreError('INVALID_ARGUMENT', message);
 
 /** Throws the first problem in words, which never quote a value. */
-const parsed = <Schema extends v.GenericSchema>(schema: Schema, body: unknown): v.InferOutput<Schema> => {
+export const parsed = <Schema extends v.GenericSchema>(
+  schema: Schema,
+  body: unknown,
+): v.InferOutput<Schema> => {
   const result = v.safeParse(schema, body, { abortEarly: true });
   if (result.success) return result.output;
   const [issue] = result.issues;

@@ -12,6 +12,7 @@ import type { Lifelines } from '../lifelines.ts';
 import type { ProcessId } from '../orders/processes.ts';
 import type { RelayMetrics } from '../metrics.ts';
 import type { Reads } from '../reads.ts';
+import type { Turns } from '../turns/turns.ts';
 import type { Uplink } from '../uplink.ts';
 import type { Outcome, WriteQueue } from '../write-queue.ts';
 import { answerJson, answerWith, errorAsJson, statusOf } from './answers.ts';
@@ -28,6 +29,7 @@ import {
 import { holderOf, isCurl, shellBehind } from './callers.ts';
 import type { Bodies } from './incoming.ts';
 import { booleanParameter, checkQuery, decoded, numberParameter, startParameter } from './incoming.ts';
+import { serveTurn } from './turn-route.ts';
 import { writeWatch } from './watch.ts';
 import type { FormatFuture } from './watch.ts';
 
@@ -54,6 +56,7 @@ export interface Interface {
   readonly watches: Places;
   readonly lifelines: Lifelines;
   readonly lifelinesMax: number;
+  readonly turns: Turns;
   readonly status: () => Promise<Record<string, unknown>>;
 }
 
@@ -436,6 +439,13 @@ const withdraw = async (relay: Interface, call: Call): Promise<void> => {
   answerJson(call.response, 200, {});
 };
 
+const turn = async (relay: Interface, call: Call): Promise<void> => {
+  answerJson(
+    call.response,
+    ...(await serveTurn(relay.turns, await relay.bodies.json(call.request), call.signal)),
+  );
+};
+
 const status = async (relay: Interface, call: Call): Promise<void> => {
   answerJson(call.response, 200, await relay.status());
 };
@@ -495,6 +505,7 @@ export const routes: readonly Route[] = [
   { method: 'POST', path: '/v1/waiting', reads: false, serve: waiting },
   { method: 'POST', path: '/v1/withdraw', reads: false, serve: withdraw },
   { method: 'POST', path: '/v1/claim', reads: false, serve: claim },
+  { method: 'POST', path: '/v1/turn', reads: false, serve: turn },
   { method: 'GET', path: '/v1/queue', reads: false, serve: queue },
   { method: 'GET', path: '/v1/queue/{id}', reads: false, serve: queued },
   { method: 'GET', path: '/metrics', reads: true, serve: metrics },

@@ -2,7 +2,7 @@
  * How targets take the turn of their step. It is the one that ordinary runs of Puppet and `futurestore turn` take: see
  * `protocol/waiting/turns.ts`. So a target stands in the same line, and begins when the node has its turn.
  */
-import type { PlanTurn } from '../../../protocol/waiting/index.ts';
+import { isAbandoned, type PlanTurn } from '../../../protocol/waiting/index.ts';
 import {
   hasTurn,
   inLine,
@@ -142,6 +142,8 @@ export const turnMoves = (facts: RunFacts, steps: readonly StepState[]): readonl
     for (const seeker of line) {
       const target = targets.get(seeker.node);
       if (!isOwn(facts, step, seeker) || (facts.result === undefined && goesOn(target))) continue;
+      // The orchestrator is about to undo its claim, which shows whether the node had kept the turn before.
+      if (isAbandoned(seeker.futures)) continue;
       // Whatever of the node is at work in the turn ends first.
       const orders = ordersOf(facts, step, seeker.node);
       if (seeker.atWork?.state === 'pending' || orders.some(({ result }) => result === undefined)) continue;

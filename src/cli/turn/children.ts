@@ -1,0 +1,115 @@
+/** The child processes of `futurestore turn`: its command and its check. */
+import { spawn, type ChildProcess } from 'node:child_process';
+import { accessSync, constants as modes, statSync } from 'node:fs';
+import { constants } from 'node:os';
+import { delimiter, join } from 'node:path';
+import process from 'node:process';
+import { Writable } from 'node:stream';
+
+export interface Ended {
+  readonly exit: number;
+  /** 'ended with exit code 1' */
+  readonly text: string;
+}
+
+/** The exit codes of a shell. */
+export const notFound = 127;
+const signalled = 128;
+
+const endOf = (child: ChildProcess): Promise<Ended> =>
+  new Promise((resolve) => {
+    child.once('error', (error: NodeJS.ErrnoException) =>
+      resolve({ exit: notFound, text: `could not be started (${error.code ?? error.message})` }),
+    );
+    child.once('exit', (code, signal) => {
+      if (signal === null) resolve({ exit: code ?? 0, text: `ended with exit code ${code ?? 0}` });
+      else resolve({ exit: signalled + constants.signals[signal], text: `was ended by ${signal}` });
+    });
+  });
+
+const interruptible = (
+  child: ChildProcess,
+  ended: Promise<Ended>,
+  interrupted: AbortSignal,
+): Promise<Ended> => {
+  const stop = (): unknown => child.kill('SIGTERM');
+  if (interrupted.aborted) stop();
+  interrupted.addEventListener('abort', stop);
+  return ended.finally(() => interrupted.removeEventListener('abort', stop));
+};
+
+export const runCheck = (check: string, interrupted: AbortSignal, late: AbortSignal): Promise<Ended> => {
+  const child = spawn('/bin/sh', ['-c', check], { stdio: 'inherit' });
+  late.addEventListener('abort', () => child.kill('SIGKILL'));
+  return interruptible(child, endOf(child), interrupted);
+};
+
+/** The error code with which `exec` would fail. */
+const execProblem = (program: string): string | undefined => {
+  const directories = program.includes('/')
+    ? ['']
+    : (process.env['PATH'] ?? '/usr/bin:/bin').split(delimiter);
+  let problem = 'ENOENT';
+  for (const directory of directories) {
+    const file = join(directory, program);
+    try {
+      accessSync(file, modes.X_OK);
+      if (statSync(file).isFile()) return undefined;
+      problem = 'EACCES';
+    } catch (error) {
+      if (error instanceof Error && 'code' in error && error.code === 'EACCES') problem = 'EACCES';
+    }
+  }
+  return problem;
+};
+
+/** A shell drops variables whose names it cannot parse, such as bash's exported functions. */
+const droppedVariables = (): readonly string[] =>
+  Object.entries(process.env).flatMap(([name, value = '']) =>
+    /^[A-Za-z_]\w*$/.test(name) ? [] : [`${name}=${value}`],
+  );
+
+/**
+ * The command's process is made before the turn is requested, and waits until `run` is called. So the turn names its process ID from the
+ * start, and there is no moment in which killing `futurestore turn` leaves a command that nobody knows of.
+ */
+export class WaitingCommand {
+  readonly #program: string;
+  readonly #child: ChildProcess;
+  readonly #ended: Promise<Ended>;
+
+  constructor(command: readonly string[]) {
+    const variables = droppedVariables();
+    const line = variables.length === 0 ? command : ['/usr/bin/env', '--', ...variables, ...command];
+    this.#program = command[0] ?? '';
+    this.#child = spawn('/bin/sh', ['-c', 'read -r _ <&3 && exec "$@" 3<&-', 'futurestore', ...line], {
+      stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
+    });
+    this.#ended = endOf(this.#child);
+    // `problem` and the exit code report a process that is gone.
+    this.#child.stdio[3]?.on('error', () => undefined);
+  }
+
+  /** Of this process and the command's. */
+  get pids(): readonly number[] {
+    return this.#child.pid === undefined ? [process.pid] : [process.pid, this.#child.pid];
+  }
+
+  /** Why the command cannot be started now. */
+  get problem(): string | undefined {
+    const { pid, exitCode, signalCode } = this.#child;
+    if (pid === undefined || exitCode !== null || signalCode !== null) return 'its process was killed';
+    return execProblem(this.#program);
+  }
+
+  run(interrupted: AbortSignal): Promise<Ended> {
+    const gate = this.#child.stdio[3];
+    if (gate instanceof Writable) gate.end('\n');
+    return interruptible(this.#child, this.#ended, interrupted);
+  }
+
+  /** The process exits without running the command, unless `run` was called. */
+  dismiss(): void {
+    this.#child.stdio[3]?.destroy();
+  }
+}

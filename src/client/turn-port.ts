@@ -1,0 +1,97 @@
+/** Makes the steps of `turnStep` against a store: through a client, or through a relay. */
+import { errorDefinitions, FuturestoreError } from '../protocol/index.ts';
+import type { Future, Operation, OperationResult } from '../protocol/index.ts';
+import {
+  turnAtWorkKey,
+  turnGrantedKey,
+  turnKey,
+  turnPlanKey,
+  turnWhyKey,
+} from '../protocol/waiting/index.ts';
+import type { NodeTurn, TurnOutcome, TurnStep } from '../protocol/waiting/index.ts';
+import { textOf } from './values.ts';
+
+/** The ways to the store. */
+export interface TurnPort {
+  get(key: string): Promise<Future | undefined>;
+  /** Makes all operations or none. Without it they are made one by one with `write`, and a crash can come between two of them. */
+  batch?(operations: readonly Operation[]): Promise<unknown>;
+  write(operation: Operation): Promise<OperationResult>;
+  /** Waits until the future is resolved in this generation or a later one. `signal`: the answer is no longer needed. */
+  settled(key: string, leastGeneration: number, signal?: AbortSignal): Promise<unknown>;
+  pause(ms: number, signal?: AbortSignal): Promise<void>;
+}
+
+export type TurnStore = Pick<TurnPort, 'get'> & Required<Pick<TurnPort, 'batch'>>;
+
+export type TurnName = Pick<NodeTurn, 'node' | 'turn'>;
+
+/** After a request that has failed. */
+export const turnRetryMs = 1000;
+/** How often a program checks whether another one of its node has finished. */
+export const turnBusyMs = 1000;
+/** How often a queued program checks its place. No event reports that a restore or another program has removed it. */
+export const turnQueuedMs = 5000;
+
+const codeOf = (error: unknown): string => (error instanceof FuturestoreError ? error.code : '');
+
+const unknownOutcomes: ReadonlySet<string> = new Set(['SESSION_EXPIRED', 'STALE_REQUEST', 'OUTCOME_UNKNOWN']);
+
+/** Whether a step can succeed when it is repeated. */
+export const isTransient = (error: unknown): error is FuturestoreError =>
+  error instanceof FuturestoreError &&
+  (errorDefinitions[error.code].retryable || unknownOutcomes.has(error.code));
+
+export const readNodeTurn = async (store: Pick<TurnStore, 'get'>, name: TurnName): Promise<NodeTurn> => {
+  const { node, turn } = name;
+  const keys = [turnKey, turnGrantedKey, turnAtWorkKey, turnPlanKey].map((keyOf) => keyOf(node, turn));
+  const [request, granted, atWork, plan] = await Promise.all(keys.map((key) => store.get(key)));
+  return { node, turn, request, granted, atWork, plan };
+};
+
+/** Reads, decides and writes until there is nothing to write. After any error it can be called again. */
+export const advanceTurn = async (
+  store: TurnStore,
+  name: TurnName,
+  decide: (view: NodeTurn) => TurnStep,
+): Promise<TurnOutcome> => {
+  for (;;) {
+    const step = decide(await readNodeTurn(store, name));
+    if (step.kind !== 'write') return step;
+    try {
+      await store.batch(step.operations);
+    } catch (error) {
+      if (codeOf(error) !== 'PRECONDITION_FAILED') throw error;
+    }
+  }
+};
+
+/** Why the node is still queued, as the orchestrator has explained it. `isNew`: it need not have done so yet. */
+export const whyQueued = async (
+  store: Pick<TurnStore, 'get'>,
+  { node, turn }: TurnName,
+  isNew = false,
+): Promise<string> => {
+  const why = await store.get(turnWhyKey(node, turn));
+  if (why?.state === 'resolved') return textOf(why);
+  return isNew
+    ? 'the request is queued'
+    : 'no server has answered the request: if the leader is of an older release, upgrade it (see futurestore status)';
+};
+
+/** For ports without `batch`. `passing` waits after an error that is transient, and throws the others. */
+export const oneByOne =
+  (port: Pick<TurnPort, 'write'>, passing: (error: unknown) => Promise<void>): TurnStore['batch'] =>
+  async (operations) => {
+    for (const operation of operations)
+      for (let mayHaveHappened = false; ; mayHaveHappened = true) {
+        try {
+          await port.write(operation);
+          break;
+        } catch (error) {
+          // If another program has come first instead, the conditional write of the request fails, too.
+          if (mayHaveHappened && ['PRECONDITION_FAILED', 'NOT_FOUND'].includes(codeOf(error))) break;
+          await passing(error);
+        }
+      }
+  };

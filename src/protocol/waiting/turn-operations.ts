@@ -1,0 +1,43 @@
+/** The conditional operations from which writes to a turn are built. */
+import { resolveTo } from '../index.ts';
+import type { Future, Operation, Preconditions, Rejection } from '../index.ts';
+
+type Read = Pick<Future, 'key' | 'revision'>;
+type Reject = Extract<Operation, { readonly kind: 'reject' }>;
+
+/** `before`: the future as it was read. */
+export const unchangedSince = (before: Read | undefined): Preconditions =>
+  before === undefined ? { ifAbsent: true } : { ifRevision: before.revision };
+
+export const declared = (
+  key: string,
+  preconditions: Preconditions,
+  { renew = true, tied = false } = {},
+): Operation => ({ kind: 'declare', key, preconditions, renew, tied });
+
+/** Changes nothing, and fails if the future has changed. */
+export const guard = (future: Read): Operation =>
+  declared(future.key, unchangedSince(future), { renew: false });
+
+export const deleted = (future: Read): Operation => ({
+  kind: 'delete',
+  key: future.key,
+  preconditions: unchangedSince(future),
+});
+
+/** A delete alone fails if the key is absent. */
+export const removed = (key: string, preconditions: Preconditions = {}): readonly Operation[] => [
+  declared(key, preconditions, { renew: false }),
+  { kind: 'delete', key, preconditions: {} },
+];
+
+export const rejected = (key: string, before: Read | undefined, rejection: Rejection): Reject => ({
+  kind: 'reject',
+  key,
+  preconditions: unchangedSince(before),
+  rejection,
+  supersede: true,
+});
+
+export const replaced = (key: string, json: Uint8Array, preconditions: Preconditions = {}): Operation =>
+  resolveTo(key, json, { contentType: 'application/json', supersede: true, preconditions });

@@ -1,0 +1,283 @@
+/**
+ * What a program does next with its node's turn: a pure function of the stored futures and of what the program wants.
+ *
+ * A caller reads the futures, asks `turnStep`, makes the write if there is one, and repeats. Each write names the holder and is conditional
+ * on what was read. So a caller never needs the answer to a write: after a lost answer, a lost session or a restore, the next read shows
+ * whether it is the holder, and it cannot adopt or release the grant of another.
+ *
+ *     claim    become the node's holder       at_work pending, request names the holder
+ *     ask      join the queue                 granted pending; the orchestrator resolves it
+ *     start    use the grant                  the holder's phase is 'started'
+ *     release, keep or leave
+ */
+import { rejectionCodes } from '../index.ts';
+import type { Operation, Rejection } from '../index.ts';
+import { declared, deleted, guard, rejected, removed, replaced, unchangedSince } from './turn-operations.ts';
+import {
+  holderOf,
+  isPlanGrant,
+  readTurnHolder,
+  readTurnRequest,
+  turnAtWorkKey,
+  turnFailed,
+  turnGrantedKey,
+  turnKey,
+  turnMissed,
+  turnWhyKey,
+  writeTurnRequest,
+} from './turns.ts';
+import type { NodeTurn, TurnFuture, TurnHolder, TurnProcesses, TurnRequest } from './turns.ts';
+
+export interface TurnProgram {
+  /** Never used by another program. */
+  readonly id: string;
+  readonly request: TurnRequest;
+  readonly processes?: TurnProcesses | undefined;
+}
+
+export type TurnEnding =
+  /** The work and its check have succeeded. */
+  | { readonly kind: 'release' }
+  /** The work has failed. `lingers`: the program stays the holder, because some of its work may still be running. */
+  | { readonly kind: 'keep'; readonly rejection: Rejection; readonly lingers?: boolean }
+  /** No work was started. */
+  | { readonly kind: 'leave' };
+
+export type TurnIntent =
+  /** `queue`: stay in the queue; `start`: also use the grant when it is there; `hold`: the work is running. */
+  { readonly kind: 'queue' | 'start' | 'hold' } | TurnEnding;
+
+/** `kept`: an earlier program of the node did not release it. `shared`: a plan holds it for the node. */
+export type TurnGrant = 'new' | 'kept' | 'shared';
+
+export type TurnOutcome =
+  /** Another program of the node is the holder. */
+  | { readonly kind: 'busy' }
+  /** `generation`: of `granted`. */
+  | { readonly kind: 'queued'; readonly generation: number }
+  /** For the intent `queue`: the grant is there, and has not been used. */
+  | { readonly kind: 'ready' }
+  | { readonly kind: 'held'; readonly grant: TurnGrant }
+  /** An operator has removed the request from the queue. */
+  | { readonly kind: 'refused'; readonly generation: number; readonly rejection: Rejection }
+  /** The program is not the holder any more. */
+  | { readonly kind: 'ended' };
+
+export type TurnStep = TurnOutcome | { readonly kind: 'write'; readonly operations: readonly Operation[] };
+
+/** Whether another holder is running. Undefined if this machine cannot tell. */
+export type IsRunning = (holder: TurnHolder) => boolean | undefined;
+
+const ended: TurnOutcome = { kind: 'ended' };
+const write = (...operations: readonly Operation[]): TurnStep =>
+  operations.length === 0 ? ended : { kind: 'write', operations };
+
+export const holderLost: Rejection = {
+  code: rejectionCodes.producerLost,
+  message: 'The program that held the turn has exited.',
+};
+
+/** A rejection's message has a limit in bytes. */
+const reasonCharactersMax = 1000;
+
+export const turnFailure = (reason: string): Rejection => ({
+  code: turnFailed,
+  message: Array.from(reason.slice(0, 2 * reasonCharactersMax))
+    .slice(0, reasonCharactersMax)
+    .join(''),
+});
+
+export const notReleased: Rejection = {
+  code: turnFailed,
+  message: 'it has ended without giving its turn back',
+};
+
+/** The node has lost its place through no decision of an operator, and may ask again. */
+const lostPlace: ReadonlySet<string> = new Set([turnMissed, rejectionCodes.producerLost]);
+
+export const turnStep = (
+  view: NodeTurn,
+  program: TurnProgram,
+  intent: TurnIntent,
+  isRunning: IsRunning,
+): TurnStep => {
+  const holder = holderOf(view);
+  const { atWork } = view;
+  const own = holder?.id === program.id && atWork !== undefined ? { ...view, holder, atWork } : undefined;
+  switch (intent.kind) {
+    case 'queue':
+    case 'start':
+      if (own !== undefined) return acquire(own, program, intent.kind);
+      if (isBusy(view, isRunning)) return { kind: 'busy' };
+      return claim(view, program, { phase: 'claimed', earlier: keptBecause(view) });
+    case 'hold':
+      return own === undefined ? ended : hold(own, program);
+    case 'release':
+    case 'keep':
+    case 'leave':
+      return own === undefined ? tidy(view, program) : write(...end(own, intent, program.processes));
+    default:
+      return intent satisfies never;
+  }
+};
+
+/** The view of the program that is the holder. */
+interface OwnTurn extends NodeTurn {
+  readonly holder: TurnHolder;
+  readonly atWork: TurnFuture;
+}
+
+const isBusy = (view: NodeTurn, isRunning: IsRunning): boolean => {
+  const holder = holderOf(view);
+  const running = holder && isRunning(holder);
+  if (view.atWork?.state === 'pending') return running !== false;
+  // Its session is lost, but its work is still running.
+  return running === true && holder?.phase === 'started' && view.granted?.state === 'resolved';
+};
+
+/** Why the node may be unhealthy and still holds the turn. Undefined if no work was left unfinished. */
+const keptBecause = (view: NodeTurn): Rejection | undefined => {
+  const { granted, atWork, plan } = view;
+  if (granted?.state !== 'resolved') return undefined;
+  const holder = holderOf(view);
+  if (holder !== undefined && holder.phase !== 'started') return holder.earlier;
+  if (atWork !== undefined) return atWork.rejection ?? holderLost;
+  return plan === undefined && !isPlanGrant(granted) ? notReleased : undefined;
+};
+
+/** For a program that has not asked for the turn: whether it would find a turn that an earlier one has left. */
+export const turnStatus = (view: NodeTurn, isRunning: IsRunning): 'free' | 'kept' | 'busy' => {
+  if (isBusy(view, isRunning) || isPlanGrant(view.granted)) return 'busy';
+  if (keptBecause(view) !== undefined) return 'kept';
+  return view.plan === undefined ? 'free' : 'busy';
+};
+
+type Progress = Pick<TurnHolder, 'phase' | 'earlier' | 'generation'>;
+
+const recorded = (view: NodeTurn, { id, request, processes }: TurnProgram, progress: Progress): Operation =>
+  replaced(
+    turnKey(view.node, view.turn),
+    writeTurnRequest(request, { ...progress, id, processes }),
+    unchangedSince(view.request),
+  );
+
+const claim = (view: NodeTurn, program: TurnProgram, progress: Progress): TurnStep => {
+  const { request, granted, atWork } = view;
+  const key = turnAtWorkKey(view.node, view.turn);
+  return write(
+    ...(granted === undefined ? [] : [guard(granted)]),
+    // The new generation tells this holder from the last one.
+    ...(atWork?.state === 'pending'
+      ? [deleted(atWork), declared(key, unchangedSince(undefined), { tied: true })]
+      : [declared(key, unchangedSince(atWork), { tied: true })]),
+    // Without a generation, the request's revision identifies the holder. Writing an equal value would leave that as it is.
+    ...(request === undefined ? [] : [deleted(request)]),
+    recorded({ ...view, request: undefined }, program, {
+      ...progress,
+      generation: atWork && atWork.generation + 1,
+    }),
+  );
+};
+
+const acquire = (own: OwnTurn, program: TurnProgram, intent: 'queue' | 'start'): TurnStep => {
+  const { holder, atWork, granted, request } = own;
+  const { generation } = atWork;
+  if (granted?.state === 'resolved') {
+    if (atWork.state !== 'pending' || holder.phase === 'started') return hold(own, program);
+    if (intent === 'queue') return { kind: 'ready' };
+    const started = recorded(own, program, { phase: 'started', generation, earlier: holder.earlier });
+    return write(guard(granted), guard(atWork), started);
+  }
+  if (holder.phase === 'queued' && granted !== undefined) {
+    const { rejection } = granted;
+    if (
+      rejection !== undefined &&
+      !lostPlace.has(rejection.code) &&
+      granted.revision > (request?.revision ?? 0)
+    )
+      return { kind: 'refused', generation: granted.generation, rejection };
+    if (granted.state === 'pending' && atWork.state === 'pending')
+      return { kind: 'queued', generation: granted.generation };
+  }
+  if (atWork.state !== 'pending') return claim(own, program, { phase: 'claimed' });
+  return write(
+    guard(atWork),
+    recorded(own, program, { phase: 'queued', generation }),
+    declared(turnGrantedKey(own.node, own.turn), unchangedSince(granted), { tied: true }),
+  );
+};
+
+const hold = (own: OwnTurn, program: TurnProgram): TurnStep => {
+  const { holder, atWork, granted } = own;
+  if (granted?.state !== 'resolved') return ended;
+  // The session was lost, and nobody has taken over.
+  if (atWork.state !== 'pending') return claim(own, program, holder);
+  if (program.processes?.untilReboot === true && holder.processes?.untilReboot !== true)
+    return write(guard(atWork), recorded(own, program, holder));
+  if (isPlanGrant(granted)) return { kind: 'held', grant: 'shared' };
+  return { kind: 'held', grant: holder.earlier === undefined ? 'new' : 'kept' };
+};
+
+/** After any of these writes the program is not the holder, unless it lingers. */
+const end = (own: OwnTurn, ending: TurnEnding, processes?: TurnProcesses): readonly Operation[] => {
+  const { holder, atWork, granted } = own;
+  if (granted?.state !== 'resolved') return withdrawn(own, granted?.state === 'pending');
+  if (ending.kind === 'keep') {
+    const generation = atWork.generation + (atWork.state === 'pending' ? 0 : 1);
+    const lingering = ending.lingers === true ? { ...holder, generation, processes } : undefined;
+    const isDone = lingering !== undefined && atWork.rejection?.code === ending.rejection.code;
+    return isDone ? [] : kept(own, granted, ending.rejection, lingering);
+  }
+  const hasWorked = ending.kind === 'release' && holder.phase === 'started';
+  if (!hasWorked && holder.earlier !== undefined) return kept(own, granted, holder.earlier);
+  return withdrawn(own, !isPlanGrant(granted), hasWorked);
+};
+
+const kept = (
+  own: OwnTurn,
+  granted: TurnFuture,
+  why: Rejection,
+  holder?: TurnHolder,
+): readonly Operation[] => {
+  const { request, atWork } = own;
+  const value = writeTurnRequest(readTurnRequest(request?.value), holder);
+  return [
+    guard(granted),
+    rejected(atWork.key, atWork, why),
+    replaced(turnKey(own.node, own.turn), value, unchangedSince(request)),
+  ];
+};
+
+/** A place in the queue, or an unused grant, is left to a plan that has asked for it too. */
+const withdrawn = (own: OwnTurn, withGrant: boolean, hasWorked = false): readonly Operation[] => {
+  const { request, granted, atWork, plan } = own;
+  const dropsGrant = withGrant && (hasWorked || plan === undefined);
+  return [
+    ...(granted === undefined ? [] : [dropsGrant ? deleted(granted) : guard(granted)]),
+    ...(dropsGrant || plan === undefined ? removed(turnWhyKey(own.node, own.turn)) : []),
+    deleted(atWork),
+    ...(request === undefined ? [] : [deleted(request)]),
+  ];
+};
+
+/** A forced release leaves the program's request behind. */
+const tidy = ({ request, granted, atWork }: NodeTurn, { id }: TurnProgram): TurnStep => {
+  const isUnused = atWork === undefined && granted?.state !== 'resolved' && granted?.state !== 'pending';
+  return isUnused && request !== undefined && readTurnHolder(request.value)?.id === id
+    ? write(deleted(request))
+    : ended;
+};
+
+/** Whether the holder has lost its session before it started. It has then done nothing. */
+export const isAbandoned = (view: NodeTurn): boolean => {
+  const phase = holderOf(view)?.phase;
+  return phase !== undefined && phase !== 'started' && view.atWork?.state !== 'pending';
+};
+
+/** Leaves the turn for an abandoned holder. If that is still running, it asks again. Empty for all other holders. */
+export const reclaimTurn = (view: NodeTurn): readonly Operation[] => {
+  const holder = holderOf(view);
+  const { atWork } = view;
+  if (holder === undefined || atWork === undefined || !isAbandoned(view)) return [];
+  return end({ ...view, holder, atWork }, { kind: 'leave' });
+};

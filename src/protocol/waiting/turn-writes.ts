@@ -1,0 +1,131 @@
+/** The writes to a node's turn that no program makes: those of the orchestrator, of plans, of operators and of a restore. */
+import { defaultContentType, rejectionCodes, resolveTo } from '../index.ts';
+import type { Operation } from '../index.ts';
+import { declared, deleted, guard, rejected, removed, replaced, unchangedSince } from './turn-operations.ts';
+import { isAbandoned, notReleased, turnFailure } from './turn-steps.ts';
+import {
+  holderOf,
+  turnAtWorkKey,
+  turnGrantedKey,
+  turnKey,
+  turnMissed,
+  turnPlanKey,
+  turnReleased,
+  turnWhyKey,
+  writePlanTurn,
+  writeTurnRequest,
+} from './turns.ts';
+import type { NodeTurn, PlanTurn, TurnFuture, TurnRequest } from './turns.ts';
+
+/** A node that is queued, holds the turn, or has lost it. */
+export interface AskedTurn extends NodeTurn {
+  readonly granted: TurnFuture;
+}
+
+const grantText = (granted: TurnFuture, text: string): Operation =>
+  resolveTo(granted.key, new TextEncoder().encode(text), {
+    contentType: defaultContentType,
+    supersede: granted.state === 'resolved',
+    preconditions: unchangedSince(granted),
+  });
+
+/** A queued node has kept no turn, so an earlier failure in `at_work` is outdated. It would make an unused grant look like a kept one. */
+export const grantTurn = (view: AskedTurn): readonly Operation[] => {
+  const { node, turn, granted, atWork } = view;
+  const isOutdated = atWork !== undefined && atWork.state !== 'pending' && !isAbandoned(view);
+  return [grantText(granted, `${node} has its turn of ${turn}`), ...(isOutdated ? [deleted(atWork)] : [])];
+};
+
+/** The node is disconnected when its turn comes. */
+export const missTurn = ({ node, granted }: AskedTurn): readonly Operation[] => [
+  rejected(granted.key, granted, {
+    code: turnMissed,
+    message: `${node} had no connection when its turn came`,
+  }),
+];
+
+export const explainWait = ({ node, turn, granted }: AskedTurn, why: Uint8Array): readonly Operation[] => [
+  guard(granted),
+  resolveTo(turnWhyKey(node, turn), why, { contentType: defaultContentType, supersede: true }),
+];
+
+export type PlanTurnRequest = TurnRequest & PlanTurn;
+
+export const planAsks = (
+  { node, turn, granted }: NodeTurn,
+  request: PlanTurnRequest,
+): readonly Operation[] => [
+  replaced(turnPlanKey(node, turn), writeTurnRequest(request)),
+  declared(turnGrantedKey(node, turn), unchangedSince(granted)),
+];
+
+/** The step becomes the owner of the grant. A program of the node that uses it then shares it, and cannot release it. */
+export const planStarts = (view: AskedTurn, request: PlanTurnRequest): readonly Operation[] => {
+  const { node, turn, granted, atWork, plan } = view;
+  const wasKept = atWork === undefined && plan === undefined;
+  return [
+    replaced(granted.key, writePlanTurn(request), unchangedSince(granted)),
+    replaced(turnPlanKey(node, turn), writeTurnRequest(request)),
+    // The turn must stay kept if the step does not start on the node after all.
+    ...(wasKept ? [rejected(turnAtWorkKey(node, turn), undefined, notReleased)] : []),
+  ];
+};
+
+/** Fails if a program of the node has joined since `atWork` was read. */
+export const planReleases = ({ node, turn, granted, atWork }: AskedTurn): readonly Operation[] => [
+  ...removed(turnAtWorkKey(node, turn), unchangedSince(atWork)),
+  deleted(granted),
+  ...removed(turnWhyKey(node, turn)),
+  ...removed(turnKey(node, turn)),
+  ...removed(turnPlanKey(node, turn)),
+];
+
+/** The plan has nothing to do with the turn any more: its place in the queue is given up, and its grant is left to the node. */
+export const planAbandons = ({ node, turn, granted }: AskedTurn): Operation =>
+  granted.state === 'resolved' ? grantText(granted, `${node} keeps its turn of ${turn}`) : deleted(granted);
+
+/** The node keeps its turn for its next program. Without a reason, the one in `at_work` stays. */
+export const planKeeps = (view: AskedTurn, reason?: string): readonly Operation[] => {
+  const { node, turn, granted, atWork, plan } = view;
+  const planEnds = removed(turnPlanKey(node, turn));
+  const keeps = planAbandons(view);
+  if (granted.state !== 'resolved') return [keeps, ...planEnds];
+  if (reason === undefined && atWork !== undefined) return [keeps, guard(atWork), ...planEnds];
+  const rejection = reason === undefined ? notReleased : turnFailure(reason);
+  return [
+    keeps,
+    rejected(turnAtWorkKey(node, turn), atWork, rejection),
+    ...(plan?.value === undefined ? [] : [replaced(turnKey(node, turn), plan.value)]),
+    ...planEnds,
+  ];
+};
+
+/** Long enough for everyone to see why. */
+const releaseKeptMs = 7 * 24 * 3600 * 1000;
+
+/** An operator takes the turn from the node, or removes its request. A queued program stays the holder until it has seen that. */
+export const revokeTurn = (view: AskedTurn, reason: string): readonly Operation[] => {
+  const { granted, atWork } = view;
+  const isQueued = granted.state === 'pending' || holderOf(view)?.phase === 'queued';
+  const rejection = { code: turnReleased, message: reason };
+  return [
+    { ...rejected(granted.key, granted, rejection), ttlMs: releaseKeptMs },
+    ...(atWork === undefined || (atWork.state === 'pending' && isQueued) ? [] : [deleted(atWork)]),
+  ];
+};
+
+/**
+ * The programs in a snapshot may have exited since, while their relays' sessions continue. So a restore ends what is tied to them, as a lost
+ * session does. Those that are still running claim the turn again.
+ */
+export const detachRestored = ({ granted, atWork, plan }: NodeTurn): readonly Operation[] =>
+  [atWork, plan === undefined ? granted : undefined].flatMap((future) =>
+    future?.state === 'pending'
+      ? [
+          rejected(future.key, future, {
+            code: rejectionCodes.producerLost,
+            message: 'The cluster was restored from a snapshot.',
+          }),
+        ]
+      : [],
+  );

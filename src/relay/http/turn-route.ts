@@ -1,0 +1,79 @@
+/** POST /v1/turn: checks the body, and passes it to the relay's owner of turns. */
+import * as v from 'valibot';
+import { FuturestoreError } from '../../protocol/index.ts';
+import { isSegment } from '../../protocol/scopes/index.ts';
+import { shortened, turnFailure, turnProcessesMax } from '../../protocol/waiting/index.ts';
+import type { TurnEnding } from '../../protocol/waiting/index.ts';
+import { processId } from '../orders/processes.ts';
+import { ownPidNamespace } from '../turns/processes.ts';
+import type { Acquisition, Turns } from '../turns/turns.ts';
+import { parsed, timeoutMs, whole } from './bodies.ts';
+
+const nameLengthMax = 128;
+const segment = v.pipe(
+  v.string(),
+  v.maxLength(nameLengthMax, `it is longer than ${nameLengthMax} characters`),
+  v.check(isSegment, 'it must be one segment of a key: use A-Z a-z 0-9 . _ ~ @ : = -'),
+);
+const named = { turn: segment, holder: segment };
+const afterReboot = v.optional(v.boolean());
+
+const acquireBody = v.strictObject({
+  action: v.literal('acquire'),
+  ...named,
+  at_most: v.optional(whole(1)),
+  what: v.optional(v.string()),
+  run: v.optional(v.string()),
+  lifeline: v.optional(v.string()),
+  pids: v.optional(
+    v.pipe(v.array(whole(1)), v.maxLength(turnProcessesMax, `it names more than ${turnProcessesMax}`)),
+  ),
+  pid_namespace: v.optional(v.string()),
+  timeout_ms: timeoutMs,
+});
+
+const turnBody = v.variant(
+  'action',
+  [
+    v.strictObject({ action: v.literal('status'), turn: segment }),
+    acquireBody,
+    v.strictObject({ action: v.literal('release'), ...named, after_reboot: afterReboot }),
+    v.strictObject({ action: v.literal('keep'), ...named, reason: v.string(), after_reboot: afterReboot }),
+    v.strictObject({ action: v.literal('leave'), ...named }),
+  ],
+  'it must be "status", "acquire", "release", "keep" or "leave"',
+);
+
+const acquisitionOf = (body: v.InferOutput<typeof acquireBody>): Acquisition => {
+  const { turn, holder: id, at_most: atMost = 1, what, run, lifeline, pids = [] } = body;
+  // In another container, the same numbers are other processes.
+  const isHere = body.pid_namespace === undefined || body.pid_namespace === ownPidNamespace();
+  const processes = isHere ? pids.flatMap((pid) => processId(pid) ?? []) : [];
+  if (processes.length === 0 && lifeline === undefined) {
+    const text = `the relay could not tell when this program exits: give a lifeline, or pids that it can see (got ${JSON.stringify(pids)})`;
+    throw new FuturestoreError('INVALID_ARGUMENT', text);
+  }
+  const request = {
+    atMost,
+    ...(what !== undefined && { what: shortened(what) }),
+    ...(run !== undefined && { run: shortened(run) }),
+  };
+  return { turn, id, request, processes, lifeline };
+};
+
+/** Returns the status and the body of the answer. */
+export const serveTurn = async (
+  turns: Turns,
+  json: unknown,
+  signal: AbortSignal,
+): Promise<readonly [status: number, body: object]> => {
+  const body = parsed(turnBody, json);
+  if (body.action === 'status') return [200, { state: await turns.status(body.turn, signal) }];
+  if (body.action === 'acquire')
+    return [200, await turns.acquire(acquisitionOf(body), body.timeout_ms ?? Infinity, signal)];
+  const ending: TurnEnding =
+    body.action === 'keep' ? { kind: 'keep', rejection: turnFailure(body.reason) } : { kind: body.action };
+  const isDeferred = body.action !== 'leave' && body.after_reboot === true;
+  const isDone = await turns.end({ turn: body.turn, id: body.holder }, ending, isDeferred);
+  return isDone ? [200, { state: 'done' }] : [202, { state: 'queued' }];
+};

@@ -1,0 +1,194 @@
+/** One local program's use of a turn. A loop makes the store agree with what the program wants, until the program is done with the turn. */
+import {
+  advanceTurn,
+  FutureRejectedError,
+  isTransient,
+  turnBusyMs,
+  turnQueuedMs,
+  turnRetryMs,
+  whyQueued,
+} from '../../client/index.ts';
+import type { TurnStore } from '../../client/index.ts';
+import { holderLost, turnGrantedKey, turnStep } from '../../protocol/waiting/index.ts';
+import type {
+  IsRunning,
+  TurnEnding,
+  TurnGrant,
+  TurnIntent,
+  TurnOutcome,
+  TurnProcesses,
+  TurnRequest,
+} from '../../protocol/waiting/index.ts';
+import { Bell, until } from '../bell.ts';
+import type { Timers } from '../timers.ts';
+import type { RelayLogger, Uplink } from '../uplink.ts';
+import type { LocalProcesses } from './processes.ts';
+
+/** What is on disk, so that the next relay process continues. */
+export interface HolderRecord {
+  readonly turn: string;
+  readonly id: string;
+  readonly request: TurnRequest;
+  readonly processes: TurnProcesses;
+  readonly lifeline?: string | undefined;
+  /** The program has been told that it holds the turn, so its work may have started. */
+  readonly grant?: TurnGrant;
+  /** With `processes.untilReboot`, it takes effect after the next boot. */
+  readonly ending?: TurnEnding;
+}
+
+export interface HolderTools {
+  readonly store: TurnStore;
+  readonly uplink: Pick<Uplink, 'changed' | 'session' | 'client'>;
+  /** Waits until the relay is connected. */
+  readonly node: () => Promise<string>;
+  readonly processes: LocalProcesses;
+  readonly isRunning: IsRunning;
+  readonly isOpen: (lifeline: string) => boolean;
+  readonly timers: Timers;
+  readonly logger: RelayLogger;
+  readonly stopping: AbortSignal;
+}
+
+/** How one pass of the loop has ended. */
+export type Attempt = { readonly number: number } & (
+  { readonly outcome: TurnOutcome; readonly why?: string } | { readonly error: unknown }
+);
+
+/** How soon the exit of a program is noticed. */
+const lookMs = 1000;
+/** While the work is running. A restore or a forced release sends no event. */
+const heldMs = 30_000;
+/** After a refusal by the policies, which an administrator may correct. */
+const refusedMs = 60_000;
+/** The orchestrator explains a wait after two seconds. */
+const explainedWithinMs = 8000;
+
+export class Holder {
+  record: HolderRecord;
+  /** Requests that are waiting for the grant. It is used only while there is one. */
+  callers = 0;
+  last: Attempt | undefined;
+  isDone = false;
+  /** Rings after each attempt. */
+  readonly changed = new Bell();
+  readonly #tools: HolderTools;
+  readonly #woken = new Bell();
+  #begun = 0;
+  #wanted = 0;
+  /** False as long as the store certainly has nothing of this holder. */
+  #mayBeStored: boolean;
+  #queuedSinceMs: number | undefined;
+
+  constructor(record: HolderRecord, tools: HolderTools, { isLoaded }: { readonly isLoaded: boolean }) {
+    this.record = record;
+    this.#tools = tools;
+    this.#mayBeStored = isLoaded;
+  }
+
+  /** Asks for an attempt that reads the store after this call. Returns its number. */
+  wake(): number {
+    this.#wanted = this.#begun + 1;
+    this.#woken.ring();
+    return this.#wanted;
+  }
+
+  get #intent(): TurnIntent {
+    const { ending, grant, processes, lifeline } = this.record;
+    const { processes: local, isOpen } = this.#tools;
+    if (ending !== undefined)
+      return processes.untilReboot === true && local.areOfThisBoot(processes) ? { kind: 'hold' } : ending;
+    const isAlive =
+      this.callers > 0 ||
+      (lifeline !== undefined && isOpen(lifeline)) ||
+      local.areRunning(processes) === true;
+    if (grant !== undefined)
+      return isAlive ? { kind: 'hold' } : { kind: 'keep', rejection: holderLost, lingers: true };
+    if (!isAlive) return { kind: 'leave' };
+    return { kind: this.callers > 0 ? 'start' : 'queue' };
+  }
+
+  /** Resolves when the program is done with the turn, or the relay stops. `onDone` is called before anyone else learns of the end. */
+  async run(onDone: () => void): Promise<void> {
+    const { stopping } = this.#tools;
+    while (!stopping.aborted) {
+      this.#begun += 1;
+      const { session } = this.#tools.uplink;
+      const { kind } = this.#intent;
+      const attempt = await this.#attempt(this.#begun);
+      if (stopping.aborted) return;
+      this.last = attempt;
+      this.isDone = this.#wanted <= attempt.number && this.#isOver(attempt);
+      if (this.isDone) onDone();
+      this.changed.ring();
+      if (this.isDone) return;
+      await this.#rest(attempt, () => this.#intent.kind !== kind || this.#tools.uplink.session !== session);
+    }
+  }
+
+  #isOver(attempt: Attempt): boolean {
+    if ('outcome' in attempt) return attempt.outcome.kind === 'ended';
+    return !this.#mayBeStored && !isTransient(attempt.error);
+  }
+
+  async #attempt(number: number): Promise<Attempt> {
+    const { store, isRunning, timers, logger, stopping } = this.#tools;
+    const { turn } = this.record;
+    const batch: TurnStore['batch'] = async (operations) => {
+      const wasStored = this.#mayBeStored;
+      this.#mayBeStored = true;
+      await store.batch(operations).catch((error: unknown) => {
+        if (!isTransient(error)) this.#mayBeStored = wasStored;
+        throw error;
+      });
+    };
+    try {
+      const name = { node: await this.#tools.node(), turn };
+      // The intent is read after the store, because the program may have exited while no server answered.
+      const outcome = await advanceTurn({ ...store, batch }, name, (view) =>
+        turnStep(view, this.record, this.#intent, isRunning),
+      );
+      if (outcome.kind !== 'queued') return { number, outcome };
+      this.#queuedSinceMs ??= timers.monotonicMs();
+      const isNew = timers.monotonicMs() - this.#queuedSinceMs < explainedWithinMs;
+      return { number, outcome, why: await whyQueued(store, name, isNew) };
+    } catch (error) {
+      if (!isTransient(error) && !stopping.aborted)
+        logger.warn({ turn, err: error }, 'a turn was not updated');
+      return { number, error };
+    }
+  }
+
+  async #rest(attempt: Attempt, hasChanged: () => boolean): Promise<void> {
+    const { timers, uplink, stopping } = this.#tools;
+    const over = new AbortController();
+    const cancels = [
+      timers.after(restMsAfter(attempt), () => over.abort()),
+      timers.every(lookMs, () => this.#woken.ring()),
+    ];
+    const signal = AbortSignal.any([over.signal, stopping]);
+    if ('outcome' in attempt && attempt.outcome.kind === 'queued')
+      void this.#granted(attempt.outcome.generation, signal).then((isSettled) => isSettled && over.abort());
+    const isDue = (): true | undefined => this.#wanted > attempt.number || hasChanged() || undefined;
+    await until([this.#woken, uplink.changed], isDue, signal).catch(() => undefined);
+    over.abort();
+    for (const cancel of cancels) cancel();
+  }
+
+  /** False if the wait has ended for another reason. */
+  async #granted(leastGeneration: number, signal: AbortSignal): Promise<boolean> {
+    try {
+      const key = turnGrantedKey(await this.#tools.node(), this.record.turn);
+      await this.#tools.uplink.client.await(key, { leastGeneration, signal });
+      return true;
+    } catch (error) {
+      return error instanceof FutureRejectedError;
+    }
+  }
+}
+
+const restMsAfter = (attempt: Attempt): number => {
+  if ('error' in attempt) return isTransient(attempt.error) ? turnRetryMs : refusedMs;
+  if (attempt.outcome.kind === 'busy') return turnBusyMs;
+  return attempt.outcome.kind === 'held' ? heldMs : turnQueuedMs;
+};

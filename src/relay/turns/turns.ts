@@ -1,0 +1,241 @@
+/**
+ * Takes turns for local programs. A program says only what it wants; the relay keeps that on disk and makes the steps in the store. So the
+ * turn ends as the program has asked even if the servers are unreachable or the relay restarts, and it lasts as long as the program's
+ * processes do.
+ */
+import { strict as assert } from 'node:assert';
+import { FutureRejectedError, isTransient, readNodeTurn } from '../../client/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import type { Operation } from '../../protocol/index.ts';
+import { turnAtWorkKey, turnGrantedKey, turnStatus } from '../../protocol/waiting/index.ts';
+import type { TurnEnding, TurnGrant, TurnRequest } from '../../protocol/waiting/index.ts';
+import { Bell, until } from '../bell.ts';
+import type { Host } from '../host.ts';
+import { nodeOf } from '../orders/node-card.ts';
+import type { ProcessId } from '../orders/processes.ts';
+import type { StateDirectory } from '../state-directory.ts';
+import type { RelayLogger, Uplink } from '../uplink.ts';
+import { Holder } from './holder.ts';
+import type { Attempt, HolderRecord, HolderTools } from './holder.ts';
+import { LocalProcesses } from './processes.ts';
+
+export interface TurnsOptions {
+  readonly uplink: Uplink;
+  readonly state: StateDirectory;
+  /** One write through the relay's queue. */
+  readonly write: (operations: readonly Operation[]) => Promise<void>;
+  readonly isOpen: (lifeline: string) => boolean;
+  readonly host: Host;
+  readonly bootId: string;
+  readonly holdersMax: number;
+  readonly logger: RelayLogger;
+  readonly stopping: AbortSignal;
+}
+
+export interface HolderName {
+  readonly turn: string;
+  readonly id: string;
+}
+
+export interface Acquisition extends HolderName {
+  readonly request: TurnRequest;
+  /** The program is running as long as one of these is, or its lease is open. */
+  readonly processes: readonly ProcessId[];
+  readonly lifeline?: string | undefined;
+}
+
+export type Acquired =
+  | { readonly state: 'waiting'; readonly awaited: string; readonly why: string }
+  | { readonly state: 'held'; readonly grant: TurnGrant; readonly owes: string };
+
+const prefix = 'turn/';
+/** How long a request waits for the servers although its program does not want to wait for the turn. */
+const firstAttemptMs = 3000;
+/** After this time a program is told that its ending is queued. */
+const endingMs = 10_000;
+
+const nameOf = ({ turn, id }: HolderName): string => `${prefix}${turn}/${id}`;
+
+export class Turns {
+  readonly #options: TurnsOptions;
+  readonly #tools: HolderTools;
+  readonly #holders = new Map<string, Holder>();
+
+  constructor(options: TurnsOptions) {
+    const { uplink, host, stopping } = options;
+    const processes = new LocalProcesses(options.bootId, (process) => host.isAlive(process));
+    this.#options = options;
+    this.#tools = {
+      ...options,
+      timers: host,
+      processes,
+      store: { get: (key) => uplink.client.get(key, { signal: stopping }), batch: options.write },
+      node: async () => nodeOf(await until([uplink.changed], () => this.#principal(), stopping)),
+      // A holder whose program has exited is running until its ending is in the store.
+      isRunning: (holder) =>
+        [...this.#holders.values()].some(({ record }) => record.id === holder.id) ||
+        processes.isRunning(holder),
+    };
+  }
+
+  /** Continues with the holders of the last process. */
+  async start(): Promise<void> {
+    const records: HolderRecord[] = [];
+    for await (const [, record] of this.#options.state.readAll(prefix)) records.push(record as HolderRecord);
+    for (const record of records) this.#add(record, true);
+  }
+
+  async status(turn: string, signal: AbortSignal): Promise<ReturnType<typeof turnStatus>> {
+    const { uplink } = this.#options;
+    await uplink.check();
+    const principal = this.#principal();
+    if (principal === undefined) throw new FuturestoreError('UNAVAILABLE', this.#whyOffline());
+    const store = { get: (key: string) => uplink.client.get(key, { signal }) };
+    return turnStatus(await readNodeTurn(store, { node: nodeOf(principal), turn }), this.#tools.isRunning);
+  }
+
+  /** Can be repeated. The program stays in the queue between two calls. */
+  async acquire(asked: Acquisition, timeoutMs: number, signal: AbortSignal): Promise<Acquired> {
+    const record = { ...asked, processes: this.#tools.processes.named(asked.processes) };
+    const holder = this.#holders.get(nameOf(asked)) ?? this.#add(record, false);
+    if (holder.record.ending !== undefined) {
+      const text = `holder ${asked.id} has ended its turn of ${asked.turn}: acquire it with a new holder`;
+      throw new FuturestoreError('INVALID_ARGUMENT', text);
+    }
+    holder.callers += 1;
+    try {
+      await this.#save(holder, record);
+      const grant = holder.record.grant ?? (await this.#grantWithin(holder, timeoutMs, signal));
+      if (grant === undefined) return this.#waiting(holder);
+      signal.throwIfAborted();
+      // From here on the work may have started, also if the relay is killed.
+      await this.#save(holder, { grant });
+      return { state: 'held', grant, owes: turnAtWorkKey(this.#node, asked.turn) };
+    } finally {
+      holder.callers -= 1;
+    }
+  }
+
+  /** False if the ending is on disk, but not yet in the store. It also works for a holder that a lost state directory knew. */
+  async end(name: HolderName, ending: TurnEnding, afterReboot: boolean): Promise<boolean> {
+    const { uplink, host, stopping } = this.#options;
+    const unknown = { ...name, request: { atMost: 1 }, processes: this.#tools.processes.named([]) };
+    const holder = this.#holders.get(nameOf(name)) ?? this.#add({ ...unknown, ending }, true);
+    const processes = { ...holder.record.processes, ...(afterReboot && { untilReboot: true }) };
+    const saved = this.#save(holder, { ending, processes });
+    const number = holder.wake();
+    await saved;
+    const look = (): true | undefined => {
+      const attempt = since(holder, number);
+      if (attempt !== undefined && 'error' in attempt && !isTransient(attempt.error)) throw attempt.error;
+      const isHeld = attempt !== undefined && 'outcome' in attempt && attempt.outcome.kind === 'held';
+      return holder.isDone || isHeld || uplink.connected === undefined || undefined;
+    };
+    const late = new AbortController();
+    const cancel = host.after(endingMs, () => late.abort());
+    await until([holder.changed, uplink.changed], look, AbortSignal.any([late.signal, stopping]))
+      .catch((error: unknown) => {
+        if (!late.signal.aborted && !stopping.aborted) throw error;
+      })
+      .finally(cancel);
+    return holder.isDone;
+  }
+
+  async #grantWithin(holder: Holder, timeoutMs: number, signal: AbortSignal): Promise<TurnGrant | undefined> {
+    const { host, uplink } = this.#options;
+    const number = holder.wake();
+    const time = { isOver: timeoutMs === 0, isLate: false, changed: new Bell() };
+    const set = (name: 'isOver' | 'isLate') => (): void => {
+      time[name] = true;
+      time.changed.ring();
+    };
+    const cancels = [
+      host.after(timeoutMs, set('isOver')),
+      host.after(Math.max(timeoutMs, firstAttemptMs), set('isLate')),
+    ];
+    const look = (): { readonly grant?: TurnGrant } | undefined => {
+      if (uplink.refusal !== undefined) throw uplink.refusal;
+      const attempt = since(holder, number);
+      const grant = attempt && this.#grantOf(holder, attempt);
+      if (grant !== undefined) return { grant };
+      const isAnswered = attempt !== undefined || uplink.connected === undefined;
+      return holder.isDone || time.isLate || (time.isOver && isAnswered) ? {} : undefined;
+    };
+    try {
+      return (await until([holder.changed, uplink.changed, time.changed], look, signal)).grant;
+    } finally {
+      for (const cancel of cancels) cancel();
+    }
+  }
+
+  /** Throws if the program will not get the turn. */
+  #grantOf(holder: Holder, attempt: Attempt): TurnGrant | undefined {
+    if ('error' in attempt) {
+      if (isTransient(attempt.error)) return undefined;
+      throw attempt.error;
+    }
+    const { outcome } = attempt;
+    if (outcome.kind !== 'refused') return outcome.kind === 'held' ? outcome.grant : undefined;
+    const key = turnGrantedKey(this.#node, holder.record.turn);
+    throw new FutureRejectedError(key, outcome.rejection, outcome.generation);
+  }
+
+  #waiting({ last, record: { turn } }: Holder): Acquired {
+    const node = this.#node;
+    const waiting = (why: string, awaited = turnGrantedKey(node, turn)): Acquired => ({
+      state: 'waiting',
+      awaited,
+      why,
+    });
+    if (this.#options.uplink.connected === undefined) return waiting(this.#whyOffline());
+    if (last === undefined || 'error' in last) return waiting('no majority of the servers has answered yet');
+    if (last.outcome.kind !== 'busy') return waiting(last.why ?? `${node} comes next`);
+    return waiting(`another program of ${node} is using the turn`, turnAtWorkKey(node, turn));
+  }
+
+  #add(record: HolderRecord, isLoaded: boolean): Holder {
+    const { holdersMax, state } = this.#options;
+    if (!isLoaded && this.#holders.size >= holdersMax) {
+      const text = `${this.#holders.size} programs hold or await turns, and the limit is ${holdersMax}: let some of them finish`;
+      throw new FuturestoreError('TOO_MANY_REQUESTS', text);
+    }
+    const name = nameOf(record);
+    assert(!this.#holders.has(name), `${name} has two loops`);
+    const holder = new Holder(record, this.#tools, { isLoaded });
+    this.#holders.set(name, holder);
+    void holder.run(() => {
+      this.#holders.delete(name);
+      state.remove(name);
+    });
+    return holder;
+  }
+
+  async #save(holder: Holder, change: Partial<HolderRecord>): Promise<void> {
+    const { state } = this.#options;
+    const record = { ...holder.record, ...change };
+    const isNew = holder.last === undefined || JSON.stringify(record) !== JSON.stringify(holder.record);
+    holder.record = record;
+    if (holder.isDone) return;
+    if (isNew) state.put(nameOf(record), record);
+    // Also for a repeated request, since the first one may still be waiting for the disk.
+    if (isNew || record.grant !== undefined || record.ending !== undefined) await state.synced();
+  }
+
+  #principal(): string | undefined {
+    return this.#options.uplink.connected?.principal;
+  }
+
+  /** 'NODE' before the first connection. */
+  get #node(): string {
+    return nodeOf(this.#options.uplink.identity?.principal ?? 'NODE');
+  }
+
+  #whyOffline(): string {
+    const { lastError } = this.#options.uplink;
+    return `no server can be reached${lastError === undefined ? '' : `: ${lastError.message}`}`;
+  }
+}
+
+/** The last attempt, unless it began before the one with this number. */
+const since = ({ last }: Holder, number: number): Attempt | undefined =>
+  last !== undefined && last.number >= number ? last : undefined;

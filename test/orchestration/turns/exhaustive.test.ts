@@ -1,0 +1,25 @@
+/**
+ * Every order of events in small worlds, with the code that ships. A fault is a write without an answer, a lost session, a killed program,
+ * failed work, a program that gives up, a restore, or a cancelled run. `TURN_FAULTS=1` allows one more in each world.
+ */
+import process from 'node:process';
+import { expect, test } from 'vitest';
+import { explore } from './support/explore.ts';
+import { beginning } from './support/world.ts';
+
+const more = Number(process.env['TURN_FAULTS'] ?? 0);
+
+test.for([
+  { programs: ['n1.a', 'n1.b', 'n2.a', 'n2.b'], targets: ['n1', 'n2'], faults: 0 },
+  { programs: ['n1.a', 'n1.b', 'n2.a'], targets: [], faults: 1 },
+  { programs: ['n1.a', 'n2.a'], targets: ['n1'], faults: 1 },
+])(
+  'at most one node is down and everyone is served: programs $programs, a plan on $targets, $faults faults',
+  { timeout: 60_000 * 100 ** more },
+  ({ programs, targets, faults }) => {
+    const { states, violation } = explore(beginning(programs, targets, faults + more));
+    if (process.env['TURN_FAULTS'] !== undefined) console.log(`${states} states`);
+    expect(violation).toBeUndefined();
+    expect(states).toBeGreaterThan(1000);
+  },
+);

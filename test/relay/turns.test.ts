@@ -1,0 +1,180 @@
+/** POST /v1/turn: the relay takes turns for local programs. The test grants them, as the orchestrator would. */
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import process from 'node:process';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { readNodeTurn, type Client } from '../../src/client/index.ts';
+import { grantTurn, revokeTurn, type AskedTurn } from '../../src/protocol/waiting/index.ts';
+import { silentLogger } from '../../src/store/server/index.ts';
+import { eventually, Site, type RunningRelay } from './support/site.ts';
+
+let site: Site;
+let relay: RunningRelay;
+let client: Client;
+let warnings: string[];
+let children: ChildProcess[];
+
+const start = async (): Promise<void> => {
+  const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
+  relay = await site.replaceRelay({ logger, limits: { turnHoldersMax: 2 } });
+  await relay.connected();
+};
+
+beforeEach(async () => {
+  [warnings, children] = [[], []];
+  site = await Site.start();
+  client = site.connect();
+  await start();
+});
+
+afterEach(async () => {
+  for (const child of children) child.kill('SIGKILL');
+  await site.close();
+});
+
+const post = async (action: string, holder?: string, more: object = {}): Promise<unknown> =>
+  (await relay.post('/v1/turn', { action, turn: 't', holder, ...more })).body;
+
+const acquire = (holder: string, more: object = {}): Promise<unknown> =>
+  post('acquire', holder, { pids: [process.pid], timeout_ms: 0, ...more });
+
+const read = () => readNodeTurn(client, { node: 'web1', turn: 't' });
+
+const queued = async (): Promise<AskedTurn> => {
+  for (;;) {
+    const { granted, ...view } = await read();
+    if (granted?.state === 'pending') return { ...view, granted };
+  }
+};
+
+const hold = async (holder: string, more: object = {}): Promise<void> => {
+  const answer = acquire(holder, { timeout_ms: undefined, ...more });
+  await client.batch(grantTurn(await queued()));
+  expect(await answer).toEqual({ state: 'held', grant: 'new', owes: 'nodes/web1/turns/t/at_work' });
+};
+
+const stored = async (): Promise<string> => {
+  const { granted, atWork } = await read();
+  return `${granted?.state ?? 'absent'}, ${atWork?.rejection?.code ?? atWork?.state ?? 'absent'}`;
+};
+
+const becomes = (expected: string): Promise<void> => expect.poll(stored).toBe(expected);
+
+const program = (): { readonly pid: number; kill(): Promise<unknown> } => {
+  const child = spawn('sleep', ['600']);
+  children.push(child);
+  return { pid: child.pid ?? 0, kill: () => (child.kill('SIGKILL'), once(child, 'exit')) };
+};
+
+test('an ordinary turn leaves nothing in the store, and no warning in the log', async () => {
+  expect(await post('status')).toEqual({ state: 'free' });
+  expect(await acquire('a')).toMatchObject({ state: 'waiting', awaited: 'nodes/web1/turns/t/granted' });
+  await hold('a');
+  expect([await acquire('a'), await post('status')]).toMatchObject([{ state: 'held' }, { state: 'busy' }]);
+  await post('release', 'a');
+  await becomes('absent, absent');
+  expect(await post('release', 'a')).toEqual({ state: 'done' });
+  expect([(await client.list('nodes/web1/turns/**')).futures, warnings]).toEqual([[], []]);
+});
+
+test('a kept turn goes to the next program, and no other holder can end it', async () => {
+  await hold('a');
+  await post('release', 'b');
+  expect(await stored()).toBe('resolved, pending');
+  await post('keep', 'a', { reason: 'no quorum' });
+  await becomes('resolved, TURN_FAILED');
+  expect(await post('status')).toEqual({ state: 'kept' });
+  expect(await acquire('b', { timeout_ms: undefined })).toMatchObject({ state: 'held', grant: 'kept' });
+  await post('leave', 'b');
+  await expect.poll(async () => (await read()).atWork?.rejection?.message).toBe('no quorum');
+});
+
+test('a turn lasts until the last process of its program has exited, also across a restart of the relay', async () => {
+  const [parent, command] = [program(), program()];
+  await hold('a', { pids: [parent.pid, command.pid] });
+  await parent.kill();
+  await start();
+  expect(await acquire('b', { timeout_ms: 1500 })).toMatchObject({ state: 'waiting' });
+  await post('leave', 'b');
+  expect(await stored()).toBe('resolved, pending');
+  await command.kill();
+  await becomes('resolved, PRODUCER_LOST');
+});
+
+test('a program that exits before it was told of its grant keeps no turn', async () => {
+  const waiter = program();
+  await acquire('a', { pids: [waiter.pid] });
+  await client.batch(grantTurn(await queued()));
+  await waiter.kill();
+  await becomes('absent, absent');
+});
+
+test('an ending waits on disk for the servers, and needs no state directory to be accepted', async () => {
+  await hold('a');
+  await site.away();
+  await relay.connected(false);
+  expect(await post('keep', 'a', { reason: 'broken' })).toEqual({ state: 'queued' });
+  expect(await post('status')).toMatchObject({ error: { code: 'UNAVAILABLE' } });
+  await relay.close();
+  await site.back();
+  await start();
+  await becomes('resolved, TURN_FAILED');
+  expect(await acquire('b', { timeout_ms: undefined })).toMatchObject({ state: 'held' });
+  await relay.close();
+  rmSync(join(site.directory, 'state'), { recursive: true });
+  await start();
+  await post('release', 'b');
+  await becomes('absent, absent');
+});
+
+test('after a lost session, a holder is the holder again and a waiter is queued again', async () => {
+  await hold('a');
+  await acquire('b', { turn: 'other' });
+  await eventually(
+    'b is queued',
+    async () => (await client.get('nodes/web1/turns/other/granted')) !== undefined,
+  );
+  await site.away();
+  await site.sessionsEnd();
+  await site.back();
+  await becomes('resolved, pending');
+  await expect.poll(() => client.get('nodes/web1/turns/other/granted')).toMatchObject({ state: 'pending' });
+});
+
+test('a turn that ends after a reboot is in use until the next boot', async () => {
+  const rebooting = program();
+  await hold('a', { pids: [rebooting.pid] });
+  expect(await post('release', 'a', { after_reboot: true })).toEqual({ state: 'queued' });
+  await rebooting.kill();
+  await start();
+  expect([await post('status'), await stored()]).toEqual([{ state: 'busy' }, 'resolved, pending']);
+  site.machine.bootId = 'boot-2';
+  await start();
+  await becomes('absent, absent');
+});
+
+test('a waiter learns that an operator has removed its request', async () => {
+  const answer = acquire('a', { timeout_ms: undefined });
+  await client.batch(revokeTurn(await queued(), 'not tonight'));
+  expect(await answer).toMatchObject({
+    error: { code: 'FUTURE_REJECTED', details: { code: 'TURN_RELEASED' } },
+  });
+});
+
+test.each([
+  [{ pids: [] }, 'give a lifeline, or pids'],
+  [{ pid_namespace: 'pid:[1]' }, 'give a lifeline, or pids'],
+  [{ turn: 'a/b' }, 'one segment of a key'],
+  [{ at_most: 0 }, 'at least 1'],
+  [{ action: 'grab' }, 'action'],
+])('%j is refused', async (wrong, problem) => {
+  const error = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(problem) as string };
+  expect(await acquire('a', wrong)).toMatchObject({ error });
+});
+
+test('holders beyond the limit are refused', async () => {
+  for (const holder of ['a', 'b']) expect(await acquire(holder)).toMatchObject({ state: 'waiting' });
+  expect(await acquire('c')).toMatchObject({ error: { code: 'TOO_MANY_REQUESTS' } });
+});
