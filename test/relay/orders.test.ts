@@ -67,6 +67,15 @@ describe('a node', () => {
     expect(run).toMatch(/^agent .*--noop --onetime --no-daemonize .*--tags=shop,a::b --environment=test$/);
   });
 
+  test('applies a class in the ordered environment, unless the profile limits the modules', async () => {
+    const work = { ...classOf('changes'), environment: 'test' };
+    await site.relay(node.options);
+    expect(await node.result(await node.give(work))).toMatchObject({ outcome: 'changed' });
+    await site.replaceRelay(node.with({ settings: { ...node.settings, modulepath: site.directory } }));
+    expect((await node.result(await node.give(work))).cause).toMatch(/sets orders\.modulepath$/);
+    expect(node.runs).toEqual([expect.stringMatching(/^apply .* --environment=test /)]);
+  });
+
   test('asks with a signed catalog only what it would change, whatever its resources say', async () => {
     const { privateKey, publicKey } = makeOperatorKey();
     await site.relay(node.with({ settings: { ...node.settings, keys: { ops: publicKey } } }));

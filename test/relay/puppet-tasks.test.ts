@@ -1,10 +1,12 @@
 /** Tasks of Puppet modules by order: how they are started, and what becomes of what they say. */
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { OrderResult, ParameterValue, TaskWork } from '../../src/orchestration/plans/index.ts';
 import { programText, taskWorkOf, WholeFloat, writeOrder } from '../../src/orchestration/plans/index.ts';
 import { makeOperatorKey, signWork, sumOf, TaskLibrary } from '../../src/relay/index.ts';
+import { programFor } from '../../src/relay/orders/programs.ts';
 import { Node } from './support/orders.ts';
 import { Site } from './support/site.ts';
 
@@ -89,6 +91,37 @@ describe('a task', () => {
     expect(await ran(files)).toMatchObject({ outcome: 'changed', output: { text: 'from a\nfrom b\n' } });
   });
 
+  test("keeps the modes that its files have in the node's modules", async () => {
+    const files = {
+      'shop/tasks/init.json': JSON.stringify({ files: ['shop/files/a'] }),
+      'shop/tasks/init.sh': 'stat -c %a "$PT__installdir/shop/files/a"',
+      'shop/files/a': '',
+    };
+    chmodSync(join(write(files), 'shop/files/a'), 0o640);
+    expect((await ran(files)).output?.text).toBe('640\n');
+  });
+
+  test('has a HOME and a USER though the relay has none, and no parameters but its own', async () => {
+    for (const name of ['HOME', 'USER', 'LOGNAME']) vi.stubEnv(name, undefined);
+    vi.stubEnv('PT_other', 'x');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const { homedir, username } = userInfo();
+    const { output } = await ran({ 'shop/tasks/init.sh': 'echo "$HOME $USER $LOGNAME$PT_other"' });
+    expect(output?.text).toBe(`${homedir} ${username} ${username}\n`);
+  });
+
+  test('is started through its interpreter, so it runs where nothing may be executed', () => {
+    const modulepath = write({ 'shop/tasks/init.sh': '#! /usr/bin/env  -S sh -e \n' });
+    const found = new TaskLibrary([modulepath]).find('shop');
+    if (typeof found === 'string') throw new Error(found);
+    const work = taskWorkOf(found, {});
+    const order = { work, noop: false, beginByMs: 0, timeoutMs: 1, purpose: '' };
+    const place = { directory: '/o', files: { ...found, secrets: {} }, hasPuppet: false };
+    expect(programFor(work, order, place).task.commands).toMatchObject([
+      { program: '/usr/bin/env', arguments: ['-S sh -e', '/o/files/shop/tasks/init.sh'] },
+    ]);
+  });
+
   test('can name its own directory among its files', async () => {
     const files = {
       'shop/tasks/init.json': JSON.stringify({ files: ['shop/tasks/'] }),
@@ -129,7 +162,8 @@ describe('a task', () => {
 
   test.each([
     ['an _error', `echo '{"_error":{"msg":"no room","kind":"a/b"}}'`, 'no room'],
-    ['its exit code', 'echo half; exit 7', 'it ended with exit code 7: half'],
+    ['its stderr, if stdout is empty', 'echo a >&2; echo b >&2; exit 7', 'it ended with exit code 7: a; b'],
+    ['its exit code', 'echo half; echo warning >&2; exit 7', 'it ended with exit code 7: half'],
   ])('has failed because of %s', async (_why, script, cause) => {
     expect(await ran({ 'shop/tasks/init.sh': script })).toMatchObject({ outcome: 'failed', cause });
   });

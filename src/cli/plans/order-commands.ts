@@ -111,12 +111,14 @@ const workOf = async (command: CommandEnvironment, options: RunOptions): Promise
       tags: tags === undefined ? [] : tags.split(',').map((tag) => tag.trim()),
       ...(environment !== undefined && { environment }),
     };
-  if (agent === true || tags !== undefined || environment !== undefined)
-    throw new UsageError(
-      '--class applies classes without the agent: leave out --agent, --tags and --environment',
-    );
+  if (agent === true || tags !== undefined)
+    throw new UsageError('--class applies classes without the agent: leave out --agent and --tags');
   const { classesOf } = await import('./class-words.ts');
-  return { kind: 'apply', sections: classesOf(words, warningTo(command)) };
+  return {
+    kind: 'apply',
+    sections: classesOf(words, warningTo(command)),
+    ...(environment !== undefined && { environment }),
+  };
 };
 
 export const signerOf = (
@@ -140,8 +142,14 @@ const workForNodes = async (
   }
   if (catalog === undefined || key === undefined)
     throw new UsageError('--catalog and --key belong together: a node applies only a catalog that is signed');
-  if (options.class !== undefined || options.agent === true || options.tags !== undefined)
-    throw new UsageError('--catalog has all that is applied: leave out --class, --agent and --tags');
+  if (
+    options.class !== undefined ||
+    options.agent === true ||
+    (options.tags ?? options.environment) !== undefined
+  )
+    throw new UsageError(
+      '--catalog has all that is applied: leave out --class, --agent, --tags and --environment',
+    );
   const { catalogWork } = await import('./catalog-work.ts');
   let warning = '';
   return {
@@ -330,7 +338,7 @@ export const addOrderCommands = (program: Command, environment: CommandEnvironme
     .option('--class <class...>', 'apply this class, and then its parameters as name=text or name:=JSON')
     .option('--agent', 'run the Puppet agent (default)')
     .option('--tags <tags>', 'with --agent: only these tags, with commas between')
-    .option('--environment <name>', "with --agent: another one of Puppet's environments")
+    .option('--environment <name>', "with --agent or --class: another one of Puppet's environments")
     .option('--catalog <file...>', 'apply these compiled catalogs, one after the other')
     .option('--key <file>', 'with --catalog: your private key. The relays know NAME.key as NAME')
     .option('--noop', 'only say what would change')

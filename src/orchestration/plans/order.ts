@@ -58,6 +58,8 @@ export type Work =
   | {
       readonly kind: 'apply';
       readonly sections: readonly (ClassSection | CatalogSection)[];
+      /** Puppet's environment for the classes. Absent: the node's own. */
+      readonly environment?: string;
       /** Nothing is applied: the result says what the catalogs wait for and publish. Only for classes of a Puppet server. */
       readonly onlyCompile?: true;
     }

@@ -15,14 +15,17 @@ const withParameters = (
   return `${title} with ${parameters.map(([name, value]) => `${name}: ${jsonText(value)}`).join(', ')}`;
 };
 
+const inEnvironment = ({ environment }: { readonly environment?: string }): string =>
+  environment === undefined ? '' : ` in ${environment}`;
+
 /** `isWhole`: with all parameters, for somebody who decides about it. */
 export const workText = (work: Step['work'] | Work, isWhole = false): string => {
   switch (work.kind) {
     case 'apply':
-      return `apply ${work.sections.map((section) => sectionText(section, isWhole)).join(isWhole ? '; ' : ', ')}`;
+      return `apply ${work.sections.map((section) => sectionText(section, isWhole)).join(isWhole ? '; ' : ', ')}${inEnvironment(work)}`;
     case 'agent': {
       const tags = work.tags.length === 0 ? '' : ` with the tags ${work.tags.join(', ')}`;
-      return `run the agent${work.environment === undefined ? '' : ` in ${work.environment}`}${tags}`;
+      return `run the agent${inEnvironment(work)}${tags}`;
     }
     case 'restart':
       return `restart ${work.service ?? 'the relay'}`;

@@ -11,6 +11,7 @@ import {
 } from '../../orchestration/plans/index.ts';
 import type { TaskAnswer } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
+import { PuppetConnection } from './puppet-connection.ts';
 import { PuppetServer } from './puppet-server.ts';
 import type { ModuleFile } from './puppet-server.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
@@ -27,7 +28,7 @@ export class NodeTasks {
     this.#own = new TaskLibrary(modulepath, project);
     // A node without a certificate has no Puppet server.
     const hasServer = site !== undefined && existsSync(site.hostcert) && existsSync(site.localcacert);
-    this.#server = hasServer ? new PuppetServer(site) : undefined;
+    this.#server = hasServer ? new PuppetServer(new PuppetConnection(site)) : undefined;
   }
 
   async answer(name: string, signal: AbortSignal): Promise<TaskAnswer> {

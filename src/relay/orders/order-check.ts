@@ -76,6 +76,12 @@ export const checkOrder = ({ work, noop }: Order, by: CheckedBy): Allowed | stri
     case 'update':
       return allowedUpdate(work.signed, settings, { ...by, noop });
     case 'apply':
+      if (
+        work.environment !== undefined &&
+        settings.classes !== 'server' &&
+        settings.modulepath !== undefined
+      )
+        return `${node} applies no class of the environment ${work.environment}: the profile of its relay sets orders.modulepath`;
       return allowedSections(work, settings, { ...by, noop });
     default:
       return work satisfies never;

@@ -90,12 +90,12 @@ const withoutWindow = (work: ProcessWork, order: Order, circumstances: Circumsta
     section.kind === 'class' && settings.classes === 'server'
       ? {
           command: fromServer(
-            { title: section.name, number: index + 1, isClass: true },
+            { title: section.name, number: index + 1, isClass: true, environment: work.environment },
             { noop, timeoutMs, onlyCompile: work.onlyCompile === true },
             circumstances,
           ),
         }
-      : sectionOf(section, index + 1, noop, circumstances),
+      : sectionOf(section, index + 1, { noop, environment: work.environment }, circumstances),
   );
   return {
     task: {
@@ -177,7 +177,12 @@ const fromServer = (
       ? ['--no-noop', '--no-preprocess_deferred', '--prerun_command=', '--postrun_command=']
       : []),
   ];
-  const run: PuppetCommand['run'] = { noop: noop && !onlyCompile, exitCodeTells: true, isFromServer: true };
+  const run: PuppetCommand['run'] = {
+    noop: noop && !onlyCompile,
+    exitCodeTells: true,
+    isFromServer: true,
+    ...(environment !== undefined && { environment }),
+  };
   const command = puppet(circumstances, { title, number, isOrdinary: false, run, flags });
   const orders = keys.map((key) => `${key.split('/').slice(-2).join('/')}/${number}`);
   return {
@@ -194,19 +199,20 @@ const fromServer = (
 const sectionOf = (
   section: ClassSection | CatalogSection,
   number: number,
-  noop: boolean,
+  { noop, environment }: { readonly noop: boolean; readonly environment: string | undefined },
   circumstances: Circumstances,
 ): { readonly command: Command; readonly file: string; readonly text: string } => {
   const { directory, settings, contentOf } = circumstances;
   const isClass = section.kind === 'class';
   const file = isClass ? `class-${number}.pp` : `catalog-${number}.json`;
   const modules = settings.modulepath === undefined ? [] : [`--modulepath=${settings.modulepath}`];
-  const flags = ['apply', ...modules, ...(isClass ? [] : ['--catalog']), join(directory, file)];
+  const chosen = environment === undefined ? [] : [`--environment=${environment}`];
+  const flags = ['apply', ...modules, ...(isClass ? chosen : ['--catalog']), join(directory, file)];
   const command = puppet(circumstances, {
     title: isClass ? section.name : `catalog ${number}`,
     number,
     isOrdinary: false,
-    run: { noop, exitCodeTells: isClass },
+    run: { noop, exitCodeTells: isClass, ...(isClass && environment !== undefined && { environment }) },
     flags,
   });
   if (isClass) return { command, file, text: manifestOf(section) };

@@ -1,10 +1,7 @@
-/** Reads tasks from the node's Puppet server, as its agent would: with the agent's certificate. */
-import { readFileSync } from 'node:fs';
-import { request } from 'node:https';
+/** Reads tasks and their files from the node's Puppet server. */
 import { taskPlace } from '../../orchestration/plans/index.ts';
 import type { ListedTask, TaskDescription } from '../../orchestration/plans/index.ts';
-import { FuturestoreError } from '../../protocol/index.ts';
-import type { PuppetSettings } from './puppet-settings.ts';
+import type { PuppetConnection } from './puppet-connection.ts';
 
 interface ServedFile {
   readonly filename: string;
@@ -23,18 +20,15 @@ interface ServedTask {
   readonly files: readonly ServedFile[];
 }
 
-const answerWithinMs = 30_000;
-const answerBytesMax = 16 * 1024 * 1024;
-
 export class PuppetServer {
-  readonly #site: PuppetSettings;
+  readonly #connection: PuppetConnection;
 
-  constructor(site: PuppetSettings) {
-    this.#site = site;
+  constructor(connection: PuppetConnection) {
+    this.#connection = connection;
   }
 
   async tasks(signal: AbortSignal): Promise<readonly ListedTask[]> {
-    const answer = await this.#get(`/puppet/v3/tasks?${this.#environment}`, signal);
+    const answer = await this.#inEnvironment('/puppet/v3/tasks', signal);
     const tasks = JSON.parse(answer?.toString() ?? '[]') as readonly (Partial<ListedTask> & {
       readonly name: string;
       readonly private?: boolean;
@@ -68,7 +62,7 @@ export class PuppetServer {
       const path = pathOf(taskPlace(name).module, file);
       if (!wanted.has(path)) continue;
       const query = new URLSearchParams(file.uri.params).toString();
-      const content = await this.#get(`${file.uri.path}?${query}`, signal);
+      const content = await this.#connection.get(`${file.uri.path}?${query}`, signal);
       if (content !== undefined) found.set(path, { content, mode: await this.#modeOf(path, signal) });
     }
     return found;
@@ -78,71 +72,26 @@ export class PuppetServer {
   async #modeOf(file: string, signal: AbortSignal): Promise<number | undefined> {
     const [module, mount = '', ...rest] = file.split('/').map(encodeURIComponent);
     const start = mount === 'lib' ? 'plugins' : `${mount === 'files' ? 'modules' : mount}/${module}`;
-    const query = `${this.#environment}&links=follow&source_permissions=use`;
-    const answer = await this.#get(
-      `/puppet/v3/file_metadata/${start}/${rest.join('/')}?${query}`,
-      signal,
-    ).catch(() => undefined);
+    const path = `/puppet/v3/file_metadata/${start}/${rest.join('/')}`;
+    const asked = { links: 'follow', source_permissions: 'use' };
+    const answer = await this.#inEnvironment(path, signal, asked).catch(() => undefined);
     const { mode } = JSON.parse(answer?.toString() ?? '{}') as { readonly mode?: unknown };
     return typeof mode === 'number' ? mode : undefined;
   }
 
-  get #environment(): string {
-    return new URLSearchParams({ environment: this.#site.environment || 'production' }).toString();
+  async #inEnvironment(
+    path: string,
+    signal: AbortSignal,
+    more: Readonly<Record<string, string>> = {},
+  ): Promise<Buffer | undefined> {
+    const query = new URLSearchParams({ environment: await this.#connection.environment(signal), ...more });
+    return this.#connection.get(`${path}?${query.toString()}`, signal);
   }
 
   async #task(name: string, signal: AbortSignal): Promise<ServedTask | undefined> {
     const { module, task } = taskPlace(name);
-    const answer = await this.#get(`/puppet/v3/tasks/${module}/${task}?${this.#environment}`, signal);
+    const answer = await this.#inEnvironment(`/puppet/v3/tasks/${module}/${task}`, signal);
     return answer === undefined ? undefined : (JSON.parse(answer.toString()) as ServedTask);
-  }
-
-  /** Undefined: not found. */
-  #get(path: string, signal: AbortSignal): Promise<Buffer | undefined> {
-    const { server, serverport, server_list: list, hostcert, hostprivkey, localcacert } = this.#site;
-    // With a list, the agent does not look at the other two. The first one that is up would do, and mostly all are.
-    const [host = server, port = serverport] =
-      list === '' ? [] : (list.split(',')[0] ?? '').trim().split(':');
-    const where = `the Puppet server ${host}:${port}`;
-    return new Promise((resolve, reject) => {
-      const fail = (why: string): void =>
-        reject(new FuturestoreError('UNAVAILABLE', `${where} cannot be asked for tasks: ${why}`));
-      const asked = request(
-        {
-          host,
-          port,
-          path,
-          // Without it, the server gives no files.
-          headers: { accept: 'application/json, application/octet-stream, */*' },
-          cert: readFileSync(hostcert),
-          key: readFileSync(hostprivkey),
-          ca: readFileSync(localcacert),
-          timeout: answerWithinMs,
-          signal,
-          agent: false,
-        },
-        (response) => {
-          const chunks: Buffer[] = [];
-          let bytes = 0;
-          response.on('data', (chunk: Buffer) => {
-            bytes += chunk.length;
-            chunks.push(chunk);
-            if (bytes > answerBytesMax) asked.destroy(new Error('its answer is too large'));
-          });
-          // The only sign of a connection that ends within the answer.
-          response.once('error', (error) => fail(`its answer has broken off (${error.message})`));
-          response.once('end', () => {
-            const { statusCode = 0 } = response;
-            if (statusCode === 404) resolve(undefined);
-            else if (statusCode === 200) resolve(Buffer.concat(chunks));
-            else fail(`it answers with status ${statusCode}`);
-          });
-        },
-      );
-      asked.once('timeout', () => asked.destroy(new Error(`no answer within ${answerWithinMs / 1000} s`)));
-      asked.once('error', (error) => fail(error.message));
-      asked.end();
-    });
   }
 }
 

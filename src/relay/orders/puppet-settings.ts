@@ -31,8 +31,18 @@ const names = [
   'report',
 ] as const;
 
+/** A site's wrapper around Puppet may print only the ones above. */
+const optionalNames = [
+  'node_name_value',
+  'srv_domain',
+  'strict_environment_mode',
+  'use_srv_records',
+] as const;
+
 /** As the agent knows them: `[agent]` comes before `[main]`. */
-export type PuppetSettings = Readonly<Record<(typeof names)[number], string>>;
+export type PuppetSettings = Readonly<
+  Record<(typeof names)[number], string> & Partial<Record<(typeof optionalNames)[number], string>>
+>;
 
 export class PuppetConfiguration {
   readonly #puppet: string;
@@ -54,7 +64,7 @@ export class PuppetConfiguration {
 
   async #ask(signal: AbortSignal): Promise<PuppetSettings | undefined> {
     const options = { signal, env: { ...process.env, PATH: puppetPath() } };
-    const question = ['config', 'print', '--section', 'agent', ...names];
+    const question = ['config', 'print', '--section', 'agent', ...names, ...optionalNames];
     const answer = await promisify(execFile)(this.#puppet, question, options).catch(() => undefined);
     const lines = answer?.stdout.matchAll(/^(\w+) = (.*)$/gm) ?? [];
     const values = Object.fromEntries(Array.from(lines, ([, name = '', value = '']) => [name, value.trim()]));

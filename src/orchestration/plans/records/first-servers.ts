@@ -18,6 +18,7 @@ const isKnownStep = ({
   when,
 }: Step): boolean =>
   knownKinds.has(work.kind) &&
+  (work.kind !== 'apply' || work.environment === undefined) &&
   knownKinds.has(check?.work.kind ?? 'apply') &&
   when.every(({ withCaught }) => withCaught === undefined) &&
   [reboot, turn, waitForAll, repeatOnResume, only, values].every((word) => word === undefined);

@@ -159,6 +159,7 @@ export const workOf = onlyKnownFields((fields): Work => {
       return {
         kind,
         sections: fields.get('sections', listOf(sectionOf, 1)),
+        ...fields.given('environment', environmentOf),
         ...onlyCompileIn(fields),
       };
     case 'agent':
