@@ -49,7 +49,20 @@ const ending = (parts: readonly (string | Buffer)[], bytesMax?: number): ReturnT
 
 test('an object that is too large to read is a failure if it mentions _error', () => {
   expect(ending(['{"log":"0123456789","_er', 'ror":{}}'], 20).error).toMatch(/more than 20 bytes/);
-  expect(ending(['{"log":"0123456789","ok', '":{}}'], 20)).toEqual({ isResultOnNode: true });
+  expect(ending(['{"log":"0123456789","ok', '":{}}'], 20)).toEqual({
+    isDataPartial: true,
+    isResultOnNode: true,
+  });
+});
+
+test('of a large result, the small members go with the outcome', () => {
+  const json = JSON.stringify({ disks: 'a'.repeat(9000), os: { family: 'Debian' }, keys: 'b'.repeat(8000) });
+  expect(ending([json])).toEqual({
+    data: { os: { family: 'Debian' }, keys: 'b'.repeat(8000) },
+    isDataPartial: true,
+    isResultOnNode: true,
+    json,
+  });
 });
 
 test('a character may be split between reads, but not cut off', () => {

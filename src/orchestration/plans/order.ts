@@ -217,9 +217,11 @@ export interface OrderResult {
   readonly output?: OrderOutput;
   /** The same. Absent if a signal has ended it. */
   readonly exitCode?: number;
-  /** A task's result as Bolt has it, without `_sensitive`. Absent if it is too large. Long numbers are strings here. */
+  /** A task's result as Bolt has it, without `_sensitive`. Long numbers are strings here. */
   readonly data?: Readonly<Record<string, ParameterValue>>;
-  /** `data` is absent or not exact. The node keeps the whole result as long as the output. */
+  /** `data` lacks the largest members. */
+  readonly isDataPartial?: true;
+  /** `data` is partial or not exact. The node keeps the whole result as long as the output. */
   readonly isResultOnNode?: true;
   /** With `onlyCompile`: one for each class, or for the run of the agent. */
   readonly catalogs?: readonly CatalogValues[];

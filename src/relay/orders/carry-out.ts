@@ -52,7 +52,7 @@ const stderrBytesMax = 256 * 1024;
 
 const causeLengthMax = 600;
 
-type Told = Pick<OrderResult, 'output' | 'exitCode' | 'data' | 'isResultOnNode'>;
+type Told = Pick<OrderResult, 'output' | 'exitCode' | 'data' | 'isDataPartial' | 'isResultOnNode'>;
 
 /** The signal ends it early, and the result says that it was cancelled. */
 export const carryOut = async (directory: string, cancelled: AbortSignal): Promise<void> => {

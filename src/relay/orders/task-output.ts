@@ -3,7 +3,7 @@
  * kept or shown. Text is passed on as it comes, up to anything that looks like such a part.
  */
 import { jsonText, LongNumber, readTaskJson } from '../../orchestration/plans/index.ts';
-import type { ParameterValue } from '../../orchestration/plans/index.ts';
+import type { OrderResult, ParameterValue } from '../../orchestration/plans/index.ts';
 import { isObject, taskError, withError } from './task-result.ts';
 import type { TaskExit, TaskResult } from './task-result.ts';
 
@@ -18,12 +18,8 @@ const errorName = Buffer.from('"_error"');
 const sensitiveName = Buffer.from('"_sensitive"');
 const withheld = Buffer.from('\n(the rest is not kept, because it has "_sensitive" and is no JSON object)\n');
 
-export interface TaskEnding {
-  /** The result for the outcome. */
-  readonly data?: TaskResult;
-  /** `data` is absent or not exact. */
-  readonly isResultOnNode?: true;
-  /** The whole result in that case, unless it is too large. */
+export interface TaskEnding extends Pick<OrderResult, 'data' | 'isDataPartial' | 'isResultOnNode'> {
+  /** The whole result if it stays on the node, unless it is too large. */
   readonly json?: string;
   /** What the task reports about its failure. */
   readonly error?: string;
@@ -72,14 +68,14 @@ export class TaskOutput {
   end({ exitCode, stderr }: Omit<TaskExit, 'hasStdout'>): TaskEnding {
     this.#checkUtf8(undefined);
     const printed = this.#printed();
-    if (printed === undefined) return { isResultOnNode: true };
+    if (printed === undefined) return { isDataPartial: true, isResultOnNode: true };
     const { result, error } = withError(printed, { exitCode, stderr, hasStdout: this.#bytes > 0 });
     const json = jsonText(result);
-    const fits = Buffer.byteLength(json) <= dataBytesMax && depthOf(result) <= dataDepthMax;
-    const data = fits ? withoutLongNumbers(result) : undefined;
+    const data = smallestMembers(result);
     return {
-      ...(isObject(data) && { data }),
-      ...((data === undefined || jsonText(data) !== json) && { isResultOnNode: true, json }),
+      data,
+      ...(Object.keys(data).length < Object.keys(result).length && { isDataPartial: true }),
+      ...(jsonText(data) !== json && { isResultOnNode: true, json }),
       ...(error !== undefined && { error }),
       ...(result['_changed'] === false && { isUnchanged: true }),
     };
@@ -148,6 +144,26 @@ const isList = (value: ParameterValue): value is readonly ParameterValue[] => Ar
 
 const depthOf = (value: ParameterValue): number =>
   isObject(value) || isList(value) ? 1 + Math.max(0, ...Object.values(value).map(depthOf)) : 0;
+
+/** As many members as fit into the outcome, each one whole. */
+const smallestMembers = (result: TaskResult): TaskResult => {
+  const members = Object.entries(result);
+  const sized = members.map(([name, value]) => ({
+    name,
+    value,
+    bytes: Buffer.byteLength(jsonText({ [name]: value })) - 1,
+  }));
+  const kept = new Set<string>();
+  let total = 1;
+  for (const { name, value, bytes } of sized.toSorted((a, b) => a.bytes - b.bytes)) {
+    total += bytes;
+    if (total > dataBytesMax) break;
+    if (depthOf(value) < dataDepthMax) kept.add(name);
+  }
+  return Object.fromEntries(
+    members.filter(([name]) => kept.has(name)).map(([name, value]) => [name, withoutLongNumbers(value)]),
+  );
+};
 
 /** Older servers refuse an outcome with a long number. */
 const withoutLongNumbers = (value: ParameterValue): ParameterValue => {

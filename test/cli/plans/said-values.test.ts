@@ -78,6 +78,21 @@ test('what one node says can decide for all, by its stdout alone', async () => {
   expect(ordersIn(cluster, 'follow')).toHaveLength(2);
 });
 
+test('a member that was too large for the outcome fails the node, and is not taken for a missing one', async () => {
+  const cluster = new FakeCluster({ web1: card, web2: card }, (node) => ({
+    outcome: 'changed',
+    runs: [],
+    data: { at: { url: 'a' }, ...(node === 'web1' && { version: '2.3' }) },
+    isDataPartial: true,
+  }));
+  const { code, stdout } = await runCommand(['plan', 'run', './p.yaml'], {
+    ...inSite(update),
+    client: cluster.client,
+  });
+  expect([code, ordersIn(cluster, 'update')]).toEqual([3, [['web1', { url: 'a' }]]]);
+  expect(stdout).toContain('the result of step status is too large, and version is not in the part');
+});
+
 test('a value that was not said fails the node, and nothing is run without it', async () => {
   const cluster = new FakeCluster({ web1: card }, worker);
   const plan = `

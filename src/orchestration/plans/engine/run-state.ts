@@ -18,7 +18,7 @@ import {
   type Place,
   type StepEnd,
 } from './rules.ts';
-import { failedComparison, withValues, type EarlierTargets } from './step-values.ts';
+import { failedComparison, omittedValue, withValues, type EarlierTargets } from './step-values.ts';
 import { noTargets, targetAtWork, TargetStates, type TargetState } from './target-state.ts';
 import { holdersFirst, inTurn, othersWaitForTurn } from './turns.ts';
 import * as words from './words.ts';
@@ -301,6 +301,8 @@ const doneBefore: TargetState = { status: 'unchanged', outcome: 'unchanged', att
 
 /** Who is left out by what was said, or lacks a value for a parameter. */
 const withNothingToDo = (step: Step, earlier: EarlierTargets, node: string): TargetState | undefined => {
+  const omitted = omittedValue(step, earlier, node);
+  if (omitted !== undefined) return { ...skipped(omitted), status: 'failed', outcome: 'failed' };
   const failed = failedComparison(step, earlier, node);
   if (failed !== undefined)
     return { ...doneBefore, reason: words.nothingToDo(failed.comparison, failed.said) };

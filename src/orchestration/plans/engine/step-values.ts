@@ -38,6 +38,21 @@ const valueAt = (
 const textOf = (value: ParameterValue | undefined): string | undefined =>
   value === undefined || typeof value === 'string' ? value : jsonText(value);
 
+/** A member that was too large for the outcome must not be taken for a missing one. Returns the problem. */
+export const omittedValue = (
+  { only = [], values = [] }: Step,
+  earlier: EarlierTargets,
+  node: string,
+): string | undefined => {
+  for (const { step, path } of [...only, ...values]) {
+    const [name] = path;
+    const result = resultOf(earlier, step, node);
+    if (name !== undefined && result?.isDataPartial === true && !Object.hasOwn(result.data ?? {}, name))
+      return `the result of step ${step} is too large, and ${name} is not in the part that later steps can use`;
+  }
+  return undefined;
+};
+
 /** The first comparison that does not hold, with what was said. */
 export const failedComparison = (
   { only = [] }: Step,

@@ -311,6 +311,7 @@ function resultOf(place: string, json: Json): OrderResult {
     ...fields.given('output', outputOf),
     ...fields.given('exitCode', integerFrom(0)),
     ...fields.given('data', recordOf(dataOf)),
+    ...(fields.optional('isDataPartial', yesOrNoOf) === true && { isDataPartial: true }),
     ...(fields.optional('isResultOnNode', yesOrNoOf) === true && { isResultOnNode: true }),
     ...fields.given('catalogs', listOf(catalogValuesOf)),
     ...(fields.optional('wasLost', yesOrNoOf) === true && { wasLost: true }),
