@@ -65,6 +65,10 @@ test('of a large result, the small members go with the outcome', () => {
   });
 });
 
+test('_output does not hide _error', () => {
+  expect(kept('{"_output":"half","_error":{"msg":"no space"}}', 100)).toContain('no space');
+});
+
 test('a character may be split between reads, but not cut off', () => {
   const euro = Buffer.from('€');
   expect(ending([euro.subarray(0, 1), euro.subarray(1)])).toEqual({ data: { _output: '€' } });

@@ -16,12 +16,11 @@ interface Same {
 /** More names than this are only counted. */
 const namesMax = { ok: 3, failed: 12 } as const;
 
-const endingOf = ({ status, exitCode, reason, output }: TargetView): string => {
-  // The program was ok. What came after it was not, and the plan says so.
-  if (exitCode === 0) return '';
+const endingOf = ({ status, exitCode, reason = '', output }: TargetView, isPlan: boolean): string => {
+  // A task can fail with exit code 0. A plan prints the reason itself, which can also be a check after the program.
+  if (exitCode === 0) return isPlan ? '' : ` ${statusText(status)} (${visible(reason)})`;
   if (status === 'failed' && exitCode !== undefined) return ` failed with exit code ${exitCode}`;
-  const why =
-    reason === undefined || (output !== undefined && output.text !== '') ? '' : `: ${visible(reason)}`;
+  const why = reason === '' || (output !== undefined && output.text !== '') ? '' : `: ${visible(reason)}`;
   return ` ${statusText(status)}${why}`;
 };
 
@@ -35,7 +34,7 @@ const titleOf = ({ step, targets, isOk: areOk }: Same): string => {
       : `${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
   const [first] = targets;
   const about = step === undefined ? '' : `${visible(step)}: `;
-  return areOk || first === undefined ? about + all : about + all + endingOf(first);
+  return areOk || first === undefined ? about + all : about + all + endingOf(first, step !== undefined);
 };
 
 /** Where to read what was too long for the outcome. */

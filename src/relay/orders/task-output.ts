@@ -99,7 +99,8 @@ export class TaskOutput {
     const json = this.#held && this.#isUtf8 ? readTaskJson(Buffer.concat(this.#held).toString()) : undefined;
     if (isObject(json)) {
       const { _sensitive, ...open } = json;
-      const shown = typeof open['_output'] === 'string' ? open['_output'] : jsonText(open);
+      const { _output: text, _error: error } = open;
+      const shown = typeof text === 'string' && error === undefined ? text : jsonText(open);
       this.#pass(Buffer.from(shown.endsWith('\n') ? shown : `${shown}\n`));
       return open;
     }

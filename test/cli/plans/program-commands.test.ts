@@ -180,6 +180,40 @@ describe('task', () => {
     expect(cluster.matching('plans/**')).toEqual([]);
   });
 
+  test('run names a failure although the exit code is 0', async () => {
+    const cluster = new FakeCluster({ web1: willing }, () => ({
+      ...printed('half\n'),
+      outcome: 'failed',
+      cause: 'no space',
+    }));
+    const line = ['task', 'run', 'package', 'action=status', '--nodes', 'web1'];
+    const { stdout } = await runCommand(line, { ...inModules(), client: cluster.client });
+    expect(stdout.split('\n')[0]).toBe('web1 failed (no space): half');
+  });
+
+  test('run keeps := and the content of a file as strings, though they look like numbers', async () => {
+    const { workingDirectory } = inModules();
+    writeFileSync(join(workingDirectory, 'modules/package/tasks/bare.sh'), '');
+    writeFileSync(join(workingDirectory, 'pin'), '1234\n');
+    const cluster = new FakeCluster({ web1: willing });
+    const line = ['task', 'run', 'package::bare', 'a=@pin', 'b:="2"', 'c=3', '--nodes', 'web1'];
+    await runCommand(line, { workingDirectory, client: cluster.client });
+    const read = readPlanRun(cluster.matching('plans/*/runs/*')[0]?.value ?? new Uint8Array());
+    expect(read.ok && read.value.plan.steps[0]?.work).toMatchObject({
+      parameters: { a: '1234', b: '2', c: 3 },
+    });
+  });
+
+  test('run --json says so if a node does not send its large result', async () => {
+    const partial = { ...printed('x\n'), data: { a: 1 }, isDataPartial: true, isResultOnNode: true } as const;
+    const cluster = new FakeCluster({ web1: willing }, () => partial);
+    const line = ['task', 'run', 'package', 'action=status', '--nodes', 'web1', '--json'];
+    const { stdout, stderr } = await runCommand(line, { ...inModules(), client: cluster.client });
+    expect(stdout).toContain('"valueProblem":"the node did not send its result');
+    expect(stdout).not.toContain('"value":');
+    expect(stderr).toContain("a task's result is missing on web1");
+  });
+
   test('run gives null as null, and not as a text', async () => {
     const cluster = new FakeCluster({ web1: willing }, () => printed('installed\n'));
     const line = ['task', 'run', 'package', 'action=status', 'version:=null', '--nodes', 'web1'];
