@@ -156,7 +156,7 @@ describe('a run of a plan', () => {
     });
     expect(incidents()).toContainEqual(
       expect.objectContaining({
-        what: 'patch waits for db9, which keeps its turn of etcd',
+        what: 'db9 keeps its turn of etcd',
         effect: expect.stringContaining(
           'web1 does not begin. db9: it has ended without giving its turn back',
         ),

@@ -31,6 +31,8 @@ export type ActionRequest =
   | { readonly name: 'rerun'; readonly node: string; readonly run: string; readonly step: string }
   /** Deletes what is known of a node that is gone for good. */
   | { readonly name: 'forget'; readonly node: string }
+  /** Takes a turn from the node that keeps it. */
+  | { readonly name: 'release'; readonly turn: string; readonly node: string; readonly reason: string }
   /** Lets the agents of these nodes run. */
   | { readonly name: 'run'; readonly nodes: readonly string[] }
   /** What the viewer says about an incident, for everybody. `forMs`: how long it is snoozed. */

@@ -49,6 +49,7 @@ const request = v.variant('name', [
   v.strictObject({ name: v.picklist(['revoke', 'restore']), principal: text }),
   v.strictObject({ name: v.literal('rerun'), node: segment, run: segment, step: segment }),
   v.strictObject({ name: v.literal('forget'), node: segment }),
+  v.strictObject({ name: v.literal('release'), turn: segment, node: segment, reason: text }),
   v.strictObject({
     name: v.literal('run'),
     nodes: v.pipe(v.array(segment), v.minLength(1), v.maxLength(200)),

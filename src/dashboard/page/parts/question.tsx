@@ -41,6 +41,7 @@ interface Said {
 const withSaid = (request: ActionRequest, { text, forMs }: Said): ActionRequest => {
   switch (request.name) {
     case 'refuse':
+    case 'release':
       return { ...request, reason: text };
     case 'note':
       return { ...request, text, forMs };

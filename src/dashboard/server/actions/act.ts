@@ -1,7 +1,15 @@
 /** Does what a page asks for, as the viewer. */
 import type { Client } from '../../../client/index.ts';
-import { connectionKey, isOwnRecord, nameOf } from '../../../orchestration/waits/index.ts';
+import {
+  connectionKey,
+  hasTurn,
+  isOwnRecord,
+  lineFor,
+  nameOf,
+  turnTrouble,
+} from '../../../orchestration/waits/index.ts';
 import { parsePrincipal } from '../../../protocol/scopes/index.ts';
+import { revokeTurn, turnKey } from '../../../protocol/waiting/index.ts';
 import type { ActionRequest } from '../../models/index.ts';
 import { futuresOf, type Surveying } from '../facts/survey.ts';
 import { clusterNameKey, clusterNameLengthMax, noteKey } from '../history/records.ts';
@@ -11,7 +19,7 @@ import { answerStep, cancelRun, rerunNode, resumeRun, runAgents, type PlanActor 
 export interface Actor extends PlanActor {
   readonly client: PlanActor['client'] &
     Surveying &
-    Pick<Client, 'drainServer' | 'revoke' | 'restore' | 'delete'>;
+    Pick<Client, 'drainServer' | 'revoke' | 'restore' | 'delete' | 'batch'>;
 }
 
 const timeoutMs = 30_000;
@@ -46,6 +54,8 @@ export const act = async (actor: Actor, plans: PlansPicture, request: ActionRequ
       return rerunNode(actor, plans, request);
     case 'forget':
       return forgetNode(client, request.node);
+    case 'release':
+      return releaseTurn(client, request);
     case 'run':
       return runAgents(actor, request.nodes);
     case 'cancel':
@@ -79,6 +89,18 @@ export const act = async (actor: Actor, plans: PlansPicture, request: ActionRequ
     default:
       return request satisfies never;
   }
+};
+
+const releaseTurn = async (
+  client: Actor['client'],
+  { turn, node, reason }: Extract<ActionRequest, { readonly name: 'release' }>,
+): Promise<string> => {
+  if (reason.trim() === '') throw new Error('Give a reason, which everyone can see.');
+  const [holder] = lineFor(turn, await futuresOf(client, `${turnKey(node, turn)}/*`));
+  if (holder === undefined || !hasTurn(holder) || turnTrouble(holder) === undefined)
+    throw new Error(`${node} no longer keeps its turn of ${turn}, so nothing was released.`);
+  await client.batch(revokeTurn(holder.futures, reason.trim().slice(0, noteLengthMax)), { timeoutMs });
+  return `The turn of ${node} is released.`;
 };
 
 const forgetNode = async (client: Actor['client'], node: string): Promise<string> => {

@@ -10,6 +10,7 @@ import {
   stepText,
 } from '../../../orchestration/plans/index.ts';
 import { connectionKey } from '../../../orchestration/waits/index.ts';
+import { turnAtWorkKey, turnGrantedKey } from '../../../protocol/waiting/index.ts';
 import { argument, type Action } from '../../models/index.ts';
 import type { NodeFacts } from '../facts/facts.ts';
 import { clusterNameKey, noteKey, recordKey } from '../history/records.ts';
@@ -26,6 +27,8 @@ export interface Offers {
   toRun(nodes: readonly string[], plans: PlansPicture, known: NodeFacts): readonly Action[];
   /** For a node that is away. */
   toForget(node: string): readonly Action[];
+  /** For a node that keeps a turn. */
+  toRelease(turn: string, node: string): readonly Action[];
   /** `principal`: whose runs these are, as `realm:name`. */
   forNode(node: string, principal: string | undefined, plans: PlansPicture): readonly Action[];
   forPlanRun(run: RunState): readonly Action[];
@@ -162,6 +165,19 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
               label: `Forget ${node}`,
               question: `Only if ${node} is gone for good: what is known of it and its runs is deleted, and nobody misses it any more. The values that it has published stay.`,
               command: command('nodes', '--forget', node),
+              isFinal: true,
+            },
+          ]
+        : [],
+    toRelease: (turn, node) =>
+      rights.may('reject', turnGrantedKey(node, turn)) && rights.may('delete', turnAtWorkKey(node, turn))
+        ? [
+            {
+              request: { name: 'release', turn, node, reason: '' },
+              label: `Release the turn of ${node}`,
+              question: `The next node starts at once, even if ${node} is still down. Release ${turn} only if ${node} is healthy again, or the cluster can do without it.`,
+              command: command('turns', turn, '--release', node),
+              text: { label: 'Reason', option: '--reason', isNeeded: true },
               isFinal: true,
             },
           ]

@@ -10,6 +10,7 @@ import { byCause } from '../views/rows.ts';
 import type { WorkingPlan } from './incidents.ts';
 import type { Symptom } from './symptom.ts';
 import { rangesText, verb } from './texts.ts';
+import { turnOn } from './turn-symptoms.ts';
 
 type Parts = Pick<Picture, 'facts' | 'plans' | 'offers'>;
 
@@ -188,7 +189,10 @@ const heldUp = (
       ...about(run, name),
       weight: 'bad',
       // If the node has failed in this run, that is the cause, whatever else has gone wrong on it.
-      because: failed.find(({ broken }) => broken.includes(node))?.because ?? [`node ${node}`],
+      because: failed.find(({ broken }) => broken.includes(node))?.because ?? [
+        `node ${node}`,
+        turnOn(holder),
+      ],
       broken: [node],
       held: [new Set(waiting)],
       what: `${plan} waits for ${node}, which keeps its turn of ${turn}`,

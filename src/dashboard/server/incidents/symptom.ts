@@ -11,6 +11,8 @@ export type Thing =
   | `failure ${string}`
   | `circle ${string}`
   | `key ${string}`
+  /** Its name, and the node that keeps it. */
+  | `turn ${string}`
   /** Those that the node has promised. */
   | `values of ${string}`;
 

@@ -1,11 +1,13 @@
 /** Waits that have nobody at work on them. */
-import { nameOf } from '../../../orchestration/waits/index.ts';
+import { lineFor, nameOf, whoHoldsUp } from '../../../orchestration/waits/index.ts';
+import { turnPartOf, turnPartsPattern } from '../../../protocol/waiting/index.ts';
 import type { Action, Window } from '../../models/index.ts';
 import type { Picture } from '../views/picture.ts';
 import type { WaitCause } from '../views/wait-causes.ts';
 import { Crowd } from './crowd.ts';
 import type { Symptom } from './symptom.ts';
 import { namesText, valueName, verb } from './texts.ts';
+import { keptTurn } from './turn-symptoms.ts';
 
 type Parts = Pick<Picture, 'facts' | 'waits' | 'nodes' | 'plans' | 'offers'>;
 
@@ -19,17 +21,29 @@ export const waitSymptoms = (parts: Parts): readonly Symptom[] => {
   const { waits, facts } = parts;
   /** By who has promised the values. */
   const groups = new Map<string, [WaitCause, ...WaitCause[]]>();
-  for (const cause of waits.causes) {
-    if (!isTrouble(cause, facts.nowMs)) continue;
+  const troubles = waits.causes.filter((cause) => isTrouble(cause, facts.nowMs));
+  const turns = troubles.filter(({ missing }) => missing.cause === 'turn');
+  for (const cause of troubles) {
+    if (cause.missing.cause === 'turn') continue;
     const { producer, key, cause: kind } = cause.missing;
     const id = kind === 'circle' || producer === undefined ? key : producer;
     const group = groups.get(id);
     if (group === undefined) groups.set(id, [cause]);
     else group.push(cause);
   }
-  return [...groups.values()].map((group) =>
+  const others = [...groups.values()].map((group) =>
     group[0].missing.cause === 'circle' ? circle(group[0], parts) : missingValues(group, parts),
   );
+  return [...turns.flatMap((cause) => heldUpByTurn(cause, parts)), ...others];
+};
+
+const heldUpByTurn = (cause: WaitCause, parts: Parts): readonly Symptom[] => {
+  const turn = turnPartOf(cause.missing.key)?.turn ?? '';
+  const line = lineFor(turn, parts.facts.waits.matching.get(turnPartsPattern(turn)) ?? []);
+  const holder = whoHoldsUp(line);
+  if (holder === undefined) return [];
+  // The turn's own symptom names the waiters already.
+  return [{ ...keptTurn(holder, line, parts), held: common([cause]).held, consequence: '' }];
 };
 
 /** A page asks for its own part of the list. */

@@ -6,6 +6,7 @@ import { nodeSymptoms } from '../incidents/node-symptoms.ts';
 import { planSymptoms, workingPlans } from '../incidents/plan-symptoms.ts';
 import { serverSymptoms } from '../incidents/server-symptoms.ts';
 import type { Symptom } from '../incidents/symptom.ts';
+import { turnSymptoms } from '../incidents/turn-symptoms.ts';
 import { waitSymptoms } from '../incidents/wait-symptoms.ts';
 import { nodesPicture, type NodesPicture } from './nodes-picture.ts';
 import { calmOf } from './now.ts';
@@ -76,6 +77,7 @@ export class Painter implements Picture {
     return this.#incidents.get([...this.#parts, this.facts.history], () => {
       const symptoms = [
         ...serverSymptoms(this.facts),
+        ...turnSymptoms(this),
         ...this.#waitSymptoms.get([this.waits], () => waitSymptoms(this)),
         ...planSymptoms(this),
         ...nodeSymptoms(this),

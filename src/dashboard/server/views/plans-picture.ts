@@ -108,9 +108,9 @@ const answerIn = ({ key, state, producer, changedAtMs: atMs }: Future): readonly
 export const answerText = ({ who, isApproved }: Answer): string =>
   `${isApproved ? 'approved' : 'refused'} by ${who}`;
 
-/** The name of an order ends with the number of the try, and before that perhaps with 'check'. */
+/** The name of an order ends with the number of the try, and before that perhaps with 'reboot', 'check' or a probe. */
 export const stepOfOrder = (key: string): string =>
-  key.slice(key.lastIndexOf('/') + 1).replace(/(\.(reboot|check))?\.[0-9]+$/, '');
+  key.slice(key.lastIndexOf('/') + 1).replace(/(\.(reboot|check|probe[0-9]+))?\.[0-9]+$/, '');
 
 /** The steps that have to end before this one begins, without those that only they wait for. */
 export const stepsNeededBy = ({ require, after, when }: Step): readonly string[] => [

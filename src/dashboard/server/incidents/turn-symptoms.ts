@@ -1,0 +1,50 @@
+/** Turns that a node keeps although nothing is running there. They are described as `futurestore turns` describes them. */
+import { hasTurn, isWaiting, turnAdvice, turnTrouble } from '../../../orchestration/waits/index.ts';
+import type { TurnSeeker } from '../../../orchestration/waits/index.ts';
+import type { Picture } from '../views/picture.ts';
+import { Crowd } from './crowd.ts';
+import type { Symptom, Thing } from './symptom.ts';
+import { namesText, verb } from './texts.ts';
+
+export const turnOn = ({ turn, node }: TurnSeeker): Thing => `turn ${turn} ${node}`;
+
+/** `line`: all nodes that hold the turn or wait for it. */
+export const keptTurn = (
+  holder: TurnSeeker,
+  line: readonly TurnSeeker[],
+  { offers }: Pick<Picture, 'offers'>,
+): Symptom => {
+  const { turn, node, atWork, granted } = holder;
+  const waiting = new Set(line.filter(isWaiting).map((seeker) => seeker.node));
+  const waiters =
+    waiting.size === 0
+      ? ''
+      : `${namesText(new Crowd([waiting]))} ${verb(waiting.size, 'waits', 'wait')} for the turn. `;
+  return {
+    of: turnOn(holder),
+    weight: waiting.size === 0 ? 'caution' : 'bad',
+    because: [`node ${node}`],
+    broken: [node],
+    held: waiting.size === 0 ? [] : [waiting],
+    what: `${node} keeps its turn of ${turn}`,
+    moment: 'since',
+    sinceMs: (atWork ?? granted).changedAtMs,
+    effect: `${waiters}${node}: ${turnTrouble(holder) ?? ''}`,
+    consequence: `${waiters}${node} keeps its turn of ${turn}.`,
+    next: turnAdvice(holder),
+    more: { text: `${node} keeps its turn of ${turn}`, topic: { kind: 'node', node } },
+    actions: () => offers.toRelease(turn, node),
+  };
+};
+
+/** A subscription does not report connections. So a holder that has only lost its connection is found through the waits for it. */
+const isKept = (seeker: TurnSeeker): boolean =>
+  hasTurn(seeker) && seeker.atWork?.state !== 'pending' && turnTrouble(seeker) !== undefined;
+
+export const turnSymptoms = (parts: Pick<Picture, 'facts' | 'offers'>): readonly Symptom[] => {
+  const { lines } = parts.facts.plans.turns;
+  return [...lines.names].flatMap((turn) => {
+    const line = lines.get(turn);
+    return line.filter(isKept).map((holder) => keptTurn(holder, line, parts));
+  });
+};
