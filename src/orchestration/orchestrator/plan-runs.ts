@@ -18,7 +18,7 @@ import {
   turnPatterns,
   type PlanTurn,
 } from '../../protocol/waiting/index.ts';
-import { TurnLines } from '../waits/index.ts';
+import { connectionsPattern, offlineNodes, TurnLines } from '../waits/index.ts';
 import type { Tools, Work } from './part.ts';
 import { RunAtWork, type RunPort } from './run-at-work.ts';
 import { limitRefusal, type RunLimits } from './run-limits.ts';
@@ -197,25 +197,34 @@ export class PlanRuns implements Work {
     this.#isDeciding = true;
     const { client, defer } = this.#options;
     defer(() => {
-      if (!this.#isClockOld) this.#decide();
+      if (!this.#isClockOld) this.#decideWithOffline();
       else
         client.clock((nowMs) => {
           this.#isClockOld = nowMs === undefined;
           this.#nowMs = Math.max(this.#nowMs, nowMs ?? 0);
           if (nowMs === undefined) this.#rest(retryMs);
-          else this.#decide();
+          else this.#decideWithOffline();
         });
     });
   }
 
-  #decide(): void {
+  /** No subscription reports a lost connection, so the connections are listed for each decision about a rolling step. */
+  #decideWithOffline(): void {
+    if (![...this.#due].some((run) => run.isRolling)) return this.#decide();
+    this.#options.client.listAll(connectionsPattern, (connections) => {
+      if (connections === undefined) this.#rest(retryMs);
+      else this.#decide(offlineNodes(connections));
+    });
+  }
+
+  #decide(offline?: ReadonlySet<string>): void {
     const { monotonicMs } = this.#options;
     const beganMs = monotonicMs();
     const due = [...this.#due];
     this.#due.clear();
     const heardSinceMs = this.#hearing.since(this.#nowMs, beganMs);
     let hasDecided = false;
-    for (const run of due) hasDecided = run.decide(this.#nowMs, heardSinceMs) || hasDecided;
+    for (const run of due) hasDecided = run.decide(this.#nowMs, heardSinceMs, offline) || hasDecided;
     for (const [id, run] of this.#loader.runs) if (run.isOver) this.#release(id, run);
     this.#isDeciding = false;
     if (hasDecided) this.#rest(Math.max(restMs, restFactor * (monotonicMs() - beganMs)));

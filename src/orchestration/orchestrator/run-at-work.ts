@@ -2,6 +2,7 @@
 import {
   decide,
   failedResult,
+  isRolling,
   orchestratorName,
   readOrderResult,
   resultKeyOfRun,
@@ -125,6 +126,11 @@ export class RunAtWork {
     return this.records.facts?.run.plan.name ?? '';
   }
 
+  /** Whether its decisions depend on which nodes are offline. */
+  get isRolling(): boolean {
+    return !this.hasEnded && this.records.facts?.run.plan.steps.some(isRolling) === true;
+  }
+
   /** Whether a step of the run takes this turn. */
   takes(turn: string): boolean {
     return this.records.facts?.run.plan.steps.some((step) => step.turn?.name === turn) === true;
@@ -168,13 +174,13 @@ export class RunAtWork {
   }
 
   /** Returns false if it has to wait for its own last write. `heardSinceMs`: see `decide` in the room `plans`. */
-  decide(nowMs: number, heardSinceMs: number): boolean {
+  decide(nowMs: number, heardSinceMs: number, offline?: ReadonlySet<string>): boolean {
     this.#hasMissed = this.#isWriting;
     this.#isOver = false;
     if (this.#isWriting || this.#seenRevision < this.#writtenRevision) return false;
     const { run, result, copies } = this.records;
     this.#resultRevision = result?.revision ?? 0;
-    this.#writes = this.#decision(nowMs, heardSinceMs);
+    this.#writes = this.#decision(nowMs, heardSinceMs, offline);
     for (const copy of copies)
       if (copy.result === undefined || copy.result.state === 'pending')
         this.#writes = [...this.#writes, copyWrite(copy.run)];
@@ -202,7 +208,7 @@ export class RunAtWork {
   }
 
   /** Any client can write a run. So one about which nothing can be decided fails, and all others go on. */
-  #decision(nowMs: number, heardSinceMs: number): readonly RunWrite[] {
+  #decision(nowMs: number, heardSinceMs: number, offline?: ReadonlySet<string>): readonly RunWrite[] {
     try {
       if (this.#unreadable !== undefined) return this.#giveUp(this.#unreadable);
       const { facts, problem } = this.records;
@@ -211,7 +217,7 @@ export class RunAtWork {
       if (this.hasEnded) this.#removeCatalogs(facts);
       const excess = this.hasEnded ? undefined : this.#accept(facts);
       if (excess !== undefined) return this.#end(failedResult(facts, `the run was refused: ${excess}`));
-      const decision = decide({ ...facts, turns: this.#port.turns }, nowMs, heardSinceMs);
+      const decision = decide({ ...facts, turns: this.#port.turns, offline }, nowMs, heardSinceMs);
       const { wakeAtMs, result } = decision;
       this.#port.wakeAfter(this, wakeAtMs && Math.max(1, wakeAtMs - nowMs));
       const refusal = result === undefined && !this.hasEnded ? this.#missingRight(facts) : undefined;

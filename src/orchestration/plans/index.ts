@@ -19,6 +19,7 @@ export type { BegunTurn, TurnMove } from './engine/turns.ts';
 export type * from './engine/facts.ts';
 export { cancelledResult, failedResult, resumedRun } from './engine/result.ts';
 export { readRunFacts, RunRecords } from './engine/run-records.ts';
+export { isRolling } from './engine/rolling.ts';
 export { concurrencyOf, isShutOut } from './engine/rules.ts';
 export { planView } from './engine/view.ts';
 export { workLeftOf, type WorkLeft } from './engine/work-left.ts';

@@ -20,6 +20,7 @@ export {
   connectionsPattern,
   isOwnRecord,
   nodeState,
+  offlineNodes,
   toneOf,
 } from './node-state.ts';
 export type { Connection, Heard, NodeCardFacts, NodeFacts, NodeState, NodeTone } from './node-state.ts';

@@ -11,6 +11,14 @@ export const connectionKey = (node: string): string => `nodes/${node}/relay/conn
 /** Matches the connections of all nodes, and nothing else. */
 export const connectionsPattern = connectionKey('*');
 
+/** `connections`: from a listing of `connectionsPattern`. */
+export const offlineNodes = (connections: readonly Future[]): ReadonlySet<string> =>
+  new Set(
+    connections.flatMap(({ key, state, producerGoneSinceMs }) =>
+      state === 'pending' && producerGoneSinceMs === undefined ? [] : (key.split('/')[1] ?? []),
+    ),
+  );
+
 const ownRecord =
   /^nodes\/[^/]+\/(?:relay|relay\/(?:connection|certificate)|classes|run|runs\/[^/]+|waiting\/.+|turns\/.+)$/;
 

@@ -177,7 +177,8 @@ export const nextInLine = (line: readonly TurnSeeker[]): readonly TurnSeeker[] =
 export const turnTrouble = (seeker: TurnSeeker): string | undefined => {
   const { atWork } = seeker;
   if (isPlanGrant(seeker.granted)) return undefined;
-  if (atWork === undefined) return notReleased.message;
+  // A step that has asked for it is about to start.
+  if (atWork === undefined) return seeker.planRequest === undefined ? notReleased.message : undefined;
   const { state, producerGoneSinceMs, rejection } = atWork;
   if (state === 'pending') return producerGoneSinceMs === undefined ? undefined : 'it has no connection';
   return rejection?.code === 'PRODUCER_LOST'

@@ -13,7 +13,12 @@ import {
   type Step,
 } from '../../../src/orchestration/plans/index.ts';
 import { turnOperations } from '../../../src/orchestration/orchestrator/turn-writes.ts';
-import { turnsIn, turnTrouble, type TurnSeeker } from '../../../src/orchestration/waits/index.ts';
+import {
+  connectionKey,
+  turnsIn,
+  turnTrouble,
+  type TurnSeeker,
+} from '../../../src/orchestration/waits/index.ts';
 import type { Future } from '../../../src/protocol/index.ts';
 import {
   turnAtWorkKey,
@@ -192,7 +197,7 @@ test('a run that is cancelled leaves the line, and keeps the turn where a node w
   ]);
 });
 
-test('a node that is away gives its turn back, since it has begun nothing', async () => {
+test('a node that does not start releases its turn, and the step takes no other member down', async () => {
   cluster.nodes.behave = (node) => (node === 'web1' ? undefined : changed);
   await cluster.start(runOf(planOf(patching({ beginWithinMs: 2 * minuteMs }))));
   await cluster.until('the turn is there', has('web1/patch.1'));
@@ -203,10 +208,24 @@ test('a node that is away gives its turn back, since it has begun nothing', asyn
   await programGivesBack('web9');
   await cluster.until('the run has ended', () => cluster.resultOf() !== undefined, 5 * minuteMs);
   expect(cluster.resultOf()?.steps[0]).toMatchObject({
-    done: ['web2'],
-    leftOut: { web1: { outcome: 'timed_out' } },
+    done: [],
+    leftOut: { web2: { outcome: 'skipped', cause: expect.stringContaining('web1 is down') as string } },
   });
   expect(await leftovers()).toEqual([]);
+});
+
+test('a step waits in its turn for a member whose relay has disconnected', async () => {
+  const key = connectionKey('web2');
+  const rejection = { code: 'PRODUCER_LOST', message: 'lost' };
+  await cluster.write([{ kind: 'reject', key, preconditions: {}, rejection, supersede: false }]);
+  cluster.nodes.behave = (node) => (node === 'web2' ? undefined : changed);
+  await cluster.start(runOf(planOf(patching())));
+  await cluster.until('web2 is probed', has('web2/patch.probe0.1'));
+  expect([await seekers(), cluster.nodes.orders]).toEqual([['web1 has'], ['web2/patch.probe0.1']]);
+  await cluster.write([{ kind: 'declare', key, preconditions: {}, renew: true, tied: false }]);
+  cluster.nodes.behave = () => changed;
+  await cluster.end();
+  expect(cluster.resultOf()?.outcome).toBe('ok');
 });
 
 test('a node that has kept its turn still does if it is away when a plan comes', async () => {
@@ -313,7 +332,8 @@ test('turns go on under each new leader', async () => {
   await cluster.loseLeader();
   expect(await seekers()).toEqual(['web9 has', 'web1 waits']);
   let last = '';
-  cluster.nodes.behave = (node, order) => (`${node}/${order}` <= last ? changed : 'works');
+  cluster.nodes.behave = (node, order) =>
+    `${node}/${order}` <= last || order.includes('probe') ? changed : 'works';
   await programGivesBack('web9');
   for (const order of ['web1/patch.1', 'web1/patch.check.1', 'web2/patch.1', 'web2/patch.check.1']) {
     await cluster.until(`${order} is given`, has(order));

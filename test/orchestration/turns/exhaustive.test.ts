@@ -9,6 +9,7 @@ import { beginning } from './support/world.ts';
 
 const more = Number(process.env['TURN_FAULTS'] ?? 0);
 
+// Promise: turn-holders
 test.for([
   { programs: ['n1.a', 'n1.b', 'n2.a', 'n2.b'], targets: ['n1', 'n2'], faults: 0 },
   { programs: ['n1.a', 'n1.b', 'n2.a'], targets: [], faults: 1 },

@@ -133,7 +133,11 @@ const next = (
   let wakeAtMs = Math.min(startedAtMs + run.plan.timeoutMs, untilMs > nowMs ? untilMs : Infinity);
   const orders: GivenOrder[] = [];
   // Orders are written one after the other. So nodes that have done earlier steps go first, and don't wait until all others have begun.
-  for (const { step, targets } of steps.toReversed()) {
+  for (const { step, targets, probes = [] } of steps.toReversed()) {
+    for (const { key, work, noop, atMs } of probes) {
+      if (atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, atMs);
+      else orders.push({ key, order: { ...orderOf(facts, step, work, nowMs, false), noop } });
+    }
     /** All targets share them, so that each is written as text once. Those that begin with the step, and those that go on with it. */
     const shared = [new Map<Work, Order>(), new Map<Work, Order>()] as const;
     for (const [place, { next: coming, attempt }] of targets.list.entries()) {

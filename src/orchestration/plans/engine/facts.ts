@@ -20,10 +20,12 @@ export interface RunFacts {
   readonly approvals: ReadonlyMap<string, Approval>;
   /** Who has the turns that its steps take, and who waits for them. Absent if the reader does not know it. */
   readonly turns?: Pick<TurnLines, 'get'>;
+  /** The nodes whose relays are disconnected. Only the orchestrator needs it, to probe the members of rolling steps. */
+  readonly offline?: ReadonlySet<string> | undefined;
 }
 
 /** What the state of a run follows from: the least that the engine needs. `plan check` makes such facts up. */
-export interface StateFacts extends Pick<RunFacts, 'run' | 'id' | 'turns'> {
+export interface StateFacts extends Pick<RunFacts, 'run' | 'id' | 'turns' | 'offline'> {
   /** Absent: the run has no window, or it is open. */
   readonly window?: ClosedWindow | undefined;
   readonly orders: Pick<RunFacts['orders'], 'get'>;

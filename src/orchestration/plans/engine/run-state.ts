@@ -6,6 +6,7 @@ import { isOk, type Outcome } from '../order.ts';
 import type { Condition, Step } from '../plan.ts';
 import type { StateFacts } from './facts.ts';
 import { preparedRun, type PreparedStep } from './prepared-run.ts';
+import { isRolling, Members, type Probe } from './rolling.ts';
 import {
   goesOnAlone,
   holds,
@@ -19,7 +20,7 @@ import {
   type StepEnd,
 } from './rules.ts';
 import { failedComparison, omittedValue, withValues, type EarlierTargets } from './step-values.ts';
-import { noTargets, targetAtWork, TargetStates, type TargetState } from './target-state.ts';
+import { isActive, noTargets, targetAtWork, TargetStates, type TargetState } from './target-state.ts';
 import { holdersFirst, inTurn, othersWaitForTurn } from './turns.ts';
 import * as words from './words.ts';
 
@@ -36,6 +37,8 @@ export interface StepState {
   readonly hasBegun: boolean;
   /** Some targets could begin if others did not take their places. */
   readonly hasQueue: boolean;
+  /** What a rolling step has to ask its members before the next target starts. */
+  readonly probes?: readonly Probe[];
   /** Set if nothing more happens in this step. */
   readonly outcome?: Outcome;
   readonly reason?: string;
@@ -226,7 +229,7 @@ const workOf = (
   prepared: PreparedStep,
   gates: Gates,
   earlier: EarlierTargets,
-): Pick<StepState, 'targets' | 'hasBegun' | 'hasQueue' | 'outcome' | 'reason'> => {
+): Pick<StepState, 'targets' | 'hasBegun' | 'hasQueue' | 'probes' | 'outcome' | 'reason'> => {
   const { step, done, firstOrders } = prepared;
   const waiting: { readonly place: number; readonly gate: Gate }[] = [];
   /** Their first orders were taken back. They come after all others. */
@@ -257,44 +260,51 @@ const workOf = (
     return state;
   });
   let next = placeIn(step, { atWork, failed }, facts.window);
+  const isGuarded = isRolling(step) && !facts.run.noop && waiting.length + returning.length > 0;
+  const members = isGuarded ? new Members(facts, step, states, firstOrders) : undefined;
+  const stop = next.kind === 'never' ? undefined : members?.stop;
+  // Not before the others have finished: that outdates the probes, and a target that was skipped must stay skipped.
+  if (stop !== undefined) next = { kind: atWork === 0 ? 'never' : 'later', reason: stop };
   /** Of all targets that this holds up. */
   let heldUp = heldUpBy(next);
-  const begins = (): void => {
+  let probes: readonly Probe[] = [];
+  const start = (place: number, state: TargetState): void => {
+    const node = step.targets[place] ?? '';
+    const withTurn = inTurn(facts, step, node, state);
+    // Only when it has its turn, because the wait for that can be long.
+    const hold = withTurn.next === undefined ? undefined : members?.hold(node);
+    states[place] =
+      hold === undefined ? withTurn : { ...waits(hold.reason), runs: state.runs, awaitsMembers: true };
+    probes = hold?.probes ?? probes;
     atWork += 1;
-    next = placeIn(step, { atWork, failed }, facts.window);
+    next =
+      hold === undefined
+        ? placeIn(step, { atWork, failed }, facts.window)
+        : { kind: 'later', reason: hold.reason };
     heldUp = heldUpBy(next);
   };
-  let hasQueue = othersWaitForTurn(facts, step);
+  let hasQueue = false;
   for (const { place, gate } of holdersFirst(facts, step, waiting)) {
     if (next.kind !== 'never' && gate.kind === 'waits') states[place] = gate.state;
-    else if (next.kind === 'now') {
-      const node = step.targets[place] ?? '';
-      const state = toBegin(stepFor(step, earlier, node), firstOrders[place] ?? '');
-      states[place] = inTurn(facts, step, node, state);
-      begins();
-    } else {
+    else if (next.kind === 'now')
+      start(place, toBegin(stepFor(step, earlier, step.targets[place] ?? ''), firstOrders[place] ?? ''));
+    else {
       states[place] = heldUp;
       hasQueue ||= next.kind === 'later';
     }
   }
   for (const place of returning) {
-    if (next.kind === 'now') {
-      states[place] = inTurn(facts, step, step.targets[place] ?? '', states[place] ?? toCome);
-      begins();
-    } else states[place] = heldUp;
+    if (next.kind === 'now') start(place, states[place] ?? toCome);
+    else states[place] = heldUp;
   }
-  return { targets: new TargetStates(prepared, states), hasQueue, ...summary(step, states) };
+  // A member that does not start may be down, and then the next one could not use its place.
+  hasQueue = (hasQueue && members?.hasSpare !== false) || othersWaitForTurn(facts, step);
+  return { targets: new TargetStates(prepared, states), hasQueue, probes, ...summary(step, states) };
 };
 
 /** Something happens in the step without anybody else: a node is at work, about to begin or in line for its turn, or a person is asked. */
 export const isUnderWay = ({ targets, asks, outcome }: StepState): boolean =>
-  outcome === undefined &&
-  (asks !== undefined ||
-    targets.list.some(
-      (target) =>
-        target.outcome === undefined &&
-        (target.attempt > 0 || target.next !== undefined || target.turn !== undefined),
-    ));
+  outcome === undefined && (asks !== undefined || targets.list.some(isActive));
 
 const toCome = waits(words.aboutToBegin);
 const doneBefore: TargetState = { status: 'unchanged', outcome: 'unchanged', attempt: 0, runs: none };

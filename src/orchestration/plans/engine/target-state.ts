@@ -22,6 +22,10 @@ export interface TargetState {
   readonly next?: NextOrder | undefined;
   /** It begins when it has the turn of its step. `ask`: it does not stand in line yet. `held_up`: others have the turn. */
   readonly turn?: 'ask' | 'asked' | 'held_up';
+  /** It starts when the other members of its rolling step are known to be healthy. */
+  readonly awaitsMembers?: true;
+  /** It has failed because the node did not start an order. */
+  readonly neverBegun?: true;
 }
 
 interface NextOrder {
@@ -50,6 +54,11 @@ interface EffortState {
   /** There is another try. */
   readonly next?: NextOrder;
 }
+
+/** It is working, or about to start without anybody's help. */
+export const isActive = ({ outcome, attempt, next, turn, awaitsMembers }: TargetState): boolean =>
+  outcome === undefined &&
+  (attempt > 0 || next !== undefined || turn !== undefined || awaitsMembers === true);
 
 /** The states of all targets of a step, in the order of the step. */
 export class TargetStates {
@@ -158,7 +167,11 @@ const follow = (
 };
 
 const stateAfter = (
-  { attempt, next, order: { result, orderedAtMs, begunAtMs, endedAtMs: sinceMs, order } }: EffortState,
+  {
+    attempt,
+    next,
+    order: { result, orderedAtMs, begunAtMs, endedAtMs: sinceMs, order, neverBegun },
+  }: EffortState,
   runs: readonly string[],
   atWork: AtWork,
   explain: (cause: string) => string,
@@ -179,5 +192,14 @@ const stateAfter = (
   if (next !== undefined)
     return { status: 'sleeping', reason: explain(cause), attempt, runs, sinceMs, last, next };
   const reason = atWork === 'checking' && !isOk(outcome) ? explain(cause) : cause;
-  return { status: outcome, outcome, reason, attempt, runs, sinceMs, last };
+  return {
+    status: outcome,
+    outcome,
+    reason,
+    attempt,
+    runs,
+    sinceMs,
+    last,
+    ...(neverBegun && { neverBegun }),
+  };
 };

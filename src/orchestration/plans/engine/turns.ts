@@ -17,7 +17,7 @@ import { isOk } from '../order.ts';
 import type { Step, StepTurn } from '../plan.ts';
 import type { OrderFacts, RunFacts, StateFacts } from './facts.ts';
 import type { StepState } from './run-state.ts';
-import type { TargetState } from './target-state.ts';
+import { isActive, type TargetState } from './target-state.ts';
 import * as words from './words.ts';
 
 /** What is to be written for the turn of a node. */
@@ -141,7 +141,11 @@ export const turnMoves = (facts: RunFacts, steps: readonly StepState[]): readonl
     }
     for (const seeker of line) {
       const target = targets.get(seeker.node);
-      if (!isOwn(facts, step, seeker) || (facts.result === undefined && goesOn(target))) continue;
+      if (
+        !isOwn(facts, step, seeker) ||
+        (facts.result === undefined && target !== undefined && isActive(target))
+      )
+        continue;
       // The orchestrator is about to undo its claim, which shows whether the node had kept the turn before.
       if (isAbandoned(seeker.futures)) continue;
       // Whatever of the node is at work in the turn ends first.
@@ -151,11 +155,6 @@ export const turnMoves = (facts: RunFacts, steps: readonly StepState[]): readonl
     }
     return moves;
   });
-
-const goesOn = (target: TargetState | undefined): boolean =>
-  target !== undefined &&
-  target.outcome === undefined &&
-  (target.attempt > 0 || target.next !== undefined || target.turn !== undefined);
 
 /** The step has asked for the turn, and nobody else has taken it over. */
 const isOwn = (facts: RunFacts, step: Step, { granted, planRequest, plan, atWork }: TurnSeeker): boolean => {

@@ -54,6 +54,14 @@ export const tooManyFailed = (most: number): string =>
     ? 'it did not begin, because another one was not ok'
     : `it did not begin, because more than ${most} were not ok`;
 
+const andOthers = (count: number): string => (count === 0 ? '' : ` (and ${count} more)`);
+export const memberIsSilent = 'it has not responded yet';
+export const memberIsChecked = 'its check is running';
+export const waitsForMember = (node: string, why: string, others: number): string =>
+  `waits until ${node}${andOthers(others)} is known to be healthy: ${why}`;
+export const memberIsDown = (node: string, why: string, others: number): string =>
+  `it did not start, because ${node}${andOthers(others)} is down: ${why}`;
+
 export const windowClosed = 'it did not begin, because the window of the run has closed';
 export const windowClosedTooEarly = 'the window of the run has closed before all nodes had their turn';
 

@@ -2,6 +2,7 @@
 import { formatDuration } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import { defaultBeginWithinMs, defaultTimeoutMs } from '../default-limits.ts';
+import { takesMembersDown } from '../engine/rolling.ts';
 import { knowsKind, type Work } from '../order.ts';
 import type { Check, Comparison, Condition, GivenValue, Step, StepTurn } from '../plan.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
@@ -144,8 +145,12 @@ export const draftOf = (
   const targets = targetsOf(step, select);
   const turn = turnOf(step.field('turn'));
   const concurrency = step.field('concurrency')?.count(1);
-  const maxFailures = maxFailuresOf(step.field('max_failures'), targets?.length ?? 0);
+  const tolerated = maxFailuresOf(step.field('max_failures'), targets?.length ?? 0);
   if (work === undefined || targets === undefined) return undefined;
+  // A member that has failed may be down. In a step with a turn, it holds up the others by keeping that.
+  const stopsAtFailure =
+    turn === undefined && concurrency !== undefined && takesMembersDown({ work, ...(reboot && { reboot }) });
+  const maxFailures = tolerated ?? (stopsAtFailure ? 0 : undefined);
   const works = [work, reboot, check?.work].filter((one) => one !== undefined);
   refuseOthers(step, works, targets, nodes);
   const limit = limitOf({

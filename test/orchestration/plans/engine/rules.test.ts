@@ -136,6 +136,8 @@ describe('many targets', () => {
     model.end('web1/web.reboot.1', 'changed', 'restarted, and back after 43s');
     expect(model.go()).toEqual(['web1/web.check.1']);
     model.end('web1/web.check.1');
+    expect(model.go()).toEqual(['web1/web.probe2.1']);
+    model.end('web1/web.probe2.1');
     expect(model.go()).toEqual(['web2/web.1']);
     expect(targetOf(model, 'web', 'web1')).toMatchObject({
       status: 'changed',
@@ -146,6 +148,7 @@ describe('many targets', () => {
     model.end('web2/web.reboot.1', 'unchanged', 'no update needs a restart');
     model.go();
     model.end('web2/web.check.1');
+    for (const probe of model.go()) model.end(probe);
     model.go();
     expect(targetOf(model, 'web', 'web2')).toMatchObject({ status: 'unchanged' });
     model.end('web3/web.1');

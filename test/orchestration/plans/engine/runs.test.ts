@@ -157,7 +157,8 @@ test.prop([plans, events], runs(100))(
     finish(second);
     for (const key of second.orders.keys()) {
       const [, node = '', , , order = ''] = key.split('/');
-      expect(done[order.split('.')[0] ?? '']).not.toContain(node);
+      // A rolling step checks its other members again.
+      if (!order.includes('.probe')) expect(done[order.split('.')[0] ?? '']).not.toContain(node);
     }
     // Only conditions on failures can leave steps out.
     if (plan.steps.every(({ when }) => when.length === 0)) expect(second.result?.outcome).toBe('ok');

@@ -1,0 +1,156 @@
+/**
+ * A rolling step takes its members down a few at a time. It takes none down while more members than `max_failures` are down for another
+ * reason.
+ *
+ * A member in doubt gets a probe: an order with the step's check, or one that changes nothing. Only the results of probes decide that a
+ * member is down, so every server and every viewer comes to the same conclusion, and a step that has ended stays ended.
+ */
+import { orderKey } from '../keys.ts';
+import { isOk, isTakenBack, type Work } from '../order.ts';
+import { isSigned, type Step } from '../plan.ts';
+import { patchTask } from '../tasks.ts';
+import type { StateFacts } from './facts.ts';
+import { concurrencyOf } from './rules.ts';
+import type { TargetState } from './target-state.ts';
+import * as words from './words.ts';
+
+/** Checking all members before each start takes a number of orders that grows with the square of the members. */
+export const checkedMembersMax = 32;
+
+type Disruption = Pick<Step, 'work' | 'reboot' | 'turn'>;
+
+/** Its check tests the member's health, not the result of the work. So it applies before the work, too. */
+const isMaintenance = ({ work }: Disruption): boolean =>
+  work.kind === 'reboot' || (work.kind === 'task' && work.name === patchTask);
+
+export const takesMembersDown = (step: Disruption): boolean =>
+  step.reboot !== undefined || step.turn !== undefined || isMaintenance(step);
+
+export const isRolling = (step: Step): boolean =>
+  takesMembersDown(step) && !step.noop && concurrencyOf(step) < step.targets.length;
+
+export interface Probe {
+  readonly key: string;
+  readonly work: Work;
+  readonly noop: boolean;
+  readonly atMs: number;
+}
+
+type Health =
+  | { readonly kind: 'up' }
+  /** `probe` is absent while one is under way. */
+  | { readonly kind: 'in doubt'; readonly why: string; readonly probe?: Probe }
+  | { readonly kind: 'down'; readonly why: string };
+
+const up: Health = { kind: 'up' };
+
+/** Why a target must not start yet. */
+interface Hold {
+  readonly reason: string;
+  readonly probes: readonly Probe[];
+}
+
+/** The members of a rolling step that are not working on it now. */
+export class Members {
+  readonly #tolerated: number;
+  /** Without those that are up. */
+  readonly #troubled = new Map<string, Exclude<Health, { kind: 'up' }>>();
+
+  /** `states`: of the targets, before any of them is started by this decision. */
+  constructor(facts: StateFacts, step: Step, states: readonly TargetState[], firstOrders: readonly string[]) {
+    this.#tolerated = step.maxFailures ?? 0;
+    // Each start and each end of a target outdates the probes.
+    const round = states.reduce(
+      (sum, { outcome }, place) =>
+        sum + (facts.orders.get(firstOrders[place] ?? '') === undefined ? 0 : outcome === undefined ? 1 : 2),
+      0,
+    );
+    for (const [place, state] of states.entries()) {
+      const node = step.targets[place] ?? '';
+      const health = healthOf(facts, step, { node, state, round });
+      if (health.kind !== 'up') this.#troubled.set(node, health);
+    }
+  }
+
+  /** Whether the step could continue without one more member. */
+  get hasSpare(): boolean {
+    return this.#troubled.size < this.#tolerated;
+  }
+
+  /** Why no further target starts, if too many members are down. */
+  get stop(): string | undefined {
+    const down = [...this.#troubled].filter(([, { kind }]) => kind === 'down');
+    const [node, health] = down[0] ?? [];
+    return down.length > this.#tolerated && node !== undefined && health !== undefined
+      ? words.memberIsDown(node, health.why, down.length - 1)
+      : undefined;
+  }
+
+  /** Undefined if the target may start. It is then no idle member any more. */
+  hold(node: string): Hold | undefined {
+    const others = [...this.#troubled].filter(([other]) => other !== node);
+    const doubted = others.flatMap(([other, health]) =>
+      health.kind === 'in doubt' ? [{ other, ...health }] : [],
+    );
+    const [first] = doubted;
+    if (others.length > this.#tolerated && first !== undefined)
+      return {
+        reason: words.waitsForMember(first.other, first.why, doubted.length - 1),
+        probes: doubted.flatMap(({ probe }) => probe ?? []),
+      };
+    this.#troubled.delete(node);
+    return undefined;
+  }
+}
+
+interface Member {
+  readonly node: string;
+  readonly state: TargetState;
+  readonly round: number;
+}
+
+const healthOf = (facts: StateFacts, step: Step, member: Member): Health => {
+  const { outcome, attempt, reason = '', neverBegun } = member.state;
+  if (outcome === undefined) return attempt > 0 ? up : probed(facts, step, member);
+  if (isOk(outcome)) return probed(facts, step, member);
+  if (step.maxFailures !== undefined || neverBegun === true) return { kind: 'down', why: reason };
+  // A member that has failed keeps the step's turn, until it is repaired or an operator releases it.
+  return attempt > 0 ? up : probed(facts, step, member);
+};
+
+const probed = (facts: StateFacts, step: Step, { node, state, round }: Member): Health => {
+  const isDone = state.outcome !== undefined && isOk(state.outcome);
+  const check = isDone || isMaintenance(step) ? step.check : undefined;
+  const isOffline = facts.offline?.has(node) === true;
+  // A first order that was taken back shows that the node does not start its orders.
+  const isSilent = isOffline || state.next !== undefined;
+  const needsCheck = check !== undefined && step.targets.length <= checkedMembersMax;
+  const keyOf = (number: number): string => orderKey(node, facts.id, `${step.name}.probe${round}.${number}`);
+  let why = isSilent ? words.memberIsSilent : words.memberIsChecked;
+  let [tries, atMs, isNeeded] = [0, 0, isSilent || needsCheck];
+  for (let number = 1; ; number += 1) {
+    const order = facts.orders.get(keyOf(number));
+    if (order === undefined) {
+      if (!isNeeded) return up;
+      const work = check?.work ?? harmlessWork(step);
+      return { kind: 'in doubt', why, probe: { key: keyOf(number), work, noop: check === undefined, atMs } };
+    }
+    const { result, begunAtMs, endedAtMs = 0 } = order;
+    if (result === undefined)
+      return { kind: 'in doubt', why: begunAtMs === undefined && tries === 0 ? words.memberIsSilent : why };
+    isNeeded = true;
+    if (isTakenBack(result)) continue;
+    const cause = words.sentence(result.cause, result.outcome);
+    if (order.neverBegun === true || result.outcome === 'lost') return { kind: 'down', why: cause };
+    if (check === undefined || isOk(result.outcome)) {
+      isNeeded = isOffline;
+      continue;
+    }
+    [why, tries, atMs] = [words.checkFailed(cause), tries + 1, endedAtMs + check.trySleepMs];
+    if (tries >= check.tries) return { kind: 'down', why };
+  }
+};
+
+/** Sent with `noop`. Any answer shows that the node is there, a refusal too. A signature would be used up. */
+const harmlessWork = (step: Step): Work =>
+  step.work.kind === 'approve' || isSigned(step) ? { kind: 'command', command: 'true' } : step.work;
