@@ -1,4 +1,4 @@
-/** The commands acl apply, get, check, test, diff, revoke, revocations and restore. */
+/** The commands acl apply, recover, get, check, test, diff, revoke, revocations and restore. */
 import type { Command } from 'commander';
 import type { AccessState, Revocation } from '../protocol/index.ts';
 import {
@@ -18,6 +18,7 @@ import type {
   PolicyDocument,
   Principal,
 } from '../protocol/scopes/index.ts';
+import { driftWarningStart } from './access/drift.ts';
 import type { ClientOptions } from './command-options.ts';
 import {
   clientCommand,
@@ -29,7 +30,7 @@ import {
   writeJson,
 } from './command-options.ts';
 import type { CommandClient, CommandEnvironment } from './environment.ts';
-import { UsageError } from './exit-codes.ts';
+import { EndedWith, exitCodes, UsageError } from './exit-codes.ts';
 import { Table, visible } from './output.ts';
 
 interface PolicySource extends ClientOptions {
@@ -163,7 +164,54 @@ const apply = async (environment: CommandEnvironment, file: string, options: App
     else if (unchanged)
       environment.stdout.write(`the cluster already has these policies (revision ${state.revision})\n`);
     else environment.stdout.write(`all servers now use these policies (revision ${revision})\n`);
+    await warnOfDrift(environment, client, timeoutMs);
   });
+};
+
+/** The policies have been applied, so a status that cannot be read is no error. */
+const warnOfDrift = async (
+  environment: CommandEnvironment,
+  client: CommandClient,
+  timeoutMs: number,
+): Promise<void> => {
+  const status = await client.status({ timeoutMs }).catch(() => undefined);
+  // What the other servers report is up to a second old.
+  const server = status?.members.find(({ name }) => name === client.state.server?.serverName);
+  const warning = server?.warnings?.find((text) => text.startsWith(driftWarningStart));
+  if (warning !== undefined)
+    environment.stderr.write(`futurestore: ${visible(`${server?.name}: ${warning}`)}\n`);
+};
+
+interface RecoverOptions {
+  readonly config: string;
+  readonly check?: true;
+  readonly json?: true;
+}
+
+const recover = async (environment: CommandEnvironment, options: RecoverOptions): Promise<void> => {
+  const { resolve } = await import('node:path');
+  const { readServerConfiguration } = await import('./server-files.ts');
+  const { askServer } = await import('./access/recovery-requests.ts');
+  const configuration = readServerConfiguration(resolve(environment.workingDirectory, options.config));
+  const { changes, revision } = await askServer(
+    configuration,
+    options.check === true ? 'compare' : 'recover',
+  );
+  const file = visible(configuration.policyFile);
+  const differs = revision === undefined && changes.length > 0;
+  if (options.json === true) await writeJson(environment, { revision: revision ?? null, changes });
+  else {
+    writeChanges(environment, changes);
+    if (revision !== undefined)
+      environment.stdout.write(`all servers now use ${file} (revision ${revision})\n`);
+    else
+      environment.stdout.write(
+        differs
+          ? `other policies were applied, so ${file} is ignored\n`
+          : `no applied policies differ from ${file}\n`,
+      );
+  }
+  if (differs) throw new EndedWith(exitCodes.conflict);
 };
 
 const upgrade = async (environment: CommandEnvironment, options: PolicySource): Promise<void> => {
@@ -493,6 +541,13 @@ export const addAclCommands = (program: Command, environment: CommandEnvironment
     .option('--if-revision <n>', 'only if the policies have this revision (default: the present one)')
     .option('--force', 'even if you could not change policies any more after it')
     .action((file: string, options: ApplyOptions) => apply(environment, file, options));
+  acl
+    .command('recover')
+    .description("on a server, without a profile: apply that server's policy file to the whole cluster")
+    .option('--config <file>', "the server's configuration", '/etc/futurestore/server.yaml')
+    .option('--check', 'only print how the applied policies differ from the file')
+    .option('--json', 'print JSON')
+    .action((options: RecoverOptions) => recover(environment, options));
   withPolicy(clientCommand(acl, 'upgrade'))
     .description('add the rules that this version needs, after an upgrade of the servers')
     .action((options: PolicySource) => upgrade(environment, options));

@@ -6,6 +6,8 @@ import { FuturestoreError } from '../protocol/index.ts';
 import { bindingNameProblems } from '../protocol/scopes/index.ts';
 import { fileReader, lookEveryMs, startMember } from '../store/index.ts';
 import type { RunningMember } from '../store/index.ts';
+import { PolicyFileKeeper } from './access/policy-file-keeper.ts';
+import { recoveryActions } from './access/recovery-requests.ts';
 import { CertificateReload } from './certificate-reload.ts';
 import { formatHostAndPort } from './configuration/scalars.ts';
 import type { ServerConfiguration } from './configuration/server-configuration.ts';
@@ -119,6 +121,7 @@ export const serve = async (
   process.on('uncaughtException', onFatal);
   process.on('unhandledRejection', onFatal);
   const warnings = new ServerWarnings(configuration, logger);
+  const policyFile = new PolicyFileKeeper(configuration, logger);
   const removal = new AbortController();
   let member: RunningMember | undefined;
   let orchestrator: Supervisor | undefined;
@@ -138,7 +141,8 @@ export const serve = async (
       version: packageVersion(),
       join: join || configuration.join,
       logger,
-      warnings: () => warnings.texts,
+      warnings: () => [...policyFile.warnings, ...warnings.texts],
+      adminActions: recoveryActions(configuration, policyFile),
       credentials: () => warnings.credentials,
       startGatewayThread: (gateway) => threads.start({ gateway, log: logOptionsOf(configuration) }),
       onData: () => leaveMarks(configuration),
@@ -149,6 +153,7 @@ export const serve = async (
     member = running;
     threads.endUnused();
     warnings.watch(running);
+    policyFile.watch(running);
     orchestrator = orchestrateInThreads({
       member: running,
       policies: files.policies.document,

@@ -156,7 +156,8 @@ const withTexts = (name: string, realm: RealmDocument, directory: string): Realm
   };
 };
 
-const readPolicies = (file: string): Policies => {
+/** Throws CONFIGURATION_INVALID. */
+export const readPolicies = (file: string): Policies => {
   try {
     return compilePolicies(readPolicyDocument(file));
   } catch (error) {

@@ -3,8 +3,13 @@ import type { Worker } from 'node:worker_threads';
 import { formatHostAndPort, type HostAndPort } from '../protocol/index.ts';
 import type { Policies } from '../protocol/scopes/index.ts';
 import { createAdminServer, createMetrics } from './monitoring/index.ts';
-import type { AdminServer, Metrics, ObservedHost } from './monitoring/index.ts';
-import { createGatewayThreads, revocationListThread } from './gateway/index.ts';
+import type { AdminActions, AdminServer, Metrics, ObservedHost } from './monitoring/index.ts';
+import {
+  createGatewayThreads,
+  fileReader,
+  policyTrialProblem,
+  revocationListThread,
+} from './gateway/index.ts';
 import type { AgentGateway, CertificateAndKey, GatewayThreadData } from './gateway/index.ts';
 import { connectionRoom } from './open-files.ts';
 import { createTlsTransport } from './peers/index.ts';
@@ -77,6 +82,7 @@ export interface StartMemberOptions extends Pick<
   readonly logger: Logger;
   /** The certificates and revocation lists in use, for the metrics. */
   readonly credentials: ObservedHost['credentials'];
+  readonly adminActions?: AdminActions;
   /** Starts a thread that passes these data to `runGatewayThread`, a function of the gateway. */
   readonly startGatewayThread: (data: GatewayThreadData) => Worker;
   /** Called when the data are loaded, before the first agent can connect. */
@@ -188,6 +194,10 @@ class MemberParts {
       ...(onRemoved && { onRemoved }),
       ...(onData && { onData }),
       ...(warnings && { warnings }),
+      tryPolicies: (trial, inForce = files.policies.document, done) => {
+        const setting = { inForce, files: fileReader, thread: revocationListThread, wallMs: Date.now() };
+        policyTrialProblem(trial, setting).then(done, onFatal);
+      },
       agentsDoor: {
         drain: (graceMs) => started(this.#gateway).drain(graceMs),
         admit: () => started(this.#gateway).admit(),
@@ -267,6 +277,7 @@ class MemberParts {
       // A process that hangs does not answer, and one with a failed disk has ended. So any answer means that it is alive.
       liveness: () => ({ live: true, reasons: [] }),
       registry,
+      actions: this.#options.adminActions,
       logger,
     });
     await this.#admin.listen();

@@ -26,6 +26,7 @@ export type {
 export { checkRealms } from './identity/identity.ts';
 export type { Identity } from './identity/identity.ts';
 export { parsePolicyFile } from './access/policy-file.ts';
+export { policyTrialProblem } from './access/policy-trial.ts';
 export { gatewayLimits, revocationListThread } from './settings.ts';
 export { fileReader, lookEveryMs } from './watched-files.ts';
 export type { FileReader } from './watched-files.ts';

@@ -1,4 +1,4 @@
-/** The HTTP server for operators: without TLS, read-only, and meant for loopback. */
+/** The HTTP server for operators: without TLS, and meant for loopback. Apart from `actions`, it is read-only. */
 import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -12,8 +12,15 @@ interface AdminServerOptions {
   /** Whether the process works at all. If not, it should be restarted. */
   readonly liveness: () => { readonly live: boolean; readonly reasons: readonly string[] };
   readonly registry: Registry;
+  readonly actions?: AdminActions | undefined;
   readonly logger?: { error(fields: object, message: string): void };
 }
+
+/** What a POST to each path does. An action must check the Authorization header itself. Its `body` is sent as JSON. */
+export type AdminActions = ReadonlyMap<
+  string,
+  (authorization: string) => Promise<{ readonly status: number; readonly body: object }>
+>;
 
 export interface AdminServer {
   listen(): Promise<{ readonly port: number }>;
@@ -99,9 +106,14 @@ class HttpAdminServer implements AdminServer {
   }
 
   async #reply(request: IncomingMessage): Promise<Reply> {
-    if (request.method !== 'GET' && request.method !== 'HEAD') return plain(405, 'only GET and HEAD\n');
-    const [path, query] = (request.url ?? '/').split('?', 2);
+    const [path = '', query] = (request.url ?? '/').split('?', 2);
     try {
+      const action = request.method === 'POST' ? this.#options.actions?.get(path) : undefined;
+      if (action !== undefined) {
+        const { status, body } = await action(request.headers.authorization ?? '');
+        return { status, type: 'application/json', text: JSON.stringify(body) };
+      }
+      if (request.method !== 'GET' && request.method !== 'HEAD') return plain(405, 'only GET and HEAD\n');
       switch (path) {
         case '/':
           return plain(200, indexText);

@@ -8,5 +8,5 @@
 export { createMetrics } from './metrics.ts';
 export type { Metrics } from './metrics.ts';
 export { createAdminServer } from './admin-server.ts';
-export type { AdminServer } from './admin-server.ts';
+export type { AdminActions, AdminServer } from './admin-server.ts';
 export type { ObservedHost } from './host-gauges.ts';

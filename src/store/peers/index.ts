@@ -25,6 +25,7 @@ export {
   orchestratorSince,
   peerProtocolVersion,
   peerProtocolVersionLeast,
+  policyChecksSince,
   waitsSince,
 } from './versions.ts';
 export * from './types.ts';

@@ -11,6 +11,7 @@ import type { PeerStatus } from './types.ts';
 import {
   agreedVersion,
   peerProtocolVersion,
+  policyChecksSince,
   unansweredSince,
   waitsSince,
   wallTimeSince,
@@ -126,6 +127,10 @@ export class OutgoingLink {
       known = { ...known, status: firstReleaseStatus(known.status) };
     if ((known.waitsQuestion ?? known.waitsAnswer) !== undefined && this.#version < waitsSince) {
       const { waitsQuestion: _question, waitsAnswer: _answer, ...rest } = known;
+      known = rest;
+    }
+    if ((known.policyQuestion ?? known.policyAnswer) !== undefined && this.#version < policyChecksSince) {
+      const { policyQuestion: _question, policyAnswer: _answer, ...rest } = known;
       known = rest;
     }
     if (this.#version < unansweredSince) known = { ...known, raft: known.raft.map(withAnswer) };

@@ -11,6 +11,12 @@ import type { MemberId, Message, SnapshotPoint } from '../raft/index.ts';
 import { snapshotPointFromMessage, snapshotPointToMessage } from '../disk/index.ts';
 import { frameBytesMax, lengthBytes } from './framing.ts';
 import { orderFromMessage, orderToMessage, outcomeFromMessage, outcomeToMessage } from './agents-messages.ts';
+import {
+  policyAnswerFromMessage,
+  policyAnswerToMessage,
+  policyQuestionFromMessage,
+  policyQuestionToMessage,
+} from './policy-messages.ts';
 import { asWhole, raftFromMessage, raftToMessage } from './raft-messages.ts';
 import {
   waitsAnswerFromMessage,
@@ -92,6 +98,8 @@ const batchToMessage = ({
   agentsOutcome,
   waitsQuestion,
   waitsAnswer,
+  policyQuestion,
+  policyAnswer,
 }: PeerBatch): FrameProperties => ({
   raft: raft.map(raftToMessage),
   forward: [...forward],
@@ -104,6 +112,8 @@ const batchToMessage = ({
   ...(agentsOutcome === undefined ? {} : { agentsOutcome: outcomeToMessage(agentsOutcome) }),
   ...(waitsQuestion === undefined ? {} : { waitsQuestion: waitsQuestionToMessage(waitsQuestion) }),
   ...(waitsAnswer === undefined ? {} : { waitsAnswer: waitsAnswerToMessage(waitsAnswer) }),
+  ...(policyQuestion && { policyQuestion: policyQuestionToMessage(policyQuestion) }),
+  ...(policyAnswer && { policyAnswer: policyAnswerToMessage(policyAnswer) }),
 });
 
 const helloToMessage = ({
@@ -296,6 +306,8 @@ const hasBatch = ({
   agentsOutcome,
   waitsQuestion,
   waitsAnswer,
+  policyQuestion,
+  policyAnswer,
 }: Received): boolean =>
   raft.length > 0 ||
   forward.length > 0 ||
@@ -303,7 +315,9 @@ const hasBatch = ({
   clusterTimeMs !== 0 ||
   wallTimeMs !== 0 ||
   transferTo !== 0 ||
-  [status, agentsOrder, agentsOutcome, waitsQuestion, waitsAnswer].some((part) => part !== null);
+  [status, agentsOrder, agentsOutcome, waitsQuestion, waitsAnswer, policyQuestion, policyAnswer].some(
+    (part) => part !== null,
+  );
 
 const batchFromMessage = ({
   raft,
@@ -317,6 +331,8 @@ const batchFromMessage = ({
   agentsOutcome,
   waitsQuestion,
   waitsAnswer,
+  policyQuestion,
+  policyAnswer,
 }: Received): PeerBatch => ({
   raft: raft.map(raftFromMessage),
   forward,
@@ -329,6 +345,8 @@ const batchFromMessage = ({
   ...(agentsOutcome ? { agentsOutcome: outcomeFromMessage(agentsOutcome) } : {}),
   ...(waitsQuestion ? { waitsQuestion: waitsQuestionFromMessage(waitsQuestion) } : {}),
   ...(waitsAnswer ? { waitsAnswer: waitsAnswerFromMessage(waitsAnswer) } : {}),
+  ...(policyQuestion && { policyQuestion: policyQuestionFromMessage(policyQuestion) }),
+  ...(policyAnswer && { policyAnswer: policyAnswerFromMessage(policyAnswer) }),
 });
 
 const frameFromMessage = (message: Received): PeerFrame => {

@@ -39,6 +39,29 @@ export interface PeerBatch {
   /** Sent from protocol version 8 on, as is the answer. */
   readonly waitsQuestion?: WaitsQuestion;
   readonly waitsAnswer?: WaitsAnswer;
+  /** Sent from protocol version 9 on, as is the answer. */
+  readonly policyQuestion?: PolicyQuestion;
+  readonly policyAnswer?: PolicyAnswer;
+}
+
+/** Policies that are about to be applied. */
+export interface PolicyTrial {
+  /** Canonical JSON. */
+  readonly document: Uint8Array;
+  /** A certificate that must still be accepted. `issuer` is the fingerprint of its authority. */
+  readonly author?: { readonly realm: string; readonly issuer: string; readonly serial: string };
+}
+
+/** Asks whether the receiver can use the policies. */
+export interface PolicyQuestion extends PolicyTrial {
+  /** Chosen by the server that asks. */
+  readonly id: number;
+}
+
+export interface PolicyAnswer {
+  readonly id: number;
+  /** Undefined: the sender can use them. */
+  readonly problem: string | undefined;
 }
 
 /** Asks for the receiver's open awaits. */

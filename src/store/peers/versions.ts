@@ -29,6 +29,9 @@ export const orchestratorSince = 8;
 /** From this version on, a server keeps the authors of plan runs and schedules. */
 export const authorsSince = 9;
 
+/** From this version on, a server confirms new policies, and accepts those that a server applies by itself. */
+export const policyChecksSince = 9;
+
 const prefix = 'futurestore-peer/';
 
 /** The names that are offered in the TLS handshake, the newest first. */

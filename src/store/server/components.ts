@@ -21,6 +21,7 @@ import { OutdatedDisk } from './members/outdated-disk.ts';
 import { Outgoing } from './outgoing.ts';
 import { OwnAwaits } from './requests/own-awaits.ts';
 import { decodePeerRecords } from './members/peer-records.ts';
+import { PolicyChecks } from './requests/policy-checks.ts';
 import { Reads } from './requests/reads.ts';
 import { RivalSessions } from './agents/rival-sessions.ts';
 import { SelfDescription } from './members/self-description.ts';
@@ -72,6 +73,7 @@ export class Components {
   readonly agents: AgentsRequests;
   readonly ownAwaits: OwnAwaits;
   readonly waits: WaitsRequests;
+  readonly policyChecks: PolicyChecks;
   readonly views: SnapshotViews;
   readonly outdated: OutdatedDisk;
   readonly description: SelfDescription;
@@ -126,6 +128,7 @@ export class Components {
       nowMs: () => options.environment.monotonicMs(),
       answer: (inFlight, body) => this.gateways.answerLater(inFlight, body),
     });
+    this.policyChecks = this.#policyChecks();
     this.views = this.#snapshotViews();
     this.outdated = this.#outdatedDisk();
     this.description = new SelfDescription({
@@ -247,6 +250,28 @@ export class Components {
     });
   }
 
+  #policyChecks(): PolicyChecks {
+    const { self, environment, tryPolicies } = this.#options;
+    const { guard, isRunning, schedule } = this.#loop;
+    return new PolicyChecks({
+      self: self.id,
+      membership: this.membership,
+      outgoing: this.outgoing,
+      nowMs: () => environment.monotonicMs(),
+      firstId: Math.floor(environment.wallMs()),
+      tryHere: (trial, done) => {
+        const finish = (problem: string | undefined): void =>
+          guard(() => {
+            if (!isRunning()) return;
+            done(problem);
+            schedule();
+          });
+        if (tryPolicies === undefined) done(undefined);
+        else tryPolicies(trial, this.state.store.access?.policies?.document, finish);
+      },
+    });
+  }
+
   #snapshotViews(): SnapshotViews {
     const { environment, logger, clusterId, electionTimeoutMs } = this.#options;
     const { storage, raft } = this.#given;
@@ -306,6 +331,7 @@ export class Components {
         raft: this.#given.raft,
       }),
       access: new AccessRequests({ self: self.id, membership, store }),
+      policyChecks: this.policyChecks,
       leadership,
       agents: this.agents,
       ownAwaits: this.ownAwaits,

@@ -22,7 +22,7 @@ export {
   type Timer,
 } from './environment.ts';
 export type * from './port.ts';
-export type { AgentsMove } from '../peers/index.ts';
+export type { AgentsMove, PolicyTrial } from '../peers/index.ts';
 export type { Subject } from '../state/index.ts';
 export {
   restoreSnapshotFile,

@@ -1,5 +1,5 @@
 /** The options and the status of a server. */
-import type { PeerStatus, PeerTransport } from '../peers/index.ts';
+import type { PeerStatus, PeerTransport, PolicyTrial } from '../peers/index.ts';
 import type { Raft } from '../raft/index.ts';
 import type { PolicyDocument } from '../../protocol/scopes/index.ts';
 import type { Storage } from '../disk/index.ts';
@@ -35,6 +35,15 @@ export interface ServerOptions {
   readonly agentsDoor?: AgentsDoor;
   /** What operators should see to, for the status of this server: a few short texts. */
   readonly warnings?: () => readonly string[];
+  /**
+   * Calls `done` later with the reason why this server cannot use new policies, if there is one. `applied`: the cluster's current
+   * policies. Absent: this server can use any policies.
+   */
+  readonly tryPolicies?: (
+    trial: PolicyTrial,
+    applied: PolicyDocument | undefined,
+    done: (problem: string | undefined) => void,
+  ) => void;
   /** Called once, as soon as the server's state holds anything that could be lost. */
   readonly onData?: () => void;
   /** Called once, when the cluster has removed this server. The process should be stopped. */

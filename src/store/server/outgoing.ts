@@ -5,6 +5,8 @@ import type {
   PeerBatch,
   PeerStatus,
   PeerTransport,
+  PolicyAnswer,
+  PolicyQuestion,
   WaitsAnswer,
   WaitsQuestion,
 } from '../peers/index.ts';
@@ -76,6 +78,15 @@ export class Outgoing {
 
   tellWaits(peer: number, waitsAnswer: WaitsAnswer): void {
     this.#send(asMemberId(peer), { waitsAnswer });
+  }
+
+  /** Returns false if there is no link to the peer. */
+  askAboutPolicies(peer: number, policyQuestion: PolicyQuestion): boolean {
+    return this.#send(asMemberId(peer), { policyQuestion });
+  }
+
+  answerAboutPolicies(peer: number, policyAnswer: PolicyAnswer): void {
+    this.#send(asMemberId(peer), { policyAnswer });
   }
 
   tellStatus(peers: readonly number[], status: PeerStatus): void {

@@ -3,7 +3,7 @@
  * another thread. A gateway has decoded, checked and authorised everything that it passes to the server.
  */
 import type { AnswerBody, Failure, RequestOf, RequestWith, SharedChange } from '../../protocol/index.ts';
-import type { AgentsMove } from '../peers/index.ts';
+import type { AgentsMove, PolicyTrial } from '../peers/index.ts';
 import type { PolicyDocument, Revocation } from '../../protocol/scopes/index.ts';
 import type { Subject } from '../state/index.ts';
 
@@ -44,8 +44,9 @@ export type GatewayRequest = RequestNumbers &
     | RequestWith<'order'>
     /** `by` is the requester. */
     | (Exclude<RequestWith<'change'>, RequestOf<'acl_apply'>> & { readonly by: Subject })
-    /** The document has been checked, and is canonical JSON. */
-    | (Omit<RequestOf<'acl_apply'>, 'force'> & { readonly by: Subject })
+    /** The document has been checked, and is canonical JSON. `byServer`: see the command. */
+    | (Omit<RequestOf<'acl_apply'>, 'force'> &
+        PolicyTrial & { readonly by: Subject; readonly byServer?: true })
   );
 
 /** What a gateway tells the server about its connections. */

@@ -230,8 +230,8 @@ export class Server {
    * its own tick: without heartbeats there is no rest.
    */
   #pace(): Pace {
-    const { writer, commands, reads, agents, drain, leadership, waits, views } = this.#parts;
-    const isIdle = [writer, commands, reads, agents, drain, leadership, waits, views].every(
+    const { writer, commands, reads, agents, drain, leadership, waits, views, policyChecks } = this.#parts;
+    const isIdle = [writer, commands, reads, agents, drain, leadership, waits, views, policyChecks].every(
       (part) => part.isIdle,
     );
     const hasWorked = this.#hasWorked;
@@ -295,6 +295,7 @@ export class Server {
     drain.tick(nowMs);
     agents.tick(nowMs);
     waits.tick(nowMs);
+    this.#parts.policyChecks.tick();
     views.tick(nowMs, this.#soft.leader !== undefined);
     membership.tick(nowMs);
     if (this.#soft.role === 'leader') {
@@ -365,6 +366,8 @@ export class Server {
     if (batch.agentsOutcome !== undefined) agents.heard(from, batch.agentsOutcome);
     if (batch.waitsQuestion !== undefined) waits.askedBy(from, batch.waitsQuestion);
     if (batch.waitsAnswer !== undefined) waits.heard(from, batch.waitsAnswer);
+    if (batch.policyQuestion !== undefined) this.#parts.policyChecks.askedBy(from, batch.policyQuestion);
+    if (batch.policyAnswer !== undefined) this.#parts.policyChecks.heard(from, batch.policyAnswer);
     if (from === this.#soft.leader && batch.raft.some(isFromLeader)) this.#heardLeaderMs = nowMs;
     // What a peer has acknowledged must soon be on disk, so the next tick must not wait for the end of a rest.
     const isWork =
@@ -374,6 +377,7 @@ export class Server {
       batch.agentsOutcome !== undefined ||
       batch.waitsQuestion !== undefined ||
       batch.waitsAnswer !== undefined ||
+      batch.policyAnswer !== undefined ||
       membership.hasPeerWrites ||
       !batch.raft.every(isHeartbeat);
     if (isWork) this.#schedule();

@@ -133,6 +133,8 @@ export type AccessCommand =
        * may not know strict quotas.
        */
       readonly strictQuotas?: true;
+      /** Asked for in a server's own shell, so no policy has to allow it. `by` only names the server, for the audit. */
+      readonly byServer?: true;
     }
   /** Without `untilMs` the revocation does not end. */
   | {

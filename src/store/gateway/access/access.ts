@@ -11,6 +11,7 @@ import {
   Revocations,
   type Policies,
   type RealmDocument,
+  type Scope,
 } from '../../../protocol/scopes/index.ts';
 import type { GatewayEvent } from '../../server/index.ts';
 import { Realms, type Identity } from '../identity/identity.ts';
@@ -81,8 +82,8 @@ export const revokesItself: Failure = {
 export interface CheckedDocument {
   /** As canonical JSON. */
   readonly document: Uint8Array;
-  /** Whether the author of the change may still change policies afterwards. */
-  readonly keepsAuthor: boolean;
+  /** What the author of the change may do afterwards. Undefined: the author's credential would be refused. */
+  readonly scope: Scope | undefined;
 }
 
 /** Throws CONFIGURATION_INVALID if the document is invalid, or has certificates or keys that cannot be used. */
@@ -108,8 +109,8 @@ export const checkDocument = (bytes: Uint8Array, author: Identity, wallMs: numbe
   }
   const realms = new Realms(withoutLists(document.realms), noFiles, silent);
   const verdict = realms.judge(author.proof, wallMs, 'any_age');
-  const keepsAuthor = verdict.ok && policies.scopeFor(verdict.identity.principal).allows('acl.change', '');
-  return { document: Buffer.from(canonicalJson(document)), keepsAuthor };
+  const scope = verdict.ok ? policies.scopeFor(verdict.identity.principal) : undefined;
+  return { document: Buffer.from(canonicalJson(document)), scope };
 };
 
 const invalid = (problem: string, cause: unknown): FuturestoreError =>

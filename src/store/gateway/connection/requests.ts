@@ -13,7 +13,7 @@ import type {
   GatewayRequest,
   Subject,
 } from '../../server/index.ts';
-import { checkDocument, revokesItself } from '../access/access.ts';
+import { checkDocument, revokesItself, type CheckedDocument } from '../access/access.ts';
 import { AgentSession } from './agent-session.ts';
 import type { SessionStanding } from './agent-session.ts';
 import { searchWithin, subscribeWithin } from '../access/search-range.ts';
@@ -390,7 +390,7 @@ export class Requests {
     const { document, ifRevision, force } = body;
     const { identity } = this.#authentication;
     if (identity === undefined) throw new Error('a request was handled before its agent was identified');
-    let checked;
+    let checked: CheckedDocument;
     try {
       checked = checkDocument(document, identity, this.#setup.clock.wallMs());
     } catch (error) {
@@ -398,15 +398,23 @@ export class Requests {
       const { code, message } = error;
       return this.refuse(base.request, { code, message }, 'acl.change');
     }
-    if (!checked.keepsAuthor && !force) {
-      const message = `with these policies ${this.#principal} could no longer change policies (acl.change): allow it, or use force`;
+    // The command reads the policies before it applies others, so it needs acl.get as well.
+    const lost = (['acl.change', 'acl.get'] as const).find(
+      (verb) => this.#scope?.allows(verb, '') === true && checked.scope?.allows(verb, '') !== true,
+    );
+    if (lost !== undefined && !force) {
+      const message = `with these policies ${this.#principal} could no longer change policies (${lost}): allow it, or use force`;
       return this.refuse(base.request, { code: 'ACCESS_REFUSED', message }, 'acl.change');
     }
     this.#audit.asked(base.request, body);
     this.#inFlight.beginWrite(base.request, flights.plain, body);
+    const certificate = force ? undefined : identity.proof.certificate;
     return {
       ...base,
       kind: 'acl_apply',
+      ...(certificate && {
+        author: { realm: certificate.realm, issuer: certificate.issuer, serial: certificate.serial },
+      }),
       by: subjectOf(identity),
       document: checked.document,
       ...(ifRevision !== undefined && { ifRevision }),

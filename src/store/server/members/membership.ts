@@ -282,13 +282,18 @@ export class Membership {
     );
   }
 
-  /** Whether a majority of the voters, in both halves of a joint configuration, was heard since then. */
+  /** Whether a majority of the voters was heard since then. */
   hasHeardMajoritySince(sinceMs: number): boolean {
+    return this.isMajority(
+      (id) => id === this.#options.self || (this.#heardMs.get(id) ?? -Infinity) >= sinceMs,
+    );
+  }
+
+  /** Whether these members are a majority of the voters, in both halves of a joint configuration. */
+  isMajority(includes: (member: number) => boolean): boolean {
     const { voters, votersOutgoing } = this.#configuration;
-    const isHeard = (id: number): boolean =>
-      id === this.#options.self || (this.#heardMs.get(id) ?? -Infinity) >= sinceMs;
     return [voters, votersOutgoing].every(
-      (half) => half.length === 0 || half.filter(isHeard).length * 2 > half.length,
+      (half) => half.length === 0 || half.filter(includes).length * 2 > half.length,
     );
   }
 

@@ -5,7 +5,7 @@
 import type { AccessState, Failure, Operation } from '../../../protocol/index.ts';
 import { keepsAuthor, type PolicyDocument } from '../../../protocol/scopes/index.ts';
 import type { AccessCommand, Authorship, Store } from '../../state/index.ts';
-import { authorsSince, peerProtocolVersionLeast } from '../../peers/index.ts';
+import { authorsSince, peerProtocolVersionLeast, policyChecksSince } from '../../peers/index.ts';
 import { memberBehind, olderMember, type KnownVersionsOptions } from '../members/known-versions.ts';
 import type { GatewayEvent, GatewayRequest } from '../port.ts';
 
@@ -44,6 +44,8 @@ export class AccessRequests {
 
   #versionFor(request: AccessChangeRequest): number {
     if (request.kind !== 'acl_apply') return peerProtocolVersionLeast;
+    // An older server would refuse the command, and then have other policies than the rest.
+    if (request.byServer === true) return policyChecksSince;
     const asked = documentOf(request.document);
     const present = this.#options.store().access?.policies?.document;
     // If the present document has a part already, every member of the cluster knows it.
@@ -94,13 +96,14 @@ const documentOf = (bytes: Uint8Array): PolicyDocument =>
 const commandOf = (request: AccessChangeRequest): AccessCommand => {
   switch (request.kind) {
     case 'acl_apply': {
-      const { kind, by, document, ifRevision } = request;
+      const { kind, by, document, ifRevision, byServer } = request;
       return {
         kind,
         by,
         document,
         ...(ifRevision !== undefined && { ifRevision }),
         strictQuotas: true,
+        ...(byServer && { byServer }),
       };
     }
     case 'acl_revoke': {

@@ -9,7 +9,7 @@ import type { AnswerBody, ClusterStatus, RequestOf, RequestWith } from '../../..
 import type { LogIndex } from '../../raft/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';
 import type { Command, CommandBody, CommandResult, Store, Subject, TicketKeys } from '../../state/index.ts';
-import type { AccessRequests } from './access-requests.ts';
+import type { AccessChangeRequest, AccessRequests } from './access-requests.ts';
 import type { AgentsRequests } from '../agents/agents-requests.ts';
 import type { Commands } from './commands.ts';
 import { DueReads } from './due-reads.ts';
@@ -27,6 +27,7 @@ import type {
   ServerIdentity,
   ServerStanding,
 } from '../port.ts';
+import type { PolicyChecks } from './policy-checks.ts';
 import type { Reads } from './reads.ts';
 import { Requests, type AttachedSession, type InFlight } from './in-flight.ts';
 import type { SnapshotViews } from '../state/snapshot-views.ts';
@@ -54,6 +55,7 @@ export interface GatewaysOptions {
   readonly clusterStatus: () => ClusterStatus;
   readonly members: MemberRequests;
   readonly access: AccessRequests;
+  readonly policyChecks: PolicyChecks;
   readonly leadership: Leadership;
   readonly agents: AgentsRequests;
   readonly ownAwaits: OwnAwaits;
@@ -384,14 +386,18 @@ export class Gateways {
       case 'acl_get':
         reads.add(inFlight);
         return;
-      case 'acl_apply':
-      case 'acl_revoke':
-      case 'acl_restore': {
-        const checked = this.#options.access.check(request);
-        if ('failure' in checked) this.answerLater(inFlight, { kind: 'failed', failure: checked.failure });
-        else this.#send(checked.command, inFlight);
+      case 'acl_apply': {
+        const { document, author } = request;
+        this.#options.policyChecks.start(inFlight, { document, ...(author && { author }) }, (failure) => {
+          if (failure === undefined) this.#changeAccess(inFlight, request);
+          else this.answerLater(inFlight, { kind: 'failed', failure });
+        });
         return;
       }
+      case 'acl_revoke':
+      case 'acl_restore':
+        this.#changeAccess(inFlight, request);
+        return;
       case 'status':
       case 'member_list':
         this.#readLater(inFlight);
@@ -421,6 +427,12 @@ export class Gateways {
       default:
         request satisfies never;
     }
+  }
+
+  #changeAccess(inFlight: InFlight, request: AccessChangeRequest): void {
+    const checked = this.#options.access.check(request);
+    if ('failure' in checked) this.answerLater(inFlight, { kind: 'failed', failure: checked.failure });
+    else this.#send(checked.command, inFlight);
   }
 
   /** Answers from the present state. */

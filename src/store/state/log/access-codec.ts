@@ -75,13 +75,14 @@ export const accessCommandToMessage = (command: AccessCommand): AccessCommandMes
   const by = subjectToMessage(command.by);
   switch (command.kind) {
     case 'acl_apply': {
-      const { document, ifRevision, strictQuotas } = command;
+      const { document, ifRevision, strictQuotas, byServer } = command;
       return {
         aclApply: {
           by,
           document,
           ...(ifRevision !== undefined && { ifRevision: outgoing(ifRevision) }),
           ...(strictQuotas && { strictQuotas }),
+          ...(byServer && { byServer }),
         },
       };
     }
@@ -112,6 +113,7 @@ export const accessCommandFromMessage = ({
       document: new Uint8Array(aclApply.document ?? noBytes),
       ...(ifRevision !== undefined && { ifRevision }),
       ...(aclApply.strictQuotas === true && { strictQuotas: true }),
+      ...(aclApply.byServer === true && { byServer: true }),
     };
   }
   if (isGiven(aclRevoke)) {

@@ -129,7 +129,8 @@ export class AccessControl {
   // ---- changing ----
 
   change(command: AccessCommand): CommandResult {
-    const refused = this.refusalToChange(command.by, 'acl.change');
+    const isByServer = command.kind === 'acl_apply' && command.byServer === true;
+    const refused = isByServer ? undefined : this.refusalToChange(command.by, 'acl.change');
     if (refused !== undefined) return refused;
     switch (command.kind) {
       case 'acl_apply':

@@ -1,0 +1,139 @@
+/**
+ * Compares a running server's policy file with the policies of its cluster, and applies the file when the server's own shell asks for it.
+ */
+import {
+  policyChanges,
+  canonicalJson,
+  bindingNameProblems,
+  PolicyError,
+} from '../../protocol/scopes/index.ts';
+import type { PolicyChange, PolicyDocument } from '../../protocol/scopes/index.ts';
+import { FuturestoreError, type AnswerBody } from '../../protocol/index.ts';
+import { fileReader, type RunningMember } from '../../store/index.ts';
+import type { ServerConfiguration } from '../configuration/server-configuration.ts';
+import { policyProblem, readPolicies, readText } from '../server-files.ts';
+import { driftWarningStart } from './drift.ts';
+
+/** The first line of a file that configuration management writes. The second form is that of older Puppet modules. */
+const managedPattern = /^# (Managed by |Puppet writes this file\. `)/;
+const applyTimeoutMs = 30_000;
+const repeatMs = 3_600_000;
+
+export interface Recovery {
+  /** From the applied policies to the file. Empty if they are equal, or if none were applied and so the file is in force. */
+  readonly changes: readonly PolicyChange[];
+  /** Set if the file has been applied. */
+  readonly revision?: number;
+}
+
+type Member = Pick<RunningMember, 'status' | 'attachGateway'>;
+type Port = ReturnType<Member['attachGateway']>;
+
+export class PolicyFileKeeper {
+  readonly #configuration: ServerConfiguration;
+  readonly #logger: { warn(fields: object, message: string): void };
+  #port: Port | undefined;
+  readonly #waiting = new Map<number, (answer: AnswerBody) => void>();
+  #lastRequest = 0;
+  /** The policies that were applied to the cluster. */
+  #applied: PolicyDocument | undefined;
+  #compared:
+    | { version: string | undefined; applied: PolicyDocument; atMs: number; warnings: readonly string[] }
+    | undefined;
+
+  constructor(configuration: ServerConfiguration, logger: { warn(fields: object, message: string): void }) {
+    this.#configuration = configuration;
+    this.#logger = logger;
+  }
+
+  watch(member: Member): void {
+    this.#applied = member.status().policies;
+    this.#port = member.attachGateway({
+      connections: 0,
+      deliver: (events) => {
+        for (const event of events) {
+          if (event.kind === 'access') this.#applied = event.document;
+          else if (event.kind === 'answer') this.#waiting.get(event.request)?.(event.body);
+        }
+      },
+    });
+  }
+
+  /** For the server's status, which is made every second. Only a managed file is expected to equal the applied policies. */
+  get warnings(): readonly string[] {
+    const applied = this.#applied;
+    if (applied === undefined) return [];
+    const { policyFile, file } = this.#configuration;
+    const version = fileReader.version(policyFile);
+    const atMs = performance.now();
+    const last = this.#compared;
+    if (last?.applied === applied && last.version === version && atMs - last.atMs < repeatMs)
+      return last.warnings;
+    const warnings: string[] = [];
+    try {
+      const changes = managedPattern.test(readText(policyFile, 'the policy'))
+        ? this.#changesTo(this.#readFile())
+        : [];
+      if (changes.length > 0)
+        warnings.push(
+          `${driftWarningStart} ${policyFile}, so that file is ignored, and an administrator who is removed there keeps all rights: ` +
+            `to apply the file, run futurestore acl recover --config ${file} on this server`,
+        );
+    } catch (error) {
+      warnings.push(error instanceof Error ? error.message : String(error));
+    }
+    for (const problem of warnings) this.#logger.warn({ problem }, 'the policy file is not in force');
+    this.#compared = { version, applied, atMs, warnings };
+    return warnings;
+  }
+
+  /** Throws CONFIGURATION_INVALID if the file is invalid. */
+  compare(): Recovery {
+    this.#started();
+    return { changes: this.#changesTo(this.#readFile()) };
+  }
+
+  /** Applies the file to the whole cluster, whatever the current policies allow. Revocations stay. */
+  async recover(): Promise<Recovery> {
+    const document = this.#readFile();
+    const changes = this.#changesTo(document);
+    const port = this.#started();
+    const server = { realm: 'server', name: this.#configuration.self.name };
+    const request = (this.#lastRequest += 1);
+    const answer = await new Promise<AnswerBody>((resolve) => {
+      this.#waiting.set(request, resolve);
+      port.submit([
+        {
+          kind: 'acl_apply',
+          connection: 1,
+          request,
+          timeoutMs: applyTimeoutMs,
+          by: { principal: server, credential: server },
+          byServer: true,
+          document: Buffer.from(canonicalJson(document)),
+        },
+      ]);
+    });
+    this.#waiting.delete(request);
+    if (answer.kind === 'access_changed') return { changes, revision: answer.revision };
+    if (answer.kind === 'failed') throw new FuturestoreError(answer.failure.code, answer.failure.message);
+    throw new Error(`the policies were answered with ${answer.kind}`);
+  }
+
+  #started(): Port {
+    if (this.#port !== undefined) return this.#port;
+    throw new FuturestoreError('UNAVAILABLE', 'the server is still starting: try again');
+  }
+
+  #readFile(): PolicyDocument {
+    const { policyFile } = this.#configuration;
+    const { document } = readPolicies(policyFile);
+    const problems = bindingNameProblems(document);
+    if (problems.length > 0) throw policyProblem(new PolicyError(problems), policyFile);
+    return document;
+  }
+
+  #changesTo(document: PolicyDocument): readonly PolicyChange[] {
+    return this.#applied === undefined ? [] : policyChanges(this.#applied, document);
+  }
+}

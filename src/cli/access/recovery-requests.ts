@@ -1,0 +1,95 @@
+/**
+ * How `acl recover` talks to its server: over the admin port, since policies may have closed every other way. Any local user can reach
+ * that port, so a request is signed with the server's peer key. Anyone who can read that key can act as a server anyway.
+ */
+import { createHmac, timingSafeEqual } from 'node:crypto';
+import { request } from 'node:http';
+import { text as readAll } from 'node:stream/consumers';
+import { formatHostAndPort, FuturestoreError, type Failure } from '../../protocol/index.ts';
+import type { StartMemberOptions } from '../../store/index.ts';
+import type { ServerConfiguration } from '../configuration/server-configuration.ts';
+import { readBytes } from '../server-files.ts';
+import type { PolicyFileKeeper, Recovery } from './policy-file-keeper.ts';
+
+export type RecoveryAction = 'compare' | 'recover';
+
+const signatureValidMs = 60_000;
+/** Longer than the server takes to give up. */
+const answerMsMax = 40_000;
+
+const pathOf = (action: RecoveryAction): string => `/policy/${action}`;
+
+const authorizationOf = ({ peers }: ServerConfiguration, path: string, atMs: number): string => {
+  const key = readBytes(peers.key, "the server's private key");
+  return `Futurestore ${atMs} ${createHmac('sha256', key).update(`${path} ${atMs}`).digest('hex')}`;
+};
+
+const isSigned = (configuration: ServerConfiguration, path: string, authorization: string): boolean => {
+  const atMs = Number(authorization.split(' ')[1]);
+  if (!(Math.abs(Date.now() - atMs) <= signatureValidMs)) return false;
+  const given = Buffer.from(authorization);
+  const expected = Buffer.from(authorizationOf(configuration, path, atMs));
+  return given.length === expected.length && timingSafeEqual(given, expected);
+};
+
+/** The server's side. */
+export const recoveryActions = (
+  configuration: ServerConfiguration,
+  keeper: Pick<PolicyFileKeeper, RecoveryAction>,
+): NonNullable<StartMemberOptions['adminActions']> =>
+  new Map(
+    (['compare', 'recover'] as const).map((action) => [
+      pathOf(action),
+      async (authorization) => {
+        if (!isSigned(configuration, pathOf(action), authorization)) {
+          const message =
+            "the request is not signed with this server's key: use the server.yaml of the server that listens there";
+          return { status: 403, body: { failure: { code: 'ACCESS_REFUSED', message } } };
+        }
+        try {
+          return { status: 200, body: await keeper[action]() };
+        } catch (error) {
+          if (!(error instanceof FuturestoreError)) throw error;
+          return { status: 409, body: { failure: { code: error.code, message: error.message } } };
+        }
+      },
+    ]),
+  );
+
+/** The command's side. */
+export const askServer = async (
+  configuration: ServerConfiguration,
+  action: RecoveryAction,
+): Promise<Recovery> => {
+  const { adminListen } = configuration;
+  const path = pathOf(action);
+  const headers = { authorization: authorizationOf(configuration, path, Date.now()) };
+  const unavailable = (why: string): FuturestoreError =>
+    new FuturestoreError(
+      'UNAVAILABLE',
+      `the server at ${formatHostAndPort(adminListen)} (admin.listen) ${why}`,
+    );
+  const answer = await new Promise<string>((resolve, reject) => {
+    const signal = AbortSignal.timeout(answerMsMax);
+    request({ ...adminListen, path, method: 'POST', headers, signal, agent: false }, (response) => {
+      if (response.headers['content-type'] === 'application/json') return resolve(readAll(response));
+      response.resume();
+      reject(
+        unavailable(
+          `answered with HTTP ${String(response.statusCode)}: see its log, and restart it if it runs an older version`,
+        ),
+      );
+    })
+      .on('error', (error) =>
+        reject(
+          unavailable(
+            `does not answer (${error.message}): run this on the server's machine, while the server is running`,
+          ),
+        ),
+      )
+      .end();
+  });
+  const body = JSON.parse(answer) as Recovery | { readonly failure: Failure };
+  if ('failure' in body) throw new FuturestoreError(body.failure.code, body.failure.message);
+  return body;
+};

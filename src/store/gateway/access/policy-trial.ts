@@ -1,0 +1,67 @@
+/** Tries new policies on this server, with this server's own files, before they are applied to the cluster. */
+import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
+import type { PolicyTrial } from '../../server/index.ts';
+import { parseAuthorities } from '../identity/authorities.ts';
+import { checkRealms } from '../identity/identity.ts';
+import { revocationListReader } from '../identity/revocation-list-reader.ts';
+import { RevocationLists } from '../identity/revocation-lists.ts';
+import type { FileReader } from '../watched-files.ts';
+
+interface TrialSetting {
+  readonly inForce: PolicyDocument;
+  readonly files: FileReader;
+  /** The thread that reads long revocation lists. */
+  readonly thread: URL | undefined;
+  readonly wallMs: number;
+}
+
+const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+
+/**
+ * Why the policies would lock out a realm or their author here; undefined if they would not. Never rejects. A realm whose authorities
+ * and list stay the same is not tried, so a list that has expired does not block an urgent change of rights.
+ */
+export const policyTrialProblem = async (
+  { document, author }: PolicyTrial,
+  { inForce, files, thread, wallMs }: TrialSetting,
+): Promise<string | undefined> => {
+  let realms: PolicyDocument['realms'];
+  try {
+    ({ realms } = JSON.parse(Buffer.from(document).toString('utf8')) as PolicyDocument);
+    checkRealms(realms);
+  } catch (error) {
+    return `the realms cannot be used: ${textOf(error)}`;
+  }
+  for (const [name, { tls }] of Object.entries(realms)) {
+    const before = inForce.realms[name]?.tls;
+    if (tls?.crl === undefined || (tls.crl === before?.crl && tls.issuer === before.issuer)) continue;
+    const unusable = (why: string): string =>
+      `no certificate of the realm ${name} would be accepted (${why}): correct realms.${name}.tls.crl, or put a valid list at that path on every server`;
+    if (files.version(tls.crl) === undefined)
+      return unusable(`the revocation list ${tls.crl} does not exist, or the server may not open its folder`);
+    const authorities = parseAuthorities(name, tls.issuer);
+    let read;
+    try {
+      read = await revocationListReader(thread)({
+        text: files.read(tls.crl),
+        source: tls.crl,
+        authorities: authorities.map(({ fingerprint, certificate }) => ({
+          fingerprint,
+          certificate: certificate.raw,
+        })),
+        wallMs,
+      });
+    } catch (error) {
+      return unusable(textOf(error));
+    }
+    const unlisted = authorities.find(({ fingerprint }) => !read.has(fingerprint));
+    if (unlisted !== undefined)
+      return `the certificates of ${JSON.stringify(unlisted.certificate.subject)} would be refused, since ${tls.crl} has no list of that authority: add its list, or remove it from the realm ${name}`;
+    const issuer = authorities.find(({ fingerprint }) => fingerprint === author?.issuer);
+    if (author?.realm !== name || issuer === undefined) continue;
+    const found = new RevocationLists(read).problem(issuer, author.serial, wallMs, 'fresh');
+    if (found !== undefined)
+      return `your own certificate would be refused (${found.text}): apply them with another certificate, or use force`;
+  }
+  return undefined;
+};

@@ -1,0 +1,136 @@
+/**
+ * Asks the servers whether they can use new policies, before these go into the log. Each server reads its own revocation lists, so only
+ * that server can tell. Servers that are down or too old to answer are skipped, as long as the others are a majority.
+ */
+import type { Failure } from '../../../protocol/index.ts';
+import {
+  policyChecksSince,
+  type PolicyAnswer,
+  type PolicyQuestion,
+  type PolicyTrial,
+} from '../../peers/index.ts';
+import type { Membership } from '../members/membership.ts';
+import type { Outgoing } from '../outgoing.ts';
+import type { InFlight } from './in-flight.ts';
+
+/** The longest revocation list takes 16 s to read. */
+const answerMsMax = 20_000;
+/** A question or its answer is lost if a link breaks. */
+const askAgainMs = 2000;
+
+export interface PolicyChecksOptions {
+  readonly self: number;
+  readonly membership: Pick<Membership, 'versionOf' | 'isReachable' | 'isMajority' | 'directory'>;
+  readonly outgoing: Pick<Outgoing, 'askAboutPolicies' | 'answerAboutPolicies'>;
+  readonly nowMs: () => number;
+  /** Calls `done` with the reason why this server cannot use the policies, if there is one. */
+  readonly tryHere: (trial: PolicyTrial, done: (problem: string | undefined) => void) => void;
+  /** A number that differs between incarnations of this server, so that a late answer cannot confirm other policies. */
+  readonly firstId: number;
+}
+
+interface Check {
+  readonly inFlight: InFlight;
+  readonly trial: PolicyTrial;
+  readonly done: (failure: Failure | undefined) => void;
+  readonly untilMs: number;
+  readonly confirmed: Set<number>;
+  readonly askedAtMs: Map<number, number>;
+}
+
+export class PolicyChecks {
+  readonly #options: PolicyChecksOptions;
+  readonly #checks = new Map<number, Check>();
+  /** The questions of peers that are being answered, as 'member id'. */
+  readonly #answering = new Set<string>();
+  #lastId: number;
+
+  constructor(options: PolicyChecksOptions) {
+    this.#options = options;
+    this.#lastId = options.firstId;
+  }
+
+  get isIdle(): boolean {
+    return this.#checks.size === 0;
+  }
+
+  /** Calls `done` once, unless the request is over before that. */
+  start(inFlight: InFlight, trial: PolicyTrial, done: Check['done']): void {
+    const { self, nowMs, tryHere } = this.#options;
+    const id = (this.#lastId += 1);
+    const untilMs = nowMs() + answerMsMax;
+    const check = {
+      inFlight,
+      trial,
+      done,
+      untilMs,
+      confirmed: new Set<number>(),
+      askedAtMs: new Map<number, number>(),
+    };
+    this.#checks.set(id, check);
+    this.#advance(id, check);
+    tryHere(trial, (problem) => this.heard(self, { id, problem }));
+  }
+
+  tick(): void {
+    for (const [id, check] of this.#checks) this.#advance(id, check);
+  }
+
+  askedBy(from: number, { id, ...trial }: PolicyQuestion): void {
+    const name = `${from} ${id}`;
+    if (this.#answering.has(name)) return;
+    this.#answering.add(name);
+    this.#options.tryHere(trial, (problem) => {
+      this.#answering.delete(name);
+      this.#options.outgoing.answerAboutPolicies(from, { id, problem });
+    });
+  }
+
+  heard(from: number, { id, problem }: PolicyAnswer): void {
+    const check = this.#checks.get(id);
+    if (check === undefined) return;
+    if (problem === undefined) {
+      check.confirmed.add(from);
+      return this.#advance(id, check);
+    }
+    const message = `the policies were not applied, because on ${this.#nameOf(from)} ${problem}`;
+    this.#finish(id, check, { code: 'ACCESS_REFUSED', message });
+  }
+
+  #advance(id: number, check: Check): void {
+    const { self, membership, outgoing, nowMs } = this.#options;
+    const { inFlight, trial, confirmed, askedAtMs, untilMs } = check;
+    if (inFlight.over) return this.#finish(id, check, undefined);
+    const isTooOld = (member: number): boolean =>
+      (membership.versionOf(member) ?? policyChecksSince) < policyChecksSince;
+    const isDone = (member: number): boolean => confirmed.has(member) || isTooOld(member);
+    const open = membership.directory.current
+      .map((member) => member.id)
+      .filter((member) => membership.isReachable(member) && !isDone(member));
+    if (open.length === 0 && confirmed.has(self) && membership.isMajority(isDone))
+      return this.#finish(id, check, undefined);
+    if (nowMs() >= untilMs) {
+      const who =
+        open.length === 0
+          ? 'a majority of the servers'
+          : open.map((member) => this.#nameOf(member)).join(' and ');
+      const message = `the policies were not applied, because ${who} did not confirm them within ${answerMsMax / 1000} s: see futurestore status`;
+      return this.#finish(id, check, { code: 'UNAVAILABLE', message });
+    }
+    for (const member of open) {
+      const isDue = member !== self && nowMs() - (askedAtMs.get(member) ?? -Infinity) >= askAgainMs;
+      if (isDue && outgoing.askAboutPolicies(member, { id, ...trial })) askedAtMs.set(member, nowMs());
+    }
+  }
+
+  #finish(id: number, { inFlight, done }: Check, failure: Failure | undefined): void {
+    this.#checks.delete(id);
+    if (!inFlight.over) done(failure);
+  }
+
+  #nameOf(member: number): string {
+    return (
+      this.#options.membership.directory.current.find(({ id }) => id === member)?.name ?? `member ${member}`
+    );
+  }
+}
