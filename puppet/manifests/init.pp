@@ -9,6 +9,16 @@
 #   A name for the cluster. A cluster that begins anew on empty disks needs a new one.
 # @param administrators
 #   The certnames that have all rights. Default: the Puppet server, which rules all nodes anyway.
+# @param viewers
+#   The certnames of people who may read everything and write nothing.
+# @param realms
+#   More realms for the policy file.
+# @param policies
+#   More policies for the policy file.
+# @param bindings
+#   More bindings for the policy file.
+# @param policy_source
+#   Which policies win if `futurestore acl apply` has applied others than Hiera's. Default: the servers' runs fail until you decide.
 # @param endpoints
 #   Where nodes reach the servers, if that is a load balancer, or if `futurestore init` has made the cluster.
 # @param ca
@@ -19,6 +29,11 @@ class futurestore (
   Variant[Array[String[1]], Hash[String[1], Integer[1]]] $servers = [],
   String[1] $cluster = 'futurestore',
   Array[String[1]] $administrators = [$settings::certname],
+  Array[String[1]] $viewers = [],
+  Hash[String[1], Hash[String, Data]] $realms = {},
+  Hash[String[1], Array[Hash[String, Data]]] $policies = {},
+  Array[Hash[String, Data]] $bindings = [],
+  Optional[Enum['hiera', 'acl']] $policy_source = undef,
   Optional[Array[Pattern[/\Awss:/], 1]] $endpoints = undef,
   Optional[Pattern[/-----BEGIN CERTIFICATE-----/]] $ca = undef,
   Enum['present', 'absent'] $ensure = 'present',

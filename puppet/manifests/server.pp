@@ -3,8 +3,12 @@
 #
 # @param settings
 #   More settings of `server.yaml`. Those in a section, such as `agents`, are added to what the module writes there.
+# @param crl_source
+#   The `source` of a current copy of the CA's `ca_crl.pem`. Needed only if the CA has `enable-infra-crl` and does not compile the
+#   servers' catalogs itself.
 class futurestore::server (
   Hash[String[1], Data] $settings = {},
+  Optional[String[1]] $crl_source = undef,
 ) {
   include futurestore
 
@@ -57,6 +61,13 @@ class futurestore::server (
       [$key, [$configuration[$key], $value] ? { [Hash, Hash] => $configuration[$key] + $value, default => $value }]
     })
 
+    $list = $crl_source ? {
+      undef   => {
+        'content' => Deferred('futurestore::revocation_list', ['/etc/futurestore/puppet-crl.pem', futurestore::ca_revocation_list()]),
+      },
+      default => { 'source' => $crl_source },
+    }
+
     # The server runs as a user of its own, which may not read Puppet's files. It takes up new ones without a restart.
     file {
       default:
@@ -74,18 +85,17 @@ class futurestore::server (
       '/etc/futurestore/puppet-ca.pem':
         source => $puppet['authority'];
       '/etc/futurestore/puppet-crl.pem':
-        content => Deferred('futurestore::revocation_list', ['/etc/futurestore/puppet-crl.pem']);
-      '/etc/futurestore/policy.yaml':
-        content => epp('futurestore/policy.yaml.epp', { 'administrators' => $futurestore::administrators.downcase }),
-        notify  => Service['futurestore-server'];
+        * => $list;
     }
+    contain futurestore::policy
     # Puppet goes on to the next server also if this one has not started again. So a wrong setting must not get into the file.
-    -> file { '/etc/futurestore/server.yaml':
+    file { '/etc/futurestore/server.yaml':
       owner        => 'futurestore',
       group        => 'futurestore',
       mode         => '0640',
       content      => futurestore::yaml($configuration + $added),
       validate_cmd => '/usr/bin/futurestore check-config --kind server %',
+      require      => File['/etc/futurestore/server.pem', '/etc/futurestore/server.key', '/etc/futurestore/policy.yaml'],
     }
     ~> service { 'futurestore-server':
       ensure => running,

@@ -165,6 +165,12 @@ const majorityTimeoutMs = 3_000;
  */
 export const missingMajority = async (client: VerbClient, error: unknown): Promise<Error | undefined> => {
   if (!(error instanceof Error && 'code' in error && error.code === 'TIMED_OUT')) return undefined;
+  // By name, since the error's class would load the client.
+  if (client.state.lastError?.name === 'IdentityUnavailableError') {
+    const advice =
+      "put a valid list on the servers, or correct a server's policy file and run futurestore acl recover there";
+    return failure('UNAVAILABLE', `${error.message}; ${advice}`);
+  }
   try {
     await client.clock?.({ timeoutMs: majorityTimeoutMs });
     return undefined;

@@ -34,6 +34,7 @@ export const commandGroups: readonly CommandGroup[] = [
   { names: ['snapshot'], load: async () => (await import('./snapshot-commands.ts')).addSnapshotCommands },
   { names: ['relay'], load: async () => (await import('./relay-command.ts')).addRelayCommand },
   { names: ['puppetdb'], load: async () => (await import('./puppetdb-command.ts')).addPuppetDbCommand },
+  { names: ['user'], load: async () => (await import('./access/user-commands.ts')).addUserCommands },
   { names: ['acl'], load: async () => (await import('./acl-commands.ts')).addAclCommands },
   {
     names: ['get', 'await', 'list', 'watch', 'status'],

@@ -15,7 +15,7 @@ import type {
   World,
 } from './connection-state.ts';
 import type { ClientEnvironment, ClientLogger, SocketFailure } from './environment.ts';
-import { IdentityRefusedError } from './errors.ts';
+import { IdentityRefusedError, IdentityUnavailableError } from './errors.ts';
 import { Link } from './link.ts';
 import type { ClientIdentity } from './link.ts';
 import type { Timed, Timers } from './timers.ts';
@@ -415,7 +415,11 @@ function problemOf(
     return { verdict: 'fatal', error: new FuturestoreError('UNAUTHENTICATED', text) };
   }
   if (mayReconnect(code)) {
-    const error = new FuturestoreError('UNAVAILABLE', `${endpoint} closed the connection (${said})`);
+    const text = `${endpoint} closed the connection (${said})`;
+    const error =
+      code === closeCodes.identityUnavailable
+        ? new IdentityUnavailableError(text)
+        : new FuturestoreError('UNAVAILABLE', text);
     return { verdict: 'retry', error, retryAfterMs: retryAfterMsOfReason(reason) };
   }
   const advice = fatalAdvice.get(code) ?? 'it asks this client not to come back';

@@ -46,6 +46,14 @@ export class IdentityRefusedError extends FuturestoreError {
   }
 }
 
+/** `UNAVAILABLE`, where a server runs but cannot tell whether this client's certificate is revoked. */
+export class IdentityUnavailableError extends FuturestoreError {
+  constructor(message: string) {
+    super('UNAVAILABLE', message);
+    this.name = 'IdentityUnavailableError';
+  }
+}
+
 /** `TIMED_OUT`: the request's own timeout has passed. */
 export class TimedOutError extends FuturestoreError {
   /** True for a write that was already sent. Nobody knows whether it has happened or will still happen. */

@@ -199,13 +199,15 @@ function pemOf(
     problems.push(`${located(setting)} must name a PEM file`);
     return '';
   }
-  const bytes = readBytes(resolve(dirname(file), value));
+  // It must not be repeated in a message: it may be a private key.
+  const isInline = value.includes('-----BEGIN');
+  const bytes = isInline ? Buffer.from(value) : readBytes(resolve(dirname(file), value));
   try {
     if (typeof bytes !== 'string') return readPem(bytes, kind);
     problems.push(`${located(setting)}: ${bytes}`);
   } catch (error) {
     const problem = error instanceof Error ? error.message : String(error);
-    problems.push(`${located(setting)}: ${value} ${problem}`);
+    problems.push(`${located(setting)}: ${isInline ? 'its PEM text' : value} ${problem}`);
   }
   return '';
 }

@@ -32,7 +32,10 @@ const signersOf = (cert: string, texts: readonly string[]): readonly string[] =>
 const trustOf = (profile: string, cert: string, ca: string): Trust => {
   const folder = dirname(profile);
   const own = sectionOfProfile(profile, 'cert');
-  const certificates = typeof own?.value === 'string' ? dirname(own.pathOf(own.value)) : folder;
+  const certificates =
+    typeof own?.value === 'string' && !own.value.includes('-----BEGIN')
+      ? dirname(own.pathOf(own.value))
+      : folder;
   // These count with `readers_ca`, too: Puppet keeps its list fresh, and nobody does that for a copy.
   const lists = [join(certificates, '..', 'crl.pem'), join(folder, 'ca', 'puppet-crl.pem')].map(textOf);
   const named = sectionOfProfile(profile, 'readers_ca');

@@ -194,12 +194,75 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     expect(told.code, told.output).toBe(0);
   });
 
-  test('a revoked node is out, and comes back with a new certificate', async () => {
+  const setHiera = (settings: string): void =>
+    writeFileSync(
+      join(environment, 'data', 'common.yaml'),
+      `futurestore::servers: [${servers.join(', ')}]\n${settings}`,
+    );
+  /** People work on a machine that is no server, with the one file that they were given. */
+  const as = (person: string, args: string): ReturnType<Machine['run']> =>
+    on('sql1.site').run(`futurestore ${args} --profile /root/${person}.yaml`);
+  const exitCodes = { notPermitted: 5, conflict: 7 };
+
+  test('an administrator and a viewer are added, and the rules of a site come from Hiera', async () => {
+    for (const [person, role] of Object.entries({ alice: 'admin', bob: 'viewer' })) {
+      await on('puppet').ask(`futurestore user add ${person} --role ${role}`);
+      on('sql1.site').write(`/root/${person}.yaml`, readFileSync(on('puppet').path(`/root/${person}.yaml`)));
+    }
+    expect(await on('puppet').ask('ls /var/lib/puppet/ssl/private_keys')).toBe('puppet.pem');
+    setHiera(`futurestore::administrators: [puppet, alice]
+futurestore::viewers: [bob]
+futurestore::policies: { no-secrets: [{ deny: ['*'], 'on': 'secrets/**' }] }
+futurestore::bindings: [{ realm: puppet, principal: alice, policies: [no-secrets] }]
+`);
+    for (const { code, output } of await Promise.all(servers.map(runPuppet))) expect(code, output).toBe(2);
+    expect(await as('alice', 'resolve shared/motd hello')).toMatchObject({ code: 0 });
+    expect(await as('alice', 'resolve secrets/x y')).toMatchObject({ code: exitCodes.notPermitted });
+    expect(await as('bob', 'nodes')).toMatchObject({
+      code: 0,
+      output: expect.stringContaining('app1.site') as string,
+    });
+    expect(await as('bob', 'resolve nodes/bob/relay x')).toMatchObject({ code: exitCodes.notPermitted });
+  });
+
+  test('a bad policy is refused, from a file and from Hiera', async () => {
+    const wrong = "sed 's#puppet-ca.pem#/etc/futurestore/&#; s#puppet-crl.pem#/etc/futurestore/ca/&#'";
+    const applied = await on('puppet').run(
+      `${wrong} /etc/futurestore/policy.yaml > own.yaml && futurestore acl apply own.yaml`,
+    );
+    expect(applied.output).toContain('/etc/futurestore/ca/puppet-crl.pem does not exist');
+    expect(applied.code).toBe(exitCodes.conflict);
+    const settings = join(environment, 'data', 'fs1.site.yaml');
+    writeFileSync(settings, 'futurestore::bindings: [{ realm: puppet, policies: [misspelt] }]\n');
+    const { output } = await runPuppet('fs1.site');
+    rmSync(settings);
+    expect(output).toContain("there is no policy 'misspelt'");
+    expect(await on('fs1.site').ask('cat /etc/futurestore/policy.yaml')).not.toContain('misspelt');
+  });
+
+  test('an administrator who is removed in Hiera after acl apply is reported, and is out once Hiera is the source', async () => {
+    await on('puppet').ask("sed -i 's#/ca/#/#' own.yaml && futurestore acl apply own.yaml");
+    setHiera('');
+    const undecided = await runPuppet('fs1.site');
+    expect(undecided.output).toContain('Set futurestore::policy_source');
+    expect(undecided.code).toBe(6);
+    await expect.poll(() => on('puppet').ask('futurestore status')).toContain('the applied policies differ');
+    setHiera('futurestore::policy_source: hiera\n');
+    const { code, output } = await runPuppet('fs1.site');
+    expect(code, output).toBe(2);
+    // On all servers, although only one has had its run.
+    expect(await as('alice', 'resolve shared/again hello')).toMatchObject({ code: exitCodes.notPermitted });
+  });
+
+  test('a revoked node is out although the CA has enable-infra-crl, and comes back with a new certificate', async () => {
     await site.ca('revoke', '--certname', 'app1.site');
     await Promise.all(servers.map(runPuppet));
     await expect
       .poll(() => relayStatus('app1.site'))
       .toMatchObject({ connected: false, last_error: { code: 'UNAUTHENTICATED' } });
+    await expect
+      .poll(() => on('puppet').ask('futurestore status'))
+      .not.toContain('the applied policies differ');
     await site.ca('clean', '--certname', 'app1.site');
     await on('app1.site').ask('rm -r /var/lib/puppet/ssl');
     const { output } = await runPuppet('app1.site');

@@ -145,6 +145,8 @@ const configure = (place: Place): void => {
     global: { 'logging-config': join(directory, 'logback.xml') },
     // It would ask its makers for a newer version otherwise.
     product: { 'check-for-updates': false },
+    // As in Puppet Enterprise: the revocation list that agents get has no ordinary nodes.
+    'certificate-authority': { 'enable-infra-crl': true },
     webserver: { 'client-auth': 'want', 'ssl-host': '127.0.0.1', 'ssl-port': port },
     'jruby-puppet': {
       'ruby-load-path': [join(directory, 'ruby'), vendorRuby],

@@ -156,7 +156,7 @@ export const initCluster = async (options: InitOptions): Promise<InitializedClus
 };
 
 /** Throws CONFIGURATION_INVALID if the directory has no such authority. */
-const readAuthority = async (directory: string, whom: 'servers' | 'agents'): Promise<Credentials> => ({
+export const readAuthority = async (directory: string, whom: 'servers' | 'agents'): Promise<Credentials> => ({
   certificate: await readClusterFile(join(directory, 'ca', `${whom}.pem`)),
   privateKey: await readClusterFile(join(directory, 'ca', `${whom}.key`)),
 });
@@ -198,7 +198,8 @@ export interface IssuedAgent {
   readonly files: readonly string[];
 }
 
-const checkName = (name: string): void => {
+/** Throws INVALID_ARGUMENT if this cannot be a principal's name in a certificate. */
+export const checkName = (name: string): void => {
   const problem = name.includes('/') ? 'has more than one segment' : keyProblem(name);
   if (problem !== undefined) {
     throw new FuturestoreError(

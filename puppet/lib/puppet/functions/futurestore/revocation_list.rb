@@ -1,18 +1,52 @@
 # frozen_string_literal: true
 
+require 'openssl'
+require 'set'
+
 # The revocation list of Puppet's CA as it is now. An agent's own copy grows old: Puppet 7 never refreshes it.
 Puppet::Functions.create_function(:'futurestore::revocation_list') do
   # @param present The file with the list of an earlier run. It stays while the CA is down, or revoked nodes would get in again.
+  # @param complete The CA's own file, if the catalog was compiled there.
   dispatch :revocation_list do
     optional_param 'String', :present
+    optional_param 'Optional[String]', :complete
     return_type 'String'
   end
 
-  def revocation_list(present = nil)
+  # With enable-infra-crl the CA serves only a part of its list. So a list that revokes all of that and more is preferred.
+  def revocation_list(present = nil, complete = nil)
+    earlier = File.read(present) if present && File.size?(present)
+    [complete, earlier].compact.reduce(fetch(earlier ? present : Puppet[:hostcrl])) do |best, other|
+      revoked(other) > revoked(best) ? other : best
+    end
+  end
+
+  private
+
+  def fetch(fallback)
     Puppet.runtime[:http].create_session.route_to(:ca).get_certificate_revocation_list.last
   rescue Puppet::HTTP::HTTPError, Puppet::SSL::SSLError => e
-    file = present && File.size?(present) ? present : Puppet[:hostcrl]
-    Puppet.warning("Futurestore: the CA gives no revocation list, so #{file} is used: #{e.message}")
-    File.read(file)
+    Puppet.warning("Futurestore: the CA gives no revocation list, so #{fallback} is used: #{e.message}")
+    File.read(fallback)
+  end
+
+  # Skips lists that expire within a day, and those of other authorities: a compiler may once have been a CA of its own.
+  def revoked(text)
+    keys = blocks(File.read(Puppet[:localcacert]), 'CERTIFICATE').map { |pem| OpenSSL::X509::Certificate.new(pem).public_key }
+    lists = blocks(text, 'X509 CRL').map { |pem| OpenSSL::X509::CRL.new(pem) }
+    valid = lists.select { |list| list.next_update.to_i > Time.now.to_i + 86_400 && keys.any? { |key| signed?(list, key) } }
+    valid.flat_map { |list| list.revoked.map { |entry| [list.issuer.to_s, entry.serial.to_i] } }.to_set
+  rescue OpenSSL::X509::CRLError
+    Set.new
+  end
+
+  def signed?(list, key)
+    list.verify(key)
+  rescue OpenSSL::X509::CRLError
+    false
+  end
+
+  def blocks(text, label)
+    text.scan(/-----BEGIN #{label}-----.*?-----END #{label}-----/m)
   end
 end

@@ -1,0 +1,15 @@
+# frozen_string_literal: true
+
+require 'json'
+
+# A value as one line of a YAML file.
+Puppet::Functions.create_function(:'futurestore::json') do
+  dispatch :json do
+    param 'Data', :value
+    return_type 'String'
+  end
+
+  def json(value)
+    JSON.generate(value)
+  end
+end

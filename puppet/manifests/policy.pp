@@ -1,0 +1,39 @@
+# @summary A server's policy file, and what happens if `futurestore acl apply` has overridden it. Use the class `futurestore`.
+# @api private
+class futurestore::policy {
+  include futurestore
+
+  file { '/etc/futurestore/policy.yaml':
+    owner        => 'futurestore',
+    group        => 'futurestore',
+    mode         => '0640',
+    content      => epp('futurestore/policy.yaml.epp', {
+        'is_managed'     => $futurestore::policy_source != 'acl',
+        'administrators' => $futurestore::administrators.downcase,
+        'viewers'        => $futurestore::viewers.downcase - $futurestore::administrators.downcase,
+        'realms'         => $futurestore::realms,
+        'policies'       => $futurestore::policies,
+        'bindings'       => $futurestore::bindings,
+    }),
+    # A server does not start with invalid policies, so one server after the other would stop.
+    validate_cmd => '/usr/bin/futurestore check-config --kind policy %',
+    require      => File['/etc/futurestore/puppet-ca.pem', '/etc/futurestore/puppet-crl.pem'],
+    notify       => Service['futurestore-server'],
+  }
+
+  $recover = '/usr/bin/futurestore acl recover --config /etc/futurestore/server.yaml'
+  # Without a decision, applied policies are not replaced: they may have rules that Hiera lacks.
+  $advice = @("END"/L)
+    futurestore acl apply has overridden the policies in Hiera, so an administrator who is removed there keeps all rights. \
+    Set futurestore::policy_source to hiera (Puppet replaces the applied policies) or to acl (they stay)
+    |-END
+  if $futurestore::policy_source != 'acl' {
+    exec { 'futurestore: the policies of Hiera are in force':
+      command   => $futurestore::policy_source ? { 'hiera' => $recover, default => "${recover} --check; echo '${advice}'; exit 1" },
+      onlyif    => "${recover} --check; test \$? -eq 7",
+      provider  => shell,
+      logoutput => true,
+      require   => File['/etc/futurestore/policy.yaml'],
+    }
+  }
+}

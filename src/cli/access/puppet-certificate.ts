@@ -1,0 +1,35 @@
+/** Gets a person's certificate from the Puppet CA on this machine. */
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { readFile, rm } from 'node:fs/promises';
+import type { Credentials } from '../authority/certificates.ts';
+import { visible } from '../output.ts';
+
+/** Where Puppet's own packages put it. sudo does not search there. */
+const packaged = '/opt/puppetlabs/bin/puppetserver';
+
+const generate = (name: string): Promise<{ readonly error: Error | null; readonly output: string }> =>
+  new Promise((resolve) => {
+    const program = existsSync(packaged) ? packaged : 'puppetserver';
+    execFile(program, ['ca', 'generate', '--certname', name], (error, stdout, stderr) =>
+      resolve({ error, output: `${stdout}${stderr}` }),
+    );
+  });
+
+/** Leaves no copy of the private key on the Puppet server. */
+export const puppetCertificate = async (name: string): Promise<Credentials> => {
+  const { error, output } = await generate(name);
+  const saved = (what: string): string | undefined =>
+    new RegExp(`^Successfully saved ${what} for \\S+ to (.+)$`, 'm').exec(output)?.[1];
+  const [certificate, key, publicKey] = ['certificate', 'private key', 'public key'].map(saved);
+  try {
+    if (error !== null || certificate === undefined || key === undefined)
+      throw new Error(
+        `puppetserver ca generate failed (${visible(output.trim().replaceAll(/\s+/g, ' ') || (error?.message ?? ''))}): ` +
+          "run this as root on Puppet's CA server, with a name that has no certificate yet",
+      );
+    return { certificate: await readFile(certificate, 'utf8'), privateKey: await readFile(key, 'utf8') };
+  } finally {
+    for (const file of [certificate, key, publicKey]) if (file !== undefined) await rm(file, { force: true });
+  }
+};

@@ -1,0 +1,217 @@
+/** Adds and removes people: a certificate in a profile of one file, and a role in the policies. */
+import { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readFile, writeFile } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { stringify } from 'yaml';
+import { loadProfile } from '../../client/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import { canonicalJson, type PolicyDocument, type Principal } from '../../protocol/scopes/index.ts';
+import { issueLeaf, type Credentials } from '../authority/certificates.ts';
+import {
+  administratorName,
+  checkName,
+  isInitialized,
+  readAuthority,
+} from '../authority/cluster-directory.ts';
+import { adminProfileOf, writePrivate } from '../authority/files.ts';
+import { timeoutOf, withClient, writeJson, type ClientOptions } from '../command-options.ts';
+import type { CommandClient, CommandEnvironment } from '../environment.ts';
+import { UsageError } from '../exit-codes.ts';
+import { visible } from '../output.ts';
+import { locateProfile } from '../profile-location.ts';
+import { machineProfile, profileVariable } from '../profile-places.ts';
+import { parsedPolicies, readPolicyDocument } from '../server-files.ts';
+import { puppetCertificate } from './puppet-certificate.ts';
+import { fileWithRole, hasRole, withRole, type Role } from './roles.ts';
+
+export interface UserOptions extends ClientOptions {
+  readonly dir: string;
+}
+
+export interface AddOptions extends UserOptions {
+  readonly role: Role;
+  readonly out?: string;
+}
+
+/** Who issues certificates: the directory that `init` made, or Puppet's CA. */
+type Site = { readonly profile: string } & (
+  { readonly kind: 'own'; readonly directory: string } | { readonly kind: 'puppet' }
+);
+
+const siteOf = (environment: CommandEnvironment, name: string, options: UserOptions): Site => {
+  checkName(name);
+  const directory = resolve(environment.workingDirectory, options.dir);
+  const profile = locateProfile(options.profile, environment, adminProfileOf(directory));
+  // The profile decides which cluster is meant.
+  const own = [dirname(profile), directory].find(isInitialized);
+  if (own === undefined) {
+    if (profile === machineProfile) return { kind: 'puppet', profile };
+    throw new UsageError(
+      `${directory} is not a directory that futurestore init made: name it with --dir, or run this as root on the Puppet server`,
+    );
+  }
+  if (name === administratorName || existsSync(join(own, 'agents', `${name}.yaml`)))
+    throw new UsageError(
+      `${name} is the name of ${name === administratorName ? 'the first administrator' : 'an agent'}: choose another one, or change its binding with futurestore acl apply`,
+    );
+  return { kind: 'own', profile, directory: own };
+};
+
+const realmOf = ({ realms }: PolicyDocument, authority: string): string => {
+  const { publicKey } = new X509Certificate(authority);
+  const found = Object.entries(realms).find(
+    ([, { tls }]) =>
+      tls?.identity === 'cn' &&
+      tls.issuer
+        .match(/-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g)
+        ?.some((pem) => new X509Certificate(pem).publicKey.equals(publicKey)),
+  );
+  if (found !== undefined) return found[0];
+  throw new FuturestoreError(
+    'CONFIGURATION_INVALID',
+    "no realm names people by the CN of certificates from ca/agents.pem: give this cluster's directory with --dir",
+  );
+};
+
+interface RoleChange {
+  readonly client: CommandClient;
+  readonly directory: string;
+  readonly name: string;
+  readonly role: Role | undefined;
+  readonly timeoutMs: number;
+}
+
+/** Changes the cluster's policies, and then the directory's policy.yaml, so that applying that file later does not undo the change. */
+const changeRole = async (
+  environment: CommandEnvironment,
+  { client, directory, name, role, timeoutMs }: RoleChange,
+): Promise<Principal> => {
+  const file = join(directory, 'policy.yaml');
+  const state = await client.access({ timeoutMs });
+  const before =
+    state.revision === 0
+      ? readPolicyDocument(file)
+      : (JSON.parse(Buffer.from(state.document).toString()) as PolicyDocument);
+  const user = { realm: realmOf(before, (await readAuthority(directory, 'agents')).certificate), name };
+  if (role === undefined && !hasRole(before, user))
+    throw new FuturestoreError(
+      'NOT_FOUND',
+      `${user.realm}:${name} is neither an administrator nor a viewer: see futurestore acl get`,
+    );
+  const written = parsedPolicies(file);
+  const text =
+    user.realm in written.realms
+      ? await fileWithRole(await readFile(file, 'utf8'), written, user, role)
+      : undefined;
+  await client.applyPolicies(Buffer.from(canonicalJson(withRole(before, user, role))), {
+    ifRevision: state.revision,
+    timeoutMs,
+  });
+  if (text !== undefined) await writeFile(file, text);
+  if (state.revision === 0)
+    environment.stderr.write(
+      `futurestore: ${visible(file)} is now applied to the whole cluster: after you edit it, run futurestore acl apply\n`,
+    );
+  return user;
+};
+
+const writeProfile = (
+  file: string,
+  site: Site,
+  name: string,
+  { certificate, privateKey }: Credentials,
+): Promise<void> => {
+  const { endpoints, ca } = loadProfile(site.profile, true);
+  const settings = stringify({ endpoints, ca, cert: certificate, key: privateKey }, { lineWidth: 0 });
+  return writePrivate(
+    file,
+    `# The profile of ${name}. It contains a private key: keep it secret.\n${settings}`,
+  );
+};
+
+const hieraKeyOf = (role: Role): string =>
+  role === 'admin' ? 'futurestore::administrators' : 'futurestore::viewers';
+
+export const addUser = async (
+  environment: CommandEnvironment,
+  name: string,
+  options: AddOptions,
+): Promise<void> => {
+  const { role } = options;
+  const timeoutMs = await timeoutOf(options);
+  const site = siteOf(environment, name, options);
+  const file = resolve(environment.workingDirectory, options.out ?? `${name}.yaml`);
+  if (existsSync(file) || !existsSync(dirname(file)))
+    throw new UsageError(
+      `${existsSync(file) ? `${file} already exists` : `${dirname(file)} does not exist`}: name another file with --out`,
+    );
+  if (site.kind === 'puppet') await writeProfile(file, site, name, await puppetCertificate(name));
+  else {
+    const { directory } = site;
+    const authority = await readAuthority(directory, 'agents');
+    await withClient(environment, { ...options, profile: site.profile }, async (client) => {
+      const user = await changeRole(environment, { client, directory, name, role, timeoutMs });
+      const { revocations } = await client.access({ timeoutMs });
+      const removal = revocations.find(
+        ({ revocation }) =>
+          revocation.kind === 'principal' && revocation.realm === user.realm && revocation.name === name,
+      );
+      // Certificates name whole seconds, and one of this very second may be among the old ones.
+      const issuedAtMs = (Math.floor(environment.now() / 1000) + (removal === undefined ? 0 : 1)) * 1000;
+      if (removal !== undefined) {
+        await client.revoke({ kind: 'issued_before', ...user, atMs: issuedAtMs }, { timeoutMs });
+        await client.restore(removal.revocation, { timeoutMs });
+      }
+      const issued = await issueLeaf(
+        authority,
+        { commonName: name, hosts: [], server: false, client: true },
+        issuedAtMs,
+      );
+      // With the authority behind it, the user can tell for whom values are sealed.
+      await writeProfile(file, site, name, {
+        ...issued,
+        certificate: `${issued.certificate}${authority.certificate}`,
+      });
+    });
+  }
+  const hiera = site.kind === 'puppet' ? hieraKeyOf(role) : undefined;
+  if (options.json === true)
+    return writeJson(environment, { name, role, profile: file, hiera: hiera ?? null });
+  const what = role === 'admin' ? 'an administrator' : 'a viewer';
+  environment.stdout.write(
+    (hiera === undefined
+      ? `${name} is now ${what}.\n`
+      : `${name} is ${what} once you list that name in ${hiera} in Hiera, and the servers' agents have run.\n`) +
+      `Give ${name} this file, which contains a private key, to be named with --profile or ${profileVariable}:\n  ${visible(file)}\n`,
+  );
+};
+
+export const removeUser = async (
+  environment: CommandEnvironment,
+  name: string,
+  options: UserOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const site = siteOf(environment, name, options);
+  if (site.kind === 'puppet')
+    throw new UsageError(
+      `Puppet manages the users here: remove ${name} from ${hieraKeyOf('admin')} or ${hieraKeyOf('viewer')} in Hiera, and run puppetserver ca clean --certname ${name}. To cut the access at once, run futurestore acl revoke puppet:${name}`,
+    );
+  await withClient(environment, { ...options, profile: site.profile }, async (client) => {
+    const user = await changeRole(environment, {
+      client,
+      directory: site.directory,
+      name,
+      role: undefined,
+      timeoutMs,
+    });
+    // The certificate would still have the rights of the whole realm.
+    const { revision } = await client.revoke({ kind: 'principal', ...user }, { timeoutMs });
+    if (options.json === true) await writeJson(environment, { name, revision });
+    else
+      environment.stdout.write(
+        `${name} is removed, and ${user.realm}:${name} is revoked (revision ${revision})\n`,
+      );
+  });
+};
