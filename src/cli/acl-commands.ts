@@ -174,9 +174,14 @@ const warnOfDrift = async (
   client: CommandClient,
   timeoutMs: number,
 ): Promise<void> => {
-  const status = await client.status({ timeoutMs }).catch(() => undefined);
+  let status;
+  try {
+    status = await client.status({ timeoutMs });
+  } catch {
+    return;
+  }
   // What the other servers report is up to a second old.
-  const server = status?.members.find(({ name }) => name === client.state.server?.serverName);
+  const server = status.members.find(({ name }) => name === client.state.server?.serverName);
   const warning = server?.warnings?.find((text) => text.startsWith(driftWarningStart));
   if (warning !== undefined)
     environment.stderr.write(`futurestore: ${visible(`${server?.name}: ${warning}`)}\n`);
@@ -189,10 +194,10 @@ interface RecoverOptions {
 }
 
 const recover = async (environment: CommandEnvironment, options: RecoverOptions): Promise<void> => {
-  const { resolve } = await import('node:path');
+  const path = await import('node:path');
   const { readServerConfiguration } = await import('./server-files.ts');
   const { askServer } = await import('./access/recovery-requests.ts');
-  const configuration = readServerConfiguration(resolve(environment.workingDirectory, options.config));
+  const configuration = readServerConfiguration(path.resolve(environment.workingDirectory, options.config));
   const { changes, revision } = await askServer(
     configuration,
     options.check === true ? 'compare' : 'recover',

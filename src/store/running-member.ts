@@ -194,9 +194,9 @@ class MemberParts {
       ...(onRemoved && { onRemoved }),
       ...(onData && { onData }),
       ...(warnings && { warnings }),
-      tryPolicies: (trial, inForce = files.policies.document, done) => {
+      tryPolicies: (trial, inForce = files.policies.document, report) => {
         const setting = { inForce, files: fileReader, thread: revocationListThread, wallMs: Date.now() };
-        policyTrialProblem(trial, setting).then(done, onFatal);
+        policyTrialProblem(trial, setting).then(report, onFatal);
       },
       agentsDoor: {
         drain: (graceMs) => started(this.#gateway).drain(graceMs),

@@ -1,5 +1,8 @@
 import { FutureRejectedError } from '../../src/client/index.ts';
 import { describe, expect, test, vi } from 'vitest';
+import { missingMajority } from '../../src/cli/command-options.ts';
+import type { VerbClient } from '../../src/cli/environment.ts';
+import { IdentityUnavailableError } from '../../src/client/errors.ts';
 import type { SubscriptionEvent } from '../../src/cli/environment.ts';
 import type { CommandClient } from '../../src/cli/index.ts';
 import type { ClusterStatus, Future } from '../../src/protocol/index.ts';
@@ -232,6 +235,15 @@ describe('await', () => {
   ])('%j is a usage error', async (args, reason) => {
     const outcome = await runCommand(['await', ...args], { client: {} });
     expect(outcome).toMatchObject({ code: 2, stderr: expect.stringContaining(reason) as string });
+  });
+
+  test('does not blame a missing majority if the servers cannot use their revocation list', async () => {
+    const lastError = new IdentityUnavailableError('the list cannot be used');
+    const timedOut = (): Promise<never> =>
+      Promise.reject(new FuturestoreError('TIMED_OUT', lastError.message));
+    const client = { state: { kind: 'waiting', lastError }, clock: timedOut } as unknown as VerbClient;
+    const error = await missingMajority(client, new FuturestoreError('TIMED_OUT', lastError.message));
+    expect(error?.message).toMatch(/^the list cannot be used; put a valid list on the servers.*acl recover/);
   });
 
   test('after the time limit, says whether a value is missing or a majority of the servers', async () => {

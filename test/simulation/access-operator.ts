@@ -5,7 +5,7 @@
 import { Client, FuturestoreError } from '../../src/client/index.ts';
 import { protobufCodec } from '../../src/protocol/index.ts';
 import type { AgentNetwork } from './agent-network.ts';
-import { accessOperatorOf, agentRealm, documentOf, nameOf } from './agent-policies.ts';
+import { accessOperatorOf, agentRealm, documentOf, nameOf, unusablePolicy } from './agent-policies.ts';
 import type { AccessChecks } from './checks/index.ts';
 import { clientEnvironment } from './client-environment.ts';
 import { Life, type VirtualTime } from './clock.ts';
@@ -150,6 +150,11 @@ export class AccessOperator {
       case 'apply_policies': {
         const { agents, soleConnections } = this.#world;
         const document = documentOf(agents, wish.restrictions, soleConnections);
+        // Whatever becomes of this request, it must never reach the log.
+        const unusable = { ...document, policies: { ...document.policies, [unusablePolicy]: [] } };
+        client
+          .applyPolicies(Buffer.from(JSON.stringify(unusable)), { ...options, force: true })
+          .catch(() => undefined);
         // Without certificates the server cannot verify that the sender may still change policies afterwards. `force` skips
         // that check.
         return client.applyPolicies(Buffer.from(JSON.stringify(document)), { ...options, force: true });

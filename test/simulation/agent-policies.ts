@@ -36,6 +36,9 @@ const policies: PolicyDocument['policies'] = {
   little_stored: [everything, { limit: { stored: '100B' } }],
 };
 
+/** A document with a policy of this name cannot be used by any server, as if its revocation list were missing. */
+export const unusablePolicy = 'unusable';
+
 export const documentOf = (
   agents: number,
   restrictions: readonly (readonly [agent: number, restriction: Restriction])[],

@@ -18,6 +18,7 @@ import {
   type ServerObserver,
 } from '../../src/store/server/index.ts';
 import { openMemoryStorage, type Storage } from '../../src/store/disk/index.ts';
+import { unusablePolicy } from './agent-policies.ts';
 import type { AgentNetwork } from './agent-network.ts';
 import { Life, MachineClock, type VirtualTime } from './clock.ts';
 import { Disk } from './disk.ts';
@@ -203,6 +204,10 @@ export class Machine {
       onFatal: (error) => this.#fatal(life, error),
       onRemoved: (reason) => this.#removed(life, reason),
       observer: world.observe(this),
+      tryPolicies: ({ document }, _applied, done) => {
+        const isUnusable = Buffer.from(document).includes(`"${unusablePolicy}"`);
+        environment.setTimer(this.id, () => done(isUnusable ? 'a list is missing' : undefined));
+      },
       agentsDoor: {
         drain: (graceMs) => agents().drain(graceMs),
         admit: () => agents().admit(),

@@ -14,6 +14,7 @@ import {
   type ScopeLimits,
 } from '../../../src/protocol/scopes/index.ts';
 import type { Command, CommandResult, Subject } from '../../../src/store/state/index.ts';
+import { unusablePolicy } from '../agent-policies.ts';
 import { violated } from './violation.ts';
 
 type Principal = Subject['principal'];
@@ -104,6 +105,8 @@ export class AccessChecks {
     switch (command.kind) {
       case 'acl_apply': {
         const document = JSON.parse(Buffer.from(command.document).toString()) as PolicyDocument;
+        if (unusablePolicy in document.policies)
+          violated('usable policies', `the policies of revision ${revision} cannot be used by any server`);
         this.#versions.push(new AccessVersion(revision, compilePolicies(document), revoked));
         return;
       }

@@ -180,6 +180,17 @@ const waitsAnswer = fc.record({
   next: fc.constantFrom(undefined, '3.0.0.0'),
 });
 
+const word = fc.stringMatching(/^[a-z]{1,20}$/);
+const policyQuestion = fc.record(
+  {
+    id: number,
+    document: fc.uint8Array({ maxLength: 20 }),
+    author: fc.record({ realm: word, issuer: word, serial: word }),
+  },
+  { requiredKeys: ['id', 'document'] },
+);
+const policyAnswer = fc.record({ id: number, problem: fc.option(word, { nil: undefined }) });
+
 const timeMs = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
 const batches: fc.Arbitrary<PeerBatch> = fc.record(
   {
@@ -194,6 +205,8 @@ const batches: fc.Arbitrary<PeerBatch> = fc.record(
     agentsOutcome,
     waitsQuestion,
     waitsAnswer,
+    policyQuestion,
+    policyAnswer,
   },
   { requiredKeys: ['raft', 'forward', 'forwardTerm'] },
 );

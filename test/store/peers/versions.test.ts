@@ -74,6 +74,8 @@ describe('a server of the first release', () => {
       wallTimeMs: 9,
       waitsQuestion,
       waitsAnswer,
+      policyQuestion: { id: 1, document: new Uint8Array(1) },
+      policyAnswer: { id: 1, problem: undefined },
       status: { ...status, wallTimeMs: 9, warnings: ['a certificate ends'] },
     });
     await first.signal.until(() => first.roundTrips.length > 0);

@@ -1,6 +1,6 @@
 /** Policies and revocations on whole servers, across elections, restarts and snapshots. */
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../src/protocol/index.ts';
+import type { AnswerBody, Operation } from '../../../src/protocol/index.ts';
 import { canonicalJson, type PolicyDocument, type Revocation } from '../../../src/protocol/scopes/index.ts';
 import type { Subject } from '../../../src/store/server/index.ts';
 import { ServerCluster, type Agent } from './support/server-cluster.ts';
@@ -84,6 +84,85 @@ describe('the author of a plan run', () => {
     for (const id of cluster.ids) await cluster.start(id);
     await cluster.newLeader();
     expect(await authorsAfterWrite(cluster)).toEqual([undefined, undefined, undefined]);
+  });
+});
+
+describe('new policies', () => {
+  const document = Buffer.from(canonicalJson(documentOf('**')));
+  const ask = async (
+    cluster: ServerCluster,
+    more: { readonly byServer?: true } = {},
+  ): Promise<AnswerBody | undefined> => {
+    const agent = cluster.agent(1);
+    const asked = agent.send({ kind: 'acl_apply', by: root, document, ...more });
+    await cluster.time.run(25_000);
+    return agent.answer(asked);
+  };
+  const withOldServer = async (): Promise<ServerCluster> => {
+    const cluster = new ServerCluster({
+      servers: 3,
+      tryPolicies: (id, done) => (id === 3 ? undefined : done(undefined)),
+    });
+    cluster.network.versions.set(3, 8);
+    for (const id of cluster.ids) await cluster.start(id);
+    await cluster.newLeader();
+    return cluster;
+  };
+
+  test.each([1, 3])('are refused if server %d cannot use them', async (without) => {
+    const cluster = await ServerCluster.start({
+      servers: 3,
+      tryPolicies: (id, done) => done(id === without ? 'a list is missing' : undefined),
+    });
+    expect(await ask(cluster)).toMatchObject({
+      failure: {
+        code: 'ACCESS_REFUSED',
+        message: `the policies were not applied, because on server-${without} a list is missing`,
+      },
+    });
+    expect(cluster.status(2).policies).toBeUndefined();
+  });
+
+  test('are refused if a running server does not answer', async () => {
+    const cluster = await ServerCluster.start({
+      servers: 3,
+      tryPolicies: (id, done) => (id === 3 ? undefined : done(undefined)),
+    });
+    expect(await ask(cluster)).toMatchObject({
+      failure: { message: expect.stringContaining('server-3 did not confirm them') as string },
+    });
+  });
+
+  test('are not applied later on the word of one server that was alone', async () => {
+    const cluster = await ServerCluster.start({
+      servers: 3,
+      tryPolicies: (id, done) => done(id === 1 ? undefined : 'a list is missing'),
+    });
+    for (const id of [2, 3]) cluster.crash(id);
+    await cluster.time.run(5000);
+    const agent = cluster.agent(1);
+    const asked = agent.send({ kind: 'acl_apply', by: root, document });
+    await cluster.time.run(1000);
+    await cluster.start(2);
+    expect(await cluster.answer(agent, asked)).toMatchObject({ failure: { code: 'ACCESS_REFUSED' } });
+  });
+
+  test('are applied while a server is down, or too old to be asked', async () => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    cluster.crash(3);
+    expect(await ask(cluster)).toMatchObject({ kind: 'access_changed' });
+    expect(await ask(await withOldServer())).toMatchObject({ kind: 'access_changed' });
+  });
+
+  test("from a server's own shell need no permission, but need all servers to know that", async () => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    await apply(cluster, 1, { ...documentOf('**'), bindings: [] });
+    expect(await ask(cluster)).toMatchObject({ failure: { code: 'PERMISSION_DENIED' } });
+    expect(await ask(cluster, { byServer: true })).toMatchObject({ kind: 'access_changed' });
+    expect(cluster.status(3).policies).toEqual(documentOf('**'));
+    expect(await ask(await withOldServer(), { byServer: true })).toMatchObject({
+      failure: { message: expect.stringContaining('upgrade all servers first') as string },
+    });
   });
 });
 

@@ -10,6 +10,13 @@ export const accessMutations: readonly Mutation[] = [
     replace: 'return undefined;',
   },
   {
+    name: 'unusable-policies-applied',
+    rule: 'Policies are applied only after the servers have confirmed that they can use them.',
+    file: 'store/server/requests/policy-checks.ts',
+    find: 'if (problem === undefined) {',
+    replace: 'if (id > 0) {',
+  },
+  {
     name: 'judgement-kept-too-long',
     rule: 'The permissions of a session are computed again after a change of access.',
     file: 'store/state/records/access.ts',

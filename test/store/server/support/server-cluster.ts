@@ -192,6 +192,8 @@ export interface ServerClusterOptions {
   readonly logRetainBytes?: number;
   /** What the operators of a server should see to. */
   readonly warnings?: (id: number) => readonly string[];
+  /** How a server answers when it is asked about new policies. Default: it can use them. */
+  readonly tryPolicies?: (id: number, done: (problem: string | undefined) => void) => void;
   /** Called for each log line of level `info`. */
   readonly onInfo?: (id: number, fields: Readonly<Record<string, unknown>>) => void;
 }
@@ -244,6 +246,8 @@ export class ServerCluster {
       heartbeatIntervalMs: 100,
       logRetainBytes: this.#options.logRetainBytes ?? 64 * 1024 * 1024,
       warnings: () => this.#options.warnings?.(id) ?? [],
+      tryPolicies: (_trial, _applied, done) =>
+        (this.#options.tryPolicies ?? (() => done(undefined)))(id, done),
       environment: this.time.environment(clock),
       logger: {
         ...silentLogger,

@@ -1,0 +1,69 @@
+/** What a server says about new policies, by its own revocation lists. */
+import { describe, expect, test } from 'vitest';
+import type { PolicyDocument } from '../../../src/protocol/scopes/index.ts';
+import { parseAuthorities } from '../../../src/store/gateway/identity/authorities.ts';
+import { policyTrialProblem } from '../../../src/store/gateway/index.ts';
+import { makeAuthority, makeRevocationList } from './certificates.ts';
+
+const [authority, other] = await Promise.all([makeAuthority('CN=Puppet CA'), makeAuthority('CN=Other CA')]);
+const none: PolicyDocument = { realms: {}, policies: {}, bindings: [] };
+const withList = (issuer = authority.pem): PolicyDocument => ({
+  ...none,
+  realms: { puppet: { tls: { issuer, identity: 'cn', crl: '/crl.pem' } } },
+});
+const author = {
+  realm: 'puppet',
+  issuer: parseAuthorities('puppet', authority.pem)[0]?.fingerprint ?? '',
+  serial: '2a',
+};
+
+const problemWith = (
+  list: string | undefined,
+  policies = withList(),
+  inForce = none,
+): Promise<string | undefined> =>
+  policyTrialProblem(
+    { document: Buffer.from(JSON.stringify(policies)), author },
+    {
+      inForce,
+      files: { version: () => (list === undefined ? undefined : '1'), read: () => list ?? '' },
+      thread: undefined,
+      wallMs: Date.now(),
+    },
+  );
+
+describe('policies with a revocation list', () => {
+  test('can be used if the list is valid and spares their author', async () => {
+    expect(await problemWith(await makeRevocationList(authority, { revoked: ['2b'] }))).toBeUndefined();
+  });
+
+  test.each([
+    ['is missing', async () => undefined, '/crl.pem does not exist'],
+    ['is empty', async () => '', 'no certificate of the realm puppet would be accepted'],
+    ['has expired', () => makeRevocationList(authority, { from: -3, until: -2 }), 'expired at'],
+    [
+      "is another authority's",
+      () => makeRevocationList(other),
+      'has no list of an authority that the realm pins',
+    ],
+    [
+      'names their author',
+      () => makeRevocationList(authority, { revoked: ['2a'] }),
+      'your own certificate would be refused',
+    ],
+  ])('cannot be used if the list %s', async (_, list, problem) => {
+    expect(await problemWith(await list())).toContain(problem);
+  });
+
+  test('cannot be used if one of the authorities has no list', async () => {
+    const problem = await problemWith(
+      await makeRevocationList(authority),
+      withList(authority.pem + '\n' + other.pem),
+    );
+    expect(problem).toContain('the certificates of "CN=Other CA" would be refused');
+  });
+
+  test('can still be changed while the list that is in force is broken', async () => {
+    expect(await problemWith(undefined, withList(), withList())).toBeUndefined();
+  });
+});
