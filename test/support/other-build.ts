@@ -14,8 +14,13 @@ export const firstRelease = '5647859';
 /** The first one with plans and orders. The same holds for it. */
 export const firstWithPlans = 'a5f0a10';
 
+/** The first one with turns, schedules and sealed values. The same holds for it. */
+export const firstWithTurns = 'b2343633';
+
 export interface OtherBuild {
   readonly commit: string;
+  /** Its Puppet module. */
+  readonly module: string;
   /** As in process-cluster.ts. */
   readonly command: string;
   close(): void;
@@ -46,7 +51,12 @@ export const buildOf = async (revision: string): Promise<OtherBuild | string> =>
     await execute('npm', ['run', '--silent', 'build'], { cwd: directory, env: process.env });
     const command = join(directory, 'dist', 'cli', 'futurestore.js');
     if (!existsSync(command)) throw new Error(`the build of ${commit} made no ${command}`);
-    return { commit, command, close: () => rmSync(directory, { recursive: true, force: true }) };
+    return {
+      commit,
+      command,
+      module: join(directory, 'puppet'),
+      close: () => rmSync(directory, { recursive: true, force: true }),
+    };
   } catch (error) {
     rmSync(directory, { recursive: true, force: true });
     throw new Error(`${commit} cannot be built: ${reasonOf(error)}`, { cause: error });
