@@ -82,7 +82,7 @@ const pureRooms: Record<string, readonly string[]> = {
   'store/feed': ['node:assert/strict'],
   'orchestration/nets': ['@dagrejs/dagre', 'saxes'],
   'orchestration/waits': ['node:assert/strict'],
-  'orchestration/plans': [],
+  'orchestration/plans': ['node:assert/strict'],
 };
 
 /** Each folder of src/ is a wing. What it may import of the others is the map of the product. */

@@ -1,4 +1,5 @@
 /** Puts the parts of the relay together, starts them, and stops them in the reverse order. */
+import { setMaxListeners } from 'node:events';
 import type { Client } from '../client/index.ts';
 import type { Operation } from '../protocol/index.ts';
 import { Cache } from './cache.ts';
@@ -73,6 +74,7 @@ export const startRelay = async (options: RelayOptions): Promise<Relay> => {
     host.openDatabase(directory),
   );
   const running: Running = { host, state, servers: [], stopping: new AbortController() };
+  setMaxListeners(0, running.stopping.signal);
   try {
     await startParts(running, options);
   } catch (error) {

@@ -11,6 +11,7 @@
  * - Another process has used the same names: this state directory is an older copy, from a snapshot of the machine or a
  *   second relay. Then each write that is in the queue may have been sent by the other process.
  */
+import { strict as assert } from 'node:assert';
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Future, Operation } from '../protocol/index.ts';
 import { until } from './bell.ts';
@@ -116,6 +117,11 @@ export class Sender {
 
   async #send(entry: Entry, session: string): Promise<void> {
     const { client } = this.#uplink;
+    assert(entry === this.#queue.first, `write ${entry.id} would overtake write ${this.#queue.first?.id}`);
+    assert(
+      this.#mark?.id === entry.id,
+      `write ${entry.id} would be sent under the mark of ${this.#mark?.id}`,
+    );
     const wasUnsent = this.#unsent;
     this.#unsent = false;
     entry.attempts += 1;

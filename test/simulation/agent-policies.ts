@@ -39,6 +39,13 @@ const policies: PolicyDocument['policies'] = {
 /** A document with a policy of this name cannot be used by any server, as if its revocation list were missing. */
 export const unusablePolicy = 'unusable';
 
+/** Everybody may save snapshots, too. */
+export const withSnapshots = (document: PolicyDocument): PolicyDocument => ({
+  ...document,
+  policies: { ...document.policies, snapshots: [{ allow: ['snapshot.save'] }] },
+  bindings: [...document.bindings, { realm: agentRealm, policies: ['snapshots'] }],
+});
+
 export const documentOf = (
   agents: number,
   restrictions: readonly (readonly [agent: number, restriction: Restriction])[],

@@ -178,7 +178,7 @@ export class VirtualTime {
 }
 
 /** November 2023. Any moment would do. */
-const wallStartMs = 1_700_000_000_000;
+export const wallStartMs = 1_700_000_000_000;
 
 /** The clocks of one machine: a monotonic one and a wall clock. They outlive its processes. */
 export class MachineClock {

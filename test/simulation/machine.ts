@@ -31,8 +31,6 @@ import type { Trace } from './trace.ts';
 /** How long agents have to leave a server after their connections have reached the maximum age. */
 export const connectionMaxAgeGraceMs = 4000;
 
-const clusterId = '5'.repeat(32);
-
 /** A member and its place (its address). Several members may have the same place, one after the other. */
 export interface MachineMember extends MemberDescription {
   readonly place: number;
@@ -60,6 +58,7 @@ export interface AnswerJudge {
 }
 
 export interface MachineWorld {
+  readonly clusterId: string;
   readonly plan: Plan;
   readonly time: VirtualTime;
   readonly trace: Trace;
@@ -171,7 +170,7 @@ export class Machine {
 
   async #run(life: Life): Promise<void> {
     const world = this.#world;
-    const { plan } = world;
+    const { plan, clusterId } = world;
     const { place: _place, join, ...self } = this.member;
     const opened = await openMemoryStorage({
       identity: { clusterId, member: this.id },
@@ -240,9 +239,7 @@ export class Machine {
     const gateway = this.#openGateway(life, server);
     made.gateway = gateway;
     await gateway.listen();
-    if (
-      [world.plan.dependents, world.plan.planNodes, world.plan.turnNodes].some((one) => one !== undefined)
-    ) {
+    if ([world.plan.dependents, world.plan.fleet, world.plan.turnNodes].some((one) => one !== undefined)) {
       const logger = {
         ...silentLogger,
         error: (fields: object, message: string) => this.#logged('orchestrator', fields, message),

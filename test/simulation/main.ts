@@ -6,7 +6,7 @@ import { Command, InvalidArgumentError, Option } from 'commander';
 import { writeHistory } from './checks/index.ts';
 import type { Plan } from './plan.ts';
 import { run, type RunResult } from './run.ts';
-import { benchPlan, drawPlan } from './scenario.ts';
+import { benchPlan, drawPlan, drawRelaysPlan } from './scenario.ts';
 import { shrink } from './shrink.ts';
 import { Totals, type Statistics } from './statistics.ts';
 
@@ -18,6 +18,7 @@ interface Options {
   readonly history?: string;
   readonly plan?: string;
   readonly shrink: number;
+  readonly relays?: boolean;
   readonly bench?: boolean;
   readonly worker?: boolean;
 }
@@ -50,11 +51,21 @@ const optionsOf = (argv: readonly string[]): Options =>
     .option('--history <file>', "writes the clients' requests and answers, as JSON lines (one seed only)")
     .option('--plan <file>', 'runs the plan file that a failure has written, instead of a seed')
     .option('--shrink <runs>', 'how many runs may be spent on shrinking a failure', whole(0), 200)
+    .option(
+      '--relays',
+      'draws other runs from the seeds: small clusters, whose nodes carry out plans for minutes',
+    )
     .option('--bench', 'measures the speed, with five servers under load and no faults')
     // The command starts itself with this flag: such a process takes seeds from its parent.
     .addOption(new Option('--worker').hideHelp())
     .parse([...argv], { from: 'user' })
     .opts<Options>();
+
+const planOf = (seed: number, { relays }: Options): Plan =>
+  relays === true ? drawRelaysPlan(seed) : drawPlan(seed);
+
+/** The options that choose the runs. */
+const flagsOf = ({ relays }: Options): readonly string[] => (relays === true ? ['--relays'] : []);
 
 /** Writes lines to a file, in large pieces. */
 const lineWriter = (file: string): { readonly sink: (line: string) => void; readonly close: () => void } => {
@@ -96,12 +107,14 @@ const concerning = ({ trace, failure }: RunResult): readonly string[] => {
   return lines.slice(-shownLines);
 };
 
-const tellOfFailure = async (plan: Plan, result: RunResult, rerunsMax: number): Promise<void> => {
+const tellOfFailure = async (plan: Plan, result: RunResult, options: Options): Promise<void> => {
+  const rerunsMax = options.shrink;
   const { failure, seed } = result;
   if (failure === undefined) return;
   console.log(`\nSEED ${seed} FAILED after ${(failure.atMs / 1000).toFixed(3)} s: ${failure.check}`);
   console.log(`  ${failure.problem}`);
-  console.log(`  reproduce it: npm run simulate -- --seed ${seed} --trace trace-${seed}.txt`);
+  const flags = [...flagsOf(options), '--seed', seed].join(' ');
+  console.log(`  reproduce it: npm run simulate -- ${flags} --trace trace-${seed}.txt`);
   if (rerunsMax === 0) return;
   const shrunk = await shrink(run, plan, result, rerunsMax);
   const file = `plan-${seed}.json`;
@@ -111,14 +124,15 @@ const tellOfFailure = async (plan: Plan, result: RunResult, rerunsMax: number): 
       `${plan.agents.length} → ${shrunk.plan.agents.length} agents, ${shrunk.plan.durationMs} ms`,
   );
   console.log(`  npm run simulate -- --plan ${file}`);
-  for (const fault of shrunk.plan.faults) console.log(`    ${JSON.stringify(fault)}`);
+  for (const fault of [...shrunk.plan.faults, ...(shrunk.plan.fleet?.faults ?? [])])
+    console.log(`    ${JSON.stringify(fault)}`);
   console.log(`  ${shrunk.result.failure?.problem ?? ''}`);
   for (const line of concerning(shrunk.result)) console.log(`  ${line}`);
 };
 
-const work = (): void => {
+const work = (options: Options): void => {
   process.on('message', (seed: number) => {
-    run(drawPlan(seed)).then(
+    run(planOf(seed, options)).then(
       ({ statistics, failure }) => {
         const report: Report = { seed, statistics, failure };
         process.send?.(report);
@@ -132,13 +146,16 @@ const work = (): void => {
 };
 
 /** Hands out seeds to processes, and calls `done` with each report as it arrives. */
-const runInProcesses = ({ seed, seeds, jobs }: Options, done: (report: Report) => void): Promise<void> =>
+const runInProcesses = (options: Options, done: (report: Report) => void): Promise<void> =>
   new Promise((resolve, reject) => {
+    const { seed, seeds, jobs } = options;
     let next = seed;
     let left = seeds;
     const end = seed + seeds;
     for (let job = 0; job < Math.min(jobs, seeds); job += 1) {
-      const child = fork(fileURLToPath(import.meta.url), ['--worker'], { execArgv: process.execArgv });
+      const child = fork(fileURLToPath(import.meta.url), ['--worker', ...flagsOf(options)], {
+        execArgv: process.execArgv,
+      });
       let current: number | undefined;
       const give = (): void => {
         if (next >= end) {
@@ -189,7 +206,7 @@ const bench = async (): Promise<void> => {
 const main = async (): Promise<void> => {
   const options = optionsOf(process.argv.slice(2));
   if (options.worker === true) {
-    work();
+    work(options);
     return;
   }
   if (options.bench === true) {
@@ -209,13 +226,13 @@ const main = async (): Promise<void> => {
     for (let seed = options.seed; seed < options.seed + (single ? 1 : options.seeds); seed += 1) {
       const plan =
         options.plan === undefined
-          ? drawPlan(seed)
+          ? planOf(seed, options)
           : (JSON.parse(readFileSync(options.plan, 'utf8')) as Plan);
       const result = await runOne(plan, options);
       totals.add(seed, result.statistics);
       if (result.ok) continue;
       failed.push(seed);
-      await tellOfFailure(plan, result, options.shrink);
+      await tellOfFailure(plan, result, options);
     }
   } else {
     await runInProcesses(options, ({ seed, statistics, failure }) => {
@@ -223,8 +240,8 @@ const main = async (): Promise<void> => {
       if (failure !== undefined) failed.push(seed);
     });
     for (const seed of failed) {
-      const plan = drawPlan(seed);
-      await tellOfFailure(plan, await run(plan), options.shrink);
+      const plan = planOf(seed, options);
+      await tellOfFailure(plan, await run(plan), options);
     }
   }
   console.log(totals.table(performance.now() - startedMs));

@@ -210,6 +210,55 @@ export interface ServerPlan {
   readonly logRetainBytes?: number;
 }
 
+/** A node with a relay. */
+export interface NodePlan {
+  readonly wallOffsetMs: number;
+  readonly sessionGraceMs: number;
+  readonly queueEntriesMax: number;
+  readonly meanRebootMs: number;
+}
+
+export interface NodeFault {
+  readonly atMs: number;
+  /** From 0 on. */
+  readonly node: number;
+  readonly kind:
+    | 'kill_relay'
+    | 'stop_relay'
+    | 'power_off'
+    | 'kill_work'
+    /** The node reaches no server, and neither end is told. */
+    | 'cut'
+    | 'fill_disk'
+    | 'lose_directory'
+    /** The relay's state directory is copied, and the copy is put back after `forMs`. */
+    | 'copy_directory'
+    /** The leader of the cluster crashes. */
+    | 'elect';
+  readonly forMs: number;
+  /** It waits until the servers hear the node's claim of an order, or until the relay writes a record of an order. */
+  readonly moment?: { readonly of: 'claim' | 'record'; readonly skips: number; readonly delayMs: number };
+}
+
+/** At the end, plans run again. A snapshot is saved meanwhile, and a little later the cluster is lost and restored from it. */
+export interface Restore {
+  readonly saveAfterMs: number;
+  readonly loseAfterMs: number;
+}
+
+/** Nodes with relays that carry out plans (fleet/). */
+export interface FleetPlan {
+  readonly nodes: readonly NodePlan[];
+  readonly faults: readonly NodeFault[];
+  /** Plans and the faults of nodes continue for this time after the cluster is healed and its agents are quiet. */
+  readonly aloneMs: number;
+  /** From then on the clocks of all servers are right, and windows are judged by the true time. */
+  readonly clocksRightFromMs?: number;
+  readonly restore?: Restore;
+  readonly isWatched: boolean;
+  readonly hasSchedule: boolean;
+}
+
 export interface Plan {
   readonly seed: number;
   /** The length of the first phase, until the healing. */
@@ -256,8 +305,7 @@ export interface Plan {
   readonly soleConnections?: boolean;
   /** How many programs need each other's values (dependents.ts). */
   readonly dependents?: number;
-  /** How many nodes carry out the orders of plans (planned-runs.ts). */
-  readonly planNodes?: number;
+  readonly fleet?: FleetPlan;
   /** Nodes that take turns: see turn-takers.ts. */
   readonly turnNodes?: number;
   readonly keys: number;

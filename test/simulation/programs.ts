@@ -29,6 +29,16 @@ export interface Program {
 }
 
 /** `number` says which of the programs it is, from 0 on. */
+export const agentOfProgram = ({ agents }: Plan, number: number): number =>
+  accessOperatorOf(agents.length) + 1 + number;
+
+/** Fails the run if the work of a program ends with an error. */
+export const hold = ({ fail }: Pick<ProgramWorld, 'fail'>, check: string, work: Promise<unknown>): void => {
+  work.catch((error: unknown) =>
+    fail(check, `a program has failed: ${error instanceof Error ? error.stack : String(error)}`),
+  );
+};
+
 export const startProgram = (
   { plan, network, endpoints }: ProgramWorld,
   name: string,
@@ -36,7 +46,7 @@ export const startProgram = (
   { random, sessionGraceMs }: { readonly random: Random; readonly sessionGraceMs: number },
 ): Program => {
   const life = new Life(name);
-  const agent = accessOperatorOf(plan.agents.length) + 1 + number;
+  const agent = agentOfProgram(plan, number);
   const client = new Client(
     { endpoints, name, sessionGraceMs, connectTimeoutMs: 3000 },
     clientEnvironment(network, agent, life, random, protobufCodec),

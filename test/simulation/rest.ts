@@ -6,7 +6,7 @@ export const unrestOf = (world: World): string | undefined => {
   const problems = [
     accessUnrest(world),
     world.dependents.unrest,
-    world.plannedRuns.unrest,
+    world.fleet?.unrest,
     world.turnTakers.unrest,
     ...agentsUnrest(world),
   ].filter((problem) => problem !== undefined);

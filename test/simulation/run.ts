@@ -2,13 +2,15 @@
  * One run. First there are faults and load, with checks after every event. Then all faults are healed, and every client
  * must be served.
  */
+import type { SnapshotReadPart } from '../../src/protocol/index.ts';
 import type { Agent } from './agent.ts';
 import { agentRealm, nameOf } from './agent-policies.ts';
 import { checkLinearizable, type HistoryOperation } from './checks/index.ts';
 import { nobodyOverstays, oneConnectionEach } from './connection-phases.ts';
+import type { Fleet } from './fleet/fleet.ts';
 import { inOwnTurn } from './microtasks.ts';
 import { textOf, type Machine } from './machine.ts';
-import type { Plan } from './plan.ts';
+import type { Plan, Restore } from './plan.ts';
 import { unrestOf } from './rest.ts';
 import type { Statistics } from './statistics.ts';
 import { World, type Failure } from './world.ts';
@@ -32,6 +34,7 @@ export interface RunResult {
 /** Time for open requests to end after the healing. Noticing a dead connection takes up to 45 s, and sessions may be lost. */
 const settleWithinMs = 180_000;
 const convergeWithinMs = 60_000;
+const afterRestoreMs = 15_000;
 const stepMs = 200;
 /** How many lines of the trace a result keeps. */
 const tracedLines = 400;
@@ -45,6 +48,11 @@ const runNow = (plan: Plan, options: RunOptions): RunResult => {
   const rejected = (error: unknown): void => {
     world.fail('unhandled rejection', textOf(error));
   };
+  const warned = ({ name, message }: Error): void => {
+    // A relay would print it into its log.
+    if (name === 'MaxListenersExceededWarning' && plan.fleet !== undefined) world.fail('warning', message);
+  };
+  process.on('warning', warned);
   process.on('unhandledRejection', rejected);
   let loaded = { simulatedMs: 0, processorMs: 0 };
   try {
@@ -55,6 +63,7 @@ const runNow = (plan: Plan, options: RunOptions): RunResult => {
     world.failWith(error);
   } finally {
     process.off('unhandledRejection', rejected);
+    process.off('warning', warned);
   }
   const { failure, time } = world;
   return {
@@ -90,8 +99,12 @@ const phases = (world: World, healing: () => void): void => {
   world.faults.heal();
   for (const agent of world.agents) agent.quiet = true;
   world.dependents.rest();
-  world.plannedRuns.rest();
   world.turnTakers.rest();
+  const { fleet, plan, time } = world;
+  if (plan.fleet !== undefined && !world.runUntil(time.nowMs + plan.fleet.aloneMs)) return;
+  fleet?.rest();
+  if (!settle(world)) return;
+  fleet?.plannedRuns.proveNodes();
   if (!settle(world)) return;
   if (!oneConnectionEach(world) || !nobodyOverstays(world)) return;
   if (!serveAll(world)) return;
@@ -106,6 +119,36 @@ const phases = (world: World, healing: () => void): void => {
   if (!staysRevoked(world)) return;
   if (!everyWaitIsKnown(world)) return;
   explain(world);
+  if (plan.fleet?.restore !== undefined && fleet !== undefined) restore(world, fleet, plan.fleet.restore);
+};
+
+/** Plans run before and after the restore. No order may run a second time, and in the end nobody may be stuck. */
+const restore = (world: World, fleet: Fleet, { saveAfterMs, loseAfterMs }: Restore): void => {
+  const runFor = (ms: number): boolean => world.runUntil(world.time.nowMs + ms);
+  const atRest = (): boolean =>
+    until(
+      world,
+      settleWithinMs,
+      () => fleet.unrest === undefined,
+      () => ['every request ends', `${settleWithinMs} ms after the restore ${fleet.unrest ?? ''}`],
+    );
+  let snapshot: readonly SnapshotReadPart[] = [];
+  fleet.resume();
+  if (!runFor(saveAfterMs)) return;
+  void fleet.plannedRuns.saveSnapshot().then((parts) => (snapshot = parts));
+  const isSaved = until(
+    world,
+    convergeWithinMs,
+    () => snapshot.length > 0,
+    () => ['restore', 'no snapshot is saved'],
+  );
+  if (!isSaved || !runFor(loseAfterMs)) return;
+  world.restore(snapshot);
+  if (!runFor(afterRestoreMs)) return;
+  fleet.rest();
+  if (!atRest()) return;
+  fleet.plannedRuns.proveNodes();
+  atRest();
 };
 
 /** How old a server's idea of cluster time may be, because of stalled links and bad networks. */
@@ -116,11 +159,11 @@ const oldWordsMs = 8000;
  * wall clock, which may be wrong. And a leader that only knows an old cluster time starts behind, and the next leader may be
  * ahead of it.
  */
-const earlySlackMs = ({ servers, faults, durationMs }: Plan): number => {
-  let slackMs = 100 + 0.03 * (durationMs + settleWithinMs);
+const earlySlackMs = ({ servers, faults, durationMs, fleet }: Plan): number => {
+  let slackMs = 100 + 0.03 * (durationMs + (fleet?.aloneMs ?? 0) + settleWithinMs);
   for (const { wallOffsetMs } of servers) slackMs = Math.max(slackMs, 2 * Math.abs(wallOffsetMs));
   for (const fault of faults) if (fault.kind === 'clock_jump') slackMs += 2 * Math.abs(fault.byMs);
-  return faults.length === 0 ? slackMs : slackMs + oldWordsMs;
+  return faults.length === 0 && fleet === undefined ? slackMs : slackMs + oldWordsMs;
 };
 
 /** Checks that the answers to all clients are linearizable: one copy of the state could have given them. */

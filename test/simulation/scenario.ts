@@ -5,7 +5,7 @@
 import { withAccess, withQuotas } from './access-faults.ts';
 import { withConnections, withStaleProfiles } from './connection-faults.ts';
 import { withDependents } from './dependents.ts';
-import { withPlannedRuns } from './planned-runs.ts';
+import { withFleet, withLongFleet } from './fleet/scenario.ts';
 import { withTurns } from './turn-takers.ts';
 import { withDrains } from './drain-faults.ts';
 import { withManyAwaits } from './many-awaits.ts';
@@ -22,6 +22,11 @@ const clusterSizes: readonly (readonly [size: number, weight: number])[] = [
   [5, 28],
   [6, 4],
   [7, 8],
+];
+
+const smallClusterSizes: typeof clusterSizes = [
+  [1, 3],
+  [3, 2],
 ];
 
 const shapes: readonly PartitionShape[] = [
@@ -357,7 +362,7 @@ export const benchPlan: Plan = {
 
 export const drawPlan = (seed: number): Plan =>
   withTurns(
-    withPlannedRuns(
+    withFleet(
       withDependents(
         withManyAwaits(
           withStaleProfiles(withConnections(withDrains(withQuotas(withAccess(withTheme(drawBare(seed))))))),
@@ -366,9 +371,17 @@ export const drawPlan = (seed: number): Plan =>
     ),
   );
 
-const drawBare = (seed: number): Plan => {
+/** A run that spends its time on relays and plans: a small cluster, and agents that ask little. */
+export const drawRelaysPlan = (seed: number): Plan => {
+  const drawn = drawBare(seed, smallClusterSizes);
+  const agents = drawn.agents.map((agent) => ({ ...agent, thinkMs: 10_000, subscriptions: 0 }));
+  const timing = { electionTimeoutMs: 1000, heartbeatIntervalMs: 250 };
+  return withTurns(withLongFleet({ ...drawn, ...timing, agents, valueBytesMax: 100 }));
+};
+
+const drawBare = (seed: number, sizes = clusterSizes): Plan => {
   const random = new Random(seed, 'scenario');
-  const size = weighted(random, clusterSizes);
+  const size = weighted(random, sizes);
   const electionTimeoutMs = random.pick([300, 500, 1000]);
   // Many short runs and some long ones: most effects of a fault show within a few election timeouts.
   const durationMs = Math.round(4000 * (30 / 4) ** random.next());

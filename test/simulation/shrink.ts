@@ -109,6 +109,11 @@ export const shrink = async (
     0,
   );
   await shrinker.reduce(
+    ({ fleet }) => fleet?.faults ?? [],
+    (before, faults) => ({ ...before, ...(before.fleet && { fleet: { ...before.fleet, faults } }) }),
+    0,
+  );
+  await shrinker.reduce(
     ({ agents }) => agents,
     (before, agents) => ({ ...before, agents }),
     1,

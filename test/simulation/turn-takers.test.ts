@@ -6,15 +6,12 @@ const seeds = Array.from({ length: 60 }, (_, at) => at + 1).filter(
   (seed) => drawPlan(seed).turnNodes !== undefined,
 );
 
-test('nodes take turns while servers and nodes die, for plans and for themselves', async () => {
+test('nodes take turns while servers and nodes die', async () => {
   let turns = 0;
-  let orders = 0;
-  const withPlans = seeds.filter((seed) => drawPlan(seed).planNodes !== undefined);
-  for (const seed of new Set([...seeds.slice(0, 4), ...withPlans.slice(0, 5)])) {
+  for (const seed of seeds.slice(0, 4)) {
     const { failure, statistics } = await run(drawPlan(seed));
     expect(failure, `seed ${seed}`).toBeUndefined();
     turns += statistics.operations['turn'] ?? 0;
-    orders += statistics.operations['order in a turn'] ?? 0;
   }
-  expect([turns > 20, orders > 10], `${turns} turns, ${orders} orders`).toEqual([true, true]);
+  expect(turns).toBeGreaterThan(20);
 }, 300_000);

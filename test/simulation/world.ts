@@ -1,5 +1,6 @@
 /** A cluster with its agents under virtual time, and all the checks that watch it. */
 import { membersOf } from '../../src/store/raft/index.ts';
+import type { SnapshotReadPart } from '../../src/protocol/index.ts';
 import { compilePolicies } from '../../src/protocol/scopes/index.ts';
 import type { PeerBatch, PeerRefusal } from '../../src/store/peers/index.ts';
 import type { GatewayEvent, MemberDescription, ServerObserver } from '../../src/store/server/index.ts';
@@ -9,7 +10,14 @@ import { Agent } from './agent.ts';
 import type { Recorded } from './agent-records.ts';
 import { AgentNetwork, type SentFrame } from './agent-network.ts';
 import { Copies } from './copies.ts';
-import { agentRealm, documentOf, nameOf, operatorOf } from './agent-policies.ts';
+import {
+  accessOperatorOf,
+  agentRealm,
+  documentOf,
+  nameOf,
+  operatorOf,
+  withSnapshots,
+} from './agent-policies.ts';
 import {
   AnswerChecks,
   ClusterTimeChecks,
@@ -22,13 +30,14 @@ import {
 } from './checks/index.ts';
 import { VirtualTime, type Life } from './clock.ts';
 import { Dependents } from './dependents.ts';
-import { PlannedRuns } from './planned-runs.ts';
 import { Faults } from './faults.ts';
+import { Fleet } from './fleet/fleet.ts';
+import { startRestoredServer } from './fleet/restore.ts';
 import { Machine, textOf, type AnswerJudge, type MachineMember, type MachineWorld } from './machine.ts';
 import { Operator } from './operator.ts';
 import { PeerNetwork } from './peer-network.ts';
 import type { Plan } from './plan.ts';
-import type { ProgramWorld } from './programs.ts';
+import { hold, type ProgramWorld } from './programs.ts';
 import { Random } from './random.ts';
 import { Counts, type Statistics } from './statistics.ts';
 import { Trace } from './trace.ts';
@@ -85,7 +94,8 @@ export class World {
   readonly agentNetwork: AgentNetwork;
   readonly copies: Copies;
   readonly dependents: Dependents;
-  readonly plannedRuns: PlannedRuns;
+  /** Set by `begin`, in runs with relays. */
+  fleet: Fleet | undefined;
   readonly turnTakers: TurnTakers;
   readonly faults: Faults;
   readonly operator: Operator;
@@ -94,6 +104,7 @@ export class World {
   /** Filled in at the end of the run. */
   searched: Statistics['searched'] = { keys: 0, undecided: 0 };
   readonly #machineWorld: MachineWorld;
+  readonly #programs: ProgramWorld;
   readonly #machineOf = new Map<Life, Machine>();
   /** For each process of a server: the last change of access that its gateway was told about. */
   readonly #told = new Map<Life, Omit<Sending, 'to'>>();
@@ -129,14 +140,16 @@ export class World {
       onLeaving: (leaving) => this.#sent(leaving),
     });
     const fail = (check: string, problem: string): void => this.fail(check, problem);
+    const document = documentOf(plan.agents.length, [], plan.soleConnections);
     this.#machineWorld = {
+      clusterId: '5'.repeat(32),
       plan,
       time,
       trace,
       counts: this.happenings,
       peers: this.peers,
       agents: this.agentNetwork,
-      policies: compilePolicies(documentOf(plan.agents.length, [], plan.soleConnections)),
+      policies: compilePolicies(plan.fleet?.restore === undefined ? document : withSnapshots(document)),
       fileOf: (machine) => this.#fileOf(machine),
       random,
       fail,
@@ -210,7 +223,7 @@ export class World {
     };
     this.dependents = new Dependents(programs);
     this.turnTakers = new TurnTakers(programs);
-    this.plannedRuns = new PlannedRuns(programs, this.turnTakers);
+    this.#programs = programs;
     this.copies = new Copies({ time, trace, network: this.agentNetwork, endpoints, random, fail });
     this.faults = new Faults({
       plan,
@@ -333,9 +346,36 @@ export class World {
       time.at(agent.plan.startMs, time.world, 'input', () => agent.start());
     }
     this.dependents.start();
-    this.plannedRuns.start();
+    if (this.plan.fleet !== undefined) {
+      const leader = (): Machine | undefined => this.#machineById.get(this.leader ?? 0);
+      this.fleet = new Fleet(
+        { ...this.#programs, faults: this.faultCounts, leader },
+        this.plan.fleet,
+        this.turnTakers,
+      );
+    }
     this.turnTakers.start();
     this.faults.schedule();
+  }
+
+  /** All servers are lost, and a new cluster is restored from the snapshot. Only the nodes and their operators use it. */
+  restore(snapshot: readonly SnapshotReadPart[]): void {
+    this.trace.say('RESTORE');
+    this.faultCounts.add('restore from a snapshot');
+    for (const machine of this.#machines) {
+      machine.refused = true;
+      machine.crash({ silent: false, keepSome: false });
+    }
+    for (const agent of this.agents) agent.kill(false);
+    for (let agent = 1; agent <= accessOperatorOf(this.plan.agents.length); agent += 1)
+      this.agentNetwork.block(agent, 1);
+    this.fleet?.restored();
+    const member = { ...describePlace(1), id: 1, join: false };
+    hold(
+      this.#programs,
+      'restore',
+      startRestoredServer(this.#machineWorld, member, snapshot, (entry) => this.fleet?.applied(entry)),
+    );
   }
 
   /** Returns false if the run has failed. */
@@ -440,6 +480,7 @@ export class World {
         this.judge(() => {
           const { index, term } = entry;
           this.clusterTime.applied(index, term, log.timeMs);
+          if (index > this.state.index) this.fleet?.applied({ changes, timeMs, term });
           this.state.applied(machine.id, {
             index,
             timeMs,

@@ -39,10 +39,11 @@ const codeOf = (error: unknown): unknown =>
 export class OutputReader {
   readonly #client: OutputClient;
   /** Makes the keys unique. */
-  readonly #viewer = randomBytes(6).toString('hex');
+  readonly #viewer: string;
   readonly #answerWithinMs: number;
 
-  constructor(client: OutputClient, answerWithinMs = askAgainMs) {
+  constructor(client: OutputClient, answerWithinMs = askAgainMs, viewer = randomBytes(6).toString('hex')) {
+    this.#viewer = viewer;
     this.#client = client;
     this.#answerWithinMs = answerWithinMs;
   }

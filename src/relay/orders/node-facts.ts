@@ -6,7 +6,6 @@ import { execFile } from 'node:child_process';
 import type { ExecFileException } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import process from 'node:process';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { sectionOfProfile } from '../../client/index.ts';
 import {
@@ -158,7 +157,7 @@ export class NodeFacts {
             'Facter does not tell the facts that the profile names: is it installed?',
           );
       });
-      if (this.#others.length > 0) await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
+      if (this.#others.length > 0) await this.#options.host.sleep(pauseMs, signal).catch(() => undefined);
     }
     this.#isAsking = false;
   }

@@ -1,4 +1,5 @@
 /** What the relay remembers on disk of each order that it has taken, so that no order is carried out twice or forgotten. */
+import { strict as assert } from 'node:assert';
 import type { OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
 import type { StateDirectory } from '../state-directory.ts';
 
@@ -68,6 +69,13 @@ export class OrderRecords {
 
   /** `beginByMs` is needed for a new record only. On disk after `synced`. */
   set(key: string, record: OrderRecord, beginByMs = this.beginByMs(key)): void {
+    const before = this.get(key)?.phase;
+    const isStart = record.phase === 'begun' || record.phase === 'restarting';
+    assert(!isStart || before === 'claimed', `${key} would start, but its record is ${before}`);
+    assert(
+      record.phase !== 'claimed' || (before ?? 'claimed') === 'claimed',
+      `${key} would be claimed, but its record is ${before}`,
+    );
     const stored = { record, beginByMs };
     this.#orders.set(key, stored);
     this.#state.put(orderPrefix + key, stored);

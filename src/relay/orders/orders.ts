@@ -2,6 +2,7 @@
  * The relay's side of orders: tells the cluster about this node, follows its orders, and keeps all of that going. An order is
  * `nodes/NODE/orders/RUN/ORDER`, and whoever settles its result first decides how it has ended.
  */
+import { setMaxListeners } from 'node:events';
 import { workKinds } from '../../orchestration/plans/index.ts';
 import type { NodeCard } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -39,6 +40,8 @@ export class Orders {
   constructor(options: OrdersOptions) {
     const { host, state, queue, uplink } = options;
     const stopping = this.#stopping.signal;
+    // Each waiting part listens to it. Above ten, Node.js would print a warning into the log.
+    setMaxListeners(0, stopping);
     const write = (operation: Operation): Promise<unknown> => queue.reply(operation, stopping);
     const strangers = options.strangers();
     this.#relay = {

@@ -1,11 +1,11 @@
 /**
- * Checks the orders of runs of plans, at the moment at which they take effect: none too early, never more at once than the step allows, not
- * more tries than it has, none twice, and none after the end of the run. No node may begin a step after the window of the run has closed, and
- * runs of a schedule never overlap. The first answer to a question counts, and nobody can give another one. This knows only the parts of plans
- * that the simulated operators use.
+ * Checks the orders of runs of plans, at the moment at which they take effect: none twice, none after the end of the run, none that may be
+ * begun after its window, none before an approval, and not more tries than the step has. Runs of a schedule never overlap. The first answer
+ * to a question counts. What the nodes really do is judged in work-checks.ts.
  */
 import {
   isOk,
+  isShutOut,
   isTakenBack,
   readOrder,
   readOrderResult,
@@ -14,19 +14,17 @@ import {
   runPartOf,
   type Plan,
   type RunPart,
-  type Step,
 } from '../../../src/orchestration/plans/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
-import { scheduledPlanName } from '../scheduled-runs.ts';
+import { scheduledPlanName } from '../fleet/scheduled-runs.ts';
 import { violated } from './violation.ts';
 
 const check = 'runs of plans';
 
-type Stand = 'waits' | 'works' | 'ok' | 'failed';
-
 interface Run {
   readonly key: string;
   readonly plan: Plan;
+  readonly noop: boolean;
   readonly untilMs: number;
 }
 
@@ -60,12 +58,12 @@ export class PlanChecks {
   #began({ run }: RunPart, { key, value }: Future): void {
     const read = value === undefined ? undefined : readPlanRun(value);
     if (read?.ok !== true) return;
-    const { plan, untilMs = Infinity } = read.value;
+    const { plan, noop, untilMs = Infinity } = read.value;
     if (plan.name === scheduledPlanName)
       for (const other of this.#runs.values())
         if (other.plan.name === plan.name && !this.#hasEnded(other))
           violated(check, `${key} began before the end of ${other.key}, which has the same schedule`);
-    this.#runs.set(run, { key, plan, untilMs });
+    this.#runs.set(run, { key, plan, noop, untilMs });
   }
 
   #hasEnded({ key }: Run): boolean {
@@ -77,49 +75,36 @@ export class PlanChecks {
     const run = this.#runs.get(id);
     if (run === undefined) return violated(check, `${key} belongs to no run`);
     if (this.#hasEnded(run)) violated(check, `${key} came after the end of its run`);
-    const [, node = '', , , order = ''] = key.split('/');
-    const read = readOrder(value);
-    if (/^\w+\.1$/.test(order) && read.ok && read.value.beginByMs >= run.untilMs)
-      violated(check, `${key} may be begun after the window of its run has closed`);
-    const step = run.plan.steps.find(({ name }) => name === order.split('.')[0]);
+    const [, effort = '', name, part, number] = /^(.*\/(.*?)(\.reboot|\.check)?)\.(\d+)$/.exec(key) ?? [];
+    const step = run.plan.steps.find((one) => one.name === name);
     if (step === undefined) return violated(check, `${key} belongs to no step`);
-    const atWork = step.targets.filter((target) => this.#stand(id, step, target) === 'works');
-    if (atWork.length > (step.concurrency ?? Infinity))
-      violated(check, `with ${key}, ${atWork.join(', ')} work at the same time`);
-    for (const earlier of run.plan.steps.filter(({ name }) => step.require.includes(name))) {
-      if (
-        earlier.work.kind === 'approve' &&
-        this.#futures.get(`${run.key}/approvals/${earlier.name}`)?.state !== 'resolved'
-      )
+    const read = readOrder(value);
+    const isFirst = part === undefined && number === '1' && isShutOut(step, 'closing');
+    if (isFirst && read.ok && read.value.beginByMs >= run.untilMs)
+      violated(check, `${key} may be begun after the window of its run has closed`);
+    this.#countTries(
+      effort,
+      part === undefined ? step.tries : part === '.check' ? (step.check?.tries ?? 0) : 1,
+    );
+    for (const earlier of run.plan.steps.filter((one) => step.require.includes(one.name))) {
+      const asks = earlier.work.kind === 'approve' && earlier.when.length === 0 && !earlier.noop && !run.noop;
+      if (asks && this.#futures.get(`${run.key}/approvals/${earlier.name}`)?.state !== 'resolved')
         violated(check, `${key} came before ${earlier.name} was approved`);
-      const needed = earlier.targets.includes(node) ? [node] : earlier.targets;
-      const missing = needed.find((target) => this.#stand(id, earlier, target) !== 'ok');
-      if (missing !== undefined) violated(check, `${key} came before ${missing} was ok in ${earlier.name}`);
     }
   }
 
-  #stand(id: string, { name, tries, check: checked }: Step, node: string): Stand {
-    const work = this.#outcome(`nodes/${node}/orders/${id}/${name}`, tries, 'waits');
-    return work === 'ok' && checked !== undefined
-      ? this.#outcome(`nodes/${node}/orders/${id}/${name}.check`, checked.tries, 'works')
-      : work;
-  }
-
-  /** That of the last try. An order that was taken back is none. */
-  #outcome(work: string, tries: number, without: 'waits' | 'works'): Stand {
-    let stand: Stand = without;
+  /** An order that was taken back is no try. */
+  #countTries(effort: string, tries: number): void {
     let tried = 0;
-    for (let number = 1; ; number += 1) {
-      const order = `${work}.${number}`;
-      if (!this.#futures.has(order)) return stand;
-      const result = this.#futures.get(`${order}/result`);
-      const read = result?.value === undefined ? undefined : readOrderResult(result.value);
-      if (read?.ok === true && isTakenBack(read.value)) continue;
-      if (stand === 'ok') violated(check, `${order} came after it was ok`);
+    let wasOk = false;
+    for (let number = 1; this.#futures.has(`${effort}.${number}`); number += 1) {
+      const order = `${effort}.${number}`;
+      const read = readOrderResult(this.#futures.get(`${order}/result`)?.value ?? new Uint8Array(0));
+      if (read.ok && isTakenBack(read.value)) continue;
+      if (wasOk) violated(check, `${order} came after it was ok`);
       tried += 1;
       if (tried > tries) violated(check, `${order} is one try too many`);
-      if (result === undefined || result.state === 'pending') stand = 'works';
-      else stand = read?.ok === true && isOk(read.value.outcome) ? 'ok' : 'failed';
+      wasOk = read.ok && isOk(read.value.outcome);
     }
   }
 }

@@ -20,6 +20,7 @@ describe('the mutations', () => {
       'orchestration/orchestrator',
       'orchestration/plans',
       'orchestration/waits',
+      'relay',
       'store/feed',
       'store/gateway',
       'store/peers',

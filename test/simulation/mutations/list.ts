@@ -11,6 +11,7 @@ import { orchestrationMutations } from './rooms/orchestration.ts';
 import { peersMutations } from './rooms/peers.ts';
 import { raftMutations } from './rooms/raft.ts';
 import { raftMembershipMutations } from './rooms/raft-membership.ts';
+import { relayMutations } from './rooms/relay.ts';
 import { serverMutations } from './rooms/server.ts';
 import { diskMutations } from './rooms/disk.ts';
 import { stateMutations } from './rooms/state.ts';
@@ -27,4 +28,5 @@ export const mutations: readonly Mutation[] = [
   ...clientMutations,
   ...accessMutations,
   ...orchestrationMutations,
+  ...relayMutations,
 ];

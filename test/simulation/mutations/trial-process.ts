@@ -17,6 +17,8 @@ export interface TrialOptions {
   /** The script that node runs, with the first seed and the number of seeds as arguments. */
   readonly script: string;
   readonly directory: string;
+  /** Further arguments. */
+  readonly flags?: readonly string[];
   readonly first: number;
   readonly seeds: number;
   /** Processor time for one seed. */
@@ -46,8 +48,15 @@ const processorMs = (pid: number | undefined): number => {
   }
 };
 
-export const runTrial = ({ script, directory, first, seeds, seedMsMax }: TrialOptions): Promise<Seeds> => {
-  const child = spawn(process.execPath, [script, `${first}`, `${seeds}`], {
+export const runTrial = ({
+  script,
+  directory,
+  flags = [],
+  first,
+  seeds,
+  seedMsMax,
+}: TrialOptions): Promise<Seeds> => {
+  const child = spawn(process.execPath, [script, `${first}`, `${seeds}`, ...flags], {
     cwd: directory,
     stdio: ['ignore', 'pipe', 'pipe'],
   });

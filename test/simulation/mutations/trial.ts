@@ -3,7 +3,7 @@
  * Writes lines of JSON: one when a seed begins, and in the end the result.
  */
 import { writeSync } from 'node:fs';
-import { drawPlan, run } from '../index.ts';
+import { drawPlan, drawRelaysPlan, run } from '../index.ts';
 import type { Seeds, TrialLine } from './trial-process.ts';
 
 const problemCharactersMax = 2000;
@@ -12,7 +12,7 @@ const problemCharactersMax = 2000;
 const tell = (line: TrialLine): void => void writeSync(1, `${JSON.stringify(line)}\n`);
 
 const judge = async (seed: number): Promise<Seeds['failure']> => {
-  const result = await run(drawPlan(seed));
+  const result = await run(process.argv.includes('--relays') ? drawRelaysPlan(seed) : drawPlan(seed));
   if (result.failure === undefined) return undefined;
   const { check, problem } = result.failure;
   return { seed, check, problem: problem.slice(0, problemCharactersMax) };

@@ -22,8 +22,8 @@ export class Workshop {
   readonly #directory: string;
   readonly #built: string;
   readonly #root: string;
-  /** By seed: whether it passes without a mutation. Most mutations are found by the same few seeds. */
-  readonly #soundSeeds = new Map<number, boolean>();
+  /** By seed and flags: whether it passes without a mutation. Most mutations are found by the same few seeds. */
+  readonly #soundSeeds = new Map<string, boolean>();
 
   /** `root` is the repository, with its dependencies and the built simulation. */
   constructor(root: string) {
@@ -40,12 +40,13 @@ export class Workshop {
     const restore = this.#mutate(mutation);
     try {
       const unsound: number[] = [];
+      const flags = mutation.relays === true ? ['--relays'] : [];
       let done = 0;
       while (done < seeds) {
-        const { failure, seeds: begun } = await this.#run(this.#built, firstSeed + done, seeds - done);
+        const { failure, seeds: begun } = await this.#run(this.#built, firstSeed + done, seeds - done, flags);
         done += begun;
         if (failure === undefined) break;
-        if (await this.#isSound(failure.seed)) return { seeds: done, failure, unsound };
+        if (await this.#isSound(failure.seed, flags)) return { seeds: done, failure, unsound };
         unsound.push(failure.seed);
       }
       return { seeds: done, failure: undefined, unsound };
@@ -58,11 +59,12 @@ export class Workshop {
     rmSync(this.#directory, { recursive: true, force: true });
   }
 
-  async #isSound(seed: number): Promise<boolean> {
+  async #isSound(seed: number, flags: readonly string[]): Promise<boolean> {
+    const name = [seed, ...flags].join(' ');
     const isSound =
-      this.#soundSeeds.get(seed) ??
-      (await this.#run(join(this.#root, 'dist'), seed, 1)).failure === undefined;
-    this.#soundSeeds.set(seed, isSound);
+      this.#soundSeeds.get(name) ??
+      (await this.#run(join(this.#root, 'dist'), seed, 1, flags)).failure === undefined;
+    this.#soundSeeds.set(name, isSound);
     return isSound;
   }
 
@@ -83,8 +85,8 @@ export class Workshop {
     return () => writeFileSync(path, sound);
   }
 
-  #run(built: string, first: number, seeds: number): Promise<Seeds> {
+  #run(built: string, first: number, seeds: number, flags: readonly string[]): Promise<Seeds> {
     const script = join(built, 'simulation', 'test', 'simulation', 'mutations', 'trial.js');
-    return runTrial({ script, directory: this.#directory, first, seeds, seedMsMax });
+    return runTrial({ script, directory: this.#directory, flags, first, seeds, seedMsMax });
   }
 }

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { endsRelay, takenBack, type Order, type OrderResult, type Work } from '../order.ts';
 import type { PlanResult, Step } from '../plan.ts';
 import type { OrderFacts, RunFacts } from './facts.ts';
@@ -153,6 +154,8 @@ const next = (
             : usual;
         const turn = attempt === 0 ? turnToBegin(facts, step, step.targets[place] ?? '') : undefined;
         const windowEndMs = windowEndFor(facts, step, attempt === 0);
+        assert(!facts.orders.has(coming.key), 'an order would be given twice');
+        assert(nowMs < (windowEndMs ?? Infinity), 'a node would start after the window');
         orders.push({
           key: coming.key,
           order,

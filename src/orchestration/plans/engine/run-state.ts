@@ -2,12 +2,14 @@
  * How a run stands: which targets work, wait, have ended or can begin, and why. It follows from the facts by the rules, and from nothing
  * else. Both what is decided and what is shown come from here, so they can't contradict each other.
  */
+import assert from 'node:assert/strict';
 import { isOk, type Outcome } from '../order.ts';
 import type { Condition, Step } from '../plan.ts';
 import type { StateFacts } from './facts.ts';
 import { preparedRun, type PreparedStep } from './prepared-run.ts';
 import { isRolling, Members, type Probe } from './rolling.ts';
 import {
+  concurrencyOf,
   goesOnAlone,
   holds,
   isMetBy,
@@ -277,6 +279,7 @@ const workOf = (
       hold === undefined ? withTurn : { ...waits(hold.reason), runs: state.runs, awaitsMembers: true };
     probes = hold?.probes ?? probes;
     atWork += 1;
+    assert(atWork <= concurrencyOf(step), 'more nodes would work on a step than it allows');
     next =
       hold === undefined
         ? placeIn(step, { atWork, failed }, facts.window)

@@ -31,6 +31,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     file: 'orchestration/orchestrator/run-at-work.ts',
     find: 'return [guard, ...operations];',
     replace: 'return guard === undefined ? [] : operations;',
+    relays: true,
   },
   {
     name: 'places-of-those-at-work-forgotten',
@@ -38,6 +39,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     file: 'orchestration/plans/engine/run-state.ts',
     find: 'if (state.outcome === undefined) atWork += 1;',
     replace: 'if (state.outcome === undefined) atWork += 0;',
+    relays: true,
     quick: true,
   },
   {
@@ -46,6 +48,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     file: 'orchestration/plans/engine/run-state.ts',
     find: 'gate = target.outcome === undefined ? ofTarget',
     replace: 'gate = target.outcome === undefined ? open',
+    relays: true,
   },
   {
     name: 'silent-nodes-awaited-for-ever',
@@ -53,6 +56,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     file: 'orchestration/plans/engine/decide.ts',
     find: 'else end.push({ key, ...ended });',
     replace: 'else if (end.length > 0) end.push({ key, ...ended });',
+    relays: true,
   },
   {
     name: 'refused-and-approved',
@@ -60,8 +64,8 @@ export const orchestrationMutations: readonly Mutation[] = [
     file: 'orchestration/plans/answers.ts',
     find: 'before === undefined ? { ifAbsent: true }',
     replace: 'before === undefined ? {}',
+    relays: true,
     quick: true,
-    likelySeed: 7,
   },
   {
     name: 'window-that-never-closes',
@@ -69,6 +73,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     file: 'orchestration/plans/engine/rules.ts',
     find: "(window === 'closing' && !isForTrouble(step))",
     replace: "(window === 'closing' && isForTrouble(step))",
+    relays: true,
     quick: true,
   },
   {
@@ -77,6 +82,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     file: 'orchestration/orchestrator/schedules.ts',
     find: 'if (goesOn) return this.#tryLater(known.entry);',
     replace: 'if (goesOn && atMs === 0) return this.#tryLater(known.entry);',
+    relays: true,
     quick: true,
   },
   {
@@ -85,6 +91,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     file: 'orchestration/plans/engine/decide.ts',
     find: 'Math.max(begunAtMs + order.timeoutMs, heardSinceMs)',
     replace: '(begunAtMs + order.timeoutMs)',
+    relays: true,
   },
   {
     name: 'lost-nodes-go-on',
@@ -92,6 +99,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     file: 'orchestration/plans/engine/decide.ts',
     find: 'else if (order.mayGoOn === true)',
     replace: 'else if (order.mayGoOn === true && key === "")',
+    relays: true,
   },
   {
     name: 'one-turn-too-many',

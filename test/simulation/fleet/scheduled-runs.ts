@@ -2,29 +2,28 @@
  * An operator whose schedule begins runs of a plan. Each schedule has one time and is then replaced by the next one, now and then while its run
  * still goes on. `PlanChecks` judges that these runs never overlap, and that no node begins after the window of its run has closed.
  */
-import { resolveOperation } from '../../src/client/index.ts';
+import { resolveOperation } from '../../../src/client/index.ts';
 import {
   nodeCardKey,
   planResultKey,
   readScheduleState,
   scheduleKey,
   stateKeyOfSchedule,
-  writeNodeCard,
   writeSchedule,
   writeScheduleState,
   type Schedule,
   type ScheduleState,
-} from '../../src/orchestration/plans/index.ts';
-import { pause, startProgram, surely, type Program, type ProgramWorld } from './programs.ts';
-import type { Random } from './random.ts';
+} from '../../../src/orchestration/plans/index.ts';
+import { pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
+import type { Random } from '../random.ts';
 
 /** Only the schedule begins this plan. */
 export const scheduledPlanName = 'scheduled';
 
-const text = `
+const textFor = ([first]: readonly string[]): string => `
 steps:
-  - { name: all, agent: true, targets: '*', concurrency: 1 }
-  - { name: one, agent: true, targets: node-1 }
+  - { name: all, agent: true, targets: '*', concurrency: 1, timeout: 20s }
+  - { name: one, agent: true, targets: ${first}, timeout: 20s }
 `;
 const key = scheduleKey('often');
 const stateKey = stateKeyOfSchedule(key);
@@ -69,9 +68,8 @@ export class ScheduledRuns {
 
   async #operate(nodes: readonly string[]): Promise<void> {
     const { client } = this.#program;
-    const card = writeNodeCard({ version: '1', takes: ['agent'], variables: {}, start: '1' });
-    for (const node of nodes) await this.#surely(() => client.resolve(nodeCardKey(node), card));
-    while (!this.#quiet) await this.#scheduleOnce();
+    for (const node of nodes) await this.#surely(() => client.await(nodeCardKey(node)));
+    while (!this.#quiet) await this.#scheduleOnce(textFor(nodes));
     await this.#surely(() => client.delete(key));
     await this.#surely(() => client.delete(stateKey));
     // The run that the schedule may have begun just before.
@@ -81,7 +79,7 @@ export class ScheduledRuns {
   }
 
   /** One time, and whatever comes of it. */
-  async #scheduleOnce(): Promise<void> {
+  async #scheduleOnce(text: string): Promise<void> {
     const { time, operations, trace } = this.#world;
     const { client, life } = this.#program;
     const revision = await this.#readState();

@@ -1,0 +1,288 @@
+/**
+ * Judges plans by what their nodes did. No order runs twice, after its window, before what it requires, or beside more others than its step
+ * or its turn allows. The store is asked only what was ordered, and which work a run has given up.
+ */
+import {
+  concurrencyOf,
+  isOk,
+  isShutOut,
+  isTakenBack,
+  orderResultKey,
+  readOrderResult,
+  readPlanRun,
+  runPartOf,
+  type PlanRun,
+  type Step,
+} from '../../../src/orchestration/plans/index.ts';
+import type { Change, Future } from '../../../src/protocol/index.ts';
+import { wallStartMs } from '../clock.ts';
+import type { FleetNode } from '../fleet/node.ts';
+import type { Work, WorkObserver } from '../fleet/work.ts';
+import type { ProgramWorld } from '../programs.ts';
+import type { TurnTakers } from '../turn-takers.ts';
+
+/** The clocks of a node and of the cluster run at slightly different rates. */
+const startSlackMs = 200;
+/** Cluster time is not corrected if it is this close to the servers' clocks. */
+const trueTimeSlackMs = 6000;
+/** What nodes get to reach a new leader. */
+const reconnectMs = 60_000;
+const decideWithinMs = 10_000;
+
+export interface AppliedChanges {
+  readonly changes: readonly Change[];
+  /** Cluster time. */
+  readonly timeMs: number;
+  readonly term: number;
+}
+
+interface Run extends PlanRun {
+  readonly id: string;
+  /** When cluster time was first seen beyond its window, in simulated time. */
+  closedAtMs?: number;
+  readonly done: Done[];
+}
+
+/** A work, as one of its orders. */
+interface Done {
+  readonly key: string;
+  readonly work: Work;
+  readonly run: Run;
+  readonly step: Step;
+  /** False for the reboot and the check that follow the work of the step. */
+  readonly isMain: boolean;
+}
+
+const describeChange = (change: Change): string => {
+  if (change.kind === 'deleted') return `store: ${change.key} is deleted`;
+  const { state, value = new Uint8Array(), rejection } = change.future;
+  return `store: ${change.key} is ${state} ${rejection?.code ?? Buffer.from(value).toString()}`;
+};
+
+export class WorkChecks implements WorkObserver {
+  readonly #world: ProgramWorld;
+  readonly #turns: TurnTakers;
+  readonly #nodes: ReadonlyMap<string, FleetNode>;
+  readonly #runs = new Map<string, Run>();
+  readonly #openWindows = new Set<Run>();
+  /** By the key of the order. */
+  readonly #done = new Map<string, Done>();
+  readonly #results = new Map<string, Future>();
+  readonly #claimed = new Set<string>();
+  readonly #running = new Set<Work>();
+  /** Since this cluster time the servers have had no fault and no election. */
+  #calm = { term: 0, sinceMs: 0 };
+  /** By node: whatever works in its turn there. */
+  readonly #inTurn = new Map<string, Set<object>>();
+
+  constructor(world: ProgramWorld, turns: TurnTakers, nodes: readonly FleetNode[]) {
+    this.#world = world;
+    this.#turns = turns;
+    this.#nodes = new Map(nodes.map((node) => [node.name, node]));
+  }
+
+  get unrest(): string | undefined {
+    const [work] = this.#running;
+    return work && `${work.orders.join(', ')} is still running`;
+  }
+
+  isRunning(node: string): boolean {
+    return [...this.#running].some((work) => work.node === node);
+  }
+
+  applied({ changes, timeMs, term }: AppliedChanges): void {
+    const { time, plan } = this.#world;
+    if (term !== this.#calm.term || time.nowMs <= plan.durationMs) this.#calm = { term, sinceMs: timeMs };
+    for (const change of changes) {
+      const part = runPartOf(change.key);
+      if (change.key.startsWith('nodes/')) this.#world.trace.note(describeChange, change);
+      if (change.kind === 'deleted') continue;
+      if (part?.kind === 'run') this.#runStored(part.run, change.future);
+      if (part?.kind === 'order_result') this.#resultStored(part.order, change.future);
+    }
+    for (const run of this.#openWindows) {
+      if (timeMs < (run.untilMs ?? Infinity)) continue;
+      run.closedAtMs = time.nowMs;
+      this.#openWindows.delete(run);
+    }
+    if (timeMs > this.#calm.sinceMs + reconnectMs + decideWithinMs) this.#judgeReboots(timeMs);
+  }
+
+  started(work: Work): void {
+    const { trace, operations, fail } = this.#world;
+    trace.say(`${work.node} runs ${work.orders.join(', ')}`);
+    operations.add(work.isReboot ? 'reboot of a node' : 'work on a node');
+    this.#running.add(work);
+    for (const key of work.orders) {
+      if (this.#done.has(key)) return fail('at most once', `${key} runs a second time`);
+      const done = this.#asOrder(key, work);
+      if (done === undefined || !this.#claimed.has(key))
+        return fail('at most once', `${key} runs, although its node has not claimed such an order`);
+      this.#judgeWindow(done);
+      this.#judgeSequence(done);
+      this.#done.set(key, done);
+      done.run.done.push(done);
+      this.#judgeLimits(done);
+      if (done.step.turn !== undefined && !work.isNoop) {
+        operations.add('order in a turn');
+        this.inTurn(work.node, work, true);
+      }
+    }
+  }
+
+  finished(work: Work): void {
+    this.#world.trace.say(`${work.node} has finished ${work.orders.join(', ')}: ${work.outcome}`);
+    this.#running.delete(work);
+    this.inTurn(work.node, work, false);
+  }
+
+  /** A restored cluster does not know the turns that were granted after its snapshot, nor who has started since. */
+  restored(): void {
+    for (const node of this.#inTurn.keys()) this.#turns.ends(node);
+    this.#inTurn.clear();
+  }
+
+  /** A work or a program of the node starts or stops working in the node's turn. */
+  inTurn(node: string, who: object, isIn: boolean): void {
+    const all = this.#inTurn.get(node) ?? new Set();
+    this.#inTurn.set(node, all);
+    if (isIn) all.add(who);
+    else all.delete(who);
+    if (all.size > 0) this.#turns.begins(node, 1);
+    else this.#turns.ends(node);
+  }
+
+  #runStored(id: string, { value = new Uint8Array() }: Future): void {
+    const read = readPlanRun(value);
+    if (!read.ok || this.#runs.has(id)) return;
+    const run: Run = { ...read.value, id, done: [] };
+    this.#runs.set(id, run);
+    if (run.untilMs !== undefined) this.#openWindows.add(run);
+  }
+
+  /** What a healthy node has done in time never counts as timed out, or it would be done again. */
+  #resultStored(key: string, future: Future): void {
+    this.#results.set(key, future);
+    if (future.state === 'pending') this.#claimed.add(key);
+    const work = this.#done.get(key)?.work;
+    const said = this.#outcomeInStore(key);
+    if (work === undefined || said === undefined) return;
+    const { fail } = this.#world;
+    if (isOk(said) && !this.#wasOk(work))
+      fail(
+        'true results',
+        `${orderResultKey(key)} says ${said}, but the work is ${work.outcome ?? 'running'}`,
+      );
+    const wasTroubled = (this.#nodes.get(work.node)?.troubledUntilMs ?? 0) >= work.startedAtMs;
+    if (said === 'timed_out' && this.#wasOk(work) && !work.isReboot && !wasTroubled)
+      fail('true results', `${key} was done in time, and would be done again: timed out`);
+  }
+
+  #outcomeInStore(key: string): Work['outcome'] {
+    const { state, value = new Uint8Array() } = this.#results.get(key) ?? {};
+    if (state === undefined || state === 'pending') return undefined;
+    const read = readOrderResult(value);
+    return read.ok ? read.value.outcome : 'lost';
+  }
+
+  #wasOk({ outcome }: Work): boolean {
+    return outcome !== undefined && isOk(outcome);
+  }
+
+  #asOrder(key: string, work: Work): Done | undefined {
+    const [, , , id = '', order = ''] = key.split('/');
+    const [, name, effort] = /^(.*?)(\.reboot|\.check)?\.\d+$/.exec(order) ?? [];
+    const run = this.#runs.get(id);
+    const step = run?.plan.steps.find((one) => one.name === name);
+    return run && step && { key, work, run, step, isMain: effort === undefined };
+  }
+
+  /** A node that has had its first try in time may finish the step. */
+  #judgeWindow({ key, work: { startedAtMs }, run, step, isMain }: Done): void {
+    if (!isMain || !isShutOut(step, 'closing') || !this.#isFirstTry(key)) return;
+    const { plan, fail } = this.#world;
+    const lateMs = startedAtMs - (run.closedAtMs ?? Infinity);
+    if (lateMs > startSlackMs)
+      fail('windows', `${key} starts ${lateMs} ms after the window of its run has closed`);
+    const trulyLateMs = wallStartMs + startedAtMs - (run.untilMs ?? Infinity);
+    if (startedAtMs > (plan.fleet?.clocksRightFromMs ?? Infinity) && trulyLateMs > trueTimeSlackMs)
+      fail('windows', `${key} starts ${trulyLateMs} ms after its window, by the clocks of all servers`);
+  }
+
+  #isFirstTry(key: string): boolean {
+    const at = key.lastIndexOf('.') + 1;
+    const earlier = Array.from(
+      { length: Number(key.slice(at)) - 1 },
+      (_, before) => `${key.slice(0, at)}${before + 1}`,
+    );
+    return earlier.every((order) => {
+      const read = readOrderResult(this.#results.get(order)?.value ?? new Uint8Array());
+      return read.ok && isTakenBack(read.value);
+    });
+  }
+
+  /** Elections do not restart `back_within`. */
+  #judgeReboots(timeMs: number): void {
+    for (const key of [...this.#running].flatMap(({ isReboot, orders }) => (isReboot ? orders : []))) {
+      const { step } = this.#done.get(key) ?? {};
+      const reboot = step?.work.kind === 'reboot' ? step.work : step?.reboot;
+      const result = this.#results.get(key);
+      if (reboot === undefined || result?.state !== 'pending') continue;
+      const awayMs = timeMs - result.changedAtMs;
+      if (awayMs > reboot.backWithinMs + decideWithinMs)
+        this.#world.fail('timeouts', `${key} has not timed out after ${awayMs} ms`);
+    }
+  }
+
+  #judgeSequence({ key, work: { node }, run, step, isMain }: Done): void {
+    const fail = (problem: string): void => this.#world.fail('order of steps', `${key} runs ${problem}`);
+    if (run.resumes?.done[step.name]?.includes(node) === true) fail('although it was ok in the resumed run');
+    if (!isMain && !this.#hasDone(run, step, node, false)) fail('before the work of its step is ok');
+    const named = (names: readonly string[]): readonly Step[] =>
+      run.plan.steps.filter(({ name }) => names.includes(name));
+    // A step with a condition may be omitted, and then those after it continue.
+    for (const earlier of named(step.require).filter(({ when }) => when.length === 0)) {
+      const isOwn = earlier.targets.includes(node) && step.waitForAll !== true;
+      if (!(isOwn ? this.#hasDone(run, earlier, node) : this.#isOkAsAWhole(run, earlier)))
+        fail(`before ${earlier.name} is ok`);
+    }
+    for (const { is, steps } of step.when) {
+      const [asked, ...others] = named(steps);
+      const needsOk = is === 'ok' || is === 'changed' || is === 'unchanged';
+      if (needsOk && asked !== undefined && others.length === 0 && !this.#isOkAsAWhole(run, asked))
+        fail(`although ${asked.name} is not ${is}`);
+    }
+  }
+
+  #isOkAsAWhole(run: Run, step: Step): boolean {
+    return step.targets.filter((node) => !this.#hasDone(run, step, node)).length <= (step.maxFailures ?? 0);
+  }
+
+  /** True also where nothing shows on the node: a comparison may leave nothing to do, and the relay's own restart is no process. */
+  #hasDone(run: Run, step: Step, node: string, withCheck = true): boolean {
+    if (run.resumes?.done[step.name]?.includes(node) === true || step.only !== undefined) return true;
+    const ok = run.done.filter((one) => one.step === step && one.work.node === node && this.#wasOk(one.work));
+    const isInvisible = step.work.kind === 'restart' && step.work.service === undefined;
+    const isChecked =
+      !withCheck || step.check === undefined || ok.some(({ key }) => /\.check\.\d+$/.test(key));
+    return (isInvisible || ok.some(({ isMain }) => isMain)) && isChecked;
+  }
+
+  /** A node that the run has given up as lost or timed out loses its place in `concurrency`. It keeps its turn. */
+  #judgeLimits({ key, run, step }: Done): void {
+    const { fail } = this.#world;
+    const ofStep = run.done.filter((one) => one.step === step);
+    const nodesOf = (some: readonly Done[]): readonly string[] => [
+      ...new Set(some.map(({ work }) => work.node)),
+    ];
+    const running = nodesOf(
+      ofStep.filter((one) => one.work.outcome === undefined && this.#outcomeInStore(one.key) === undefined),
+    );
+    const atOnce = concurrencyOf(step);
+    if (running.length > atOnce)
+      fail('concurrency', `with ${key}, ${running.join(', ')} work at the same time`);
+    const notOk = nodesOf(ofStep).filter((node) => !this.#hasDone(run, step, node));
+    if (notOk.length > (step.maxFailures ?? Infinity) + atOnce)
+      fail('max_failures', `with ${key}, ${notOk.join(', ')} have started, and none of them is ok`);
+  }
+}

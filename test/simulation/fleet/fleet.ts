@@ -1,0 +1,87 @@
+/** Nodes with real relays, and the people who run plans on them. */
+import { WorkChecks, type AppliedChanges } from '../checks/work-checks.ts';
+import type { FleetPlan } from '../plan.ts';
+import type { TurnTakers } from '../turn-takers.ts';
+import { NodeFaults, type NodeFaultWorld } from './node-faults.ts';
+import { FleetNode } from './node.ts';
+import { OrdinaryRuns } from './ordinary-runs.ts';
+import { PlannedRuns } from './planned-runs.ts';
+import { Producers } from './producers.ts';
+import { ScheduledRuns } from './scheduled-runs.ts';
+import { Watcher } from './watcher.ts';
+import type { WorkObserver } from './work.ts';
+
+export class Fleet {
+  readonly plannedRuns: PlannedRuns;
+  readonly #checks: WorkChecks;
+  readonly #faults: NodeFaults;
+  readonly #ordinaryRuns: readonly OrdinaryRuns[];
+  readonly #nodes: readonly FleetNode[];
+  readonly #producers: readonly Producers[];
+  readonly #scheduledRuns: ScheduledRuns | undefined;
+
+  /** Starts all of them. */
+  constructor(world: NodeFaultWorld, plan: FleetPlan, turns: TurnTakers) {
+    const watcher = plan.isWatched ? new Watcher(world) : undefined;
+    const observer: WorkObserver = {
+      started: (work) => {
+        this.#checks.started(work);
+        watcher?.started(work);
+      },
+      finished: (work) => this.#checks.finished(work),
+    };
+    const nodes = plan.nodes.map((node, at) => new FleetNode(world, at + 1, node, observer));
+    const names = nodes.map(({ name }) => name);
+    this.#checks = new WorkChecks(world, turns, nodes);
+    this.#faults = new NodeFaults(world, nodes);
+    this.#faults.schedule(plan.faults);
+    for (const node of nodes) node.powerOn();
+    this.#ordinaryRuns = names.map((name, at) => new OrdinaryRuns(world, name, at + 1, this.#checks));
+    this.#nodes = nodes;
+    this.#producers = nodes.map((node) => new Producers(world, node));
+    this.#scheduledRuns = plan.hasSchedule ? new ScheduledRuns(world) : undefined;
+    this.#scheduledRuns?.start(names);
+    this.plannedRuns = new PlannedRuns(world, names);
+    this.plannedRuns.start();
+  }
+
+  /** An entry of the log has been applied for the first time. */
+  applied(entry: AppliedChanges): void {
+    this.#checks.applied(entry);
+    for (const change of entry.changes) {
+      for (const producers of this.#producers) producers.applied(change);
+      const node = /^nodes\/([^/]+)\/orders\/[^~]+\/result$/.exec(change.key)?.[1];
+      if (node !== undefined && change.kind === 'future' && change.future.state === 'pending')
+        this.#faults.claimed(node);
+    }
+  }
+
+  /** Ends the faults of nodes. No other work is started. */
+  rest(): void {
+    this.#faults.heal();
+    this.plannedRuns.rest();
+    this.#scheduledRuns?.rest();
+    for (const programs of [...this.#ordinaryRuns, ...this.#producers]) programs.quiet = true;
+  }
+
+  /** Plans and programs start again, without faults of nodes. */
+  resume(): void {
+    this.plannedRuns.start();
+    for (const programs of [...this.#ordinaryRuns, ...this.#producers]) programs.quiet = false;
+  }
+
+  /** The cluster has just been replaced by one that knows only a snapshot. */
+  restored(): void {
+    this.#checks.restored();
+    for (const node of this.#nodes) node.restored();
+    for (const producers of this.#producers) producers.forget();
+  }
+
+  get unrest(): string | undefined {
+    return (
+      this.plannedRuns.unrest ??
+      this.#scheduledRuns?.unrest ??
+      [this.#checks, ...this.#producers].flatMap(({ unrest }) => unrest ?? [])[0]
+    );
+  }
+}

@@ -1,0 +1,54 @@
+/** Requests of a node's programs to its relay. They go through the relay's real routes, without a socket. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { FuturestoreError } from '../../../src/protocol/index.ts';
+import { findRoute } from '../../../src/relay/http/routes.ts';
+import type { RelayProcess } from './node.ts';
+
+export type LocalAnswer =
+  | { readonly status: number; readonly body: Readonly<Record<string, unknown>> }
+  /** The relay has refused the request, or could not tell its outcome. */
+  | { readonly error: FuturestoreError };
+
+/**
+ * Resolves with the first line of the answer. Undefined: the relay does not listen, or has exited without an answer. `hangUp` closes the
+ * connection.
+ */
+export const post = (
+  relay: RelayProcess | undefined,
+  path: string,
+  body: object,
+  hangUp: AbortSignal,
+): Promise<LocalAnswer | undefined> =>
+  new Promise((resolve, reject) => {
+    const served = relay?.served;
+    if (relay === undefined || served === undefined) return resolve(undefined);
+    const leave = relay.gone.listen(() => resolve(undefined));
+    let status = 0;
+    const write = (line?: string): void => {
+      if (line !== undefined) resolve({ status, body: JSON.parse(line) as Record<string, unknown> });
+    };
+    const request = {
+      method: 'POST',
+      headers: { 'user-agent': 'simulation' },
+      socket: {},
+      iterator: () => [Buffer.from(JSON.stringify(body))],
+    } as unknown as IncomingMessage;
+    const response = { req: request, writeHead: (code: number) => (status = code), write, end: write };
+    const query = new URLSearchParams();
+    const { route, rest } = findRoute('POST', path, query);
+    void served.uplink.check();
+    route
+      .serve(served, {
+        request,
+        response: response as unknown as ServerResponse,
+        rest,
+        query,
+        signal: hangUp,
+      })
+      .catch((error: unknown) => {
+        if (hangUp.aborted || relay.served === undefined) resolve(undefined);
+        else if (error instanceof FuturestoreError) resolve({ error });
+        else reject(error);
+      })
+      .finally(leave);
+  });

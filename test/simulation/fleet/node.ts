@@ -1,0 +1,291 @@
+/** A simulated node: a machine with a disk, on which the real relay runs and is restarted whenever it exits. */
+import { futureAsJson } from '../../../src/cli/output.ts';
+import { Client, FuturestoreError } from '../../../src/client/index.ts';
+import { protobufCodec } from '../../../src/protocol/index.ts';
+import { Bell } from '../../../src/relay/bell.ts';
+import type { ProcessId } from '../../../src/relay/orders/processes.ts';
+import type { Interface } from '../../../src/relay/http/routes.ts';
+import { startRelay, type Relay, type RelayLogger, type RelayOptions } from '../../../src/relay/index.ts';
+import { nameOf } from '../agent-policies.ts';
+import { clientEnvironment } from '../client-environment.ts';
+import { Life, MachineClock } from '../clock.ts';
+import { textOf } from '../machine.ts';
+import type { NodePlan } from '../plan.ts';
+import { agentOfProgram, type ProgramWorld } from '../programs.ts';
+import type { Random } from '../random.ts';
+import { NodeDisk, stateDirectory, type DiskCopy } from './node-disk.ts';
+import { hostOf } from './node-host.ts';
+import { NodeRunners } from './runners.ts';
+import type { WorkObserver } from './work.ts';
+
+/** The default of a relay. No fault lasts as long. */
+export const longGraceMs = 600_000;
+export const service = 'shop';
+
+/** As systemd's RestartSec. */
+const restartMs = 1000;
+
+const settings = {
+  take: ['agent', 'restart', 'reboot', 'command'],
+  services: [service],
+  keys: {},
+  puppet: 'puppet',
+  systemctl: 'systemctl',
+} as const;
+
+/** One process of the relay. */
+export interface RelayProcess {
+  readonly life: Life;
+  /** Set while it listens. */
+  served?: Interface | undefined;
+  relay?: Relay;
+  /** Rings when it closes its socket or exits. */
+  readonly gone: Bell;
+}
+
+/** A process on the node that is no order. */
+export interface LocalProgram {
+  readonly id: ProcessId;
+  readonly life: Life;
+  /** Closes its connections to the relay. */
+  readonly exited: AbortSignal;
+  readonly exit: () => void;
+}
+
+export class FleetNode {
+  readonly name: string;
+  /** Its number on the network. */
+  readonly agent: number;
+  readonly clock: MachineClock;
+  readonly disk: NodeDisk;
+  readonly runners: NodeRunners;
+  /** Until when a fault of this node has lasted, or will last, in simulated time. */
+  troubledUntilMs = -Infinity;
+  /** How often its relay has lost its session or its state directory. */
+  losses = 0;
+  /** The relay has written a record of an order. */
+  onOrderRecord: () => void = () => undefined;
+  readonly #world: ProgramWorld;
+  readonly #plan: NodePlan;
+  readonly #random: Random;
+  /** Undefined while the machine is off. */
+  #boot: { readonly life: Life; readonly atMs: number } | undefined;
+  #process: RelayProcess | undefined;
+  readonly #programs = new Map<number, LocalProgram>();
+  #lastPid = 0;
+  #starts = 0;
+  /** Its state directory, or the cluster, was replaced by an older one. */
+  #mayLoseSession = false;
+
+  constructor(world: ProgramWorld, number: number, plan: NodePlan, observer: WorkObserver) {
+    const { time } = world;
+    this.#world = world;
+    this.#plan = plan;
+    this.agent = agentOfProgram(world.plan, number);
+    this.name = nameOf(this.agent);
+    this.#random = world.random(`fleet/${number}`);
+    this.clock = new MachineClock(time, plan.wallOffsetMs);
+    this.disk = new NodeDisk(() => this.clock.wallMs());
+    this.runners = new NodeRunners({
+      node: this.name,
+      time,
+      random: world.random(`fleet/${number}/runners`),
+      disk: this.disk,
+      observer,
+      wallMs: () => this.clock.wallMs(),
+      reboot: () => this.powerOff(this.#random.exponential(plan.meanRebootMs)),
+    });
+  }
+
+  get process(): RelayProcess | undefined {
+    return this.#process;
+  }
+
+  /** Undefined while the machine is off. */
+  startProgram(): LocalProgram | undefined {
+    if (this.#boot === undefined) return undefined;
+    const pid = (this.#lastPid += 1);
+    const life = new Life(`program ${pid} of ${this.name}`);
+    const exiting = new AbortController();
+    const exit = (): void => {
+      life.alive = false;
+      this.#programs.delete(pid);
+      exiting.abort(new FuturestoreError('CANCELLED', 'the program has hung up'));
+    };
+    const program = { id: { pid, startedAt: '1' }, life, exited: exiting.signal, exit };
+    this.#programs.set(pid, program);
+    return program;
+  }
+
+  /** The cluster was restored from a snapshot, which may lack the relay's session. */
+  restored(): void {
+    this.#mayLoseSession = true;
+  }
+
+  powerOn(): void {
+    if (this.#boot !== undefined) return;
+    const { time, trace } = this.#world;
+    trace.say(`${this.name} boots`);
+    this.#boot = { life: new Life(`${this.name} since ${time.nowMs}`), atMs: time.nowMs };
+    this.runners.machineUp();
+    this.startRelay();
+  }
+
+  /** Returns false if it is off already. */
+  powerOff(downMs: number): boolean {
+    if (this.#boot === undefined) return false;
+    const { time, trace } = this.#world;
+    trace.say(`${this.name} goes down`);
+    this.#boot.life.alive = false;
+    this.#boot = undefined;
+    this.#endRelay(true);
+    this.runners.machineDown();
+    for (const program of this.#programs.values()) program.exit();
+    this.disk.losePower(this.#random);
+    time.after(Math.ceil(downMs) + 1, time.world, 'input', () => this.powerOn());
+    return true;
+  }
+
+  /** Returns false if no relay runs. */
+  killRelay(downMs: number): boolean {
+    if (this.#process === undefined || this.#boot === undefined) return false;
+    this.#world.trace.say(`the relay of ${this.name} exits`);
+    this.#endRelay(false);
+    this.#world.time.after(downMs, this.#boot.life, 'input', () => this.startRelay());
+    return true;
+  }
+
+  /** As after SIGTERM. Returns false if no relay is up. */
+  stopRelay(downMs: number): boolean {
+    const { life, relay } = this.#process ?? {};
+    if (life === undefined || relay === undefined) return false;
+    relay.close().then(
+      () => life.alive && this.killRelay(downMs),
+      (error: unknown) => this.#exited(life, error),
+    );
+    return true;
+  }
+
+  /** The relay is stopped for it. Its child processes continue. */
+  replaceDirectory(copy: DiskCopy): void {
+    this.#world.trace.say(`the state directory of ${this.name} is replaced`);
+    this.killRelay(restartMs);
+    this.losses += 1;
+    this.#mayLoseSession = true;
+    this.runners.directoryReplaced();
+    this.disk.replace(copy);
+  }
+
+  startRelay(): void {
+    if (this.#process !== undefined || this.#boot === undefined) return;
+    this.#starts += 1;
+    const process: RelayProcess = { life: new Life(`relay of ${this.name}`), gone: new Bell() };
+    this.#process = process;
+    this.#world.trace.say(`the relay of ${this.name} starts`);
+    startRelay(this.#optionsOf(process, this.#boot)).then(
+      (relay) => (process.relay = relay),
+      (error: unknown) => this.#exited(process.life, error),
+    );
+  }
+
+  #optionsOf(process: RelayProcess, boot: { readonly life: Life; readonly atMs: number }): RelayOptions {
+    const { time, network, endpoints, random: streams } = this.#world;
+    const { life } = process;
+    const { clock, disk } = this;
+    const random = streams(`fleet/${this.name}/${this.#starts}`);
+    return {
+      socket: '/relay.sock',
+      stateDirectory,
+      sessionGraceMs: this.#plan.sessionGraceMs,
+      limits: { queueEntriesMax: this.#plan.queueEntriesMax },
+      version: '1.0.0',
+      formatFuture: futureAsJson,
+      logger: this.#loggerOf(life),
+      onFatal: (error) => this.#exited(life, error),
+      clock: {
+        bootId: boot.life.name,
+        sinceBootMs: () => time.nowMs - boot.atMs,
+        wallMs: () => clock.wallMs(),
+      },
+      host: hostOf({
+        time,
+        life,
+        clock,
+        random,
+        disk,
+        isAlive: ({ pid }) => this.#programs.has(pid),
+        onWritten: (names) => names.some((name) => name.startsWith('order/')) && this.onOrderRecord(),
+        onListening: (served) => {
+          process.served = served;
+          if (served === undefined) process.gone.ring();
+        },
+      }),
+      makeClient: ({ session, ...options }) => {
+        const lost: typeof session.lost = (id, why) => {
+          this.#sessionLost(why);
+          session.lost(id, why);
+        };
+        return new Client(
+          { ...options, session: { ...session, lost }, endpoints, name: this.name, connectTimeoutMs: 3000 },
+          clientEnvironment(network, this.agent, life, random, protobufCodec),
+        );
+      },
+      node: {
+        settings,
+        facts: [],
+        ownNames: [this.name],
+        certificate: () => undefined,
+        runners: this.runners.of(life),
+        puppet: { settings: () => Promise.resolve(undefined) },
+        restart: () => this.stopRelay(restartMs),
+        versions: {
+          running: undefined,
+          trialMs: 0,
+          install: () => Promise.reject(new Error('simulated nodes take no updates')),
+          choose: () => undefined,
+          keep: () => undefined,
+        },
+        strangers: () => undefined,
+      },
+    };
+  }
+
+  /** A lost session ends the node's orders and promises. So nothing that other users do may cause it, such as watching. */
+  #sessionLost(why: Error): void {
+    const { operations, fail } = this.#world;
+    this.losses += 1;
+    operations.add('relay loses its session');
+    if (this.#plan.sessionGraceMs === longGraceMs && !this.#mayLoseSession)
+      fail('relays keep their sessions', `the relay of ${this.name} has lost its session: ${why.message}`);
+  }
+
+  /** The relay logs the errors that it survives. Only those of the cluster and of the disk are expected. */
+  #loggerOf(life: Life): RelayLogger {
+    const log = (details: object, message: string): void => {
+      if (!life.alive) return;
+      const { err, ...rest } = details as { readonly err?: unknown };
+      const cause = err instanceof Error ? `: ${err.message}` : '';
+      this.#world.trace.say(`${this.name}: ${message}${cause} ${JSON.stringify(rest)}`);
+      if (err !== undefined && !(err instanceof FuturestoreError) && !isOfDisk(err))
+        this.#world.fail('relay', `${this.name}: ${message}: ${textOf(err)}`);
+    };
+    return { debug: () => undefined, info: log, warn: log, error: log };
+  }
+
+  #exited(life: Life, error: unknown): void {
+    if (!life.alive) return;
+    if (isOfDisk(error)) this.killRelay(restartMs);
+    else this.#world.fail('relay', `the relay of ${this.name} has exited: ${textOf(error)}`);
+  }
+
+  #endRelay(silently: boolean): void {
+    if (this.#process === undefined) return;
+    this.#process.life.alive = false;
+    this.#process.served = undefined;
+    this.#process.gone.ring();
+    this.#process = undefined;
+    this.#world.network.agentGone(this.agent, silently);
+  }
+}
+
+const isOfDisk = (error: unknown): boolean => error instanceof Error && error.message.startsWith('ENOSPC');

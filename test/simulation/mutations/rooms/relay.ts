@@ -1,0 +1,82 @@
+/** Rules broken in src/relay, and elsewhere if only the nodes' work shows it. */
+import type { Mutation } from '../mutation.ts';
+
+export const relayMutations: readonly Mutation[] = [
+  {
+    name: 'watching-writes-past-the-queue',
+    rule: 'Watching the output of an order does not cost the relay its session.',
+    file: 'relay/orders/orders.ts',
+    find: '(operation: Operation): Promise<unknown> =>',
+    replace:
+      'async (operation) => uplink.client.batch([operation], { name: { session: uplink.session, sequence: queue.next } }) ??',
+    relays: true,
+    quick: true,
+  },
+  {
+    name: 'window-checked-only-before-the-claim',
+    rule: 'No node starts after the window, however late the answer to its claim is.',
+    file: 'relay/orders/order-intake.ts',
+    find: 'if (missed === undefined) await this.#claimed.begin(group, order, allowed, windowEndMs);',
+    replace: 'if (group.size > 0) await this.#claimed.begin(group, order, allowed, undefined);',
+    relays: true,
+    quick: true,
+  },
+  {
+    name: 'wrong-boot-clock-never-corrected',
+    rule: 'No node starts after the window because a clock was wrong when the cluster started.',
+    file: 'store/server/server.ts',
+    find: 'if (this.#parts.clock.isGuess) this.#correctClock(nowMs);',
+    replace: '',
+    relays: true,
+    quick: true,
+  },
+  {
+    name: 'copy-starts-what-it-has-claimed',
+    rule: 'An order runs at most once, also from a state directory that was copied after the claim.',
+    file: 'relay/orders/results.ts',
+    find: 'if (!isStarted(future)) return future.revision;',
+    replace: 'return future.revision;',
+    relays: true,
+    quick: true,
+  },
+  {
+    name: 'copy-starts-what-it-has-prepared',
+    rule: 'An order runs at most once, also from a state directory that was copied just before the start.',
+    file: 'relay/orders/claimed-orders.ts',
+    find: 'if (directories.prevent(directory)) {',
+    replace: 'if (!directories.isBegun(directory) && this.#relay.runners.start(directory)) {',
+    relays: true,
+  },
+  {
+    name: 'election-restarts-back-within',
+    rule: 'An election adds at most a minute to the time that a machine has to come back.',
+    file: 'orchestration/plans/engine/decide.ts',
+    find: 'heardSinceMs + Math.min(order.timeoutMs, reconnectMs)',
+    replace: 'heardSinceMs + order.timeoutMs',
+    relays: true,
+  },
+  {
+    name: 'cancelled-work-continues',
+    rule: 'A node stops the work of a run that was cancelled.',
+    file: 'relay/orders/claimed-orders.ts',
+    find: 'if (!this.#isWanted(group)) runners.end(directory);',
+    replace: '',
+    relays: true,
+  },
+  {
+    name: 'promise-outlives-its-program',
+    rule: 'What a program has promised is rejected if it dies while no relay runs.',
+    file: 'relay/promises.ts',
+    find: "return this.#host.isAlive(holder) ? 'alive' : 'dead';",
+    replace: "return 'unknown';",
+    relays: true,
+  },
+  {
+    name: 'queue-only-in-memory',
+    rule: 'A write that the relay has accepted arrives, also if the relay is killed.',
+    file: 'relay/write-queue.ts',
+    find: 'this.#loadEntry(Number(name), record);',
+    replace: 'this.#state.remove(entryPrefix + name);',
+    relays: true,
+  },
+];
