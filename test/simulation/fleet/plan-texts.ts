@@ -68,7 +68,7 @@ const drawStepOfNodes = (drawing: Drawing): Text => {
 const drawCondition = (random: Random, earlier: Text, step: Text): string => {
   const name = String(earlier['name']);
   const canCompare = 'command' in earlier && earlier['targets'] === '$nodes' && 'targets' in step;
-  if (canCompare && random.chance(0.4)) return `${name}.output == yes`;
+  if (canCompare && random.chance(0.7)) return `${name}.output == yes`;
   return `${name}.${random.pick(['ok', 'ok', 'failed', 'failed', 'changed', 'unchanged', 'skipped'])}`;
 };
 
