@@ -9,7 +9,7 @@ import type { Interface } from './http/routes.ts';
 import { LocalServer } from './http/server.ts';
 import type { SocketOptions } from './http/server.ts';
 import type { RelayLimits } from './limits.ts';
-import { isAlive } from './orders/processes.ts';
+import { isAlive, processId } from './orders/processes.ts';
 import type { ProcessId } from './orders/processes.ts';
 import { openLevel } from './state-directory.ts';
 import type { Database } from './state-directory.ts';
@@ -25,6 +25,8 @@ export interface Host extends Timers {
   readonly files: Files;
   /** Sixteen hexadecimal digits. */
   randomId(): string;
+  /** Undefined if there is no such process. */
+  processId(pid: number): ProcessId | undefined;
   isAlive(process: ProcessId): boolean;
   openDatabase(directory: string): Promise<Database>;
   /** Serves local programs. */
@@ -40,6 +42,7 @@ export const systemHost: Host = {
   ...systemTimers,
   files: systemFiles,
   randomId: () => randomBytes(8).toString('hex'),
+  processId,
   isAlive,
   openDatabase: openLevel,
   listen: async (...given) => {

@@ -41,3 +41,15 @@ export type { OperatorKey } from './orders/signatures.ts';
 export { NodeTasks } from './orders/node-tasks.ts';
 export { sumOf, TaskLibrary } from './orders/task-library.ts';
 export { taskPlacesOf } from './orders/task-places.ts';
+// For the simulation, which stands in for the machine, its programs and the child processes.
+export type { Files } from './files.ts';
+export type { Host } from './host.ts';
+export { findRoute } from './http/routes.ts';
+export type { Interface } from './http/routes.ts';
+export { outputName } from './orders/kept-output.ts';
+export type { ProcessId } from './orders/processes.ts';
+export type { Runners } from './orders/runner-processes.ts';
+export { taskFiles } from './orders/task.ts';
+export type { Command, Task } from './orders/task.ts';
+export type { Database } from './state-directory.ts';
+export type { Cancel, Timers } from './timers.ts';

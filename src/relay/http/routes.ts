@@ -440,10 +440,7 @@ const withdraw = async (relay: Interface, call: Call): Promise<void> => {
 };
 
 const turn = async (relay: Interface, call: Call): Promise<void> => {
-  answerJson(
-    call.response,
-    ...(await serveTurn(relay.turns, await relay.bodies.json(call.request), call.signal)),
-  );
+  answerJson(call.response, ...(await serveTurn(relay, await relay.bodies.json(call.request), call.signal)));
 };
 
 const status = async (relay: Interface, call: Call): Promise<void> => {

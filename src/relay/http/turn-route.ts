@@ -4,7 +4,7 @@ import { FuturestoreError } from '../../protocol/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import { shortened, turnFailure, turnProcessesMax } from '../../protocol/waiting/index.ts';
 import type { TurnEnding } from '../../protocol/waiting/index.ts';
-import { processId } from '../orders/processes.ts';
+import type { Host } from '../host.ts';
 import { ownPidNamespace } from '../turns/processes.ts';
 import type { Acquisition, Turns } from '../turns/turns.ts';
 import { parsed, timeoutMs, whole } from './bodies.ts';
@@ -44,11 +44,11 @@ const turnBody = v.variant(
   'it must be "status", "acquire", "release", "keep" or "leave"',
 );
 
-const acquisitionOf = (body: v.InferOutput<typeof acquireBody>): Acquisition => {
+const acquisitionOf = (body: v.InferOutput<typeof acquireBody>, host: Host): Acquisition => {
   const { turn, holder: id, at_most: atMost = 1, what, run, lifeline, pids = [] } = body;
   // In another container, the same numbers are other processes.
   const isHere = body.pid_namespace === undefined || body.pid_namespace === ownPidNamespace();
-  const processes = isHere ? pids.flatMap((pid) => processId(pid) ?? []) : [];
+  const processes = isHere ? pids.flatMap((pid) => host.processId(pid) ?? []) : [];
   if (processes.length === 0 && lifeline === undefined) {
     const text = `the relay could not tell when this program exits: give a lifeline, or pids that it can see (got ${JSON.stringify(pids)})`;
     throw new FuturestoreError('INVALID_ARGUMENT', text);
@@ -63,14 +63,14 @@ const acquisitionOf = (body: v.InferOutput<typeof acquireBody>): Acquisition => 
 
 /** Returns the status and the body of the answer. */
 export const serveTurn = async (
-  turns: Turns,
+  { turns, host }: { readonly turns: Turns; readonly host: Host },
   json: unknown,
   signal: AbortSignal,
 ): Promise<readonly [status: number, body: object]> => {
   const body = parsed(turnBody, json);
   if (body.action === 'status') return [200, { state: await turns.status(body.turn, signal) }];
   if (body.action === 'acquire')
-    return [200, await turns.acquire(acquisitionOf(body), body.timeout_ms ?? Infinity, signal)];
+    return [200, await turns.acquire(acquisitionOf(body, host), body.timeout_ms ?? Infinity, signal)];
   const ending: TurnEnding =
     body.action === 'keep' ? { kind: 'keep', rejection: turnFailure(body.reason) } : { kind: body.action };
   const isDeferred = body.action !== 'leave' && body.after_reboot === true;

@@ -25,6 +25,7 @@ export type * from './port.ts';
 export type { AgentsMove, PolicyTrial } from '../peers/index.ts';
 export type { Subject } from '../state/index.ts';
 export {
+  restoreInto,
   restoreSnapshotFile,
   type Restored,
   type RestoredFutures,

@@ -27,7 +27,7 @@ test('the drawn plans compile, and use every keyword', () => {
   const card = { version: '1', takes: kinds, knows: kinds, variables: {}, start: '1' };
   const nodes = ['a', 'b', 'c'].map((name) => ({ name, card }));
   const random = new Random(1, 'plans');
-  const steps = Array.from({ length: 150 }, () => drawCompiledPlan(random, nodes, false).steps).flat();
+  const steps = Array.from({ length: 200 }, () => drawCompiledPlan(random, nodes, false).steps).flat();
   const isSet = (value: unknown): boolean => (Array.isArray(value) ? value.length > 0 : value !== false);
   const used = steps.flatMap((step) =>
     Object.entries(step).flatMap(([name, value]) => (isSet(value) ? [name] : [])),

@@ -36,7 +36,7 @@ export class Fleet {
     this.#faults = new NodeFaults(world, nodes);
     this.#faults.schedule(plan.faults);
     for (const node of nodes) node.powerOn();
-    this.#ordinaryRuns = names.map((name, at) => new OrdinaryRuns(world, name, at + 1, this.#checks));
+    this.#ordinaryRuns = nodes.map((node) => new OrdinaryRuns(world, node, this.#checks));
     this.#nodes = nodes;
     this.#producers = nodes.map((node) => new Producers(world, node));
     this.#scheduledRuns = plan.hasSchedule ? new ScheduledRuns(world) : undefined;
@@ -81,7 +81,7 @@ export class Fleet {
     return (
       this.plannedRuns.unrest ??
       this.#scheduledRuns?.unrest ??
-      [this.#checks, ...this.#producers].flatMap(({ unrest }) => unrest ?? [])[0]
+      [this.#checks, ...this.#ordinaryRuns, ...this.#producers].flatMap(({ unrest }) => unrest ?? [])[0]
     );
   }
 }

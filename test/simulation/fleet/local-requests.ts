@@ -1,7 +1,7 @@
 /** Requests of a node's programs to its relay. They go through the relay's real routes, without a socket. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
-import { findRoute } from '../../../src/relay/http/routes.ts';
+import { findRoute } from '../../../src/relay/index.ts';
 import type { RelayProcess } from './node.ts';
 
 export type LocalAnswer =
@@ -22,7 +22,8 @@ export const post = (
   new Promise((resolve, reject) => {
     const served = relay?.served;
     if (relay === undefined || served === undefined) return resolve(undefined);
-    const leave = relay.gone.listen(() => resolve(undefined));
+    const breakOff = (): void => resolve(undefined);
+    relay.requests.add(breakOff);
     let status = 0;
     const write = (line?: string): void => {
       if (line !== undefined) resolve({ status, body: JSON.parse(line) as Record<string, unknown> });
@@ -50,5 +51,5 @@ export const post = (
         else if (error instanceof FuturestoreError) resolve({ error });
         else reject(error);
       })
-      .finally(leave);
+      .finally(() => relay.requests.delete(breakOff));
   });

@@ -1,6 +1,6 @@
 /** The state directory of a simulated relay: its database and its files. It outlives processes and reboots. */
 import { dirname } from 'node:path';
-import type { Files } from '../../../src/relay/files.ts';
+import type { Files } from '../../../src/relay/index.ts';
 import type { Random } from '../random.ts';
 
 export const stateDirectory = '/state';

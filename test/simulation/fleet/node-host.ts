@@ -1,8 +1,5 @@
 /** The `Host` of one process of a simulated relay: virtual timers, seeded ids, and the node's disk. */
-import type { Host } from '../../../src/relay/host.ts';
-import type { Interface } from '../../../src/relay/http/routes.ts';
-import type { Database } from '../../../src/relay/state-directory.ts';
-import type { Cancel, Timers } from '../../../src/relay/timers.ts';
+import type { Cancel, Database, Host, Interface, Timers } from '../../../src/relay/index.ts';
 import type { Life, MachineClock, VirtualTime } from '../clock.ts';
 import { pause } from '../programs.ts';
 import type { Random } from '../random.ts';
@@ -14,7 +11,7 @@ export interface HostOptions {
   readonly clock: MachineClock;
   readonly random: Random;
   readonly disk: NodeDisk;
-  readonly isAlive: Host['isAlive'];
+  readonly processId: Host['processId'];
   /** A batch of records has reached the disk. */
   readonly onWritten: (names: readonly string[]) => void;
   /** Undefined: the socket is closed. */
@@ -78,7 +75,7 @@ const databaseOf = ({ time, life, random, disk, onWritten }: HostOptions): Datab
 });
 
 export const hostOf = (options: HostOptions): Host => {
-  const { life, clock, random, disk, isAlive, onListening } = options;
+  const { life, clock, random, disk, processId, onListening } = options;
   return {
     ...timersOf(options),
     // Promises of a process that has just exited still run to their end. They must not touch the disk.
@@ -86,7 +83,8 @@ export const hostOf = (options: HostOptions): Host => {
       return life.alive ? disk : new NodeDisk(() => clock.wallMs());
     },
     randomId: () => Buffer.from(random.bytes(8)).toString('hex'),
-    isAlive,
+    processId,
+    isAlive: ({ pid }) => processId(pid) !== undefined,
     openDatabase: () => Promise.resolve(databaseOf(options)),
     listen: (served) => {
       onListening(served);

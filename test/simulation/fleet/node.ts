@@ -1,11 +1,14 @@
 /** A simulated node: a machine with a disk, on which the real relay runs and is restarted whenever it exits. */
-import { futureAsJson } from '../../../src/cli/output.ts';
 import { Client, FuturestoreError } from '../../../src/client/index.ts';
 import { protobufCodec } from '../../../src/protocol/index.ts';
-import { Bell } from '../../../src/relay/bell.ts';
-import type { ProcessId } from '../../../src/relay/orders/processes.ts';
-import type { Interface } from '../../../src/relay/http/routes.ts';
-import { startRelay, type Relay, type RelayLogger, type RelayOptions } from '../../../src/relay/index.ts';
+import {
+  startRelay,
+  type Interface,
+  type ProcessId,
+  type Relay,
+  type RelayLogger,
+  type RelayOptions,
+} from '../../../src/relay/index.ts';
 import { nameOf } from '../agent-policies.ts';
 import { clientEnvironment } from '../client-environment.ts';
 import { Life, MachineClock } from '../clock.ts';
@@ -39,8 +42,8 @@ export interface RelayProcess {
   /** Set while it listens. */
   served?: Interface | undefined;
   relay?: Relay;
-  /** Rings when it closes its socket or exits. */
-  readonly gone: Bell;
+  /** Each breaks the connection of an open request. */
+  readonly requests: Set<() => void>;
 }
 
 /** A process on the node that is no order. */
@@ -179,7 +182,7 @@ export class FleetNode {
   startRelay(): void {
     if (this.#process !== undefined || this.#boot === undefined) return;
     this.#starts += 1;
-    const process: RelayProcess = { life: new Life(`relay of ${this.name}`), gone: new Bell() };
+    const process: RelayProcess = { life: new Life(`relay of ${this.name}`), requests: new Set() };
     this.#process = process;
     this.#world.trace.say(`the relay of ${this.name} starts`);
     startRelay(this.#optionsOf(process, this.#boot)).then(
@@ -199,7 +202,7 @@ export class FleetNode {
       sessionGraceMs: this.#plan.sessionGraceMs,
       limits: { queueEntriesMax: this.#plan.queueEntriesMax },
       version: '1.0.0',
-      formatFuture: futureAsJson,
+      formatFuture: ({ key }) => ({ key }),
       logger: this.#loggerOf(life),
       onFatal: (error) => this.#exited(life, error),
       clock: {
@@ -213,11 +216,11 @@ export class FleetNode {
         clock,
         random,
         disk,
-        isAlive: ({ pid }) => this.#programs.has(pid),
+        processId: (pid) => this.#programs.get(pid)?.id,
         onWritten: (names) => names.some((name) => name.startsWith('order/')) && this.onOrderRecord(),
         onListening: (served) => {
           process.served = served;
-          if (served === undefined) process.gone.ring();
+          if (served === undefined) closeSocket(process);
         },
       }),
       makeClient: ({ session, ...options }) => {
@@ -281,11 +284,15 @@ export class FleetNode {
   #endRelay(silently: boolean): void {
     if (this.#process === undefined) return;
     this.#process.life.alive = false;
-    this.#process.served = undefined;
-    this.#process.gone.ring();
+    closeSocket(this.#process);
     this.#process = undefined;
     this.#world.network.agentGone(this.agent, silently);
   }
 }
+
+const closeSocket = (process: RelayProcess): void => {
+  process.served = undefined;
+  for (const breakOff of process.requests) breakOff();
+};
 
 const isOfDisk = (error: unknown): boolean => error instanceof Error && error.message.startsWith('ENOSPC');

@@ -1,43 +1,98 @@
-/** Ordinary runs of Puppet on a node. They sometimes take the turn that plans take too, and they repair a node that has kept it. */
-import { takeTurn } from '../../../src/client/index.ts';
-import { turnGrantedKey } from '../../../src/protocol/waiting/index.ts';
-import { hold, pause, startProgram, surely, type ProgramWorld } from '../programs.ts';
-import { turnName, turnPort } from '../turn-takers.ts';
+/**
+ * Programs on a node that take the turn of the plans through the relay, as runs of Puppet do. Some fail or die in it. The next one repairs a
+ * node that has kept its turn.
+ */
 import type { WorkChecks } from '../checks/work-checks.ts';
+import { hold, pause, type ProgramWorld } from '../programs.ts';
+import type { Random } from '../random.ts';
+import { turnName } from '../turn-takers.ts';
+import { post, type LocalAnswer } from './local-requests.ts';
+import type { FleetNode, LocalProgram } from './node.ts';
 
-const meanPauseMs = 1500;
+const meanPauseMs = 2000;
 const meanRunMs = 300;
+const retryMs = 500;
+const atOnceMax = 2;
 
 export class OrdinaryRuns {
+  /** Programs only repair. */
   quiet = false;
+  readonly #world: ProgramWorld;
+  readonly #node: FleetNode;
+  readonly #checks: WorkChecks;
+  readonly #random: Random;
+  readonly #running = new Set<LocalProgram>();
+  /** Those that have asked for the turn. */
+  readonly #asking = new Set<LocalProgram>();
 
-  constructor(world: ProgramWorld, node: string, number: number, checks: WorkChecks) {
-    hold(world, 'turns', this.#runAgainAndAgain(world, node, number, checks));
+  constructor(world: ProgramWorld, node: FleetNode, checks: WorkChecks) {
+    this.#world = world;
+    this.#node = node;
+    this.#checks = checks;
+    this.#random = world.random(`fleet/${node.name}/runs`);
+    this.#startNext();
   }
 
-  async #runAgainAndAgain(
-    world: ProgramWorld,
-    node: string,
-    number: number,
-    checks: WorkChecks,
-  ): Promise<void> {
-    const { time, trace } = world;
-    const random = world.random(`fleet/${number}/runs`);
-    const program = startProgram(world, node, number, { random, sessionGraceMs: 600_000 });
-    const { life, client } = program;
+  get unrest(): string | undefined {
+    const [program] = this.#asking;
+    return program && `${program.life.name} is not done with its turn`;
+  }
+
+  #startNext(): void {
+    const { time } = this.#world;
+    time.after(Math.ceil(this.#random.exponential(meanPauseMs)), time.world, 'input', () => {
+      this.#startNext();
+      const program = this.#running.size < atOnceMax ? this.#node.startProgram() : undefined;
+      if (program === undefined) return;
+      this.#running.add(program);
+      program.exited.addEventListener('abort', () => {
+        this.#running.delete(program);
+        this.#asking.delete(program);
+        this.#checks.inTurn(this.#node.name, program, false);
+      });
+      hold(this.#world, 'turns', this.#run(program).finally(program.exit));
+    });
+  }
+
+  async #run(program: LocalProgram): Promise<void> {
+    const { time, trace, operations } = this.#world;
+    const { life, id } = program;
+    const random = this.#random;
+    const node = this.#node.name;
+    const holder = `program-${id.pid}`;
+    const isKept = (await this.#ask(program, { action: 'status' })) === 'kept';
+    if (!isKept && (this.quiet || random.chance(0.8))) return;
+    this.#asking.add(program);
+    const acquire = { action: 'acquire', holder, pids: [id.pid], timeout_ms: 5000 };
+    while ((await this.#ask(program, acquire)) !== 'held') if (!this.quiet && random.chance(0.1)) return;
+    trace.say(`${life.name} has its turn`);
+    operations.add('turn through a relay');
+    this.#checks.inTurn(node, program, true);
+    await pause(time, life, random.exponential(meanRunMs));
+    if (!this.quiet && random.chance(0.1)) return;
+    // Puppet's lock: the run finishes only after what a plan has left running.
+    while (this.#checks.isRunning(node)) await pause(time, life, retryMs);
+    this.#checks.inTurn(node, program, false);
+    const fails = !this.quiet && random.chance(0.1);
+    trace.say(`${life.name} ${fails ? 'keeps' : 'releases'} its turn`);
+    await this.#ask(
+      program,
+      fails ? { action: 'keep', holder, reason: 'chance' } : { action: 'release', holder },
+    );
+  }
+
+  /** Repeats the request until a relay answers it, and returns the state in the answer. */
+  async #ask({ life, exited }: LocalProgram, body: object): Promise<unknown> {
     for (;;) {
-      await pause(time, life, random.exponential(meanPauseMs));
-      const kept =
-        (await surely(time, life, () => client.get(turnGrantedKey(node, turnName))))?.state === 'resolved';
-      if (!kept && (this.quiet || random.chance(0.8))) continue;
-      const turn = await takeTurn({ node, turn: turnName, atMost: 1 }, turnPort(time, program));
-      trace.say(`a run of ${node} has its turn${turn.isLeftOver ? ' from before' : ''}`);
-      checks.inTurn(node, program, true);
-      // Puppet's lock: the run finishes only after what a plan has left running.
-      do await pause(time, life, random.exponential(meanRunMs));
-      while (checks.isRunning(node));
-      checks.inTurn(node, program, false);
-      await turn.giveBack();
+      const answer: LocalAnswer | undefined = await post(
+        this.#node.process,
+        '/v1/turn',
+        { turn: turnName, ...body },
+        exited,
+      );
+      await pause(this.#world.time, life, answer !== undefined && 'body' in answer ? 1 : retryMs);
+      if (answer !== undefined && 'body' in answer) return answer.body['state'];
+      if (answer?.error.code === 'INVALID_ARGUMENT') throw answer.error;
     }
   }
 }

@@ -81,7 +81,7 @@ const drawSteps = (drawing: Drawing, count: number, mayNest: boolean): readonly 
     else if (mayNest && random.chance(0.15))
       step = { plan: subPlanName, parameters: { nodes: '$nodes', version: '$version' } };
     const earlier = at === 0 ? undefined : random.pick(steps);
-    const isConditional = earlier !== undefined && random.chance(0.3);
+    const isConditional = earlier !== undefined && random.chance(0.4);
     steps.push({
       name: `s${at}`,
       ...step,

@@ -1,9 +1,9 @@
 /** The end of some runs: a snapshot is saved while plans run, the cluster is lost a little later, and a new one is restored from it. */
-import { haltWork } from '../../../src/cli/restored-work.ts';
+import { haltWork } from '../../../src/cli/index.ts';
 import type { Client } from '../../../src/client/index.ts';
 import type { SnapshotReadPart } from '../../../src/protocol/index.ts';
 import { MemoryDisk, openMemoryStorage, type SnapshotFileReader } from '../../../src/store/disk/index.ts';
-import { restoreInto } from '../../../src/store/server/state/restore.ts';
+import { restoreInto } from '../../../src/store/server/index.ts';
 import { Machine, type MachineMember, type MachineWorld } from '../machine.ts';
 import { PeerNetwork } from '../peer-network.ts';
 import type { AppliedChanges } from '../checks/work-checks.ts';

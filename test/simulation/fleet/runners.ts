@@ -9,9 +9,7 @@ import {
   type OrderResult,
   type Outcome,
 } from '../../../src/orchestration/plans/index.ts';
-import { outputName } from '../../../src/relay/orders/kept-output.ts';
-import type { Runners } from '../../../src/relay/orders/runner-processes.ts';
-import { taskFiles, type Command, type Task } from '../../../src/relay/orders/task.ts';
+import { outputName, taskFiles, type Command, type Runners, type Task } from '../../../src/relay/index.ts';
 import { Life, type VirtualTime } from '../clock.ts';
 import type { Random } from '../random.ts';
 import type { NodeDisk } from './node-disk.ts';
