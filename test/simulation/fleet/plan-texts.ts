@@ -77,7 +77,8 @@ const drawSteps = (drawing: Drawing, count: number, mayNest: boolean): readonly 
   const steps: Text[] = [];
   for (let at = 0; at < count; at += 1) {
     let step = drawStepOfNodes(drawing);
-    if (random.chance(0.15)) step = { approve: 'Continue?' };
+    const asks = random.chance(0.15);
+    if (asks) step = { approve: 'Continue?' };
     else if (mayNest && random.chance(0.15))
       step = { plan: subPlanName, parameters: { nodes: '$nodes', version: '$version' } };
     const earlier = at === 0 ? undefined : random.pick(steps);
