@@ -255,6 +255,8 @@ export interface FleetPlan {
   /** From then on the clocks of all servers are right, and windows are judged by the true time. */
   readonly clocksRightFromMs?: number;
   readonly restore?: Restore;
+  /** Each plan is one step that takes the nodes down one at a time. */
+  readonly onlyRolls?: true;
   readonly isWatched: boolean;
   readonly hasSchedule: boolean;
 }

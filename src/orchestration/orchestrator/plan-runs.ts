@@ -119,13 +119,15 @@ export class PlanRuns implements Work {
     const turns = new Map<string, TurnNews>();
     for (const change of changes) {
       const future = change.kind === 'deleted' ? undefined : change.future;
+      // With an old time, each decision would postpone the run's alarm, for as long as its turn is busy.
+      if (future === undefined) this.#isClockOld = true;
+      else this.#nowMs = Math.max(this.#nowMs, future.changedAtMs);
       const part = runPartOf(change.key);
       if (part === undefined) {
         if (this.#loader.acceptsTurn(change)) this.#turnChanged(change, future, turns);
         continue;
       }
       const run = this.#loader.changed(part, change);
-      this.#nowMs = Math.max(this.#nowMs, future?.changedAtMs ?? 0);
       if (run !== undefined) this.#due.add(run);
       // For example, a schedule has written a run together with its failure.
       else if (part.kind === 'result' && future !== undefined) this.#tidier.runFinished();

@@ -75,9 +75,11 @@ export class PlanChecks {
     const run = this.#runs.get(id);
     if (run === undefined) return violated(check, `${key} belongs to no run`);
     if (this.#hasEnded(run)) violated(check, `${key} came after the end of its run`);
-    const [, effort = '', name, part, number] = /^(.*\/(.*?)(\.reboot|\.check)?)\.(\d+)$/.exec(key) ?? [];
+    const [, effort = '', name, part, number] =
+      /^(.*\/(.*?)(\.reboot|\.check|\.probe\d+)?)\.(\d+)$/.exec(key) ?? [];
     const step = run.plan.steps.find((one) => one.name === name);
     if (step === undefined) return violated(check, `${key} belongs to no step`);
+    if (part?.startsWith('.probe') === true) return;
     const read = readOrder(value);
     const isFirst = part === undefined && number === '1' && isShutOut(step, 'closing');
     if (isFirst && read.ok && read.value.beginByMs >= run.untilMs)

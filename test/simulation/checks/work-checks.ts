@@ -27,6 +27,8 @@ const startSlackMs = 200;
 const trueTimeSlackMs = 6000;
 /** What nodes get to reach a new leader. */
 const reconnectMs = 60_000;
+/** The servers notice a dead connection after 45 s. */
+const noticedWithinMs = 55_000;
 const decideWithinMs = 10_000;
 
 export interface AppliedChanges {
@@ -68,6 +70,8 @@ export class WorkChecks implements WorkObserver {
   /** By the key of the order. */
   readonly #done = new Map<string, Done>();
   readonly #results = new Map<string, Future>();
+  /** When orders were given, in simulated time. Only those of a cluster that could notice dead nodes before. */
+  readonly #orderedInCalm = new Map<string, number>();
   readonly #claimed = new Set<string>();
   readonly #running = new Set<Work>();
   /** Since this cluster time the servers have had no fault and no election. */
@@ -98,6 +102,8 @@ export class WorkChecks implements WorkObserver {
       if (change.key.startsWith('nodes/')) this.#world.trace.note(describeChange, change);
       if (change.kind === 'deleted') continue;
       if (part?.kind === 'run') this.#runStored(part.run, change.future);
+      if (part?.kind === 'order' && timeMs > this.#calm.sinceMs + noticedWithinMs)
+        this.#orderedInCalm.set(change.key, time.nowMs);
       if (part?.kind === 'order_result') this.#resultStored(part.order, change.future);
     }
     for (const run of this.#openWindows) {
@@ -118,9 +124,12 @@ export class WorkChecks implements WorkObserver {
       const done = this.#asOrder(key, work);
       if (done === undefined || !this.#claimed.has(key))
         return fail('at most once', `${key} runs, although its node has not claimed such an order`);
+      this.#done.set(key, done);
+      // A probe only asks whether the node is healthy.
+      if (/\.probe\d+\.\d+$/.test(key)) continue;
       this.#judgeWindow(done);
       this.#judgeSequence(done);
-      this.#done.set(key, done);
+      this.#judgeMembers(done);
       done.run.done.push(done);
       this.#judgeLimits(done);
       if (done.step.turn !== undefined && !work.isNoop) {
@@ -191,7 +200,7 @@ export class WorkChecks implements WorkObserver {
 
   #asOrder(key: string, work: Work): Done | undefined {
     const [, , , id = '', order = ''] = key.split('/');
-    const [, name, effort] = /^(.*?)(\.reboot|\.check)?\.\d+$/.exec(order) ?? [];
+    const [, name, effort] = /^(.*?)(\.reboot|\.check|\.probe\d+)?\.\d+$/.exec(order) ?? [];
     const run = this.#runs.get(id);
     const step = run?.plan.steps.find((one) => one.name === name);
     return run && step && { key, work, run, step, isMain: effort === undefined };
@@ -232,6 +241,20 @@ export class WorkChecks implements WorkObserver {
       if (awayMs > reboot.backWithinMs + decideWithinMs)
         this.#world.fail('timeouts', `${key} has not timed out after ${awayMs} ms`);
     }
+  }
+
+  /** A rolling step takes no member down while others have been off for so long that the servers must know it. */
+  #judgeMembers({ key, work, run, step, isMain }: Done): void {
+    const takesDown = step.work.kind === 'reboot' || step.reboot !== undefined || step.turn !== undefined;
+    const isRolling = takesDown && concurrencyOf(step) < step.targets.length;
+    const orderedAtMs = this.#orderedInCalm.get(key);
+    if (!isRolling || !isMain || work.isNoop || orderedAtMs === undefined || !this.#isFirstTry(key)) return;
+    const down = step.targets.filter((node) => {
+      const hasStarted = run.done.some((one) => one.step === step && one.work.node === node);
+      return !hasStarted && (this.#nodes.get(node)?.offSinceMs ?? Infinity) + noticedWithinMs < orderedAtMs;
+    });
+    if (down.length > (step.maxFailures ?? 0))
+      this.#world.fail('rolling steps', `${key} takes its node down while ${down.join(', ')} is off`);
   }
 
   #judgeSequence({ key, work: { node }, run, step, isMain }: Done): void {

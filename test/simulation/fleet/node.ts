@@ -64,6 +64,8 @@ export class FleetNode {
   readonly runners: NodeRunners;
   /** Until when a fault of this node has lasted, or will last, in simulated time. */
   troubledUntilMs = -Infinity;
+  /** Undefined while the machine is on. */
+  offSinceMs: number | undefined;
   /** How often its relay has lost its session or its state directory. */
   losses = 0;
   /** The relay has written a record of an order. */
@@ -130,6 +132,7 @@ export class FleetNode {
     const { time, trace } = this.#world;
     trace.say(`${this.name} boots`);
     this.#boot = { life: new Life(`${this.name} since ${time.nowMs}`), atMs: time.nowMs };
+    this.offSinceMs = undefined;
     this.runners.machineUp();
     this.startRelay();
   }
@@ -141,6 +144,7 @@ export class FleetNode {
     trace.say(`${this.name} goes down`);
     this.#boot.life.alive = false;
     this.#boot = undefined;
+    this.offSinceMs = time.nowMs;
     this.#endRelay(true);
     this.runners.machineDown();
     for (const program of this.#programs.values()) program.exit();

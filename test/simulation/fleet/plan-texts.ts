@@ -8,7 +8,7 @@ import {
 import type { Random } from '../random.ts';
 import { turnName } from '../turn-takers.ts';
 import { service } from './node.ts';
-import { endlessCommand } from './work.ts';
+import { endlessCommand, safeCommand } from './work.ts';
 
 export const planName = 'release';
 const subPlanName = 'part';
@@ -105,6 +105,14 @@ export const compiled = (texts: Readonly<Record<string, Text>>, nodes: readonly 
   const result = compilePlan({ read }, planName, { parameters: { nodes: '*', version: '2.4' }, nodes });
   if (result.ok) return result.plan;
   throw new Error(`${JSON.stringify(texts)} is refused: ${result.problems.map(planProblemText).join('; ')}`);
+};
+
+export const drawRollingPlan = (random: Random, nodes: readonly KnownNode[]): Plan => {
+  const work = random.pick([{ reboot: true }, { command: safeCommand, turn: turnName }]);
+  return compiled(
+    { [planName]: { steps: [{ name: 'roll', ...work, targets: '$nodes', concurrency: 1 }] } },
+    nodes,
+  );
 };
 
 export const drawCompiledPlan = (random: Random, nodes: readonly KnownNode[], isEndless: boolean): Plan => {

@@ -23,7 +23,7 @@ import {
 import type { Future, SnapshotReadPart } from '../../../src/protocol/index.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
-import { compiled, drawCompiledPlan, planName } from './plan-texts.ts';
+import { compiled, drawCompiledPlan, drawRollingPlan, planName } from './plan-texts.ts';
 import { saveSnapshot } from './restore.ts';
 import { safeCommand } from './work.ts';
 
@@ -110,7 +110,7 @@ export class PlannedRuns {
   }
 
   async #operate(): Promise<void> {
-    const { operations, time } = this.#world;
+    const { operations, time, plan } = this.#world;
     const { life, client, random } = this.#operator;
     const nodes = await this.#knownNodes();
     let resumed: PlanRun | undefined;
@@ -118,7 +118,10 @@ export class PlannedRuns {
       const id = this.#nextId();
       const isEndless = resumed === undefined && random.chance(0.15);
       let run = resumed ?? {
-        plan: drawCompiledPlan(random, nodes, isEndless),
+        plan:
+          plan.fleet?.onlyRolls === true
+            ? drawRollingPlan(random, nodes)
+            : drawCompiledPlan(random, nodes, isEndless),
         noop: random.chance(0.05),
         skip: [],
       };

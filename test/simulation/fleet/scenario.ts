@@ -34,6 +34,7 @@ export const withLongFleet = (drawn: Plan): Plan => {
   const random = new Random(drawn.seed, 'long fleet');
   const nodes = random.whole(2, 4);
   if (random.chance(0.05)) return withWrongBootClock(drawn, nodes);
+  if (new Random(drawn.seed, 'dead member').chance(0.06)) return withDeadMember(drawn);
   const plan = withNodes(
     random.chance(0.15) ? withOutages(drawn) : drawn,
     nodes,
@@ -41,6 +42,15 @@ export const withLongFleet = (drawn: Plan): Plan => {
   );
   const restore = { saveAfterMs: random.whole(1000, 6000), loseAfterMs: random.pick([0, 500, 3000]) };
   return random.chance(0.4) ? { ...plan, fleet: { ...plan.fleet, restore } } : plan;
+};
+
+/** In a healthy cluster, one of three nodes dies for minutes while they are taken down one at a time. */
+const withDeadMember = (drawn: Plan): Plan => {
+  const network = { ...drawn.network, loss: 0 };
+  const plan = withNodes({ ...drawn, network, faults: [], durationMs: 4000 }, 3, 90_000);
+  const nodes = plan.fleet.nodes.map((node) => ({ ...node, meanRebootMs: 1500 }));
+  const death: NodeFault = { atMs: 5000, node: drawn.seed % 3, kind: 'power_off', forMs: 300_000 };
+  return { ...plan, fleet: { ...plan.fleet, nodes, faults: [death], onlyRolls: true } };
 };
 
 /** All servers are off for a while. Two come back first, and the clock of one is wrong for some seconds. */
