@@ -20,6 +20,17 @@ export interface OrchestratorThreadsOptions {
   readonly log: LogOptions;
 }
 
+/** Each result of an order passes through the thread. Its buffer is freed by the next scavenge, which a small young generation brings sooner. */
+const maxYoungGenerationSizeMb = 12;
+
+const noBytes = new Uint8Array(0);
+
+/** Only gateways need a change as it is sent to agents. It would double what is copied to the thread. */
+const withoutEncodings = (event: GatewayEvent): GatewayEvent =>
+  event.kind === 'push'
+    ? { ...event, changes: event.changes.map(({ change }) => ({ change, encoded: noBytes })) }
+    : event;
+
 /** There is a thread only where the server leads, and something is to be done. */
 export const orchestrateInThreads = ({
   member,
@@ -40,12 +51,12 @@ export const orchestrateInThreads = ({
       const pulse = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
       const workerData: OrchestratorThreadStart = { ...options, log, pulse };
       const script = new URL(`./orchestrator-thread${extname(import.meta.url)}`, import.meta.url);
-      const worker = new Worker(script, { workerData });
+      const worker = new Worker(script, { workerData, resourceLimits: { maxYoungGenerationSizeMb } });
       const thread = new RemoteGateway(worker, port, countError);
       worker.on('error', ended);
       worker.on('exit', (code) => ended(new Error(`its thread has ended with code ${code}`)));
       return {
-        deliver: (events) => thread.deliver(events),
+        deliver: (events) => thread.deliver(events.map(withoutEncodings)),
         pulse: () => Atomics.load(pulse, 0),
         stop: () => {
           thread.close();

@@ -18,7 +18,7 @@ const mebibyte = 1024 * 1024;
 export const defaultRunLimits: RunLimits = {
   runsMax: 1000,
   targetsMax: 100_000,
-  orderBytesMax: 128 * mebibyte,
+  orderBytesMax: 64 * mebibyte,
   finishedRunsMax: 2000,
   recordBytesMax: 32 * mebibyte,
 };

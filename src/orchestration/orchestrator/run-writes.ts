@@ -124,13 +124,16 @@ export const endsAfter = (problem: string, orders: RunRecords['orders']): readon
 };
 
 /** The operations in writes of a limited size. */
-export const parts = (operations: readonly Operation[]): readonly (readonly Operation[])[] => {
+export const parts = (
+  operations: readonly Operation[],
+  countMax = operationsMax,
+): readonly (readonly Operation[])[] => {
   const all: Operation[][] = [];
   let last: Operation[] = [];
   let bytes = 0;
   for (const operation of operations) {
     const size = operation.key.length + (operation.kind === 'resolve' ? operation.value.length : 0);
-    if (last.length === 0 || last.length === operationsMax || bytes + size > bytesMax) {
+    if (last.length === 0 || last.length === countMax || bytes + size > bytesMax) {
       last = [];
       all.push(last);
       bytes = 0;

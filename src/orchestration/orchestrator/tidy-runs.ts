@@ -18,6 +18,9 @@ const soonMs = 1000;
 /** The policies may have been changed since they refused a deletion. */
 const retryRefusedMs = 600_000;
 
+/** In one write. Each order has two keys, and deleting a run must take fewer writes than giving its orders. */
+const deletionsMax = 128;
+
 export interface RunTidierOptions extends ListingTools, Pick<RunPort, 'write' | 'logger'> {
   readonly loader: RunLoader;
   readonly limits: RunLimits;
@@ -208,7 +211,7 @@ export class RunTidier {
 
   /** In this order, up to the first write that fails. */
   #delete(producer: string, futures: readonly Future[], done: (outcome: Outcome) => void): void {
-    const writes = parts(futures.map(deleted)).toReversed();
+    const writes = parts(futures.map(deleted), deletionsMax).toReversed();
     const next = (): void => {
       const operations = writes.pop();
       if (operations === undefined) return done('deleted');
