@@ -6,6 +6,7 @@ import { builtinModules } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
+import { writeThirdParty } from './third-party.mjs';
 
 const source = dirname(fileURLToPath(import.meta.url));
 const root = dirname(source);
@@ -163,20 +164,6 @@ const bundlePrograms = async () => {
   return output.flatMap(({ moduleIds }) => moduleIds);
 };
 
-/** Licences ask for their text beside copies of the code. */
-const writeLicences = (moduleIds) => {
-  const packages = new Set(moduleIds.flatMap((id) => /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []));
-  const texts = [...packages]
-    .sort((one, other) => (one < other ? -1 : 1))
-    .map((directory) => {
-      const { name, version, license } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
-      const file = readdirSync(directory).find((one) => /^licen[cs]e/i.test(one));
-      const text = file === undefined ? '' : `\n${readFileSync(join(directory, file), 'utf8').trim()}\n`;
-      return `${name} ${version} (${license})\n${text}`;
-    });
-  writeFileSync(join(built, 'third-party-licences.txt'), texts.join(`\n${'-'.repeat(80)}\n\n`));
-};
-
 /** Declarations of the library, with those that they import. */
 const copyDeclarations = () => {
   const copied = new Set(library.map((entry) => join(modules, `${entry}.d.ts`)));
@@ -194,5 +181,5 @@ const copyDeclarations = () => {
 
 for (const name of ['chunks', ...readdirSync(source)])
   rmSync(join(built, name), { recursive: true, force: true });
-writeLicences(await bundlePrograms());
+writeThirdParty(root, built, await bundlePrograms());
 copyDeclarations();

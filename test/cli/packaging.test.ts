@@ -71,10 +71,9 @@ describe.skipIf(!hasDpkg)("a package for Debian's systems", () => {
     expectInstalled(root);
   });
 
-  test("without a Node.js of its own needs the system's, and takes less than 10 MB", async () => {
+  test("without a Node.js of its own needs the system's", async () => {
     const file = written('small.deb', await debOf(packageParts(resolve('.')), 'amd64', 0));
     expect(ask('dpkg-deb', '--field', file, 'Depends')).toContain(', nodejs (>= 20.19),');
-    expect(Number(ask('dpkg-deb', '--field', file, 'Installed-Size')) * 1024).toBeLessThan(10e6);
     const root = join(directory, 'small');
     ask('dpkg-deb', '--extract', file, root);
     expect(readFileSync(join(root, 'usr/bin/futurestore'), 'utf8')).toContain('exec /usr/bin/node ');

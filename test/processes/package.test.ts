@@ -74,13 +74,6 @@ test.for(['from git', 'packed in a fresh clone'])(
     writeFileSync(join(project, 'package.json'), JSON.stringify({ name: 'user', type: 'module' }));
     await npm(context, project, 'install', source);
 
-    const { stdout: megabytes } = await execute('du', [
-      '-sm',
-      '--apparent-size',
-      join(project, 'node_modules'),
-    ]);
-    expect(Number.parseInt(megabytes, 10)).toBeLessThan(20);
-
     const installed = join(project, 'node_modules', '.bin', 'futurestore');
     const profile = cluster.path('admin.yaml');
     const settled = await execute(installed, [

@@ -44,7 +44,11 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
     cpSync(resolve('puppet'), machine.path(module), { recursive: true });
     machine.write(`${environment}/hiera.yaml`, 'version: 5\n');
     // The machine's own Node.js as a script, because the real one would only take long to pack.
-    const node = { program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`), license: '' };
+    const node = {
+      program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`),
+      license: '',
+      version: process.versions.node,
+    };
     machine.write(archive, await debOf(packageParts(resolve('.'), node), architecture, 0));
     // There is no Puppet server, so the machine makes its own certificate and revocation list.
     machine.write(

@@ -70,7 +70,11 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     rmSync(module);
     cpSync(resolve('puppet'), module, { recursive: true });
     mkdirSync(join(module, 'files'), { recursive: true });
-    const node = { program: withoutSymbols(readFileSync(process.execPath)), license: '' };
+    const node = {
+      program: withoutSymbols(readFileSync(process.execPath)),
+      license: '',
+      version: process.versions.node,
+    };
     writeFileSync(
       join(module, 'files', archive),
       await debOf(packageParts(resolve('.'), node), architecture, 0),

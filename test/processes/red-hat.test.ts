@@ -70,7 +70,11 @@ describe.skipIf(missing !== undefined)('a machine with dnf', () => {
 
   describe('gets the package from the module', () => {
     /** The machine's own Node.js as a script, because the real one would only take long to pack. */
-    const nodeScript = { program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`), license: '' };
+    const nodeScript = {
+      program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`),
+      license: '',
+      version: process.versions.node,
+    };
     const provide = async (version: string, node?: NodeBinary): Promise<void> => {
       const parts = packageParts(resolve('.'), node);
       const files = parts.files.map((file) => {

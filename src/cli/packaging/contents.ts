@@ -1,8 +1,9 @@
 /** What a package installs: the program, its own Node.js if it has one, the command, and the units of systemd. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, posix } from 'node:path';
+import { readFileSync } from 'node:fs';
+import { join, posix } from 'node:path';
 import { ownFiles } from '../relay-update/own-package.ts';
 import type { NodeBinary } from './node-binary.ts';
+import { sbomOf } from './sbom.ts';
 import type { PackagedFile } from './tar.ts';
 
 export interface PackageParts {
@@ -87,23 +88,12 @@ const isForOthers = (path: string): boolean =>
 /** What other commands of a clone have built. */
 const isOfClone = (path: string): boolean => /^dist\/(agents|bench|chaos|examples|simulation)\//.test(path);
 
-const licensePattern = /^(licen[cs]e|copying|notice)(\.|$)/i;
-
 /** The licences of all that the package contains. */
-const licenses = (root: string, program: Iterable<string>, node: NodeBinary | undefined): Uint8Array => {
-  const directories = [...program]
-    .filter((path) => posix.basename(path) === 'package.json')
-    .map((path) => dirname(path));
-  const texts = directories.flatMap((directory) => {
-    const place = join(root, directory);
-    if (!existsSync(place)) return [];
-    return readdirSync(place)
-      .filter((name) => licensePattern.test(name))
-      .map((name) => `${directory}/${name}\n\n${readFileSync(join(place, name), 'utf8')}`);
-  });
-  const bundled = readFileSync(join(root, 'dist', 'third-party-licences.txt'), 'utf8');
+const licenses = (root: string, node: NodeBinary | undefined): Uint8Array => {
+  const own = `futurestore\n\n${readFileSync(join(root, 'LICENSE'), 'utf8')}`;
+  const libraries = readFileSync(join(root, 'dist', 'third-party-licences.txt'), 'utf8');
   const ofNode = node === undefined ? [] : [`Node.js\n\n${node.license}`];
-  return Buffer.from([...texts, bundled, ...ofNode].join(`\n${'-'.repeat(80)}\n\n`));
+  return Buffer.from([own, libraries, ...ofNode].join(`\n${'-'.repeat(80)}\n\n`));
 };
 
 /** With all directories above them. */
@@ -162,14 +152,9 @@ export const packageParts = (root: string, node?: NodeBinary): PackageParts => {
         readFileSync(join(root, 'systemd', 'futurestore-relay-sandbox.conf')),
       ),
       { ...file('etc/default/futurestore', defaults), isConfiguration: true },
-      file(
-        'usr/share/doc/futurestore/copyright',
-        licenses(
-          root,
-          program.map(([path]) => path),
-          node,
-        ),
-      ),
+      // Not with the documentation, which some systems do not install.
+      file(`${home}/sbom.cdx.json`, sbomOf(root, node)),
+      file('usr/share/doc/futurestore/copyright', licenses(root, node)),
     ]),
     scripts,
   };

@@ -14,11 +14,9 @@ import { packageParts } from './contents.ts';
 import { debOf } from './deb.ts';
 import { nodeBinary } from './node-binary.ts';
 import { rpmOf } from './rpm.ts';
+import { sbomOf } from './sbom.ts';
 import type { PackagedFile } from './tar.ts';
 import { tar } from './tar.ts';
-
-/** From version 26 on, a relay can give back a part of the program's memory. */
-const nodeVersion = '26.15.1';
 
 const architectures = [
   { npm: 'x64', deb: 'amd64', rpm: 'x86_64' },
@@ -116,11 +114,12 @@ const main = async (): Promise<void> => {
   const modifiedSeconds = Number(process.env['SOURCE_DATE_EPOCH'] ?? Math.floor(Date.now() / 1000));
   for (const archive of await puppetModule(modifiedSeconds)) write(archive);
   for (const { npm, deb, rpm } of architectures.filter((one) => wanted.includes(one.deb))) {
-    const node = values['without-node'] === true ? undefined : await nodeBinary(nodeVersion, npm);
+    const node = values['without-node'] === true ? undefined : await nodeBinary(npm);
     const parts = packageParts(ownRoot, node);
     const version = packageVersion().replace('-', '~');
     write([`futurestore_${version}_${deb}.deb`, await debOf(parts, deb, modifiedSeconds, sign)]);
     write([`futurestore-${version}-1.${rpm}.rpm`, await rpmOf(parts, rpm, modifiedSeconds, sign)]);
+    write([`futurestore_${version}_${deb}.cdx.json`, sbomOf(ownRoot, node)]);
     const installed = parts.files.reduce((sum, { content }) => sum + (content?.length ?? 0), 0);
     const ofNode = node === undefined ? '' : `, of which Node.js is ${megabytes(node.program.length)}`;
     process.stdout.write(`  installed: ${megabytes(installed)}${ofNode}\n`);

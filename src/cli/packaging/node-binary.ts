@@ -1,5 +1,6 @@
 /** Gets Node.js from the npm registry, for any architecture. Only the program itself is kept. */
 import { execFile } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,7 +8,22 @@ import { promisify } from 'node:util';
 
 const execute = promisify(execFile);
 
+/** From version 26 on, a relay can give back a part of the program's memory. */
+const version = '26.15.1';
+
+/**
+ * Of `bin/node`, by npm's name of the architecture. The npm packages are not published by the Node.js project: take the checksums for a
+ * new version from the `bin/node` in its signed archives at nodejs.org.
+ */
+const pinnedSha256 = {
+  x64: '6ed25b3b5f44fc7cc4802bd4e71535b0a55a0b693f4d60c7f134b0ee06042a33',
+  arm64: '62ef2e996f2243b00e542354359321a1fad6325906847ae49f6df1db3c2b5f5b',
+} as const;
+
+export const sha256Of = (content: Uint8Array): string => createHash('sha256').update(content).digest('hex');
+
 export interface NodeBinary {
+  readonly version: string;
   readonly program: Uint8Array;
   readonly license: string;
 }
@@ -43,15 +59,13 @@ export const withoutSymbols = (file: Uint8Array): Uint8Array => {
   return elf.subarray(0, Math.max(...ends));
 };
 
-/** `architecture`: as npm names it, x64 or arm64. */
-export const nodeBinary = async (version: string, architecture: string): Promise<NodeBinary> => {
+export const nodeBinary = async (architecture: keyof typeof pinnedSha256): Promise<NodeBinary> => {
+  const source = `node-linux-${architecture}@${version}`;
   const directory = await mkdtemp(join(tmpdir(), 'futurestore-node-'));
   try {
-    const { stdout } = await execute(
-      'npm',
-      ['pack', '--silent', '--pack-destination', directory, `node-linux-${architecture}@${version}`],
-      { cwd: directory },
-    );
+    const { stdout } = await execute('npm', ['pack', '--silent', '--pack-destination', directory, source], {
+      cwd: directory,
+    });
     await execute('tar', [
       '-xzf',
       join(directory, stdout.trim()),
@@ -60,8 +74,15 @@ export const nodeBinary = async (version: string, architecture: string): Promise
       'package/bin/node',
       'package/LICENSE',
     ]);
+    const program = await readFile(join(directory, 'package', 'bin', 'node'));
+    const [found, pinned] = [sha256Of(program), pinnedSha256[architecture]];
+    if (found !== pinned)
+      throw new Error(
+        `the Node.js in ${source} has the SHA-256 ${found}, not the pinned ${pinned}: check your npm registry, or use --without-node`,
+      );
     return {
-      program: withoutSymbols(await readFile(join(directory, 'package', 'bin', 'node'))),
+      version,
+      program: withoutSymbols(program),
       license: await readFile(join(directory, 'package', 'LICENSE'), 'utf8'),
     };
   } finally {

@@ -21,6 +21,9 @@ const neededKinds = new Set([
   '.svg',
 ]);
 
+/** The program's other dependencies are bundled into `dist`. */
+const unbundled = ['classic-level', 'preact'];
+
 interface Placed {
   readonly source: string;
   /** In the archive: '' for the program itself, or a path that ends with a slash. */
@@ -57,7 +60,8 @@ const placeAll = (root: string): readonly Placed[] => {
   // The map grows while it is walked.
   for (const [place, source] of placed) {
     const { dependencies = {}, optionalDependencies = {} } = manifestIn(source);
-    for (const name of Object.keys({ ...dependencies, ...optionalDependencies }).sort()) {
+    const names = place === '' ? unbundled : Object.keys({ ...dependencies, ...optionalDependencies }).sort();
+    for (const name of names) {
       const needed = findPackage(name, source);
       if (needed === undefined) {
         if (Object.hasOwn(optionalDependencies, name)) continue;
