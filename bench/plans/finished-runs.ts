@@ -15,10 +15,12 @@ import {
 } from '../../src/orchestration/plans/index.ts';
 import { limits, type Operation } from '../../src/protocol/index.ts';
 import { processorSeconds, residentBytes } from '../machine.ts';
+import { percentile } from '../statistics.ts';
 import type { RunningFuturestore } from '../systems/futurestore.ts';
 
 const nodes = Array.from({ length: 5000 }, (_, index) => `web${index}.example.com`);
 const targetsEach = 1000;
+const lastSamples = 15;
 const patient = { timeoutMs: 600_000 };
 
 const text = 'line '.repeat(800);
@@ -30,7 +32,9 @@ const result = writeOrderResult({
 });
 
 export interface FinishedRunsCost {
-  /** The highest resident memory of any server since the last measurement. */
+  /** The resident memory of the largest server: the median after each of the last commands. */
+  readonly bytes: number;
+  /** The highest of all. It includes the tables that LevelDB maps while it compacts them, which the system can take back. */
   readonly peakBytes: number;
   /** Of the new leader with all its threads, from the death of the old one until a command on one node has finished. */
   readonly takeOverSeconds: number;
@@ -71,11 +75,11 @@ export class FinishedRuns {
   /** Runs commands until there have been `total` of them, and then kills the leader. */
   async measure(total: number): Promise<FinishedRunsCost> {
     const system = this.#system;
-    let peakBytes = 0;
+    const samples: number[] = [];
     for (; this.#count < total; this.#count += 1) {
       const from = (this.#count * targetsEach) % nodes.length;
       await this.#run(`c${this.#count}`, nodes.slice(from, from + targetsEach));
-      peakBytes = Math.max(peakBytes, ...system.pids.map((pid) => residentBytes([pid])));
+      samples.push(Math.max(...system.pids.map((pid) => residentBytes([pid]))));
     }
     const old = await system.leader();
     const { pids } = system;
@@ -85,7 +89,11 @@ export class FinishedRuns {
     const used = pids.map((pid, index) => processorSeconds([pid]) - (before[index] ?? 0));
     const takeOverSeconds = used[await system.leader()] ?? Number.NaN;
     await system.restart(old);
-    return { peakBytes, takeOverSeconds };
+    return {
+      bytes: percentile(samples.slice(-lastSamples), 0.5),
+      peakBytes: Math.max(...samples),
+      takeOverSeconds,
+    };
   }
 
   async #run(id: string, targets: readonly string[]): Promise<void> {

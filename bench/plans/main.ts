@@ -113,8 +113,9 @@ const printFinishedRuns = async (
   await runs.start();
   try {
     for (const total of [count, 10 * count]) {
-      const { peakBytes, takeOverSeconds } = await runs.measure(total);
-      print(`${total} commands: most memory of a server`, `${(peakBytes / 1e6).toFixed(0)} MB`, '600 MB');
+      const { bytes, peakBytes, takeOverSeconds } = await runs.measure(total);
+      print(`the largest server after ${total} commands`, `${(bytes / 1e6).toFixed(0)} MB`, '600 MB');
+      print('at most, with mapped files', `${(peakBytes / 1e6).toFixed(0)} MB`);
       print('processor time until a new leader has decided', `${takeOverSeconds.toFixed(1)} s`, '2 s');
     }
   } finally {
