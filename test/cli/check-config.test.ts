@@ -1,6 +1,7 @@
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { stringify } from 'yaml';
 import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
 import { fileKinds } from '../../src/cli/check-config/findings.ts';
 import { asLogIndex, asTerm } from '../../src/store/raft/index.ts';
@@ -176,6 +177,20 @@ describe('check-config', () => {
   ])('refuses a profile with %s, as the relay would', async (line, problem) => {
     writeFileSync(at('relay.yaml'), `${readFileSync(at('admin.yaml'), 'utf8')}${line}\n`);
     expect(await check('relay.yaml')).toMatchObject({ code: 2, stderr: expect.stringContaining(problem) });
+  });
+
+  test('recognises a profile that contains its certificates, and never prints its key', async () => {
+    const [ca, cert, key = ''] = ['ca/servers.pem', 'admin.pem', 'admin.key'].map((file) =>
+      readFileSync(at(file), 'utf8'),
+    );
+    const write = (text: string): void =>
+      writeFileSync(at('whole.yaml'), stringify({ endpoints: ['wss://a:1'], ca, cert, key: text }));
+    write(key);
+    expect((await check('whole.yaml')).stdout).toMatch(/a client's profile[^]*\nadmin +client /);
+    write(key.slice(0, 100));
+    const { code, stderr } = await check('whole.yaml');
+    expect([code, stderr]).toEqual([2, expect.stringContaining('key: its PEM text')]);
+    expect(stderr).not.toContain(key.slice(40, 60));
   });
 
   test('reads a certificate with spaces at the ends of its lines, as TLS does', async () => {

@@ -54,6 +54,12 @@ describe('access to a cluster', () => {
       code: 0,
       stderr: '',
     });
+    writeFileSync(cluster.path('ask.yaml'), 'steps: [{ name: ask, approve: Go on }]\n');
+    const schedule = ['schedule', 'add', 'yearly', './ask.yaml', '--every', '0 0 1 1 *', '--replace'];
+    expect(await as('alice', ...schedule)).toMatchObject({ code: 0 });
+    // Adding it again as it is gives it a new author.
+    expect(await as('admin', ...schedule)).toMatchObject({ code: 0 });
+    expect((await as('bob', 'get', 'schedules/yearly', '--json')).stdout).toContain('"agents:admin"');
     expect(await as('bob', 'status')).toMatchObject({ code: 0 });
     expect(await as('bob', 'resolve', 'nodes/bob/out/x', 'y')).toMatchObject({
       code: exitCodes.notPermitted,

@@ -14,6 +14,8 @@ const topNames: readonly (readonly [FileKind, RegExp])[] = [
 
 const ofText = (text: string): FileKind | undefined => {
   const trimmed = text.trim();
+  // A profile can contain its certificates and its key.
+  if (/^["']?endpoints["']?\s*:/m.test(text) && text.includes('-----BEGIN')) return 'profile';
   // A file can have several of them. The key comes first, since nothing else may be done with it.
   if (/-----BEGIN [A-Z ]*PRIVATE KEY/.test(text)) return 'private-key';
   if (/^\s*-----BEGIN X509 CRL/m.test(text)) return 'revocation-list';

@@ -92,7 +92,8 @@ export const checkProfile = async ({ file, nowMs }: FileToCheck): Promise<Findin
     throw invalid('key is not the private key of cert: give the two that belong together');
   const named = ['ca', 'cert'].flatMap((name) => {
     const value = (given as Readonly<Record<string, unknown>>)[name];
-    return typeof value === 'string' ? [resolve(dirname(file), value)] : [];
+    if (typeof value !== 'string') return [];
+    return [value.includes('-----BEGIN') ? file : resolve(dirname(file), value)];
   });
   const found = await credentialsIn(named);
   const claims = tokenFile === undefined ? {} : tokenClaims(tokenFile, nowMs);

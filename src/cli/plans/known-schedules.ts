@@ -104,9 +104,13 @@ export const addSchedule = async (
       supersede: true,
       preconditions: present === undefined ? { ifAbsent: true } : { ifRevision: present.revision },
     });
+  const value = writeSchedule(schedule);
+  // Writing the same value changes nothing, so the schedule would keep the rights of its earlier author.
+  const isSame = before?.value !== undefined && Buffer.from(before.value).equals(value);
   await client.batch(
     [
-      writeTo(key, writeSchedule(schedule), before),
+      ...(isSame ? [{ kind: 'delete', key, preconditions: { ifRevision: before.revision } } as const] : []),
+      writeTo(key, value, isSame ? undefined : before),
       writeTo(stateKey, writeScheduleState(state), stateBefore),
     ],
     { timeoutMs },
