@@ -2,7 +2,7 @@
 
 /** The lines of a backtrace, as Ruby, Python, Node.js and Java print them. Python's are followed by their source. */
 const backtraceLine =
-  /^(?:\s+(?:from .*:\d+|at .*:\d+|\.\.\. \d+ ).*|\s+File ".*", line \d+.*(?:\n {4}.*)*)$/gm;
+  /^(?:[ \t]+(?:from .*:\d+|at .*:\d+|\.\.\. \d+ ).*|[ \t]+File ".*", line \d+.*(?:\n {4}.*)*)$/gm;
 
 const lastLine = (text: string): string => text.trim().split('\n').at(-1) ?? '';
 

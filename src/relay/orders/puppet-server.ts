@@ -74,9 +74,13 @@ export class PuppetServer {
     const start = mount === 'lib' ? 'plugins' : `${mount === 'files' ? 'modules' : mount}/${module}`;
     const path = `/puppet/v3/file_metadata/${start}/${rest.join('/')}`;
     const asked = { links: 'follow', source_permissions: 'use' };
-    const answer = await this.#inEnvironment(path, signal, asked).catch(() => undefined);
-    const { mode } = JSON.parse(answer?.toString() ?? '{}') as { readonly mode?: unknown };
-    return typeof mode === 'number' ? mode : undefined;
+    try {
+      const answer = await this.#inEnvironment(path, signal, asked);
+      const { mode } = JSON.parse(answer?.toString() ?? '{}') as { readonly mode?: unknown };
+      return typeof mode === 'number' ? mode : undefined;
+    } catch {
+      return undefined;
+    }
   }
 
   async #inEnvironment(

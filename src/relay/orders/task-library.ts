@@ -128,7 +128,7 @@ export class TaskLibrary {
     const [module = '', ...rest] = alias.split('::');
     const file = this.#pathOf(`${module}/types/${rest.join('/')}.pp`);
     if (!existsSync(file) || isDirectory(file)) return undefined;
-    const text = readFileSync(file, 'utf8').replace(/^(?:\s|#.*\n|\/\*[^]*?\*\/)+/, '');
+    const text = readFileSync(file, 'utf8').replace(/^(?:\s|#.*|\/\*[^]*?\*\/)+/, '');
     return /^type\s+[\w:]+\s*=([^]*)$/.exec(text)?.[1]?.trim();
   }
 

@@ -152,7 +152,7 @@ export const recordOf =
     );
 
 /** Any JSON, as plain data. `longNumber` returns what stands for a number that JavaScript might round. */
-export const dataWith = (
+const dataWith = (
   longNumber: (place: string, number: LongNumber) => ParameterValue,
 ): ReadField<ParameterValue> => {
   const read: ReadField<ParameterValue> = (place, json) => {

@@ -28,7 +28,7 @@ export interface Call {
 /** The rest of the Bolt project `shop`, each file with its mode. */
 export const projectFiles: Readonly<Record<string, string | readonly [string, number]>> = {
   'bolt-project.yaml': 'name: shop\nmodulepath: [site-modules]\n',
-  'site-modules/site/types/port.pp': '# A port.\ntype Site::Port = Integer[1, 65535] # no 0\n',
+  'site-modules/site/types/port.pp': '# A port.\r\ntype Site::Port = Integer[1, 65535] # no 0\r\n',
   'site-modules/site/types/mode.pp': 'type Site::Mode = Pattern[/\\A[0-7]{3,4}\\z/]',
   'site-modules/site/types/maybe.pp': 'type Site::Maybe = Optional[Site::Port]',
   'site-modules/site/types/tree.pp': 'type Site::Tree = Array[Variant[Integer, Site::Tree]]',
