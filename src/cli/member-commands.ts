@@ -7,11 +7,12 @@ import { clientCommand, failure, timeoutOf, wholeNumber, withClient, writeJson }
 import type { CommandClient, CommandEnvironment } from './environment.ts';
 import { UsageError } from './exit-codes.ts';
 import { Deadline, hasErrorCode, memberCalled, titleOf, waitForMembers } from './member-changes.ts';
-import type { Joined, Place } from './member-join.ts';
+import type { Joined, JoinRequest, Place } from './member-join.ts';
 import { writeMembers } from './output.ts';
 import type { Progress } from './progress.ts';
 import { withProgress } from './progress.ts';
 import { locateProfile } from './profile-location.ts';
+import { addressesOnSite, hasAddressesOfSite, isPuppetSite, serversInHiera } from './puppet-site.ts';
 
 const list = async (environment: CommandEnvironment, options: ClientOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
@@ -76,6 +77,22 @@ const withClientOf = (
     place.kind === 'directory' ? join(place.directory, 'admin.yaml') : undefined,
   );
 
+/** On a Puppet site the module makes the server, unless the options ask for something that the module would not do. */
+const placeOnSite = async (
+  environment: CommandEnvironment,
+  client: CommandClient,
+  options: PlaceOptions,
+  { name, place, list, timeoutMs }: Omit<JoinRequest, 'replaced'>,
+): Promise<Place> => {
+  const { dir, host, port } = options;
+  const isUsual =
+    place.kind === 'directory' ? (dir ?? host ?? port) === undefined : hasAddressesOfSite({ ...place, name });
+  if (!isUsual) return place;
+  const profile = locateProfile(options.profile, environment);
+  const isSite = await isPuppetSite(client, { members: list.members, profile, timeoutMs });
+  return isSite ? { kind: 'puppet', ...addressesOnSite(name) } : place;
+};
+
 const joinedAsJson = ({ member, name, peersAddress, agentsUrl, directory }: Joined) => ({
   member,
   name,
@@ -94,12 +111,10 @@ const add = async (environment: CommandEnvironment, name: string, options: Place
   const { joinServer } = await import('./member-join.ts');
   await withClientOf(environment, options, place, async (client) => {
     const present = await client.members({ timeoutMs });
+    const request = { name, place, replaced: undefined, list: present, timeoutMs };
     const joined = await joinServer(environment, client, {
-      name,
-      place,
-      replaced: undefined,
-      list: present,
-      timeoutMs,
+      ...request,
+      place: await placeOnSite(environment, client, options, request),
     });
     if (options.json === true) {
       await writeJson(environment, joinedAsJson(joined));
@@ -212,6 +227,8 @@ const remove = async (
   await withClient(environment, options, async (client) => {
     const present = await client.members(deadline.left);
     const target = memberCalled(present, who);
+    const profile = locateProfile(options.profile, environment);
+    const isSite = await isPuppetSite(client, { members: present.members, profile, ...deadline.left });
     await removeOnce(client, target.id, deadline);
     if (options.wait) {
       await waitForMembers(
@@ -222,12 +239,13 @@ const remove = async (
         (current) => standingIn(current, target.id),
       );
     }
-    const profile = locateProfile(options.profile, environment);
     const unused = await uselessPart(dirname(profile), target.id);
     const left = options.wait ? await leaveEndpoint(profile, target, present) : '';
+    const others = present.members.filter(({ id, wanted }) => id !== target.id && wanted !== 'removed');
+    const hiera = isSite ? `\nPuppet manages this cluster. Write in Hiera:\n${serversInHiera(others)}` : '';
     const text = options.wait
-      ? `${titleOf(target)} is no longer a member, and its process ends by itself\nnever start it again${unused}${left}`
-      : `${titleOf(target)} will be removed`;
+      ? `${titleOf(target)} is no longer a member, and its process ends by itself\nnever start it again${unused}${left}${hiera}`
+      : `${titleOf(target)} will be removed${hiera}`;
     await writeDone(environment, options, { member: target.id, name: target.name, done: options.wait }, text);
   });
 };
@@ -294,15 +312,17 @@ const replace = async (
     const target = begun ?? memberCalled(present, who);
     if (!target.joined && who !== String(target.id))
       throw await failure('MEMBERSHIP_REFUSED', stillToCome(target));
-    const joined = await joinServer(environment, client, {
+    const request = {
       name: newName ?? target.name,
       place,
       replaced: target,
       list: present,
-      timeoutMs: deadline.left.timeoutMs,
-    });
+      ...deadline.left,
+    };
+    const where = await placeOnSite(environment, client, options, request);
+    const joined = await joinServer(environment, client, { ...request, place: where });
     if (options.json !== true) {
-      const unused = place.kind === 'directory' ? await uselessPart(place.directory, target.id) : '';
+      const unused = where.kind === 'directory' ? await uselessPart(where.directory, target.id) : '';
       writeReplaced(environment, target, joined, unused);
     }
     if (options.wait) {

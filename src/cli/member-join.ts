@@ -21,6 +21,7 @@ import { UsageError } from './exit-codes.ts';
 import { addressesFor, isLoopback } from './member-addresses.ts';
 import type { ServerAddresses } from './member-addresses.ts';
 import { titleOf } from './member-changes.ts';
+import { puppetSteps } from './puppet-site.ts';
 
 /** Who makes the files of the new server. */
 export type Place =
@@ -31,8 +32,8 @@ export type Place =
       readonly host?: string;
       readonly port?: number;
     }
-  /** The user makes the files. */
-  | { readonly kind: 'elsewhere'; readonly peersAddress: string; readonly agentsUrl: string };
+  /** The user makes the files, or the Puppet module does. */
+  | { readonly kind: 'elsewhere' | 'puppet'; readonly peersAddress: string; readonly agentsUrl: string };
 
 export interface JoinRequest {
   readonly name: string;
@@ -105,7 +106,7 @@ const ask = (
 const joinFromElsewhere = async (
   client: CommandClient,
   request: JoinRequest,
-  place: Extract<Place, { readonly kind: 'elsewhere' }>,
+  place: Exclude<Place, { readonly kind: 'directory' }>,
 ): Promise<Joined> => {
   const { peersAddress, agentsUrl } = place;
   if (!isPeersAddress(peersAddress))
@@ -127,16 +128,19 @@ const joinFromElsewhere = async (
     peersAddress,
     agentsUrl,
     directory: undefined,
-    instructions: [
-      `make its certificates (the one for other servers has the CN ${name}) and a server.yaml like that of the others, with`,
-      'cluster:',
-      '  members:',
-      ...lines,
-      `member: ${member}`,
-      'join: true',
-      'then start it on an empty data directory:',
-      '  futurestore server --config server.yaml --join',
-    ],
+    instructions:
+      place.kind === 'puppet'
+        ? puppetSteps(members, name, request.replaced)
+        : [
+            `make its certificates (the one for other servers has the CN ${name}) and a server.yaml like that of the others, with`,
+            'cluster:',
+            '  members:',
+            ...lines,
+            `member: ${member}`,
+            'join: true',
+            'then start it on an empty data directory:',
+            '  futurestore server --config server.yaml --join',
+          ],
   };
 };
 

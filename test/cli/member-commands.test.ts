@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -68,6 +69,52 @@ describe('member list', () => {
   test('text from a server is safe on a terminal', async () => {
     const client = clientWith([listOf([member(1, { name: 'a\u001b[31m' })], { leader: undefined })]);
     expect((await runCommand(['member', 'list'], { client })).stdout).not.toContain('\u001b');
+  });
+});
+
+describe('on a site that the Puppet module has set up', () => {
+  const servers = [1, 2, 3].map((id) =>
+    member(id, { name: `fs${id}`, peersAddress: `fs${id}:7431`, agentsUrl: `wss://fs${id}:7421` }),
+  );
+  const onSite = async (
+    words: readonly string[],
+    profile = '# Puppet writes this file.\n',
+    id = clusterId,
+  ) => {
+    const file = join(directory.path, 'relay.yaml');
+    writeFileSync(file, profile);
+    const client = clientWith([listOf(servers)], { ...adding(4), removeMember: done }, id);
+    return runCommand(['member', ...words, '--profile', file], { client });
+  };
+
+  test('replace needs no addresses, and prints the steps with Puppet', async () => {
+    const { stdout, calls } = await onSite(['replace', '3', '--no-wait']);
+    const added = { name: 'fs3', peersAddress: 'fs3:7431', agentsUrl: 'wss://fs3:7421', replaces: 3 };
+    expect(calls).toContainEqual(['addMember', added, expect.anything()]);
+    expect(stdout).toContain(`Puppet manages this cluster. Write in Hiera:
+  futurestore::servers: { fs1: 1, fs2: 2, fs3: 4 }
+then, on fs3:
+  systemctl stop futurestore-server
+  rm -rf /var/lib/futurestore-server/data
+  puppet agent --test
+`);
+  });
+
+  test('add and remove print the line for Hiera, and no data is removed on another machine', async () => {
+    const steps = 'fs2: 2, fs4: 4 }\nthen, on fs4:\n  puppet agent --test\n';
+    expect((await onSite(['replace', '3', 'fs4', '--no-wait'])).stdout).toContain(steps);
+    expect((await onSite(['add', 'fs4'])).stdout).toContain('{ fs1: 1, fs2: 2, fs3: 3, fs4: 4 }');
+    expect((await onSite(['remove', '2', '--no-wait'])).stdout).toContain('{ fs1: 1, fs3: 3 }');
+  });
+
+  test("with an administrator's own profile, the cluster is known by its id", async () => {
+    const words = ['add', 'fs4', '--peers', 'fs4:7431', '--agents', 'wss://fs4:7421'];
+    const id = createHash('sha256').update('futurestore futurestore').digest('hex').slice(0, 32);
+    expect((await onSite(words, '', id)).stdout).toContain('Hiera');
+    expect((await onSite(words, '')).stdout).toContain('server.yaml');
+    expect((await onSite(words, '# Puppet writes this file.\nca: servers.pem\n')).stdout).toContain(
+      'server.yaml',
+    );
   });
 });
 
