@@ -20,8 +20,10 @@ const dashboard = async (
   const port = options.port === undefined ? undefined : wholeNumber('--port', options.port, 1, 65_535);
   const { openDashboard } = await import('../dashboard/index.ts');
   const { serveUntilInterrupted } = await import('./served-page.ts');
+  const { rememberedServers } = await import('./servers-directory.ts');
   const opened = await openDashboard({
     profile,
+    ...rememberedServers(),
     advice:
       'Open the link that the command futurestore dashboard printed when it started. If that link has been used, start the command again.',
     ...(options.tokenFile !== undefined && { tokenFile: options.tokenFile }),

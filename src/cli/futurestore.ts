@@ -74,7 +74,12 @@ const environment: CommandEnvironment = {
   pause: (ms) => pause(ms),
   connect: async (profileFile, tokenFile) => {
     const { connectWithProfile } = await import('../client/index.ts');
-    return connectWithProfile(profileFile, { name: 'futurestore', ...(tokenFile && { tokenFile }) });
+    const { rememberedServers } = await import('./servers-directory.ts');
+    return connectWithProfile(profileFile, {
+      name: 'futurestore',
+      ...rememberedServers(),
+      ...(tokenFile && { tokenFile }),
+    });
   },
   onHangup: (listener) => {
     hangupListener = listener;

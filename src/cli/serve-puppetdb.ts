@@ -3,6 +3,7 @@ import { connectWithProfile } from '../client/index.ts';
 import { Bridge, parsePuppetDbUrl, PuppetDb, readTlsFiles } from '../orchestration/puppetdb/index.ts';
 import type { TlsFiles } from '../orchestration/puppetdb/index.ts';
 import { clientLogger, createLogger } from './logger.ts';
+import { rememberedServers } from './servers-directory.ts';
 import { packageVersion } from './package-version.ts';
 import { notifySystemd } from './systemd-notify.ts';
 
@@ -29,6 +30,7 @@ export const servePuppetDb = async (
   const puppetDb = new PuppetDb({ url, tls: () => readTlsFiles(tls) });
   const client = connectWithProfile(profile, {
     name: 'futurestore-puppetdb',
+    ...rememberedServers(),
     logger: clientLogger(logger),
   });
   try {

@@ -89,7 +89,12 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
       strangers: () => strangersIn(options.stateDirectory),
     },
     makeClient: (clientOptions) =>
-      connectWithProfile(options.profile, { ...clientOptions, name: 'futurestore-relay', logger: clientLog }),
+      connectWithProfile(options.profile, {
+        ...clientOptions,
+        name: 'futurestore-relay',
+        logger: clientLog,
+        rememberServersIn: options.stateDirectory,
+      }),
     formatFuture: futureAsJson,
     version: packageVersion(),
     certificates: () =>

@@ -144,6 +144,7 @@ export class Client {
     });
     this.#engine = new Engine(environment, {
       endpoints: options.endpoints,
+      serverMemory: options.serverMemory,
       identity,
       connectTimeoutMs,
       reconnectPauseMs,

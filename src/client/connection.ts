@@ -3,7 +3,7 @@ import { strict as assert } from 'node:assert';
 import { FuturestoreError, closeCodes, mayReconnect, retryAfterMsOfReason } from '../protocol/index.ts';
 import type { ErrorCode, ReceivedServerFrame, Welcome } from '../protocol/index.ts';
 import { fullJitter, reconnectBackoff } from './backoff.ts';
-import { endpointProblem } from './endpoints.ts';
+import { endpointProblem, isSameEndpoint } from './endpoints.ts';
 import { alarmAtMs, initialTransition, transition } from './connection-state.ts';
 import type {
   ConnectionEffect,
@@ -16,6 +16,8 @@ import type {
 } from './connection-state.ts';
 import type { ClientEnvironment, ClientLogger, SocketFailure } from './environment.ts';
 import { IdentityRefusedError, IdentityUnavailableError } from './errors.ts';
+import { KnownServers } from './known-servers.ts';
+import type { ServerMemory } from './known-servers.ts';
 import { Link } from './link.ts';
 import type { ClientIdentity } from './link.ts';
 import type { Timed, Timers } from './timers.ts';
@@ -42,6 +44,7 @@ export interface ConnectionHandlers {
 
 export interface ConnectionOptions {
   readonly endpoints: readonly string[];
+  readonly serverMemory: ServerMemory | undefined;
   readonly identity: ClientIdentity;
   readonly connectTimeoutMs: number;
   readonly reconnectPauseMs: number;
@@ -71,8 +74,7 @@ export class Connection {
   readonly #silence = new Alarm((nowMs) => {
     this.#checkSilence(nowMs);
   });
-  /** Shuffled once, so that agents with the same configuration spread over the servers. */
-  readonly #endpoints: readonly string[];
+  readonly #servers: KnownServers;
   #state: ConnectionState;
   #endpointIndex = 0;
   #linkCount = 0;
@@ -89,13 +91,18 @@ export class Connection {
     this.#timers = timers;
     this.#options = options;
     this.#handlers = handlers;
-    this.#endpoints = shuffled(options.endpoints, environment);
+    // Shuffled once, so that agents with the same configuration spread over the servers.
+    this.#servers = new KnownServers(shuffled(options.endpoints, environment), options.serverMemory);
     this.#started = initialTransition(this.#world());
     this.#state = this.#started.state;
   }
 
   get state(): ConnectionState {
     return this.#state;
+  }
+
+  get #endpoints(): readonly string[] {
+    return this.#servers.endpoints;
   }
 
   start(): void {
@@ -257,7 +264,11 @@ export class Connection {
 
   #opened(link: Link): void {
     const state = this.#state;
-    if (state.kind === 'connecting' && state.link === link.id) this.#handlers.dialed(link);
+    if (state.kind === 'connecting' && state.link === link.id) {
+      // Only its welcome shows that a learned address still belongs to this cluster.
+      if (this.#servers.isLearned(link.endpoint)) link.send([]);
+      else this.#handlers.dialed(link);
+    }
     // Only hello for now: the requests stay on the old connection until this one has its welcome.
     else if (state.kind === 'moving' && state.next.kind === 'connecting' && state.next.link === link.id)
       link.send([]);
@@ -275,6 +286,11 @@ export class Connection {
       return;
     }
     if (frame.welcome !== undefined) {
+      if (!this.#servers.accept(link.endpoint, frame.welcome)) {
+        const error = new FuturestoreError('UNAVAILABLE', `${link.endpoint} now belongs to another cluster`);
+        this.#lose(link.id, { verdict: 'refused', error }, normalClosure);
+        return;
+      }
       link.welcomed = true;
       this.#dispatch({ kind: 'welcomed', link: link.id, server: frame.welcome });
     }
@@ -301,8 +317,8 @@ export class Connection {
     const named = state.kind === 'connected' ? state.server.endpoints : [];
     const known = [...this.#endpoints, ...named].filter((one) => endpointProblem(one) === undefined);
     for (const endpoint of endpoints) {
-      const found = known.find((one) => isSame(one, endpoint));
-      if (found !== undefined && !isSame(found, present)) return found;
+      const found = known.find((one) => isSameEndpoint(one, endpoint));
+      if (found !== undefined && !isSameEndpoint(found, present)) return found;
     }
     return undefined;
   }
@@ -360,10 +376,6 @@ export class Connection {
     } else logger.debug({ state: now.kind }, 'connection');
   }
 }
-
-/** 'wss://a:1' and 'wss://a:1/' are the same endpoint. */
-const isSame = (one: string, other: string): boolean =>
-  one === other || (URL.canParse(one) && URL.canParse(other) && new URL(one).href === new URL(other).href);
 
 function shuffled(endpoints: readonly string[], environment: ClientEnvironment): readonly string[] {
   const left = [...endpoints];

@@ -1,3 +1,7 @@
+/** 'wss://a:1' and 'wss://a:1/' are the same endpoint. */
+export const isSameEndpoint = (one: string, other: string): boolean =>
+  one === other || (URL.canParse(one) && URL.canParse(other) && new URL(one).href === new URL(other).href);
+
 /** What is wrong with a server's address. Undefined: nothing. */
 export function endpointProblem(endpoint: string): string | undefined {
   let url: URL;

@@ -23,6 +23,7 @@ import { Connection } from './connection.ts';
 import type { ConnectionState } from './connection-state.ts';
 import type { ClientEnvironment, ClientLogger } from './environment.ts';
 import { CancelledError, UnansweredError, clientClosed, errorOf, outcomeUnknown } from './errors.ts';
+import type { ServerMemory } from './known-servers.ts';
 import type { ClientIdentity, Link } from './link.ts';
 import { notAnswered } from './not-answered.ts';
 import { openedEvent } from './opened-values.ts';
@@ -58,6 +59,7 @@ const closeSessionTimeoutMs = 1_000;
 
 export interface EngineOptions {
   readonly endpoints: readonly string[];
+  readonly serverMemory: ServerMemory | undefined;
   readonly identity: ClientIdentity;
   readonly connectTimeoutMs: number;
   readonly reconnectPauseMs: number;

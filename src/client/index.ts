@@ -60,6 +60,8 @@ export {
 } from './errors.ts';
 export type { AnnouncedWait, WaitVerdict } from './announced-wait.ts';
 export type { BlockingOptions } from './blocking.ts';
+export type { LearnedServers, ServerMemory } from './known-servers.ts';
+export { shownProxy } from './proxy.ts';
 export { connect, connectWithProfile } from './node-environment.ts';
 export type { ConnectOptions } from './node-environment.ts';
 export {

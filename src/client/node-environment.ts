@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { resolve } from 'node:path';
+import type { Duplex } from 'node:stream';
 import { connect as connectTls, createSecureContext } from 'node:tls';
 import type { SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
@@ -20,7 +21,9 @@ import { endpointProblem } from './endpoints.ts';
 import type { ClientEnvironment, ClientSocket, SocketFailure, SocketHandlers } from './environment.ts';
 import { loadProfile } from './profile.ts';
 import type { Profile } from './profile.ts';
+import { hostOf, openTunnel, proxyProblem } from './proxy.ts';
 import type { Seals } from './sealed/index.ts';
+import { serverMemoryIn } from './server-memory.ts';
 
 export interface ConnectOptions extends ClientOptions {
   /** The CA of the servers' certificates, as PEM. No other CA is trusted. */
@@ -34,6 +37,8 @@ export interface ConnectOptions extends ClientOptions {
    * signed the client's own certificate, if it is in `ca` or behind the certificate in `cert`.
    */
   readonly readersCa?: string | Buffer;
+  /** An HTTP proxy through which the servers are reached: http://host:port, or http://user:password@host:port. */
+  readonly proxy?: string;
 }
 
 /**
@@ -45,6 +50,8 @@ export function connect(options: ConnectOptions): Client {
     const problem = endpointProblem(endpoint);
     if (problem !== undefined) throw new FuturestoreError('INVALID_ARGUMENT', `endpoints: ${problem}`);
   }
+  const problem = options.proxy === undefined ? undefined : proxyProblem(options.proxy);
+  if (problem !== undefined) throw new FuturestoreError('INVALID_ARGUMENT', `proxy: ${problem}`);
   const secureContext = secureContextOf(options);
   return connectWith(
     options,
@@ -55,17 +62,19 @@ export function connect(options: ConnectOptions): Client {
 
 /** `secureContext` is called for each connection. */
 function connectWith(
-  options: ClientOptions,
+  options: ClientOptions & Pick<ConnectOptions, 'proxy'>,
   secureContext: () => SecureContext,
   loadSeals: () => Promise<Seals>,
 ): Client {
-  const { connectTimeoutMs = handshakeTimeoutMs } = options;
-  return new Client(options, new NodeEnvironment(secureContext, connectTimeoutMs, loadSeals));
+  const { connectTimeoutMs = handshakeTimeoutMs, proxy } = options;
+  return new Client(options, new NodeEnvironment(secureContext, connectTimeoutMs, loadSeals, proxy));
 }
 
 export interface ProfileOptions extends Omit<ClientOptions, 'endpoints'> {
   /** A file with a token, instead of the profile's. It is read for each connection, and again before the token expires. */
   readonly tokenFile?: string;
+  /** A directory in which the client remembers servers that the profile does not name, to try them, too. */
+  readonly rememberServersIn?: string;
 }
 
 /**
@@ -73,7 +82,7 @@ export interface ProfileOptions extends Omit<ClientOptions, 'endpoints'> {
  * certificate or CA is used from the next connection on.
  */
 export function connectWithProfile(file: string, options: ProfileOptions = {}): Client {
-  const { tokenFile, ...rest } = options;
+  const { tokenFile, rememberServersIn, ...rest } = options;
   const hasToken = tokenFile !== undefined || rest.token !== undefined;
   const first = loadProfile(file, hasToken);
   // The files are read again later, when the program may have another working directory.
@@ -101,8 +110,16 @@ export function connectWithProfile(file: string, options: ProfileOptions = {}): 
       }
       return secureContext;
     };
-    const { endpoints } = first;
-    return connectWith({ ...rest, endpoints, ...(token !== undefined && { token }) }, renewed, async () =>
+    const { endpoints, proxy, learnServers = true } = first;
+    const route = {
+      endpoints,
+      ...(proxy !== undefined && { proxy }),
+      ...(learnServers &&
+        rememberServersIn !== undefined && {
+          serverMemory: serverMemoryIn(resolve(rememberServersIn), first, rest.logger),
+        }),
+    };
+    return connectWith({ ...rest, ...route, ...(token !== undefined && { token }) }, renewed, async () =>
       (await import('./seal-files.ts')).sealsOfProfile(profile),
     );
   } catch (error) {
@@ -159,12 +176,19 @@ class NodeEnvironment implements ClientEnvironment {
   readonly #secureContext: () => SecureContext;
   #lastContext: SecureContext | undefined;
   readonly #handshakeTimeoutMs: number;
+  readonly #proxy: string | undefined;
   readonly #loadSeals: () => Promise<Seals>;
   #seals: Promise<Seals> | undefined;
   /** The last TLS ticket of each endpoint. A resumed handshake costs the server half as much. */
   readonly #tickets = new Map<string, Buffer>();
 
-  constructor(secureContext: () => SecureContext, connectTimeoutMs: number, loadSeals: () => Promise<Seals>) {
+  constructor(
+    secureContext: () => SecureContext,
+    connectTimeoutMs: number,
+    loadSeals: () => Promise<Seals>,
+    proxy: string | undefined,
+  ) {
+    this.#proxy = proxy;
     this.#secureContext = secureContext;
     this.#handshakeTimeoutMs = connectTimeoutMs;
     this.#loadSeals = loadSeals;
@@ -176,8 +200,22 @@ class NodeEnvironment implements ClientEnvironment {
 
   openSocket(endpoint: string, handlers: SocketHandlers): ClientSocket {
     const progress: Progress = { secured: false };
+    const proxy = this.#proxy;
+    const closed = new AbortController();
+    const createConnection = (
+      _options: unknown,
+      done: (error: unknown, socket?: TLSSocket) => void,
+    ): TLSSocket | undefined => {
+      if (proxy === undefined) return this.#openTls(endpoint, progress, handlers);
+      openTunnel(proxy, new URL(endpoint), closed.signal).then((tunnel) => {
+        handlers.onActivity();
+        done(null, this.#openTls(endpoint, progress, handlers, tunnel));
+      }, done);
+      return undefined;
+    };
     const socket = new WebSocket(endpoint, [this.codec.subprotocol, levelToken], {
-      createConnection: () => this.#openTls(endpoint, progress, handlers),
+      // Node.js also accepts the connection through the callback, which the types of ws leave out.
+      createConnection: createConnection as unknown as () => TLSSocket,
       perMessageDeflate: false,
       followRedirects: false,
       handshakeTimeout: this.#handshakeTimeoutMs,
@@ -185,12 +223,13 @@ class NodeEnvironment implements ClientEnvironment {
       // Masking protects proxies, which cannot look into TLS anyway. A mask of zeros nearly halves its cost.
       generateMask: zeroMask,
     });
+    if (proxy !== undefined) socket.once('close', () => closed.abort());
     return new NodeSocket(socket, handlers, progress);
   }
 
-  #openTls(endpoint: string, progress: Progress, handlers: SocketHandlers): TLSSocket {
+  #openTls(endpoint: string, progress: Progress, handlers: SocketHandlers, tunnel?: Duplex): TLSSocket {
     const url = new URL(endpoint);
-    const host = url.hostname.replace(/^\[|\]$/g, '');
+    const host = hostOf(url);
     const secureContext = this.#secureContext();
     // A session ticket resumes the identity of the old certificate, so it must not be used with a new one.
     if (this.#lastContext !== secureContext) this.#tickets.clear();
@@ -203,6 +242,7 @@ class NodeEnvironment implements ClientEnvironment {
       servername: isIP(host) === 0 ? host : '',
       secureContext,
       rejectUnauthorized: true,
+      ...(tunnel !== undefined && { socket: tunnel }),
       ...(session === undefined ? {} : { session }),
     });
     socket.once('connect', () => {

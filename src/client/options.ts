@@ -4,6 +4,7 @@ import type { Future, Position, Welcome } from '../protocol/index.ts';
 import { reconnectBackoff } from './backoff.ts';
 import type { ClientLogger } from './environment.ts';
 import { errorOf } from './errors.ts';
+import type { ServerMemory } from './known-servers.ts';
 import type { ClientIdentity } from './link.ts';
 import type { RequestOptions } from './requests.ts';
 import type { LastingSession } from './session.ts';
@@ -13,6 +14,8 @@ import type { TokenSource } from './tokens.ts';
 export interface ClientOptions {
   /** The servers' addresses: wss://host:port. The client is connected to one of them. */
   readonly endpoints: readonly string[];
+  /** With it, the client also tries the servers that the cluster has named, and keeps their addresses there. Default: only `endpoints`. */
+  readonly serverMemory?: ServerMemory;
   /** A name for the servers' logs and status: at most 128 printable ASCII characters. Default "futurestore-client". */
   readonly name?: string;
   /** The timeout of requests that have none of their own, in milliseconds. Default: none. */

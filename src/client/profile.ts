@@ -12,6 +12,7 @@ import {
   YamlError,
 } from '../protocol/index.ts';
 import { endpointProblem } from './endpoints.ts';
+import { proxyProblem } from './proxy.ts';
 
 /** The content of a profile. Certificates and the key are PEM text. */
 export interface Profile {
@@ -22,6 +23,10 @@ export interface Profile {
   readonly key?: string;
   /** The path of the file with this client's token (JWT). */
   readonly tokenFile?: string;
+  /** The HTTP proxy through which the servers are reached. */
+  readonly proxy?: string;
+  /** False: only `endpoints` are used, also by a client that would remember other servers. */
+  readonly learnServers?: boolean;
 }
 
 /**
@@ -34,6 +39,8 @@ const settings = [
   'cert',
   'key',
   'token_file',
+  'proxy',
+  'learn_servers',
   'readers_ca',
   'relay',
   'orders',
@@ -68,8 +75,25 @@ export function loadProfile(file: string, hasToken = false): Profile {
         cert: pemOf(document, 'cert', 'certificate', problems),
         key: pemOf(document, 'key', 'private key', problems),
       };
+  const route = routeOf(document, problems);
   if (problems.length > 0) throw invalid(file, problems);
-  return { endpoints, ca, ...pair, ...(tokenFile !== undefined && { tokenFile }) };
+  return { endpoints, ca, ...pair, ...(tokenFile !== undefined && { tokenFile }), ...route };
+}
+
+function routeOf(
+  { settings: given, located }: Document,
+  problems: string[],
+): Pick<Profile, 'proxy' | 'learnServers'> {
+  const proxy = given.get('proxy');
+  const problem = proxy === undefined ? undefined : proxyProblem(proxy);
+  if (problem !== undefined) problems.push(`${located('proxy')}: ${problem}`);
+  const learnServers = given.get('learn_servers');
+  if (learnServers !== undefined && typeof learnServers !== 'boolean')
+    problems.push(`${located('learn_servers')} must be true or false`);
+  return {
+    ...(typeof proxy === 'string' && { proxy }),
+    ...(typeof learnServers === 'boolean' && { learnServers }),
+  };
 }
 
 /** The path only. The file is read for each connection, because it changes whenever the token is renewed. */

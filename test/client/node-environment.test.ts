@@ -1,9 +1,10 @@
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import type { Server } from 'node:https';
 import { createServer as createTcpServer } from 'node:net';
-import type { AddressInfo, Server as TcpServer } from 'node:net';
+import type { AddressInfo, Server as TcpServer, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -13,6 +14,7 @@ import type { Client, ConnectOptions } from '../../src/client/index.ts';
 import { protobufCodec } from '../../src/protocol/index.ts';
 import { issue, makeCa } from '../support/certificates.ts';
 import type { IssuedCertificate, TestCa } from '../support/certificates.ts';
+import { eventually, freeBasePort } from '../support/process-cluster.ts';
 import { welcome } from './support/world.ts';
 
 let agentsCa: TestCa;
@@ -130,6 +132,85 @@ function profileFor(endpoint: string): { directory: string; write: (name: string
   write('key.pem', agent.key);
   return { directory, write };
 }
+
+const hasTinyproxy = spawnSync('which', ['tinyproxy']).status === 0;
+if (!hasTinyproxy) console.warn('SKIPPED: no client connects through a proxy, because there is no tinyproxy');
+
+describe.skipIf(!hasTinyproxy)('through an HTTP proxy', () => {
+  let address: string;
+  let log = '';
+  let allowed: Awaited<ReturnType<typeof listen>>;
+
+  beforeAll(async () => {
+    allowed = await listen();
+    const port = await freeBasePort();
+    address = `127.0.0.1:${port}`;
+    const { directory, write } = profileFor(allowed.endpoint);
+    write(
+      'proxy.conf',
+      `Listen 127.0.0.1\nPort ${port}\nTimeout 60\nLogLevel Info\nBasicAuth web1 top-secret\nConnectPort ${new URL(allowed.endpoint).port}\n`,
+    );
+    const proxy = spawn('tinyproxy', ['-d', '-c', join(directory, 'proxy.conf')]);
+    proxy.stdout.on('data', (bytes: Buffer) => (log += bytes.toString()));
+    await eventually('the proxy listens', async () => log.includes('Accepting connections'));
+    return () => {
+      proxy.kill('SIGKILL');
+      rmSync(directory, { recursive: true });
+    };
+  });
+
+  test('a client with a profile connects, and again after its connection is lost', async () => {
+    const { directory, write } = profileFor(allowed.endpoint);
+    write(
+      'profile.yaml',
+      `{ endpoints: ['${allowed.endpoint}'], ca: ca.pem, cert: cert.pem, key: key.pem, proxy: 'http://web1:top%2Dsecret@${address}' }`,
+    );
+    const made = connectWithProfile(join(directory, 'profile.yaml'));
+    clients.push(made);
+    await made.get('a');
+    allowed.closeAll();
+    await expect.poll(() => allowed.names).toEqual(['web1', 'web1']);
+    await made.get('a');
+    await expect.poll(() => log.split(`CONNECT ${new URL(allowed.endpoint).host} `)).toHaveLength(3);
+    rmSync(directory, { recursive: true });
+  });
+
+  const problemWith = (endpoint: string, options: Partial<ConnectOptions>): Promise<string> =>
+    new Promise((resolve) => {
+      const onStateChange: ConnectOptions['onStateChange'] = (state) => {
+        if (state.kind === 'waiting') resolve(`${state.lastError.code} ${state.lastError.message}`);
+        if (state.kind === 'closed') resolve(`${state.error.code} ${state.error.message}`);
+      };
+      client(endpoint, { ...options, onStateChange });
+    });
+
+  test("the server's certificate is still checked", async () => {
+    const options = { proxy: `http://web1:top-secret@${address}`, ca: agentsCa.cert };
+    expect(await problemWith(allowed.endpoint, options)).toMatch(/server's certificate is not accepted/);
+  });
+
+  test('a refusal names the proxy and the remedy, and never the password', async () => {
+    const wrong = await problemWith(allowed.endpoint, { proxy: `http://web1:wrong-secret@${address}` });
+    expect(wrong).toMatch(/^UNAVAILABLE .* the proxy http:\/\/127.* status 40[17]: check the user name/);
+    const { endpoint } = await listen();
+    const port = await problemWith(endpoint, { proxy: `http://web1:top-secret@${address}` });
+    expect(port).toMatch(/^UNAVAILABLE .* status 403: it must allow CONNECT/);
+    expect(wrong + port).not.toContain('secret');
+    expect(() => client(endpoint, { proxy: 'socks5://web1:top-secret@proxy' })).toThrow(
+      /^proxy: only plain HTTP[^-]*$/,
+    );
+  });
+
+  test('a proxy that never answers is given up, and its connection is closed', async () => {
+    const silent = createTcpServer((socket) => socket.resume()).listen(0, '127.0.0.1');
+    tcpServers.push(silent);
+    await once(silent, 'listening');
+    const closed = once(silent, 'connection').then(([socket]) => once(socket as Socket, 'close'));
+    const proxy = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`;
+    expect(await problemWith(allowed.endpoint, { proxy, connectTimeoutMs: 200 })).toMatch(/did not answer/);
+    await closed;
+  });
+});
 
 describe('over real TLS', () => {
   test('a client connects, sends a request and closes, with a mask of zeros', async () => {

@@ -1,7 +1,9 @@
 import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
 import { closeSync, existsSync, openSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { parse, stringify } from 'yaml';
 import { connect, loadProfile, type Client, type Position } from '../../src/client/index.ts';
 import {
   command,
@@ -129,6 +131,28 @@ const removedLine = 'stopped: this server is no longer a member of the cluster';
 describe('the members of a cluster change while agents write', () => {
   let fourth: Process;
 
+  const early = (...words: readonly string[]): Promise<CommandResult> =>
+    run([...words, '--profile', cluster.path('early.yaml')], { env: { XDG_CACHE_HOME: cluster.path() } });
+
+  /** Runs until it has read from the cluster. */
+  const earlyRelay = async (): Promise<void> => {
+    const socket = cluster.path('early.sock');
+    const places = ['--socket', socket, '--state', cluster.path('early-relay')];
+    const relay = spawn(
+      process.execPath,
+      [command, 'relay', '--profile', cluster.path('early.yaml'), ...places],
+      { stdio: 'ignore' },
+    );
+    started.push(relay);
+    const env = { FUTURESTORE_SOCKET: socket };
+    await eventually(
+      'the relay is connected',
+      async () => (await run(['list', 'none/*'], { env })).code === 0,
+    );
+    relay.kill();
+    await once(relay, 'exit');
+  };
+
   test('a server is added with an empty disk, catches up, votes, and leads when it is told to', async () => {
     const away = (await cluster.someLeader()) === 3 ? 2 : 3;
     await cluster.kill(away);
@@ -185,6 +209,17 @@ describe('the members of a cluster change while agents write', () => {
     );
   });
 
+  test('a relay and the command remember servers that their profile does not name', async () => {
+    const named = (await list()).members.find(({ id }) => id === 4)?.agentsUrl;
+    const profile = {
+      ...(parse(readFileSync(cluster.path('admin.yaml'), 'utf8')) as object),
+      endpoints: [named],
+    };
+    writeFileSync(cluster.path('early.yaml'), stringify(profile));
+    expect((await early('member', 'list')).code).toBe(0);
+    await earlyRelay();
+  });
+
   test('the leader is removed: it says so and ends with 0, each time it is started', async () => {
     if ((await list()).leader !== 4) await done('transfer-leader', '4');
     expect(await done('member', 'remove', '4')).toContain(
@@ -198,6 +233,11 @@ describe('the members of a cluster change while agents write', () => {
     const again = serve(cluster.path('server-4'));
     expect(await again.ended).toBe(0);
     expect(times(again.log())).toBe(2);
+  });
+
+  test('so they connect when all servers of their profile are gone', async () => {
+    expect(await early('member', 'list')).toMatchObject({ code: 0, stderr: '' });
+    await earlyRelay();
   });
 
   test('a server that is removed while it is down says so when it is started', async () => {

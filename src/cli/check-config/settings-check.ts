@@ -1,7 +1,7 @@
 /** Checks server.yaml and clients' profiles, with the files that they name. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { dirname, resolve } from 'node:path';
-import { loadProfile, relayOfProfile } from '../../client/index.ts';
+import { loadProfile, shownProxy, relayOfProfile } from '../../client/index.ts';
 import { certificatesIn, hasSigned } from '../../client/sealed/index.ts';
 import { FuturestoreError, parseYaml } from '../../protocol/index.ts';
 import { readFactNames, readOrderSettings } from '../../relay/index.ts';
@@ -82,7 +82,7 @@ export const checkProfile = async ({ file, nowMs }: FileToCheck): Promise<Findin
       data: { relay },
     };
   }
-  const { endpoints, cert, key, tokenFile } = loadProfile(file);
+  const { endpoints, cert, key, tokenFile, proxy } = loadProfile(file);
   // Only a relay reads these sections, and it does not start if they are wrong.
   readOrderSettings(file);
   readFactNames(file);
@@ -104,6 +104,7 @@ export const checkProfile = async ({ file, nowMs }: FileToCheck): Promise<Findin
         headings: ['SETTING', 'VALUE'],
         rows: [
           ...endpoints.map((endpoint) => ['endpoint', endpoint]),
+          ...(proxy === undefined ? [] : [['proxy', shownProxy(proxy)]]),
           ...(tokenFile === undefined ? [] : [['token', tokenFile]]),
           ...Object.entries(claims).map(([name, value]) => [`token: ${name}`, value]),
           ...relayRows,

@@ -13,6 +13,8 @@ const reconnectPauseMs = 1000;
 export interface DashboardOptions {
   readonly profile: string;
   readonly tokenFile?: string;
+  /** As for `connectWithProfile`. */
+  readonly rememberServersIn?: string;
   /** Absent: the usual port, or another one if that is taken. */
   readonly port?: number;
   /** How to get a new link, as a sentence. */
@@ -21,7 +23,7 @@ export interface DashboardOptions {
 
 /** Connects as the owner of the profile, and serves the page. Works without a cluster, too: the page says what is missing. */
 export const openDashboard = async (options: DashboardOptions): Promise<DashboardServer> => {
-  const { tokenFile, port, advice } = options;
+  const { tokenFile, rememberServersIn, port, advice } = options;
   // Commands are copied into other terminals, where neither the directory nor the environment is the same.
   const profile = resolve(options.profile);
   const connection = [
@@ -38,6 +40,7 @@ export const openDashboard = async (options: DashboardOptions): Promise<Dashboar
         name: 'futurestore-dashboard',
         reconnectPauseMs,
         ...(tokenFile !== undefined && { tokenFile }),
+        ...(rememberServersIn !== undefined && { rememberServersIn }),
         onStateChange,
       }),
   });

@@ -1,0 +1,61 @@
+/** The servers that a client tries: those of its configuration, and after them those that it has learned from the cluster. */
+import type { Welcome } from '../protocol/index.ts';
+import { endpointProblem, isSameEndpoint } from './endpoints.ts';
+
+/** Servers of the cluster that the configuration does not name. */
+export interface LearnedServers {
+  readonly clusterId: string;
+  readonly endpoints: readonly string[];
+}
+
+/** Keeps them for the next process. Neither function throws. */
+export interface ServerMemory {
+  load(): LearnedServers | undefined;
+  save(learned: LearnedServers): void;
+}
+
+const learnedMax = 64;
+
+export class KnownServers {
+  readonly #configured: readonly string[];
+  readonly #memory: ServerMemory | undefined;
+  #learned: LearnedServers;
+
+  /** Without `memory`, nothing is learned. */
+  constructor(configured: readonly string[], memory: ServerMemory | undefined) {
+    this.#configured = configured;
+    this.#memory = memory;
+    const { clusterId = '', endpoints = [] } = memory?.load() ?? {};
+    this.#learned = { clusterId, endpoints: this.#others(endpoints) };
+  }
+
+  get endpoints(): readonly string[] {
+    return [...this.#configured, ...this.#learned.endpoints];
+  }
+
+  isLearned(endpoint: string): boolean {
+    return this.#learned.endpoints.includes(endpoint);
+  }
+
+  /** False if the address of a learned server now belongs to another cluster, which must not get this client's requests. */
+  accept(endpoint: string, { clusterId, endpoints }: Welcome): boolean {
+    if (this.isLearned(endpoint) && clusterId !== this.#learned.clusterId) return false;
+    if (this.#memory === undefined || !this.endpoints.includes(endpoint)) return true;
+    // A client that reaches a server by another address than the advertised one, as through a load balancer, is meant to stay there.
+    const isDirect = endpoints.some((one) => isSameEndpoint(one, endpoint));
+    if (!isDirect && this.isLearned(endpoint)) return true;
+    const before = this.#learned;
+    this.#learned = { clusterId, endpoints: isDirect ? this.#others(endpoints) : [] };
+    const staysEmpty = before.endpoints.length + this.#learned.endpoints.length === 0;
+    if (!staysEmpty && JSON.stringify(before) !== JSON.stringify(this.#learned))
+      this.#memory.save(this.#learned);
+    return true;
+  }
+
+  #others(endpoints: readonly string[]): readonly string[] {
+    return [...new Set(endpoints)]
+      .filter((one) => endpointProblem(one) === undefined)
+      .filter((one) => !this.#configured.some((own) => isSameEndpoint(own, one)))
+      .slice(0, learnedMax);
+  }
+}

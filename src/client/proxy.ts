@@ -1,0 +1,74 @@
+/** Tunnels through an HTTP proxy, with CONNECT. TLS runs inside, so the proxy sees only the server's address. */
+import { request } from 'node:http';
+import type { Duplex } from 'node:stream';
+
+const example = 'write http://host:port, or http://user:password@host:port';
+
+/** What is wrong with a proxy's address, without quoting it: it can have a password. Undefined: nothing. */
+export function proxyProblem(proxy: unknown): string | undefined {
+  if (typeof proxy !== 'string' || !URL.canParse(proxy)) return `it is not an address: ${example}`;
+  const url = new URL(proxy);
+  if (url.protocol !== 'http:') return `only plain HTTP proxies are supported: ${example}`;
+  if (url.pathname !== '/' || url.search !== '' || url.hash !== '')
+    return 'it must end after the port, and special characters in a password must be percent-encoded';
+  try {
+    credentialsOf(url);
+  } catch {
+    return 'a % in the user name or password must be written as %25';
+  }
+  return undefined;
+}
+
+/** The address without user name and password, for messages. */
+export const shownProxy = (proxy: string): string => new URL(proxy).origin;
+
+const credentialsOf = ({ username, password }: URL): string | undefined =>
+  username === '' && password === ''
+    ? undefined
+    : `${decodeURIComponent(username)}:${decodeURIComponent(password)}`;
+
+export const hostOf = (url: URL): string => url.hostname.replace(/^\[|\]$/g, '');
+
+const adviceFor = (status: number | undefined, target: string): string => {
+  if (status === 401 || status === 407) return 'check the user name and password in "proxy"';
+  if (status === 403) return `it must allow CONNECT to ${target}; many proxies allow only port 443`;
+  return `it may be unable to reach ${target}`;
+};
+
+/** Resolves with the connection to the endpoint. The proxy resolves the host name. `signal` gives up the attempt. */
+export function openTunnel(proxy: string, endpoint: URL, signal: AbortSignal): Promise<Duplex> {
+  const url = new URL(proxy);
+  const target = `${endpoint.hostname}:${endpoint.port || '443'}`;
+  const credentials = credentialsOf(url);
+  return new Promise((resolve, reject) => {
+    const fail = (why: string): void => reject(new Error(`the proxy ${url.origin} ${why}`));
+    const connecting = request({
+      host: hostOf(url),
+      port: url.port || 80,
+      method: 'CONNECT',
+      path: target,
+      headers: {
+        host: target,
+        ...(credentials !== undefined && {
+          'proxy-authorization': `Basic ${Buffer.from(credentials).toString('base64')}`,
+        }),
+      },
+      agent: false,
+    });
+    const giveUp = (): void => void connecting.destroy();
+    signal.addEventListener('abort', giveUp);
+    connecting.on('error', (error: NodeJS.ErrnoException) =>
+      fail(`cannot be reached (${error.code ?? error.message})`),
+    );
+    connecting.once('connect', ({ statusCode = 0 }, socket) => {
+      signal.removeEventListener('abort', giveUp);
+      if (statusCode >= 200 && statusCode < 300) {
+        resolve(socket);
+        return;
+      }
+      socket.destroy();
+      fail(`answered with HTTP status ${String(statusCode)}: ${adviceFor(statusCode, target)}`);
+    });
+    connecting.end();
+  });
+}

@@ -1,0 +1,51 @@
+/** Keeps learned servers in a file. It is only a help: a file that is damaged or cannot be written is no failure. */
+import { createHash } from 'node:crypto';
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import process from 'node:process';
+import type { ClientLogger } from './environment.ts';
+import type { LearnedServers, ServerMemory } from './known-servers.ts';
+import type { Profile } from './profile.ts';
+
+const isLearned = (data: unknown): data is LearnedServers =>
+  typeof data === 'object' &&
+  data !== null &&
+  'clusterId' in data &&
+  typeof data.clusterId === 'string' &&
+  'endpoints' in data &&
+  Array.isArray(data.endpoints) &&
+  data.endpoints.every((endpoint) => typeof endpoint === 'string');
+
+/** The file is named after the profile's endpoints and CA, so a profile that is pointed at other servers starts afresh. */
+export function serverMemoryIn(
+  directory: string,
+  { endpoints, ca }: Profile,
+  logger: ClientLogger | undefined,
+): ServerMemory {
+  const checksum = createHash('sha256').update(JSON.stringify([endpoints.toSorted(), ca]));
+  const file = join(directory, `servers-${checksum.digest('hex').slice(0, 16)}.json`);
+  return {
+    load: () => {
+      try {
+        const data: unknown = JSON.parse(readFileSync(file, 'utf8'));
+        return isLearned(data) ? data : undefined;
+      } catch {
+        return undefined;
+      }
+    },
+    save: (learned) => {
+      const draft = `${file}.${String(process.pid)}`;
+      try {
+        if (learned.endpoints.length === 0) {
+          rmSync(file, { force: true });
+          return;
+        }
+        mkdirSync(directory, { recursive: true, mode: 0o700 });
+        writeFileSync(draft, `${JSON.stringify(learned)}\n`, { mode: 0o600, flush: true });
+        renameSync(draft, file);
+      } catch (error) {
+        logger?.warn({ err: error, file }, 'the addresses of new servers cannot be saved for the next start');
+      }
+    },
+  };
+}

@@ -1,0 +1,87 @@
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import type { LearnedServers, ServerMemory } from '../../src/client/index.ts';
+import { serverMemoryIn } from '../../src/client/server-memory.ts';
+import { welcome, World } from './support/world.ts';
+
+const [a, b, c] = ['wss://a:1', 'wss://b:2', 'wss://c:3'] as const;
+const down = { kind: 'unreachable', text: 'down' } as const;
+const { clusterId } = welcome;
+
+const memoryOf = (...endpoints: readonly string[]): ServerMemory => {
+  let kept: LearnedServers = { clusterId, endpoints };
+  return { load: () => kept, save: (learned) => void (kept = learned) };
+};
+
+test('a client that loses all its configured servers continues with one that the cluster has named', async () => {
+  const world = new World();
+  const [old, fresh] = [world.server(a), world.server(b)];
+  old.welcome = { ...welcome, endpoints: [`${a}/`, b, 'no address'] };
+  fresh.welcome = { ...welcome, endpoints: [b, c] };
+  const serverMemory = memoryOf();
+  const client = world.client({ endpoints: [a], serverMemory });
+  await world.settle();
+  expect(serverMemory.load()).toEqual({ clusterId, endpoints: [b] });
+  old.failure = down;
+  old.connection.end(1006, '');
+  await world.advance(5000);
+  expect(client.state).toMatchObject({ kind: 'connected', endpoint: b });
+  expect(serverMemory.load()).toEqual({ clusterId, endpoints: [b, c] });
+});
+
+test('configured servers are tried first, and a server that has left is forgotten', async () => {
+  const world = new World();
+  world.server(a).welcome = { ...welcome, endpoints: [a, c] };
+  const serverMemory = memoryOf(b);
+  world.client({ endpoints: [a], serverMemory });
+  await world.settle();
+  expect(world.dials.map(({ endpoint }) => endpoint)).toEqual([a]);
+  expect(serverMemory.load()?.endpoints).toEqual([c]);
+});
+
+test('a client of a load balancer learns nothing', async () => {
+  const world = new World();
+  world.server('wss://balancer').welcome = { ...welcome, endpoints: [a, b] };
+  const serverMemory = memoryOf();
+  const client = world.client({ serverMemory });
+  await world.settle();
+  expect([client.state.kind, serverMemory.load()?.endpoints]).toEqual(['connected', []]);
+});
+
+test.each([
+  ['the same cluster gets', clusterId, 1],
+  ['another cluster never gets', 'f'.repeat(32), 0],
+])('at a remembered address, %s the requests', async (_what, id, count) => {
+  const world = new World();
+  world.server(a).failure = down;
+  const remembered = world.server(b);
+  remembered.welcome = { ...welcome, clusterId: id, endpoints: [b] };
+  const client = world.client({ endpoints: [a], serverMemory: memoryOf(b) });
+  client.await('key').catch(() => undefined);
+  await world.advance(5000);
+  expect(remembered.connection.of('await')).toHaveLength(count);
+  expect(client.state.kind === 'connected').toBe(count === 1);
+});
+
+test('the file is for one list of endpoints and one CA, and a damaged one is ignored', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'futurestore-servers-'));
+  const memory = (endpoints: readonly string[], ca = 'ca'): ServerMemory =>
+    serverMemoryIn(directory, { endpoints, ca }, undefined);
+  const learned = { clusterId, endpoints: [c] };
+  memory([a, b]).save(learned);
+  expect([memory([b, a]).load(), memory([a]).load(), memory([a, b], 'other').load()]).toEqual([
+    learned,
+    undefined,
+    undefined,
+  ]);
+  const [file = ''] = readdirSync(directory);
+  for (const text of ['', '{"clusterId": "1", "endp', 'null', '{"clusterId": "1", "endpoints": [1]}']) {
+    writeFileSync(join(directory, file), text);
+    expect(memory([a, b]).load()).toBeUndefined();
+  }
+  // A file is in the way of the directory.
+  serverMemoryIn(join(directory, file), { endpoints: [a], ca: '' }, undefined).save(learned);
+  rmSync(directory, { recursive: true });
+});
