@@ -25,6 +25,9 @@
 #   The text of `ca/servers.pem`, if `futurestore init` has made the cluster. Default: the servers have certificates of Puppet's CA.
 # @param ensure
 #   `absent` takes everything off the node, with all data.
+# @param supported
+#   `false` leaves the node alone, and `true` sets it up whatever its system. Default: whether there is a package for its system, or
+#   Futurestore is installed already.
 class futurestore (
   Variant[Array[String[1]], Hash[String[1], Integer[1]]] $servers = [],
   String[1] $cluster = 'futurestore',
@@ -37,7 +40,16 @@ class futurestore (
   Optional[Array[Pattern[/\Awss:/], 1]] $endpoints = undef,
   Optional[Pattern[/-----BEGIN CERTIFICATE-----/]] $ca = undef,
   Enum['present', 'absent'] $ensure = 'present',
+  Optional[Boolean] $supported = undef,
 ) {
+  $is_supported = $supported ? {
+    undef   => $facts.get('futurestore.installed') =~ NotUndef or futurestore::is_supported($facts['os']),
+    default => $supported,
+  }
+  unless $is_supported {
+    return()
+  }
+
   # Certnames have no capitals. Puppet's `in` ignores that, but the keys of a hash and the servers do not.
   $members = $servers ? {
     Hash    => Hash($servers.map |$name, $number| { [$name.downcase, $number] }),

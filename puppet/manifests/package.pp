@@ -31,6 +31,7 @@ class futurestore::package {
     -> user { 'futurestore': ensure => absent }
   } else {
     $file = futurestore::package_file($facts['os']['family'], $facts['os']['architecture'])
+    $upgrade = $file ? { undef => futurestore::upgrade_from($facts.get('futurestore.installed')), default => undef }
     if $file and $file['version'].regsubst('~', '-') != $facts.get('futurestore.installed') {
       # The archive is not kept on the node.
       $archive = "/var/cache/${file['name']}"
@@ -40,6 +41,19 @@ class futurestore::package {
       }
       -> package { 'futurestore': ensure => $file['version'], source => $archive }
       ~> exec { "/bin/rm ${archive}": refreshonly => true }
+    } elsif $upgrade {
+      # The package comes from a repository, as with r10k, and follows the module. The node's package lists may be older than it.
+      $refresh = $facts['os']['family'] ? {
+        'Debian' => 'apt-get update',
+        default  => 'dnf clean expire-cache',
+      }
+      exec { 'refresh the package lists for futurestore':
+        # Another source may be broken, which must not block this upgrade.
+        command  => "${refresh} || true",
+        provider => shell,
+        path     => ['/usr/bin', '/bin'],
+      }
+      -> package { 'futurestore': ensure => $upgrade }
     } else {
       # Without a repository, all that the package manager says is that it knows no such package.
       unless $facts.get('futurestore.installed') {

@@ -8,14 +8,17 @@
 # @param published_facts
 #   The facts by which nodes can be chosen, as `os.family`. Default: the name, the family and the release of the operating system. Set it
 #   only when all relays know this setting, because an older one does not start with it.
+# @param proxy
+#   The HTTP proxy through which the node reaches the servers, as `http://proxy.example.com:3128`.
 class futurestore::relay (
   Hash[String[1], Data] $orders = {},
   Optional[String[1]] $group = undef,
   Optional[Array[String[1]]] $published_facts = undef,
+  Optional[Variant[String[1], Sensitive[String[1]]]] $proxy = undef,
 ) {
   include futurestore
 
-  if $futurestore::ensure == 'present' {
+  if $futurestore::is_supported and $futurestore::ensure == 'present' {
     $puppet = $futurestore::puppet
     $endpoints = $futurestore::endpoints ? {
       undef   => $futurestore::members.keys.map |$name| { "wss://${name}:7421" },
@@ -43,6 +46,12 @@ class futurestore::relay (
       undef   => {},
       default => { 'facts' => $published_facts },
     }
+    $route = $proxy ? {
+      undef   => {},
+      default => { 'proxy' => $proxy.unwrap },
+    }
+    $text = futurestore::yaml($profile + $route + $section + $told)
+    $has_password = '@' in $route.get('proxy', '')
 
     $is_puppet_server = $trusted['authenticated'] == 'remote' and $trusted['certname'] == $settings::certname
     $options = [$group, $is_puppet_server] ? {
@@ -61,7 +70,8 @@ class futurestore::relay (
         require => Package['futurestore'],
         notify  => Service['futurestore-relay'];
       '/etc/futurestore/relay.yaml':
-        content      => futurestore::yaml($profile + $section + $told),
+        content      => $has_password ? { true => Sensitive($text), default => $text },
+        mode         => $has_password ? { true => '0600', default => '0644' },
         # With a wrong setting, the relays of all nodes would end, and no order could mend that.
         validate_cmd => '/usr/bin/futurestore check-config --kind profile %';
       # /etc/default/futurestore stays the administrator's, who may have set up a server by hand.

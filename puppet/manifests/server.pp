@@ -12,7 +12,7 @@ class futurestore::server (
 ) {
   include futurestore
 
-  if $futurestore::ensure == 'present' {
+  if $futurestore::is_supported and $futurestore::ensure == 'present' {
     $certname = $trusted['certname']
     $members = $futurestore::members
     unless $certname in $members {

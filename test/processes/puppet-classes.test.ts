@@ -1,7 +1,7 @@
 /** What an administrator changes after the first run: the module's classes and the package's scripts, on a machine that is its own cluster. */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { cpSync } from 'node:fs';
+import { cpSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageParts } from '../../src/cli/packaging/contents.ts';
@@ -18,6 +18,18 @@ const architecture = process.arch === 'arm64' ? 'arm64' : 'amd64';
 const environment = '/etc/puppet/code/environments/production';
 const module = `${environment}/modules/futurestore`;
 const archive = `${module}/files/futurestore_0.1.0_${architecture}.deb`;
+/** The machine's own Node.js as a script, because the real one would only take long to pack. */
+const node = {
+  program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`),
+  license: '',
+  version: process.versions.node,
+};
+
+test("the module has the program's version, which nodes install from a repository", () => {
+  const versionIn = (file: string): unknown =>
+    (JSON.parse(readFileSync(file, 'utf8')) as { version: unknown }).version;
+  expect(versionIn('puppet/metadata.json')).toBe(versionIn('package.json'));
+});
 
 describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => {
   let machines: Machines;
@@ -43,12 +55,6 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
     machine = await machines.add(name);
     cpSync(resolve('puppet'), machine.path(module), { recursive: true });
     machine.write(`${environment}/hiera.yaml`, 'version: 5\n');
-    // The machine's own Node.js as a script, because the real one would only take long to pack.
-    const node = {
-      program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`),
-      license: '',
-      version: process.versions.node,
-    };
     machine.write(archive, await debOf(packageParts(resolve('.'), node), architecture, 0));
     // There is no Puppet server, so the machine makes its own certificate and revocation list.
     machine.write(
@@ -109,6 +115,45 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
   test('the name of the cluster does not count where the settings have its id', async () => {
     const id = createHash('sha256').update('futurestore futurestore').digest('hex').slice(0, 32);
     await apply(0, { 'futurestore::cluster': 'other', 'futurestore::server::settings': { cluster: { id } } });
+  });
+
+  test('on a system without a package the class says so once, and does nothing', async () => {
+    const os = { name: 'windows', family: 'windows', architecture: 'x64', release: { major: '2022' } };
+    machine.write('/root/facts/other.json', JSON.stringify({ os, futurestore: {} }));
+    const { code, output } = await machine.run(
+      "puppet apply --pluginfactdest /root/facts --color=false --detailed-exitcodes -e 'include futurestore'",
+    );
+    expect(code, output).toBe(0);
+    expect(output.match(/does not support windows 2022 x64/g)).toHaveLength(1);
+  });
+
+  test("the proxy's password is neither printed nor readable by others", async () => {
+    const output = await apply(2, { 'futurestore::relay::proxy': 'http://fs1:top-secret@127.0.0.1:3128' });
+    expect(output).not.toContain('top-secret');
+    expect(await machine.ask('cd /etc/futurestore && stat -c %a relay.yaml && grep ^proxy relay.yaml')).toBe(
+      '600\nproxy: http://fs1:top-secret@127.0.0.1:3128',
+    );
+  });
+
+  test('without package files, as with r10k, a newer module brings its package from a repository', async () => {
+    const version = '0.2.0-rc.1';
+    const parts = packageParts(resolve('.'), node);
+    const withVersion = (json: string): string =>
+      JSON.stringify({ ...(JSON.parse(json) as object), version });
+    const files = parts.files.map((file) =>
+      file.path === 'usr/lib/futurestore/package.json'
+        ? { ...file, content: Buffer.from(withVersion(readFileSync('package.json', 'utf8'))) }
+        : file,
+    );
+    machine.write('/srv/packages/new.deb', await debOf({ ...parts, version, files }, architecture, 0));
+    machine.write('/etc/apt/sources.list', 'deb [trusted=yes] file:/srv/packages ./\n');
+    await machine.ask(`rm -f /etc/apt/sources.list.d/* && mv ${archive} /root/old.deb && cd /srv/packages &&
+      { dpkg-deb --field new.deb; echo "Filename: ./new.deb\nSize: $(stat -c %s new.deb)\nSHA256: $(sha256sum <new.deb | cut -c -64)"; } >Packages`);
+    machine.write(`${module}/metadata.json`, withVersion(readFileSync('puppet/metadata.json', 'utf8')));
+    await apply(2);
+    expect(await machine.ask("dpkg-query -W -f '${Version}' futurestore")).toBe('0.2.0~rc.1');
+    await apply(0);
+    await machine.ask(`mv /root/old.deb ${archive}`);
   });
 
   test('it can be taken out although its data has a disk of its own', async () => {

@@ -11,6 +11,8 @@ require_relative '../puppet_x/futurestore/node' unless defined?(PuppetX::Futures
 require_relative '../puppet_x/futurestore/relay' unless defined?(PuppetX::Futurestore::Relay)
 
 Facter.add(:futurestore) do
+  # Plugins reach every node, and Ruby on Windows may have no Unix sockets.
+  confine { !Gem.win_platform? }
   setcode do
     relay = PuppetX::Futurestore::Relay.new
     status = relay.status
