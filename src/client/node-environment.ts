@@ -202,17 +202,17 @@ class NodeEnvironment implements ClientEnvironment {
     const progress: Progress = { secured: false };
     const proxy = this.#proxy;
     const closed = new AbortController();
-    const createConnection = (
-      _options: unknown,
-      done: (error: unknown, socket?: TLSSocket) => void,
-    ): TLSSocket | undefined => {
-      if (proxy === undefined) return this.#openTls(endpoint, progress, handlers);
-      openTunnel(proxy, new URL(endpoint), closed.signal).then((tunnel) => {
+    const throughProxy = async (address: string, done: Connected): Promise<void> => {
+      try {
+        const tunnel = await openTunnel(address, new URL(endpoint), closed.signal);
         handlers.onActivity();
         done(null, this.#openTls(endpoint, progress, handlers, tunnel));
-      }, done);
-      return undefined;
+      } catch (error) {
+        done(error);
+      }
     };
+    const createConnection = (_options: unknown, done: Connected): TLSSocket | undefined =>
+      proxy === undefined ? this.#openTls(endpoint, progress, handlers) : void throughProxy(proxy, done);
     const socket = new WebSocket(endpoint, [this.codec.subprotocol, levelToken], {
       // Node.js also accepts the connection through the callback, which the types of ws leave out.
       createConnection: createConnection as unknown as () => TLSSocket,
@@ -285,6 +285,8 @@ class NodeEnvironment implements ClientEnvironment {
 const zeroMask = (mask: Buffer): void => {
   mask.fill(0);
 };
+
+type Connected = (error: unknown, socket?: TLSSocket) => void;
 
 interface Progress {
   /** The TLS handshake is done on this side. With TLS 1.3 the server may still refuse the client's certificate. */
