@@ -1,5 +1,5 @@
 /** What to delete of finished runs: by age, and the oldest first when they exceed a limit. */
-import { runPartOf } from '../plans/index.ts';
+import { orchestratorName, runPartOf } from '../plans/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { isSettled, type IndexedRun } from './run-index.ts';
 import type { RunLimits } from './run-limits.ts';
@@ -31,6 +31,14 @@ export const isOld = (atMs: number | undefined, nowMs: number): boolean =>
 export const isOldResult = (result: Future | undefined, nowMs: number): boolean =>
   isSettled(result) && isOld(result.changedAtMs, nowMs);
 
+/**
+ * Whether it is the result of an order that was ended for its node: before the node had claimed it, or after the run had finished. No limit
+ * deletes it early. It is all that makes a delayed claim fail, and that tells a disconnected node to stop.
+ */
+export const mayBeUnknownToNode = (run: IndexedRun, { key, producer, revision }: Future): boolean =>
+  runPartOf(key)?.kind === 'order_result' &&
+  (producer === orchestratorName || revision > endOf(run).revision);
+
 export const newestFirst = (finished: readonly IndexedRun[]): readonly IndexedRun[] =>
   finished.toSorted((one, other) => endOf(other).revision - endOf(one).revision);
 
@@ -52,6 +60,7 @@ export const retentionOf = (finished: readonly IndexedRun[], limits: RunLimits, 
   for (const run of runs.toReversed()) {
     const { changedAtMs } = endOf(run);
     const hasAged = isOld(changedAtMs, nowMs);
+    if (run.isStripped && !hasAged) continue;
     const isWhole = tooManyRuns.has(run) || (hasAged && surplus.has(run));
     const hasOrders = run.ordersSinceMs !== undefined;
     if (!isWhole && !(hasOrders && (hasAged || tooManyOrders.has(run)))) continue;

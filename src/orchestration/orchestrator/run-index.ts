@@ -29,6 +29,8 @@ export class IndexedRun {
   orderBytes = 0;
   /** When the oldest of its orders and their results was written. Undefined if there are none. */
   ordersSinceMs: number | undefined;
+  /** Of its orders, only results that are kept for the full hour are left: see `mayBeUnknownToNode`. */
+  isStripped = false;
   /** When the policies last refused to delete a part of it. */
   refusedAtMs: number | undefined;
   readonly #recordSizes = new Map<string, number>();
@@ -72,11 +74,13 @@ export class IndexedRun {
 
   /** An order or its result. */
   countOrder(future: Future): void {
+    this.isStripped = false;
     if (future.state !== 'pending') this.orderBytes += sizeOf(future);
     this.ordersSinceMs = Math.min(this.ordersSinceMs ?? Infinity, future.changedAtMs);
   }
 
   forgetOrders(): void {
+    this.isStripped = false;
     this.orderBytes = 0;
     this.ordersSinceMs = undefined;
   }

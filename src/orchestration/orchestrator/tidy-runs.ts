@@ -2,7 +2,14 @@
 import { ordersOfRunPattern, runPartOf } from '../plans/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { visitAll, type ListingTools } from './listing.ts';
-import { isOld, isOldResult, newestFirst, retentionOf, type Expired } from './retention.ts';
+import {
+  isOld,
+  isOldResult,
+  mayBeUnknownToNode,
+  newestFirst,
+  retentionOf,
+  type Expired,
+} from './retention.ts';
 import { mayPass, type RunPort } from './run-at-work.ts';
 import type { IndexedRun } from './run-index.ts';
 import { undeletableRefusal, type RunLimits } from './run-limits.ts';
@@ -133,25 +140,32 @@ export class RunTidier {
       done();
     };
     // The orders go first. Without the run, nobody would know any more what they were for.
-    this.#deleteOrders(run, actorOf(record), (outcome) => {
-      if (outcome !== 'deleted' || what === 'orders') finish(outcome);
+    this.#deleteOrders(run, actorOf(record), nowMs, (outcome) => {
+      if (outcome !== 'deleted' || what === 'orders' || run.isStripped) finish(outcome);
       else this.#delete(actorOf(record), [record, result, ...approvals], finish);
     });
   }
 
-  #deleteOrders(run: IndexedRun, producer: string, done: (outcome: Outcome) => void): void {
+  #deleteOrders(run: IndexedRun, producer: string, nowMs: number, done: (outcome: Outcome) => void): void {
     const { orderBytes, ordersSinceMs } = run;
     if (ordersSinceMs === undefined) return done('deleted');
-    this.#listOrders(run, (futures) =>
+    const isEarly = !isOldResult(run.records.result, nowMs);
+    const isKept = (future: Future): boolean => isEarly && mayBeUnknownToNode(run, future);
+    this.#listOrders(run, (futures) => {
+      const kept = futures.filter(isKept);
+      const others = futures.filter((future) => !isKept(future));
       // An order is listed, and so deleted, before its result. A node would repeat an order that has lost its result.
-      this.#delete(producer, futures, (outcome) => {
-        if (outcome !== 'deleted') {
+      this.#delete(producer, others, (outcome) => {
+        if (outcome === 'deleted') {
+          for (const future of kept) run.countOrder(future);
+          run.isStripped = kept.length > 0;
+        } else {
           run.orderBytes += orderBytes;
           run.ordersSinceMs = ordersSinceMs;
         }
         done(outcome);
-      }),
-    );
+      });
+    });
   }
 
   /** What is written from now on is counted anew. */

@@ -164,6 +164,29 @@ describe('of finished runs', () => {
     expect(cluster.nodes.orders).toHaveLength(12);
   });
 
+  test('a cancellation is kept for an hour whatever the limits, so that a delayed claim fails', async () => {
+    await begin({ orderBytesMax: 1000, finishedRunsMax: 1 });
+    cluster.nodes.behave = (node) => ({ web1: printing, web2: 'works' as const })[node];
+    await cluster.start(threeNodes, 'r1');
+    const [done = '', working = '', unclaimed = ''] = ['web1', 'web2', 'web3'].map((node) =>
+      orderResultKey(orderKey(node, 'r1', 'web.1')),
+    );
+    await cluster.until('two have begun', () =>
+      [done, working].every((key) => cluster.nodes.futures.has(key)),
+    );
+    await cluster.write([resolveOperation(planResultKey('release', 'r1'), cancelled)]);
+    await pass(1000);
+    cluster.nodes.behave = () => printing;
+    await finish('r2');
+    await pass(55 * minuteMs);
+    const left = (): readonly string[] =>
+      [...cluster.nodes.futures.keys()].filter((key) => key.includes('/orders/r1/'));
+    expect(left()).toEqual([working, unclaimed]);
+    await pass(7 * minuteMs);
+    expect(left()).toEqual([]);
+    expect(runsWith('run')).toEqual(['r2']);
+  });
+
   test('a new leader counts what the one before has left', async () => {
     await begin({ orderBytesMax: 80_000 }, 3);
     await finish('r1', 'r2');
