@@ -1,8 +1,9 @@
 /** Nodes that take turns: with the command, and with ordinary runs of Puppet. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
 import process from 'node:process';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 import { PuppetAgents, puppetVersion } from '../support/puppet-agents.ts';
@@ -271,6 +272,107 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     };
   };
 
+  const impatiently = async <Result>(runPuppet: () => Promise<Result>): Promise<Result> => {
+    const settings = agents.path('db1', 'conf', 'futurestore.yaml');
+    const before = written(settings);
+    appendFileSync(settings, 'relay_patience: 1s\n');
+    return runPuppet().finally(() => writeFileSync(settings, before));
+  };
+
+  // Promise: puppet-guarded-restarts
+  test('a guarded service waits for its turn also under --tags, and is checked in it', async () => {
+    const { own, note, isKept } = scene('forge');
+    const site = `class forge {
+        file { '${own('conf')}': content => 'x' }
+        ~> service { 'app': ensure => running, provider => base, status => '/bin/true', start => '/bin/true',
+                            restart => '/bin/sh -c "echo app >> ${own('log')}"' } }
+      include forge ${note('healthy')}
+      futurestore_turn { 'forge': guards => Service['app'], until => Exec['healthy'] }`;
+    await take('db2', 'forge', '--', 'false').ended;
+    const waiting = agents.apply('db1', site, { args: ['--tags', 'forge'] });
+    await expect.poll(() => turns('forge')).toMatch(/db1 +waits/);
+    expect([written(own('conf')), written(own('log'))]).toEqual(['x', '']);
+    await take('db2', 'forge', '--', 'true').ended;
+    const { code, output } = await waiting.ended;
+    expect([code, written(own('log')), await isKept()], output).toEqual([2, 'app\nhealthy\n', false]);
+  });
+
+  test('a wrong name in guards stops the run before anything is restarted', async () => {
+    const { own, note, apply } = scene('misspelt');
+    const { output } = await apply(
+      `${note('restart')} file { '${own('plain')}': ensure => file } class empty {} include empty
+       futurestore_turn { 'misspelt': guards => Exec['restrat']; 'file': guards => File['${own('plain')}'];
+                          'class': guards => Class['empty']; 'text': guards => 'mysql' }`,
+    );
+    for (const problem of [
+      'Exec[restrat], which is not in the catalog',
+      'plain], which cannot be refreshed',
+      'Class[Empty], which contains no service',
+      'mysql, which is not in the catalog',
+    ])
+      expect(output).toContain(problem);
+    expect(existsSync(own('my.cnf'))).toBe(false);
+  });
+
+  test('a run whose relay is gone fails after relay_patience, and the next one delivers the restart', async () => {
+    const { note, apply } = scene('gone');
+    const rest = `futurestore_turn { 'gone': } ~> ${note('restart')}`;
+    await take('db2', 'gone', '--', 'false').ended;
+    const ended = impatiently(() => apply(rest));
+    await expect.poll(() => turns('gone')).toMatch(/db1 +waits/);
+    await agents.stopRelay('db1', 'SIGTERM');
+    const { code, notes, output } = await ended;
+    agents.startRelay('db1');
+    await agents.connected('db1');
+    expect([code, notes], output).toEqual([6, []]);
+    expect(output).toMatch(/Error: .*Futurestore_turn\[gone\]: the Futurestore relay does not answer/);
+    await take('db2', 'gone', '--', 'true').ended;
+    expect((await apply(rest)).notes).toEqual(['restart']);
+  });
+
+  test('with a relay that lacks the route for turns, the command holds the turn', async () => {
+    const { own, note, sicken, repair, isKept } = scene('older');
+    // As an older relay answers.
+    const error = JSON.stringify({ error: { code: 'NOT_FOUND', message: 'there is no such route' } });
+    const older = createServer((program) => {
+      const relay = connect(agents.socket('db1')).on('error', () => program.destroy());
+      relay.pipe(program);
+      program.on('error', () => relay.destroy()).on('close', () => relay.destroy());
+      program.on('data', (data: Buffer) => {
+        if (data.toString().startsWith('POST /v1/turn '))
+          program.end(
+            `HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: ${error.length}\r\n\r\n${error}`,
+          );
+        else if (!program.writableEnded) relay.write(data);
+      });
+    }).listen(agents.path('db1', 'older.sock'));
+    onTestFinished(() => void older.close());
+    const bin = agents.path('db1', 'work');
+    writeFileSync(`${bin}/futurestore`, `#!/bin/sh\nexec ${process.execPath} ${command} "$@"\n`, {
+      mode: 0o755,
+    });
+    const env = {
+      FUTURESTORE_SOCKET: agents.path('db1', 'older.sock'),
+      PATH: `${bin}:${process.env['PATH']}`,
+    };
+    const site = `file { '${own('conf')}': content => 'x' } ~> ${note('restart')} ${note('healthy')}
+      futurestore_turn { 'older': guards => Exec['restart'], until => Exec['healthy'] }`;
+
+    await take('db2', 'older', '--', 'false').ended;
+    sicken('healthy');
+    const sick = agents.apply('db1', site, { env });
+    await expect.poll(() => turns('older')).toMatch(/db1 +waits/);
+    expect(written(own('log'))).toBe('');
+    await take('db2', 'older', '--', 'true').ended;
+    const first = await sick.ended;
+    expect([written(own('log')), await isKept()], first.output).toEqual(['restart\nhealthy\n', true]);
+    repair('healthy');
+    const { output } = await agents.apply('db1', site, { env }).ended;
+    expect(output).toContain('an earlier run has not given it back');
+    expect(written(own('log'))).toBe('restart\nhealthy\nhealthy\n');
+    await expect.poll(isKept).toBe(false);
+  });
+
   test('a run that stops waiting while the servers are away does not hold up the next one', async () => {
     await take('db2', 'left', '--', 'false').ended;
     const waiting = agents.apply('db1', "notify { 'changed': } ~> futurestore_turn { 'left': }");
@@ -305,7 +407,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const { own, apply, isKept } = scene('alone');
     const rest = `futurestore_turn { 'alone': }
       ~> exec { '/bin/sh -c "touch ${own('begun')}; until [ -e ${own('end')} ]; do sleep 0.1; done"': refreshonly => true }`;
-    const ended = apply(rest);
+    const ended = impatiently(() => apply(rest));
     await expect.poll(() => existsSync(own('begun'))).toBe(true);
     await agents.stopRelay('db1', 'SIGTERM');
     writeFileSync(own('end'), '');
@@ -390,16 +492,14 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect([notes, await isKept()], output).toEqual([['restart', 'healthy'], false]);
   });
 
-  test('a restart that is due is delivered only in a turn', async () => {
+  test('a restart that is due is delivered in a turn, also if the run skips the futurestore_turn', async () => {
     const { note, apply, sicken, repair } = scene('due');
     const rest = `${note('prepare', "before => Exec['restart']")} class mysql { ${note('restart')} } include mysql
       futurestore_turn { 'due': } ~> Class['mysql']`;
     sicken('prepare');
     expect((await apply(rest)).notes).toEqual(['prepare']);
     repair('prepare');
-    const without = await apply(rest, '--skip_tags', 'futurestore_turn');
-    expect(without.notes, without.output).toEqual(['prepare']);
-    const { output } = await apply(rest);
+    const { output } = await apply(rest, '--skip_tags', 'futurestore_turn');
     expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered.*the other nodes may go on/s);
   });
 

@@ -4,18 +4,17 @@ require_relative '../../puppet_x/futurestore/hooks' unless defined?(PuppetX::Fut
 
 Puppet::Type.newtype(:futurestore_turn) do
   @doc = <<~DOC
-    Stands between a change and the restart that it causes, so that not all nodes of a cluster restart at once:
+    Lets the nodes of a cluster restart a service one after the other:
 
         exec { 'galera is healthy':
           command => '/usr/local/bin/galera-is-synced', refreshonly => true, tries => 30, try_sleep => 2,
         }
-        futurestore_turn { 'galera': at_most => 1, until => Exec['galera is healthy'] }
+        futurestore_turn { 'galera': guards => Service['mysql'], until => Exec['galera is healthy'] }
 
-        File['/etc/mysql/my.cnf'] ~> Futurestore_turn['galera'] ~> Service['mysql']
+    Whatever notifies the service, the run takes the turn before the restart, and does everything else while it waits. The next node
+    continues when the resource in `until` has been applied. If that fails, this node keeps its turn. A run without a restart takes no turn.
 
-    When the turn is notified, the run waits until this node may go on, and does everything else first. Then it notifies the service.
-    The next node goes on when the resource in `until` has been applied. If that fails, this node keeps its turn. A run in which nothing
-    notifies the turn takes none.
+    What the turn notifies is guarded, too: `File['/etc/mysql/my.cnf'] ~> Futurestore_turn['galera'] ~> Service['mysql']`.
   DOC
 
   newparam(:name, namevar: true) do
@@ -26,6 +25,11 @@ Puppet::Type.newtype(:futurestore_turn) do
         raise ArgumentError, "#{value.inspect} is no name for a turn: use A-Z a-z 0-9 . _ ~ @ : = -"
       end
     end
+  end
+
+  newparam(:guards) do
+    desc 'The resources that are refreshed only in this turn, such as `Service[haproxy]`. A class or a defined type stands for the ' \
+         'services that it contains.'
   end
 
   newparam(:at_most) do
@@ -42,7 +46,7 @@ Puppet::Type.newtype(:futurestore_turn) do
 
   newparam(:until) do
     desc 'The resource that shows that the next node may go on, such as an `Exec` that asks for the health of the cluster. It is ' \
-         'applied after everything that the turn notifies. Default: the turn ends when all that has been applied.'
+         'applied after everything that the turn guards. Default: the turn ends when all that has been applied.'
   end
 
   newparam(:timeout) do
@@ -63,10 +67,36 @@ Puppet::Type.newtype(:futurestore_turn) do
                raise(Puppet::Error, "#{ref}: until has to be one resource of the catalog, such as Exec['healthy'], not #{self[:until]}")
   end
 
-  # It passes the notification on. Whether it is this node's turn was asked before.
-  def refresh
-    return if PuppetX::Futurestore::Run.current&.turns&.has?(self)
+  # @return [Array<Puppet::Type>] the resources in `guards`
+  def guarded
+    @guarded ||= [self[:guards]].flatten.compact.flat_map { |reference| guarded_by(reference) }.uniq
+  end
 
-    raise Puppet::Error, "turns do not work with Puppet #{Puppet.version}: use the command futurestore turn"
+  # A misspelt name would leave the service unguarded, so it stops the run before anything is changed.
+  def pre_run_check
+    resources = guarded
+    return if PuppetX::Futurestore::Hooks.guard_refreshes?
+
+    [self, *resources].each do |one|
+      one.define_singleton_method(:refresh) do
+        raise Puppet::Error, "turns do not work with Puppet #{Puppet.version}: use the command futurestore turn"
+      end
+    end
+  end
+
+  # Puppet passes the notification on. The turn was taken before.
+  def refresh; end
+
+  private
+
+  def guarded_by(reference)
+    named = catalog.resource(reference.to_s) if reference.to_s.match?(/\A[\w:]+\[.+\]\z/m)
+    raise Puppet::Error, "guards names #{reference}, which is not in the catalog: name a resource such as Service['haproxy']" unless named
+
+    container = named.is_a?(Puppet::Type.type(:component))
+    found = container ? catalog.downstream_from_vertex(named).keys.select { |one| one.type == :service } : [named]
+    return found if found.any? { |one| one.respond_to?(:refresh) }
+
+    raise Puppet::Error, "guards names #{reference}, which #{container ? 'contains no service' : 'cannot be refreshed'}: name the service itself"
   end
 end

@@ -66,6 +66,11 @@ module PuppetX
                        'a future that fails ends the run, and nothing is declared: use futurestore_wait')
       end
 
+      # Whether every refresh passes through this module, which turns rely on.
+      def self.guard_refreshes?
+        Puppet::Transaction::EventManager.include?(Restarts::Events)
+      end
+
       # @return [Array<String>] the methods that this Puppet does not have
       def self.missing_of((owner, _, names))
         names.reject { |name| owner.method_defined?(name) || owner.private_method_defined?(name) }.map { |name| "#{owner}##{name}" }

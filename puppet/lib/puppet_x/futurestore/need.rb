@@ -280,6 +280,11 @@ module PuppetX
 
     # An await whose keys are Deferred themselves: its need is known when the keys can be resolved.
     class LateNeed
+      # For a need that is known already, and must not be asked for before the others are met.
+      def self.of(need)
+        new.tap { |late| late.instance_variable_set(:@need, need) }
+      end
+
       # @param kind [Class] Need or ManyNeed
       def initialize(kind = Need, &arguments)
         @kind = kind

@@ -78,8 +78,7 @@ module PuppetX
         @needs[resource] ||= begin
           needs = Deferreds.needs_of(resource)
           needs = NONE if needs.any? && left_out?(resource)
-          turn = @run.turns.need_of(resource)
-          turn ? needs + [turn] : needs
+          needs + @run.turns.needs_of(resource)
         end
       end
 

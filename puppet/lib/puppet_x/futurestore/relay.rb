@@ -186,6 +186,11 @@ module PuppetX
         post('/v1/release', { 'lifeline' => lifeline }, 1000)
       end
 
+      # @param body [Hash] `action`, `turn`, and what the action needs
+      def turn(body)
+        post('/v1/turn', body, body.fetch('timeout_ms', 0) + ASK_MS)
+      end
+
       # @return [Hash] `state` and `error` of a queued write
       def queued(id)
         get_json("/v1/queue/#{id}", 1000)

@@ -23,6 +23,7 @@ module PuppetX
         end
 
         def process_events(resource)
+          Run.of_transaction(transaction)&.turns&.admit(resource)
           super
           futurestore_restarts&.processed(resource) unless resource.noop?
         end
@@ -45,8 +46,8 @@ module PuppetX
           File.join(Puppet[:statedir], FILE)
         end
 
-        # @return [Hash] name of a resource => `from`: who notified it, `since`, `failed`: it was tried in a turn,
-        #   `turns`: the names of those that guard it, `targets`: what it notifies, if it is a turn itself
+        # @return [Hash] name of a resource => `from`: who notified it, `since`, `tried`: it was started in a turn, `failed`: it has
+        #   failed there, `turns`: the names of those that guard it, `targets`: what it notifies, if it is a turn itself
         def read
           kept = File.exist?(file) ? JSON.parse(File.read(file, encoding: 'utf-8')) : {}
           kept.is_a?(Hash) ? kept : {}
@@ -86,9 +87,10 @@ module PuppetX
 
         known = @due.fetch(name_of(target), {})
         restart = { 'from' => source.to_s, 'since' => Time.now.getutc.iso8601 }
-        restart = restart.merge(known) unless known['failed']
-        around = { 'turns' => Array(known['turns']) | @run.turns.names_of(target),
-                   'targets' => Array(known['targets']) | @run.turns.targets_of(target).map { |one| name_of(one) } }
+        restart = restart.merge(known['failed'] ? { 'tried' => true } : known)
+        guards = @run.turns.around(target)
+        targets = guards.select { |guard| guard.resource.equal?(target) }.flat_map(&:targets).map { |one| name_of(one) }
+        around = { 'turns' => Array(known['turns']) | guards.map(&:name), 'targets' => Array(known['targets']) | targets }
         @due[name_of(target)] = restart.merge(around.reject { |_, names| names.empty? })
       end
 
@@ -100,7 +102,7 @@ module PuppetX
       # as long as the node keeps that turn: the service may be healthy with its old settings, so the check alone proves nothing.
       def processed(resource)
         name = name_of(resource)
-        if @due.key?(name) && @run.turns.guards?(resource) && @run.transaction.resource_status(resource).failed_to_restart?
+        if @due.key?(name) && @run.turns.around(resource).any? && @run.transaction.resource_status(resource).failed_to_restart?
           @due[name] = @due[name].merge('failed' => true)
         elsif !stays_due?(resource)
           done(resource)
@@ -113,30 +115,47 @@ module PuppetX
         !restart.nil? && !restart['failed']
       end
 
+      # The restart starts in its turn. If the run is killed from here on, the next one must know that.
+      def trying(target)
+        name = name_of(target)
+        @due[name] = @due[name].merge('tried' => true) if @due.key?(name)
+        save
+      end
+
+      # Whether a restart was started in a turn, and has not succeeded since.
+      def unfinished?(target)
+        @due.fetch(name_of(target), {}).values_at('tried', 'failed').any?
+      end
+
       # @return [String, nil] a restart that is due in the turn, and that only the node's own catalog can deliver
-      def out_of_reach(turn)
+      def out_of_reach(guard)
         return if @earlier.empty? || whole_catalog?
 
-        names = @earlier.select { |_, restart| Array(restart['turns']).include?(turn[:name]) }.keys
-        present = resources_by_name
-        name = (names + Array(@earlier.dig(name_of(turn), 'targets'))).find do |one|
-          !@run.turns.names_of(present[one]).include?(turn[:name])
-        end
+        names = @earlier.select { |_, restart| Array(restart['turns']).include?(guard.name) }.keys
+        name = ((names + Array(@earlier.dig(name_of(guard.resource), 'targets'))) - guard.ends.map { |one| name_of(one) }).first
         Restarts.shown(name) if name
       end
 
-      # Notifies a resource whose turn it is for what an earlier run has left. If the resource is skipped again, or in noop,
-      # the restart stays due.
-      def deliver(resource, event_manager)
+      # Whether an earlier run has left a restart of the resource that this run can deliver.
+      def deliverable?(resource)
         restart = @earlier[name_of(resource)]
-        return if restart.nil? || resource.noop? || held_back?(resource, restart)
+        !restart.nil? && !resource.noop? && !lacks_turn?(resource, restart) && @run.turns.accepts?(resource, failed: restart['failed'])
+      end
 
-        @earlier.delete(name_of(resource))
+      # Called just before the resource is applied. If it is skipped again, or does not get its turn, the restart stays due.
+      def deliver(resource)
+        return if !deliverable?(resource) || @run.skipped?(resource)
+
+        restart = @earlier.delete(name_of(resource))
         return unless resource.respond_to?(:refresh)
 
         resource.info("was to be refreshed for #{restart['from']} in an earlier run")
-        event = resource.event(name: :futurestore_restart, status: 'success')
-        event_manager.queue_events_for_resource(resource, resource, :refresh, [event])
+        notify(resource, resource)
+      end
+
+      def notify(source, target)
+        event = source.event(name: :futurestore_restart, status: 'success')
+        @run.transaction.event_manager.queue_events_for_resource(source, target, :refresh, [event])
       end
 
       # @param complete [Boolean] whether the run is over and has seen its whole catalog
@@ -152,24 +171,15 @@ module PuppetX
 
       private
 
-      # A restart that has failed asks for no turn, so the turn that the node has kept is enough for it.
-      def held_back?(resource, restart)
-        return false if restart['failed'] && @run.turns.guards?(resource)
-
-        @run.turns.holds_back?(resource) || lacks_turn?(resource, restart)
-      end
-
+      # Whether this run has not delivered it. A failed restart is dropped once an operator has released the turn.
       def stays_due?(resource)
         restart = @earlier[name_of(resource)]
-        return false if restart.nil?
-        return true if lacks_turn?(resource, restart)
-
-        restart['failed'] ? @run.turns.may_keep?(resource) : @run.turns.holds_back?(resource)
+        !restart.nil? && (lacks_turn?(resource, restart) || !restart['failed'] || !@run.turns.free?(resource))
       end
 
       # Whether a turn guards the restart in the node's own catalog, but not in this one.
       def lacks_turn?(resource, restart)
-        !whole_catalog? && (Array(restart['turns']) - @run.turns.names_of(resource)).any?
+        !whole_catalog? && (Array(restart['turns']) - @run.turns.around(resource).map(&:name)).any?
       end
 
       # A catalog without futures may not be the node's own: an administrator applies it by hand in between. That of an order never is.
@@ -181,14 +191,10 @@ module PuppetX
       def forget_missing
         return if @due.empty?
 
-        present = resources_by_name
+        present = @run.transaction.relationship_graph.vertices.to_h { |one| [name_of(one), one] }
         @due = @due.select do |name, restart|
           (present.key?(name) && !lacks_turn?(present[name], restart)) || !(whole_catalog? || outdated?(restart))
         end
-      end
-
-      def resources_by_name
-        @run.transaction.relationship_graph.vertices.to_h { |one| [name_of(one), one] }
       end
 
       def outdated?(restart)

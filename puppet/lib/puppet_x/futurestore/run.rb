@@ -140,7 +140,7 @@ module PuppetX
         @error = error
         @restarts.save(complete: error.nil?)
       ensure
-        @turns.end(error)
+        @turns.end
         @promises.keep_or_break(error)
         let_go
       end

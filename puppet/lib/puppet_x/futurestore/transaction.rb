@@ -32,8 +32,8 @@ module PuppetX
       # By itself Puppet ends the whole run when a Deferred raises an error.
       def eval_resource(resource, ancestor = nil)
         run = Run.of_transaction(self)
-        run&.turns&.begin(resource)
-        run&.restarts&.deliver(resource, event_manager)
+        run&.turns&.applying(resource)
+        run&.restarts&.deliver(resource)
         super.tap { run&.applied(resource) }
       rescue NotShownInNoop => e
         resource.notice(e.message)
@@ -93,6 +93,7 @@ module PuppetX
       def futurestore_leave(resource)
         event_manager.dequeue_all_events_for_resource(resource)
         persistence.copy_skipped(resource.ref)
+        Run.of_transaction(self)&.turns&.applied(resource)
       end
     end
   end
