@@ -14,4 +14,4 @@
  */
 export type { CommandClient, CommandEnvironment } from './environment.ts';
 export { run } from './program.ts';
-export { haltWork } from './restored-work.ts';
+export { detachTurns, haltWork } from './restored-work.ts';

@@ -95,7 +95,8 @@ export class TurnTakers {
     const { time, trace, operations } = this.#world;
     while (!this.#quiet || this.#awaited.has(node)) {
       if (!this.#having.has(node)) await pause(time, life, random.exponential(meanPauseMs));
-      const turn = await takeTurn({ node, turn: turnName, atMost }, turnPort(time, { life, client }));
+      const holder = Buffer.from(random.bytes(8)).toString('hex');
+      const turn = await takeTurn({ node, turn: turnName, atMost, holder }, turnPort(time, { life, client }));
       this.#begin(node, atMost, turn);
       await pause(time, life, random.exponential(meanWorkMs));
       if (!this.#quiet && random.chance(0.2)) await turn.keep('chance');
@@ -122,13 +123,15 @@ export const turnPort = (
   { life, client }: Pick<Program, 'life' | 'client'>,
 ): TurnPort => ({
   get: (key) => surely(time, life, () => client.get(key)),
+  batch: (operations) => client.batch(operations),
   write: async (operation) => {
     const { results } = await client.batch([operation]);
     const [result] = results;
     if (result === undefined) throw new Error('a write without a result');
     return result;
   },
-  settled: (key, leastGeneration) => client.await(key, { leastGeneration }),
+  settled: (key, leastGeneration, signal) =>
+    client.await(key, { leastGeneration, ...(signal && { signal }) }),
   pause: (ms) => pause(time, life, ms),
 });
 

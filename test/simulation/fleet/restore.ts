@@ -1,5 +1,5 @@
 /** The end of some runs: a snapshot is saved while plans run, the cluster is lost a little later, and a new one is restored from it. */
-import { haltWork } from '../../../src/cli/index.ts';
+import { detachTurns, haltWork } from '../../../src/cli/index.ts';
 import type { Client } from '../../../src/client/index.ts';
 import type { SnapshotReadPart } from '../../../src/protocol/index.ts';
 import { MemoryDisk, openMemoryStorage, type SnapshotFileReader } from '../../../src/store/disk/index.ts';
@@ -26,7 +26,15 @@ const restoredDisk = async (parts: readonly SnapshotReadPart[], diskId: Uint8Arr
     info: parts[0],
     next: () => Promise.resolve(left.shift()),
   } as unknown as SnapshotFileReader;
-  await restoreInto(storage, reader, { file: 'snapshot', identity, members: [1], changeFutures: haltWork });
+  await restoreInto(storage, reader, {
+    file: 'snapshot',
+    identity,
+    members: [1],
+    changeFutures: (futures) => {
+      detachTurns(futures);
+      haltWork(futures);
+    },
+  });
   await storage.close();
   return disk;
 };

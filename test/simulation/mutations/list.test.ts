@@ -20,6 +20,7 @@ describe('the mutations', () => {
       'orchestration/orchestrator',
       'orchestration/plans',
       'orchestration/waits',
+      'protocol',
       'relay',
       'store/feed',
       'store/gateway',

@@ -15,6 +15,7 @@ import { relayMutations } from './rooms/relay.ts';
 import { serverMutations } from './rooms/server.ts';
 import { diskMutations } from './rooms/disk.ts';
 import { stateMutations } from './rooms/state.ts';
+import { turnMutations } from './rooms/turns.ts';
 
 export const mutations: readonly Mutation[] = [
   ...raftMutations,
@@ -29,4 +30,5 @@ export const mutations: readonly Mutation[] = [
   ...accessMutations,
   ...orchestrationMutations,
   ...relayMutations,
+  ...turnMutations,
 ];

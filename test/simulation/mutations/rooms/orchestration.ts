@@ -101,20 +101,4 @@ export const orchestrationMutations: readonly Mutation[] = [
     replace: 'else if (order.mayGoOn === true && key === "")',
     relays: true,
   },
-  {
-    name: 'one-turn-too-many',
-    rule: 'Never more nodes have a turn than may have it.',
-    file: 'orchestration/waits/turns.ts',
-    find: 'if (before >= atMost) break;',
-    replace: 'if (before > atMost) break;',
-  },
-  {
-    name: 'turn-forgotten-by-its-node',
-    rule: 'A node that was killed in its turn still has it.',
-    file: 'client/turns.ts',
-    find: "if (present?.state === 'resolved') {",
-    replace: "if (present?.state === 'expired') {",
-    quick: true,
-    likelySeed: 16,
-  },
 ];

@@ -1,0 +1,61 @@
+/** Rules of turns. */
+import type { Mutation } from '../mutation.ts';
+
+const steps = 'protocol/waiting/turn-steps.ts';
+
+export const turnMutations: readonly Mutation[] = [
+  {
+    name: 'one-turn-too-many',
+    rule: 'Never more nodes have a turn than may have it.',
+    file: 'orchestration/waits/turns.ts',
+    find: 'if (before >= atMost) break;',
+    replace: 'if (before > atMost) break;',
+  },
+  {
+    name: 'turn-reclaimed-after-its-start',
+    rule: 'A node that was killed in its turn still has it.',
+    file: steps,
+    find: "return phase !== undefined && phase !== 'started' &&",
+    replace: 'return phase !== undefined &&',
+    quick: true,
+  },
+  {
+    name: 'turn-of-another-program-adopted',
+    rule: 'No program takes the grant of another one for its own.',
+    file: steps,
+    find: 'holder?.id === program.id && atWork !== undefined',
+    replace: 'holder !== undefined && atWork !== undefined',
+    relays: true,
+  },
+  {
+    name: 'program-releases-grant-of-plan',
+    rule: 'Only a plan releases its own grant.',
+    file: steps,
+    find: 'withdrawn(own, !isPlanGrant(granted), hasWorked)',
+    replace: 'withdrawn(own, true, hasWorked)',
+    relays: true,
+  },
+  {
+    name: 'waiter-forgotten',
+    rule: 'A waiter that has lost its place asks again.',
+    file: steps,
+    find: "if (granted.state === 'pending' && atWork.state === 'pending')",
+    replace: 'if (granted.generation > 0)',
+  },
+  {
+    name: 'turn-ends-before-its-processes',
+    rule: 'A turn is in use as long as a process of its holder is running.',
+    file: 'relay/turns/processes.ts',
+    find: 'return this.#isAlive({ pid: Number(pid), startedAt });',
+    replace: 'return !this.#isAlive({ pid: Number(pid), startedAt });',
+    relays: true,
+  },
+  {
+    name: 'turn-of-a-ghost',
+    rule: 'A holder that has exited holds up nobody on its node, also if a restore or a lost directory hides its exit.',
+    file: steps,
+    find: 'return running !== false;',
+    replace: 'return true;',
+    relays: true,
+  },
+];
