@@ -1,4 +1,5 @@
 /** Commands and scripts by order, and what they print. */
+import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -48,6 +49,45 @@ const part = async (order: string, from: number): Promise<OutputPart & { readonl
   if (!read.ok) throw new Error(read.problem);
   return { ...read.value, text: Buffer.from(read.value.bytes, 'base64').toString() };
 };
+
+describe('env_vars and run_as', () => {
+  test('a variable arrives as it is', async () => {
+    await relay();
+    const value = `it's "2.4"; $(id)\n`;
+    const order = await node.give({ kind: 'command', command: 'printf %s "$V"', envVars: { V: value } });
+    expect((await node.result(order)).output?.text).toBe(value);
+  });
+
+  test('a profile that lists its commands must list their variables, too', async () => {
+    await relay({ commands: ['true'], envVars: ['V'] });
+    const resultWith = async (envVars: Record<string, string>) =>
+      node.result(await node.give({ kind: 'command', command: 'true', envVars }));
+    expect(await resultWith({ V: '1' })).toMatchObject({ outcome: 'changed' });
+    expect((await resultWith({ V: '1', PATH: '/tmp' })).cause).toMatch(/does not set the variable PATH/);
+  });
+
+  test('nothing runs for a user that the node does not have', async () => {
+    await relay();
+    const result = await node.result(
+      await node.give({ kind: 'command', command: 'id', runAs: 'no-such-user' }),
+    );
+    expect(result).toEqual({ outcome: 'failed', cause: 'this node has no user no-such-user', runs: [] });
+  });
+
+  test('a program runs as the user, without the environment of the relay; or not at all if the relay is not root', async () => {
+    vi.stubEnv('RELAY_SECRET', 'secret');
+    await relay();
+    const line = 'echo "$(id -un) $(id -G) $USER $HOME $RELAY_SECRET." > /dev/stdout';
+    const result = await node.result(await node.give({ kind: 'command', command: line, runAs: 'nobody' }));
+    const groups = execFileSync('id', ['-G', 'nobody'], { encoding: 'utf8' }).trim();
+    const home = execFileSync('getent', ['passwd', 'nobody'], { encoding: 'utf8' }).split(':')[5];
+    expect(result.output?.text ?? result.cause).toBe(
+      process.getuid?.() === 0
+        ? `nobody ${groups} nobody ${home} .\n`
+        : "the relay can't run anything as nobody, because it does not run as root",
+    );
+  });
+});
 
 describe('a command', () => {
   test('is a line for the shell, and its output goes with the outcome', async () => {

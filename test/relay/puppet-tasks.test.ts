@@ -1,5 +1,5 @@
 /** Tasks of Puppet modules by order: how they are started, and what becomes of what they say. */
-import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -317,3 +317,24 @@ describe('a task that brings its files', () => {
     },
   );
 });
+
+test.skipIf(process.getuid?.() !== 0)(
+  'a task runs as another user, with its input and a copy of its files (needs root)',
+  async () => {
+    const modulepath = write({
+      'shop/tasks/init.json': JSON.stringify({ files: ['shop/files/a'] }),
+      'shop/tasks/init.sh':
+        'id -un; cat "$PT__installdir/shop/files/a"; wc -l < /dev/stdin; echo "$PT__installdir" >&2',
+      'shop/files/a': 'from a\n',
+    });
+    const found = new TaskLibrary([modulepath]).find('shop');
+    if (typeof found === 'string') throw new Error(found);
+    await site.relay(node.with({ settings: { ...node.settings, take: ['task'], modulepath } }));
+    const { output } = await node.result(await node.give({ ...taskWorkOf(found, {}), runAs: 'nobody' }));
+    expect(output).toMatchObject({
+      stdout: 'nobody\nfrom a\n0\n',
+      stderr: expect.stringMatching(/\/files\n$/) as string,
+    });
+    expect(existsSync(dirname(output?.stderr?.trim() ?? '/'))).toBe(false);
+  },
+);

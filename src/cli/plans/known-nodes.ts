@@ -5,6 +5,7 @@ import {
   nodeCardKey,
   nodesIn,
   ownScheduleText,
+  settingsUsedBy,
 } from '../../orchestration/plans/index.ts';
 import type { KnownNode, NodeCard, Plan, WorkKind } from '../../orchestration/plans/index.ts';
 import type { VerbClient } from '../environment.ts';
@@ -41,6 +42,7 @@ const neededKinds = ({ steps }: Plan): ReadonlyMap<WorkKind, ReadonlySet<string>
 export const refuseUnfitNodes = (plan: Plan, nodes: readonly KnownNode[]): void => {
   const cards = new Map(nodes.map(({ name, card }) => [name, card]));
   refuseUnsigned(plan, cards);
+  refuseUnknownSettings(plan, cards);
   for (const [kind, targets] of neededKinds(plan)) {
     const unknown = new Set([...targets].filter((node) => cards.get(node) === undefined));
     if (unknown.size > 0)
@@ -63,6 +65,15 @@ export const refuseUnfitNodes = (plan: Plan, nodes: readonly KnownNode[]): void 
         `${namesOf(unwilling)} ${unwilling.size === 1 ? 'takes' : 'take'} no orders of the kind ${kind}: add it to "orders: { take: […] }" in the profile of the relay there, and restart the relay`,
       );
   }
+};
+
+const refuseUnknownSettings = ({ steps }: Plan, cards: ReadonlyMap<string, NodeCard | undefined>): void => {
+  for (const { work, check, targets } of steps)
+    for (const setting of [work, check?.work ?? work].flatMap(settingsUsedBy)) {
+      const older = new Set(targets.filter((node) => cards.get(node)?.knows?.includes(setting) === false));
+      if (older.size > 0)
+        throw new UsageError(`the relay of ${namesOf(older)} is too old for ${setting}: update it`);
+    }
 };
 
 /** Throws if a node takes some of the work only with a signature, and there is none. */

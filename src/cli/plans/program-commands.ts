@@ -2,10 +2,10 @@
 import type { Command } from 'commander';
 import type { ClientOptions } from '../command-options.ts';
 import { clientCommand, collect, nodesHelp, timeoutOf, withVerbs } from '../command-options.ts';
-import { selectNodes } from '../../orchestration/plans/index.ts';
-import type { ProgramWork, Work } from '../../orchestration/plans/index.ts';
+import { isUserName, isVariableName, selectNodes } from '../../orchestration/plans/index.ts';
+import type { ProgramSettings, ProgramWork, Work } from '../../orchestration/plans/index.ts';
 import type { CommandEnvironment, VerbClient } from '../environment.ts';
-import { UsageError } from '../exit-codes.ts';
+import { badOption, UsageError } from '../exit-codes.ts';
 import type { ShownOutput } from './follow-command.ts';
 import { limitsOf, runWork, signerOf, withNodeOptions } from './order-commands.ts';
 import type { Chosen, NodeOptions } from './order-commands.ts';
@@ -15,7 +15,23 @@ interface ProgramOptions extends NodeOptions {
   readonly follow?: boolean;
   readonly noop?: true;
   readonly key?: string;
+  readonly runAs?: string;
+  readonly envVar?: readonly string[];
 }
+
+const settingsOf = ({ runAs, envVar }: ProgramOptions): ProgramSettings => {
+  if (runAs !== undefined && !isUserName(runAs)) throw badOption('--run-as', runAs, 'not a user name');
+  const variables = envVar?.map((word) => {
+    const [name = '', value] = word.split(/=(.*)/s, 2);
+    // The word is not quoted: it may be a secret.
+    if (value === undefined || !isVariableName(name)) throw new UsageError('--env-var needs NAME=VALUE');
+    return [name, value] as const;
+  });
+  return {
+    ...(runAs !== undefined && { runAs }),
+    ...(variables !== undefined && { envVars: Object.fromEntries(variables) }),
+  };
+};
 
 const shownOutput = ({ stdout }: CommandEnvironment, { follow }: ProgramOptions): ShownOutput =>
   (follow ?? stdout.isTTY === true) ? 'live' : 'end';
@@ -32,8 +48,9 @@ const runProgram = async (
   { name, workFor }: ProgramToRun,
 ): Promise<void> => {
   const { key, ...rest } = options;
+  const settings = settingsOf(options);
   const signedFor = async (client: VerbClient, chosen: Chosen): Promise<Work> => {
-    const work = await workFor(client, chosen);
+    const work = { ...(await workFor(client, chosen)), ...settings };
     if (key === undefined) return work;
     const { signedProgram } = await import('./signed-work.ts');
     return signedProgram(work, chosen.nodes, signerOf(environment, { ...rest, key }));
@@ -170,14 +187,18 @@ const programCommand = (group: Command): Command =>
     .option('--follow', 'show each line as soon as it is printed (default on a terminal)')
     .option('--no-follow', 'show what was printed at the end, with equal outputs together')
     .option('--key <file>', 'sign the order with your private key. The relays know NAME.key as NAME')
+    .option('--run-as <user>', "run it as this user of the node (default: the relay's, mostly root)")
     .option('--noop', 'only say what would be run');
 
+const withVariables = (command: Command): Command =>
+  command.option('--env-var <name=value>', 'set an environment variable; can be repeated', collect);
+
 export const addProgramCommands = (program: Command, environment: CommandEnvironment): void => {
-  programCommand(program.command('command').description('run commands on nodes'))
+  withVariables(programCommand(program.command('command').description('run commands on nodes')))
     .description('run a command on nodes, and print what it prints: exit codes as plan run')
     .argument('<command>', "a line for the nodes' /bin/sh: put it in quotation marks")
     .action((command: string, options: ProgramOptions) => runCommand(environment, command, options));
-  programCommand(program.command('script').description('run scripts of this machine on nodes'))
+  withVariables(programCommand(program.command('script').description('run scripts of this machine on nodes')))
     .description('run a script of this machine on nodes, and print what it prints: exit codes as plan run')
     .argument('<file>', 'the script')
     .argument('[argument...]', 'for the script. Those that begin with a dash stand behind --')

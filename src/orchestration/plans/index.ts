@@ -31,6 +31,7 @@ export { nodesAsNamed, selectGroup, selectNodes } from './language/nodes.ts';
 export type { FurtherFacts, KnownNode, SelectedNodes, Wanted } from './language/nodes.ts';
 export type { PlanFile, PlanSources } from './language/plan-reader.ts';
 export { advice as nearestName, planProblemText, type PlanProblem } from './language/problems.ts';
+export { isUserName, isVariableName } from './names.ts';
 export { planOfSteps, planOfWork, type WorkLimits } from './one-step-plan.ts';
 export * from './order.ts';
 export { ownScheduleText } from './own-schedule.ts';

@@ -20,3 +20,8 @@ export const isTaskName = matcher(/^[a-z][a-z0-9_]*(?:::[a-z][a-z0-9_]*)?$/);
 export const isTaskParameter = matcher(/^[a-z][a-z0-9_]*$/);
 /** Its path from the module on. None leads out of the module. */
 export const isModuleFile = matcher(/^(?!.*(?:^|\/)\.{1,2}(?:\/|$))[a-z][a-z0-9_]*(?:\/[^/\0]+)+$/s);
+
+/** Also as directories have them: `app@example.com`, `DOMAIN\app`. Never an option of a program. */
+export const isUserName = (text: string): boolean => /^\w[\w.@\\$-]{0,255}$/.test(text);
+
+export const isVariableName = (text: string): boolean => /^[A-Za-z_]\w*$/.test(text);

@@ -96,13 +96,29 @@ interface SignedProgram {
   readonly signed?: SignedText;
 }
 
-export interface CommandWork extends SignedProgram {
+/** Older relays and servers refuse work with these fields, so nothing runs without them. */
+export interface ProgramSettings {
+  /** The user. Absent: that of the relay. */
+  readonly runAs?: string;
+  /** Environment variables. A task has none: it gets parameters. */
+  readonly envVars?: Readonly<Record<string, string>>;
+}
+
+/** As plans call them, and as a relay that supports them lists them in `NodeCard.knows`. */
+export const settingNames = ['run_as', 'env_vars'] as const;
+
+export const settingsUsedBy = (work: { readonly kind: string } & ProgramSettings): readonly string[] => [
+  ...(work.runAs === undefined ? [] : ['run_as']),
+  ...(work.envVars === undefined ? [] : ['env_vars']),
+];
+
+export interface CommandWork extends SignedProgram, ProgramSettings {
   readonly kind: 'command';
   readonly command: string;
 }
 
 /** A file of the operator's, which the node runs. */
-export interface ScriptWork extends SignedProgram {
+export interface ScriptWork extends SignedProgram, ProgramSettings {
   readonly kind: 'script';
   /** Of the file, without its directories. */
   readonly name: string;
@@ -128,7 +144,7 @@ export interface Sent {
 export const sentModesName = '/modes';
 
 /** A task of a Puppet module. */
-export interface TaskWork extends SignedProgram {
+export interface TaskWork extends SignedProgram, Pick<ProgramSettings, 'runAs'> {
   readonly kind: 'task';
   /** 'package', or 'service::linux' */
   readonly name: string;
@@ -275,7 +291,7 @@ export interface NodeCard {
   readonly version: string;
   /** The kinds of orders that it takes. */
   readonly takes: readonly WorkKind[];
-  /** The kinds that its version knows. Absent: it is older than commands, scripts and tasks. */
+  /** The kinds and `settingNames` that its version knows. Absent: it is older than commands, scripts and tasks. */
   readonly knows?: readonly string[];
   /** The kinds that it takes only with an operator's signature, beside catalogs and updates. */
   readonly signed?: readonly string[];

@@ -1,5 +1,5 @@
 /** What nodes are asked to do, in words. */
-import type { CatalogSection, ClassSection, Work } from './order.ts';
+import type { CatalogSection, ClassSection, ProgramSettings, Work } from './order.ts';
 import { jsonText } from './parameter-values.ts';
 import type { Step } from './plan.ts';
 
@@ -18,6 +18,14 @@ const withParameters = (
 const inEnvironment = ({ environment }: { readonly environment?: string }): string =>
   environment === undefined ? '' : ` in ${environment}`;
 
+const settingsText = ({ runAs, envVars = {} }: ProgramSettings, isWhole: boolean): string => {
+  const variables = isWhole
+    ? Object.entries(envVars).map(([name, value]) => `${name}=${jsonText(value)}`)
+    : [];
+  const parts = [...(runAs === undefined ? [] : [`as ${runAs}`]), ...variables];
+  return parts.length === 0 ? '' : ` (${parts.join(', ')})`;
+};
+
 /** `isWhole`: with all parameters, for somebody who decides about it. */
 export const workText = (work: Step['work'] | Work, isWhole = false): string => {
   switch (work.kind) {
@@ -34,11 +42,11 @@ export const workText = (work: Step['work'] | Work, isWhole = false): string => 
     case 'update':
       return 'update the relay';
     case 'command':
-      return `run ${work.command}`;
+      return `run ${work.command}${settingsText(work, isWhole)}`;
     case 'script':
-      return `run ${[work.name, ...work.arguments].join(' ')}`;
+      return `run ${[work.name, ...work.arguments].join(' ')}${settingsText(work, isWhole)}`;
     case 'task':
-      return `run the task ${withParameters(work, isWhole)}`;
+      return `run the task ${withParameters(work, isWhole)}${settingsText(work, isWhole)}`;
     case 'approve':
       return `ask: ${work.text}`;
     default:

@@ -7,6 +7,7 @@ import type { ChildProcess } from 'node:child_process';
 import {
   chmodSync,
   closeSync,
+  fchownSync,
   linkSync,
   openSync,
   readdirSync,
@@ -25,15 +26,15 @@ import { after } from '../timeouts.ts';
 import { becomesFree, disabledWith, takeLock } from './catalog-lock.ts';
 import { causeIn } from './failure-cause.ts';
 import { endOfOutput, keepResult, outputName, OutputWriter, resultName } from './kept-output.ts';
+import { launchOf } from './other-user.ts';
 import { betweenTransactions } from './package-transactions.ts';
 import { Pipe } from './pipe.ts';
 import { endTree, pidsOfTree, processId } from './processes.ts';
-import { programEnvironment } from './program-environment.ts';
 import { anotherRun, disabled, puppetOutcome } from './puppet-outcome.ts';
 import type { Ending } from './puppet-outcome.ts';
 import { versionOf } from './puppet-settings.ts';
 import { StreamTail } from './stream-tail.ts';
-import { failedBy, filesName, notNeeded, readFileIfThere, taskFiles, withShortCause } from './task.ts';
+import { failedBy, notNeeded, readFileIfThere, taskFiles, withShortCause } from './task.ts';
 import type { Command, Task } from './task.ts';
 import { TaskOutput } from './task-output.ts';
 
@@ -173,10 +174,12 @@ const skipped = (cause: string): OrderResult => ({ outcome: 'skipped', cause, ru
 
 const run = async (
   directory: string,
-  { program, arguments: given, environment, would, reboots, puppet, tells, input }: Command,
+  command: Command,
   output: OutputWriter,
   stop: AbortSignal,
 ): Promise<Ending & Told> => {
+  const { would, reboots, puppet, tells, input } = command;
+  const { program, arguments: given, environment, account, files, cleanUp } = launchOf(command, directory);
   const reportBefore = puppet && versionOf(puppet.report);
   const start = output.size;
   const stdout = new StreamTail(toldBytesMax);
@@ -197,14 +200,17 @@ const run = async (
   const read = input === undefined ? undefined : openSync(join(directory, input), 'r');
   let exitCode: number | null;
   try {
+    for (const file of [said.input, errors.input, read])
+      if (account !== undefined && file !== undefined) fchownSync(file, account.uid, account.gid);
     const child = spawn(program, given, {
       cwd: '/',
-      env: { ...programEnvironment(process.env), ...environment },
+      env: environment,
       stdio: [read ?? 'ignore', said.input, errors.input],
     });
     for (const pipe of pipes) pipe.given();
     exitCode = await exitOf(child, stop, directory);
   } finally {
+    cleanUp();
     if (read !== undefined) closeSync(read);
     for (const pipe of pipes) await pipe.close();
   }
@@ -250,10 +256,7 @@ const run = async (
   const how = exitCode === null ? 'it was killed' : `it ended with exit code ${exitCode}`;
   // As in Bolt, a task's stderr is not its answer.
   const text = object === undefined ? (last ?? '') : stdout.text;
-  const why = causeIn(
-    { text, stderr: longStderr.text, directory: join(directory, filesName) },
-    causeLengthMax,
-  );
+  const why = causeIn({ text, stderr: longStderr.text, directory: files }, causeLengthMax);
   return { outcome: 'failed', cause: why === '' ? how : `${how}: ${why}`, ...told };
 };
 

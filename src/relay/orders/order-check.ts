@@ -62,10 +62,17 @@ export const checkOrder = ({ work, noop }: Order, by: CheckedBy): Allowed | stri
       if (services.includes(service)) return { work: { kind: 'restart', service }, ...unsigned };
       return `${node} does not restart ${service}: it is not among the services in the profile of its relay`;
     }
-    case 'command':
+    case 'command': {
       if (commands !== undefined && !commands.includes(work.command))
         return `${node} does not run ${JSON.stringify(work.command)}: it is not among the commands in the profile of its relay`;
+      // With PATH or LD_PRELOAD, a listed command could be made to run anything.
+      const unlisted = Object.keys(work.envVars ?? {}).find(
+        (name) => settings.envVars?.includes(name) !== true,
+      );
+      if (commands !== undefined && unlisted !== undefined)
+        return `${node} does not set the variable ${unlisted}: it is not among the env_vars in the profile of its relay`;
       return allowedProgram(work, settings, { ...by, noop });
+    }
     case 'script':
       if (work.sent === undefined) return `${node} was sent no file for ${work.name}`;
       return allowedProgram(work, settings, { ...by, noop });

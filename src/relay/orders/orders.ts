@@ -3,7 +3,7 @@
  * `nodes/NODE/orders/RUN/ORDER`, and whoever settles its result first decides how it has ended.
  */
 import { setMaxListeners } from 'node:events';
-import { workKinds } from '../../orchestration/plans/index.ts';
+import { settingNames, workKinds } from '../../orchestration/plans/index.ts';
 import type { NodeCard } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
@@ -116,7 +116,7 @@ export class Orders {
     const about = {
       version,
       takes: take,
-      knows: workKinds,
+      knows: [...workKinds, ...settingNames],
       ...(take.includes('task') && { runsOwnPatch: true as const }),
       ...(signed !== undefined && { signed }),
       ...(take.includes('apply') && classes === 'server' && { classes }),

@@ -1,6 +1,7 @@
 /** Makes the commands for programs of anybody's choice: lines for the shell, scripts, and tasks of Puppet modules. */
 import { existsSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join, resolve } from 'node:path';
 import { jsonText } from '../../orchestration/plans/index.ts';
 import type { Order, ParameterValue, ProgramWork, TaskWork } from '../../orchestration/plans/index.ts';
 import type { OrderFiles } from './order-files.ts';
@@ -21,7 +22,11 @@ interface PreparedProgram {
 }
 
 /** Throws an error with the reason if this node can't run it. */
-export const programFor = (work: ProgramWork, order: Order, place: Place): PreparedProgram => {
+export const programFor = (work: ProgramWork, order: Order, own: Place): PreparedProgram => {
+  // No other user can enter the relay's state directory.
+  const copy = join(tmpdir(), `futurestore-${basename(own.directory)}`);
+  const place = work.runAs === undefined ? own : { ...own, directory: copy };
+  const runAs = work.runAs !== undefined && { runAs: { user: work.runAs, directory: copy } };
   const { noop, timeoutMs } = order;
   const files = Object.fromEntries(
     [...place.files.files].map(([name, content]) => [join(filesName, name), content]),
@@ -31,13 +36,18 @@ export const programFor = (work: ProgramWork, order: Order, place: Place): Prepa
   if (work.kind === 'task') {
     const { command: run, input } = taskRun(work, noop, place);
     const modes = modesOf(work, place.files);
-    return { task: { commands: [run], timeoutMs, modes }, files: { ...files, [inputName]: input } };
+    return {
+      task: { commands: [{ ...run, ...runAs }], timeoutMs, modes },
+      files: { ...files, [inputName]: input },
+    };
   }
   const program =
     work.kind === 'command'
       ? ['/bin/sh', '-c', work.command]
       : [...programIn(work.name, place), ...work.arguments];
-  return { task: { commands: [{ ...commandOf(work, program), tells: 'output' }], timeoutMs }, files };
+  const run = commandOf(work, program);
+  const environment = { ...run.environment, ...work.envVars };
+  return { task: { commands: [{ ...run, ...runAs, environment, tells: 'output' }], timeoutMs }, files };
 };
 
 const inputName = 'input.json';
@@ -69,7 +79,7 @@ const commandOf = (work: ProgramWork, [program = '', ...given]: readonly string[
 /** `true` does nothing, and always succeeds. */
 const onlyNamed = (work: ProgramWork): Command => ({
   ...commandOf(work, ['true']),
-  would: `would run ${titleOf(work)}`,
+  would: `would run ${titleOf(work)}${work.runAs === undefined ? '' : ` as ${work.runAs}`}`,
 });
 
 /** The interpreter of a `#!` line is started directly, as the kernel would, because the file's directory may be mounted noexec. */

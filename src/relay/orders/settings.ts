@@ -12,7 +12,9 @@ export interface OrderSettings {
   readonly services: readonly string[];
   /** Those that may be run, word for word. Absent: all. */
   readonly commands?: readonly string[];
-  /** The same for tasks, by name. */
+  /** With `commands`: the variables that an order may set for them. Absent: none. */
+  readonly envVars?: readonly string[];
+  /** The tasks that may be run, by name. Absent: all. */
   readonly tasks?: readonly string[];
   /** The kinds that need an operator's signature. Catalogs and updates always do. */
   readonly signed?: readonly WorkKind[];
@@ -33,6 +35,7 @@ const names = [
   'take',
   'services',
   'commands',
+  'env_vars',
   'tasks',
   'signed',
   'keys',
@@ -62,7 +65,9 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
     report(name, 'must name a program');
     return name;
   };
-  const list = (name: 'take' | 'services' | 'commands' | 'tasks' | 'signed'): readonly string[] => {
+  const list = (
+    name: 'take' | 'services' | 'commands' | 'env_vars' | 'tasks' | 'signed',
+  ): readonly string[] => {
     const value = given.get(name) ?? [];
     if (Array.isArray(value) && value.every((item) => typeof item === 'string')) return value;
     report(name, 'must be a list of names');
@@ -80,6 +85,8 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
     report('signed', 'must be a list of some of these: command, script, task');
   if (signed.length > 0 && !given.has('keys'))
     report('keys', 'must name the operators whose signatures count, each with the file of a public key');
+  if (given.has('env_vars') && !given.has('commands'))
+    report('env_vars', 'limits nothing without commands, since any command can set variables itself');
   const modulepath = given.get('modulepath');
   if (modulepath !== undefined && typeof modulepath !== 'string')
     report('modulepath', 'must be a text, as in puppet.conf');
@@ -93,6 +100,7 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
     take: workKinds.filter((kind) => taken.includes(kind)),
     services: list('services'),
     ...(given.has('commands') && { commands: list('commands') }),
+    ...(given.has('env_vars') && { envVars: list('env_vars') }),
     ...(given.has('tasks') && { tasks: list('tasks') }),
     ...(signed.length > 0 && { signed }),
     keys: keysOf(given.get('keys'), section, report),

@@ -24,6 +24,8 @@ export interface Command {
   readonly program: string;
   readonly arguments: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
+  /** Another user than the relay's, and where this user finds a copy of `filesName`. */
+  readonly runAs?: { readonly user: string; readonly directory: string };
   /** It changes nothing, and its success means that this would have been done. */
   readonly would?: string;
   /** It restarts the machine, and so ends this process, too. Or it exits with `notNeeded`, and its last line says why. */

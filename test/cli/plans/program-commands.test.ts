@@ -296,3 +296,19 @@ test.each([
   });
   expect([code, cluster.matching('nodes/*/orders/*/*').length]).toEqual([exit, exit === 0 ? 1 : 0]);
 });
+
+test('--run-as and --env-var are in the order, and nothing starts if a relay is too old for them', async () => {
+  const works: unknown[] = [];
+  const newer = cardOf({ takes, knows: [...takes, 'run_as', 'env_vars'] });
+  const cluster = new FakeCluster({ web1: newer, web2: web }, (_, { work }) => {
+    works.push(work);
+    return printed('');
+  });
+  const run = (nodes: string) =>
+    runCommand(['command', 'run', 'id', '--nodes', nodes, '--run-as', 'app', '--env-var', 'A=b=c'], {
+      client: cluster.client,
+    });
+  expect((await run('web*')).stderr).toContain('the relay of web2 is too old for run_as');
+  expect((await run('web1')).code).toBe(0);
+  expect(works).toEqual([{ kind: 'command', command: 'id', runAs: 'app', envVars: { A: 'b=c' } }]);
+});

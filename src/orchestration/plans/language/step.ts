@@ -3,13 +3,14 @@ import { formatDuration } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import { defaultBeginWithinMs, defaultTimeoutMs } from '../default-limits.ts';
 import { takesMembersDown } from '../engine/rolling.ts';
-import { knowsKind, type Work } from '../order.ts';
+import { knowsKind, settingNames, settingsUsedBy, type ProgramSettings, type Work } from '../order.ts';
 import type { Check, Comparison, Condition, GivenValue, Step, StepTurn } from '../plan.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { saidPath } from './parameters.ts';
 import { Interpolated, isMap } from './parts.ts';
 import type { Part } from './parts.ts';
 import { listed, shown } from './problems.ts';
+import { settingsOf } from './program-settings.ts';
 import { agentWork, applyWork, commandWork, rebootWork, restartWork, scriptWork, taskWork } from './work.ts';
 import type { Programs } from './work.ts';
 
@@ -36,9 +37,9 @@ export const wordsOf = {
   agent: ['agent', ...onTargets],
   restart: ['restart', ...onTargets],
   reboot: onTargets,
-  command: ['command', ...onTargets],
-  script: ['script', 'arguments', ...onTargets],
-  task: ['task', 'parameters', ...onTargets],
+  command: ['command', ...settingNames, ...onTargets],
+  script: ['script', 'arguments', ...settingNames, ...onTargets],
+  task: ['task', 'parameters', 'run_as', ...onTargets],
   plan: ['plan', 'parameters', 'noop', ...common],
   approve: ['approve', ...common],
 } as const;
@@ -62,6 +63,8 @@ const otherWords: Readonly<Record<string, string>> = {
   upload: noFiles,
   download: noFiles,
   resources: 'resources stand in a class: apply that',
+  run_as: 'only a command, a script or a task can run as another user',
+  env_vars: 'only a command or a script has it; a task or a class gets parameters',
   eval: noValues,
   return: noValues,
   message: 'write it as description of a step, or ask for an approval with approve',
@@ -137,11 +140,12 @@ export const draftOf = (
     return { work, targets: [], ...limitOf({ work }), ...rest };
   }
   const values: GivenValue[] = [];
-  const work = workOf(step, kind, { ...programs, keepValue: (value) => values.push(value) });
+  const settings = settingsOf(step);
+  const work = workOf(step, kind, { ...programs, keepValue: (value) => values.push(value) }, settings);
   const after = kind === 'reboot' ? undefined : step.field('reboot');
   // A parameter of the plan can say that there is no restart.
   const reboot = after?.value === false ? undefined : after && rebootWork(after);
-  const check = checkOf(step.field('check'));
+  const check = checkOf(step.field('check'), settings);
   const targets = targetsOf(step, select);
   const turn = turnOf(step.field('turn'));
   const concurrency = step.field('concurrency')?.count(1);
@@ -183,6 +187,7 @@ const workOf = (
   step: Part,
   kind: Exclude<StepKind, 'plan' | 'approve'>,
   programs: Programs,
+  settings: ProgramSettings,
 ): Work | undefined => {
   const part = step.field(kind);
   if (part === undefined) return undefined;
@@ -196,21 +201,22 @@ const workOf = (
     case 'reboot':
       return rebootWork(part);
     case 'command':
-      return commandWork(part);
+      return commandWork(part, settings);
     case 'script':
-      return scriptWork(part, step.field('arguments'), programs);
+      return scriptWork(part, step.field('arguments'), programs, settings);
     case 'task':
-      return taskWork(part, step.field('parameters'), programs);
+      return taskWork(part, step.field('parameters'), programs, settings);
     default:
       return kind satisfies never;
   }
 };
 
 /** The name of a class, or a map that has it or a command, and how often to try. */
-const checkOf = (check: Part | undefined): Check | undefined => {
+const checkOf = (check: Part | undefined, inherited: ProgramSettings): Check | undefined => {
   if (check === undefined) return undefined;
   const isLong = isMap(check.value);
-  if (isLong) check.only(['apply', 'parameters', 'command', 'tries', 'try_sleep']);
+  const settings = isLong && Object.hasOwn(check.value, 'command') ? settingNames : [];
+  if (isLong) check.only(['apply', 'parameters', 'command', 'tries', 'try_sleep', ...settings]);
   // An optional parameter of the plan has no value.
   if (isLong && check.value['command'] === null && !Object.hasOwn(check.value, 'apply')) return undefined;
   const apply = isLong ? check.field('apply') : check;
@@ -220,7 +226,7 @@ const checkOf = (check: Part | undefined): Check | undefined => {
   const work =
     command === undefined
       ? apply && applyWork(apply, isLong ? check.field('parameters') : undefined)
-      : commandWork(command);
+      : commandWork(command, settingsOf(check, inherited));
   const tries = check.field('tries')?.count(1) ?? 1;
   const trySleepMs = check.field('try_sleep')?.duration(0) ?? 0;
   return work && { work, tries, trySleepMs };
@@ -287,6 +293,14 @@ const refuseOthers = (
 ): void => {
   const cards = new Map(nodes.map(({ name, card }) => [name, card]));
   const few = 5;
+  for (const setting of new Set(works.flatMap(settingsUsedBy))) {
+    const older = targets.filter((name) => cards.get(name)?.knows?.includes(setting) === false);
+    const others = older.length > few ? ` and ${older.length - few} more` : '';
+    if (older.length > 0)
+      step.problem(
+        `the relay of ${listed(older.slice(0, few))}${others} is too old for ${setting}: update it`,
+      );
+  }
   for (const kind of new Set(works.map((work) => work.kind))) {
     const refusing = targets.filter((name) => cards.get(name)?.takes.includes(kind) === false);
     if (refusing.length === 0) continue;

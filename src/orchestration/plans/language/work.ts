@@ -1,7 +1,7 @@
 /** What a step does on each of its targets. */
 import { defaultBackWithinMs } from '../default-limits.ts';
 import { isClassName, isClassParameter, isEnvironment, isServiceName, isTag } from '../names.ts';
-import type { ClassSection, RebootWork, ScriptWork, Work } from '../order.ts';
+import type { ClassSection, ProgramSettings, RebootWork, ScriptWork, Work } from '../order.ts';
 import type { GivenValue } from '../plan.ts';
 import { jsonText, WholeFloat } from '../parameter-values.ts';
 import { taskValues, type TaskValues } from '../task-values.ts';
@@ -80,11 +80,11 @@ export const agentWork = (agent: Part): Work | undefined => {
 };
 
 /** A line for the shell. */
-export const commandWork = (command: Part): Work | undefined => {
+export const commandWork = (command: Part, settings: ProgramSettings): Work | undefined => {
   const text = command.text();
   const line =
     text !== undefined && command.raw instanceof Interpolated ? shellLine(command.raw, command) : text;
-  return line === undefined ? undefined : { kind: 'command', command: line };
+  return line === undefined ? undefined : { kind: 'command', command: line, ...settings };
 };
 
 /** Finds what a plan runs on its nodes. A text is a problem. */
@@ -103,6 +103,7 @@ export const scriptWork = (
   script: Part,
   given: Part | undefined,
   { scriptOf }: Programs,
+  settings: ProgramSettings,
 ): Work | undefined => {
   const file = script.text();
   if (file === undefined) return undefined;
@@ -113,13 +114,14 @@ export const scriptWork = (
     if (value === null || (typeof value === 'object' && !(value instanceof WholeFloat)))
       item.problem('each argument of a script must be a text or a number');
   const texts = values.map(({ value }) => (typeof value === 'string' ? value : jsonText(value)));
-  return { kind: 'script', ...found, arguments: texts };
+  return { kind: 'script', ...found, arguments: texts, ...settings };
 };
 
 export const taskWork = (
   task: Part,
   all: Part | undefined,
   { taskOf, keepSecret, keepValue }: Programs,
+  { runAs }: ProgramSettings,
 ): Work | undefined => {
   const name = task.text();
   if (name === undefined) return undefined;
@@ -146,7 +148,7 @@ export const taskWork = (
   const exposed = said.find((one) => found.facts.parameters?.get(one)?.isSensitive);
   if (exposed !== undefined)
     all?.problem(`${exposed} is sensitive, and what a step says can be read by all who may see the run`);
-  const work = taskWorkOf(found, values.parameters);
+  const work = { ...taskWorkOf(found, values.parameters), ...(runAs !== undefined && { runAs }) };
   if (Object.keys(values.secrets).length > 0) keepSecret(work, values.secrets);
   return work;
 };

@@ -2,6 +2,7 @@
  * The first servers with plans fail a run that has a word which they do not know, and end what its nodes are doing. So such a run is stored as
  * the description of a plan that they can read, and that only asks a question. As long as one of them leads, the run waits.
  */
+import { settingsUsedBy } from '../order.ts';
 import type { Plan, PlanRun, Step } from '../plan.ts';
 
 const knownKinds: ReadonlySet<string> = new Set(['apply', 'agent', 'restart', 'update', 'approve']);
@@ -32,8 +33,15 @@ const question: Step['work'] = {
 };
 const stepName = 'newer_servers';
 
+const isUnknownToLaterServers = (work: Step['work']): boolean =>
+  settingsUsedBy(work).length > 0 || (work.kind === 'apply' && work.environment !== undefined);
+
+/** Later servers unwrap a description that starts with `{`, and fail the run if they don't know its work. A leading space makes them wait, too. */
+const markOf = (steps: readonly Step[]): string =>
+  steps.some(({ work, check }) => [work, check?.work ?? work].some(isUnknownToLaterServers)) ? ' ' : '';
+
 /** `text`: the run as JSON. */
-export const enclosed = ({ plan: { name, timeoutMs } }: PlanRun, text: string): PlanRun => {
+export const enclosed = ({ plan: { name, timeoutMs, steps } }: PlanRun, text: string): PlanRun => {
   const step: Step = {
     name: stepName,
     line: 0,
@@ -50,11 +58,15 @@ export const enclosed = ({ plan: { name, timeoutMs } }: PlanRun, text: string): 
     catchErrors: false,
   };
   // With `noop`, nobody would be asked.
-  return { plan: { name, description: text, steps: [step], timeoutMs }, noop: false, skip: [] };
+  return {
+    plan: { name, description: markOf(steps) + text, steps: [step], timeoutMs },
+    noop: false,
+    skip: [],
+  };
 };
 
 /** The text of the run. Undefined if the plan is one of its own. */
 export const enclosedIn = ({ description, steps: [step, ...others] }: Plan): string | undefined =>
-  step?.name === stepName && step.line === 0 && others.length === 0 && description?.startsWith('{') === true
+  step?.name === stepName && step.line === 0 && others.length === 0 && /^ ?\{/.test(description ?? '')
     ? description
     : undefined;

@@ -12,6 +12,8 @@ import {
   isTag,
   isTaskName,
   isTaskParameter,
+  isUserName,
+  isVariableName,
 } from '../names.ts';
 import { outcomes, taskInputs } from '../order.ts';
 import { jsonText } from '../parameter-values.ts';
@@ -25,6 +27,7 @@ import type {
   OutputPart,
   OwnSchedule,
   PackageFacts,
+  ProgramSettings,
   ProgramWork,
   Sent,
   SignedText,
@@ -179,13 +182,19 @@ export const workOf = onlyKnownFields((fields): Work => {
     case 'update':
       return { kind, signed: fields.get('signed', signedTextOf) };
     case 'command':
-      return { kind, command: fields.get('command', argumentOf), ...fields.given('signed', signedTextOf) };
+      return {
+        kind,
+        command: fields.get('command', argumentOf),
+        ...settingsIn(fields),
+        ...fields.given('signed', signedTextOf),
+      };
     case 'script':
       return {
         kind,
         name: fields.get('name', fileNameOf),
         arguments: fields.get('arguments', listOf(argumentOf)),
         sum: fields.get('sum', digestOf),
+        ...settingsIn(fields),
         ...fields.given('sent', storedPackageOf),
         ...fields.given('signed', signedTextOf),
       };
@@ -196,6 +205,17 @@ export const workOf = onlyKnownFields((fields): Work => {
   }
 });
 
+function settingsIn(fields: Fields): ProgramSettings {
+  return { ...fields.given('runAs', userOf), ...fields.given('envVars', variablesOf) };
+}
+
+function variablesOf(place: string, json: Json): Readonly<Record<string, string>> {
+  const variables = recordOf(argumentOf)(place, json);
+  return Object.keys(variables).every(isVariableName)
+    ? variables
+    : refuse(place, 'must have names of environment variables');
+}
+
 function taskOf(fields: Fields): TaskWork {
   return {
     kind: 'task',
@@ -203,6 +223,7 @@ function taskOf(fields: Fields): TaskWork {
     parameters: fields.get('parameters', taskParametersOf),
     programs: fields.get('programs', listOf(taskProgramOf, 1)),
     sums: fields.get('sums', sumsOf),
+    ...fields.given('runAs', userOf),
     ...(fields.optional('supportsNoop', yesOrNoOf) === true && { supportsNoop: true }),
     ...fields.given('sent', storedPackageOf),
     ...fields.given('signed', signedTextOf),
@@ -365,3 +386,4 @@ const classNameOf = matching(isClassName, 'the name of a class, as profile::shop
 const tagOf = matching(isTag, "one of Puppet's tags");
 const environmentOf = matching(isEnvironment, "the name of one of Puppet's environments");
 const serviceOf = matching(isServiceName, 'the name of a service, as nginx');
+const userOf = matching(isUserName, 'the name of a user');

@@ -44,6 +44,19 @@ test('a step runs a command or a script, with a command as its check', () => {
   ]);
 });
 
+test('a step has run_as and env_vars, and its check has them too unless it sets others', () => {
+  const { steps = [] } = compiled(
+    `
+  - { name: a, command: a, run_as: app, env_vars: { V: 2, L: [x], N: null }, targets: web1, check: { command: b, env_vars: { V: c } } }
+  - { name: b, script: bin/check.sh, run_as: app, targets: web1, check: { command: b, run_as: root } }`,
+    [{ name: 'web1', card: card({ knows: ['command', 'script', 'run_as', 'env_vars'] }) }],
+  );
+  expect(steps.map(stepText)).toEqual([
+    String.raw`run a (as app, V="2", L="[\"x\"]"); then check: run b (as app, V="c", L="[\"x\"]")`,
+    'run check.sh (as app); then check: run b (as root)',
+  ]);
+});
+
 test('a step whose command is an optional parameter without a value is left out', () => {
   const plan = (parameters: string, command: string): string => `parameters: ${parameters}
 steps:
@@ -95,6 +108,12 @@ test.each([
   ['reboot: { back_within: 5 }, targets: web1', /must be a time with its unit/],
   ['plan: other, reboot: true', /it has reboot and plan, but each step does one thing/],
   ['command: id, reboot: true, targets: old2', /old2 would not do it: update .* add reboot to orders.take/],
+  ['command: id, run_as: app, targets: web1', /the relay of web1 is too old for run_as/],
+  ['apply: a, check: { command: id, env_vars: { A: b } }, targets: web1', /too old for env_vars/],
+  ['command: id, run_as: --help, targets: web1', /is not a user name/],
+  ['command: id, env_vars: { 1A: null }, targets: web1', /the name of a variable has letters/],
+  ['apply: a, run_as: app, targets: old1', /only a command, a script or a task can run as another user/],
+  ['apply: a, check: { apply: b, run_as: app }, targets: web1', /the word run_as is unknown here/],
   ['command: 5, targets: web1', /must be a text/],
   ['script: none.sh, targets: web1', /the script none.sh cannot be read/],
   ['script: bin/check.sh, arguments: [{ a: 1 }], targets: web1', /must be a text or a number/],

@@ -124,6 +124,14 @@ describe('the record of a run', () => {
     expect(new TextDecoder().decode(writePlanRun(asking))).toContain('newer_servers');
   });
 
+  test('with run_as is not unwrapped by servers that would fail it', () => {
+    const work = { kind: 'command', command: 'id', runAs: 'app' } as const;
+    const steps = [{ ...ask, work, targets: ['web1'], after: [], when: [] }];
+    const newer = { ...run, plan: { ...run.plan, steps }, skip: [] };
+    expect(new TextDecoder().decode(writePlanRun(newer))).toContain('"description":" {');
+    expect(readPlanRun(writePlanRun(newer))).toEqual({ ok: true, value: newer });
+  });
+
   test('may have fields of later versions only in a result', () => {
     expect(problemOf({ ...run, mood: 1 })).toBe(
       'the run has an unknown field "mood"; known are plan, noop, skip, resumes, untilMs',

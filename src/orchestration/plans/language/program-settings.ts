@@ -1,0 +1,29 @@
+/** `run_as` and `env_vars` of a step or a check, as in Bolt. */
+import { isUserName, isVariableName } from '../names.ts';
+import type { ProgramSettings } from '../order.ts';
+import { jsonText } from '../parameter-values.ts';
+import type { Part } from './parts.ts';
+import { shown } from './problems.ts';
+
+/** A check has those of its step, unless it sets its own. */
+export const settingsOf = (part: Part, inherited: ProgramSettings = {}): ProgramSettings => {
+  const runAs = userOf(part.field('run_as')) ?? inherited.runAs;
+  const envVars = { ...inherited.envVars, ...variablesOf(part.field('env_vars')) };
+  return { ...(runAs !== undefined && { runAs }), ...(Object.keys(envVars).length > 0 && { envVars }) };
+};
+
+const userOf = (part: Part | undefined): string | undefined => {
+  const name = part?.text();
+  return name === undefined || isUserName(name) ? name : part?.problem(`${shown(name)} is not a user name`);
+};
+
+/** Other values than strings become JSON. An optional parameter without a value sets no variable. */
+const variablesOf = (part: Part | undefined): Readonly<Record<string, string>> =>
+  Object.fromEntries(
+    (part?.fields() ?? []).flatMap(([name, field]) => {
+      if (!isVariableName(name))
+        field.problem('the name of a variable has letters, digits and _, and no digit first');
+      const value = field.data(true) ?? null;
+      return value === null ? [] : [[name, typeof value === 'string' ? value : jsonText(value)]];
+    }),
+  );

@@ -1,0 +1,109 @@
+/** Starts a program as another user: with that user's groups and environment, and with a copy of its files that the user can read. */
+import { spawnSync } from 'node:child_process';
+import { chmodSync, chownSync, cpSync, existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import process from 'node:process';
+import { programEnvironment } from './program-environment.ts';
+import { filesName } from './task.ts';
+import type { Command } from './task.ts';
+
+interface Account {
+  readonly name: string;
+  readonly uid: number;
+  readonly gid: number;
+  readonly home: string;
+  readonly shell: string;
+}
+
+interface Launch extends Pick<Command, 'program' | 'arguments'> {
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  /** Absent: the relay's user. The program can open /dev/stdin and /dev/stderr only if they belong to this account. */
+  readonly account?: Account;
+  /** Where the program's files are. */
+  readonly files: string;
+  /** Called when the program has exited. */
+  readonly cleanUp: () => void;
+}
+
+/** Not from PATH, which an order can set. */
+const systemProgram = (name: string): string => {
+  const path = ['/usr/bin', '/bin'].map((directory) => join(directory, name)).find((one) => existsSync(one));
+  if (path === undefined) throw new Error(`run_as needs the program ${name}, which this node does not have`);
+  return path;
+};
+
+const lookUpTimeoutMs = 30_000;
+
+/** Through getent, so that users of LDAP and other directories are found. */
+const accountOf = (user: string): Account => {
+  const found = spawnSync(systemProgram('getent'), ['passwd', user], {
+    encoding: 'utf8',
+    timeout: lookUpTimeoutMs,
+  });
+  if (found.status === 2) throw new Error(`this node has no user ${user}`);
+  const [, name, uid, gid, home = '', shell = ''] =
+    /^([^:]+):[^:]*:(\d+):(\d+):[^:]*:([^:]*):(.*)/.exec(found.status === 0 ? found.stdout : '') ?? [];
+  if (name === undefined)
+    throw new Error(`the user ${user} could not be looked up: try getent passwd ${user} on the node`);
+  return { name, uid: Number(uid), gid: Number(gid), home, shell: shell === '' ? '/bin/sh' : shell };
+};
+
+/** The rest of the relay's environment may hold secrets. */
+const passedOn = /^(?:LANG|LANGUAGE|LC_\w+|TZ)$/;
+
+/** The directories stay the relay's. So the user can't replace one by a link before they are removed. */
+const copyFiles = (from: string, directory: string, { uid, gid }: Account): void => {
+  const files = join(directory, filesName);
+  cpSync(from, files, { recursive: true });
+  for (const name of ['.', ...readdirSync(files, { recursive: true, encoding: 'utf8' })]) {
+    const path = join(files, name);
+    if (statSync(path).isDirectory()) chmodSync(path, 0o755);
+    else chownSync(path, uid, gid);
+  }
+  chmodSync(directory, 0o711);
+};
+
+/** `directory`: that of the order. Throws if the program can't run as the user that the order names. */
+export const launchOf = (
+  { program, arguments: given, environment, runAs }: Command,
+  directory: string,
+): Launch => {
+  const files = join(directory, filesName);
+  const plain = {
+    program,
+    arguments: given,
+    environment: { ...programEnvironment(process.env), ...environment },
+  };
+  if (runAs === undefined) return { ...plain, files, cleanUp: () => undefined };
+  const account = accountOf(runAs.user);
+  const { name, uid, gid, home, shell } = account;
+  const isOwn = uid === process.getuid?.();
+  if (!isOwn && process.getuid?.() !== 0)
+    throw new Error(`the relay can't run anything as ${name}, because it does not run as root`);
+  // Node.js can change the user itself, but drops the supplementary groups.
+  const switched = !isOwn && {
+    program: systemProgram('setpriv'),
+    arguments: [`--reuid=${uid}`, `--regid=${gid}`, '--init-groups', '--', program, ...given],
+    account,
+    environment: {
+      ...Object.fromEntries(Object.entries(process.env).filter(([variable]) => passedOn.test(variable))),
+      HOME: home,
+      USER: name,
+      LOGNAME: name,
+      SHELL: shell,
+      ...environment,
+    },
+  };
+  const launch = { ...plain, ...switched, files: join(runAs.directory, filesName) };
+  if (!existsSync(files)) return { ...launch, cleanUp: () => undefined };
+  // This fails if somebody else has made the directory.
+  mkdirSync(runAs.directory, { mode: 0o700 });
+  const cleanUp = (): void => rmSync(runAs.directory, { recursive: true, force: true });
+  try {
+    copyFiles(files, runAs.directory, account);
+  } catch (error) {
+    cleanUp();
+    throw error;
+  }
+  return { ...launch, cleanUp };
+};
