@@ -183,7 +183,7 @@ These nodes work with values that have been replaced since:
     });
     const { stdout } = await runCommand(['runs'], { client: clusterOf([run]) });
     expect(stdout).toContain(
-      'the new catalog did not compile, so the old one was applied; Exec[a] failed: exit 1, and 1 more; the run did not come to its end',
+      'no new catalog came from the Puppet server, so the old one was applied; Exec[a] failed: exit 1, and 1 more; the run did not come to its end',
     );
   });
 });

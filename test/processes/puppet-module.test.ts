@@ -248,13 +248,17 @@ describe.skipIf(!puppetVersion)(`the Puppet module, with Puppet ${puppetVersion}
   });
 
   test('what is published while no server can be reached is delivered once, when one is back', async () => {
+    const unchanged = `futurestore_value { 'nodes/a/out/pub/steady': value => Sensitive('as before') }`;
+    expect(await agents.apply('a', unchanged).ended).toMatchObject({ code: 2 });
     await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
     await agents.connected('a', false);
     const { code, output } = await agents.apply(
       'a',
-      `futurestore_value { 'nodes/a/out/pub/queued': value => 'kept' }`,
+      `${unchanged} futurestore_value { 'nodes/a/out/pub/queued': value => 'kept' }`,
     ).ended;
     expect(code, output).toBe(2);
+    // What an earlier run has published is no change.
+    expect(output).not.toContain('steady');
     expect(output).toContain('published (queued: no server can be reached now');
     for (const id of cluster.ids) cluster.startServer(id);
     await cluster.ready();

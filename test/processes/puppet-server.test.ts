@@ -147,6 +147,13 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
       outcome: 'failed',
       cause: 'the new catalog did not compile, so the old one was applied',
     });
+    server.isDown = true;
+    const down = await agents.runServed(db).ended;
+    server.isDown = false;
+    expect(await catalogOf(), down.output).toMatchObject({
+      catalog: { cached: 'on_failure' },
+      cause: 'no new catalog came from the Puppet server, so the old one was applied',
+    });
   });
 
   test('the class of an order leaves the restarts alone that are due in the ordinary catalog', async () => {

@@ -43,6 +43,8 @@ export class PuppetServer {
   readonly reports = new Map<string, string>();
   /** Requests that were answered, as `GET /puppet/v3/…`, without their queries. */
   readonly requests: string[] = [];
+  /** Requests for catalogs get a 503, as from a load balancer whose Puppet server is down. */
+  isDown = false;
   readonly #signer: Authority;
   readonly #server: Server;
   readonly #plugins: string;
@@ -175,6 +177,7 @@ export class PuppetServer {
     if (name !== asker) return forbidden;
     if (kind === 'node') return json({ name, parameters: {}, environment: 'production' });
     if (kind === 'catalog') {
+      if (this.isDown) return { ...notCompiled, status: 503, body: 'Service Unavailable' };
       if (this.#catalogs.has(name) && this.#catalogs.get(name) === undefined) return notCompiled;
       const catalog = this.#catalogs.get(name);
       return catalog === undefined ? notFound : { type: 'application/vnd.puppet.rich+json', body: catalog };

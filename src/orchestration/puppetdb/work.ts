@@ -63,7 +63,7 @@ export const resultOf = async (
       `${node} chooses its environment itself: this run was in ${report.environment ?? 'none'}, not in ${environment}`,
     );
   if (usedOldCatalog)
-    return failure('the new catalog did not compile, so the agent has applied its old one: ');
+    return failure('no new catalog came from the Puppet server, so the agent has applied its old one: ');
   if (repeatedOldCatalog)
     return result('failed', `the agent of ${node} is set to use_cached_catalog: it has applied its old one`);
   if (status !== 'changed' && status !== 'unchanged') return failure();

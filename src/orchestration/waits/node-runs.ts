@@ -62,7 +62,7 @@ const causeOf = ({ cause, failed, completed, catalog }: RunOutcome): string => {
     : '';
   const isOld = isObject(catalog) && catalog['cached'] === 'on_failure';
   return [
-    isOld ? 'the new catalog did not compile, so the old one was applied' : '',
+    isOld ? 'no new catalog came from the Puppet server, so the old one was applied' : '',
     resource,
     completed === false ? 'the run did not come to its end' : '',
   ]

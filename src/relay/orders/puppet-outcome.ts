@@ -131,7 +131,7 @@ const errorsIn = (output: string): readonly string[] => {
   const others = errors.filter((line) => !line.startsWith('Facter: '));
   const [first, ...more] = others.length > 0 ? others : errors;
   const refusal =
-    /^Could not retrieve catalog from remote server: Error \d+ on SERVER: (?:Server Error: )?(.+)/;
+    /^Could not retrieve catalog from remote server: Error 500 on SERVER: (?:Server Error: )?(.+)/;
   if (first === undefined) return [];
   const reason = refusal.exec(first)?.[1];
   // What the agent adds follows from it: without a catalog there is nothing to apply.

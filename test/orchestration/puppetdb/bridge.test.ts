@@ -130,7 +130,8 @@ describe('a node without a relay', () => {
       { cached_catalog_status: 'on_failure', errors: ['Evaluation Error'] },
       {
         outcome: 'failed',
-        cause: 'the new catalog did not compile, so the agent has applied its old one: Evaluation Error',
+        cause:
+          'no new catalog came from the Puppet server, so the agent has applied its old one: Evaluation Error',
       },
     ],
     [

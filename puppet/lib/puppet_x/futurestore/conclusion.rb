@@ -47,7 +47,7 @@ module PuppetX
         end
       end
 
-      # A catalog that did not compile comes first: what the old one did matters less.
+      # A missing new catalog comes first: what the old one did matters less.
       def failure
         causes = [outdated, resources, incomplete].compact
         return if causes.empty?
@@ -66,8 +66,12 @@ module PuppetX
         ['failed', "a resource is set to noop, so this was not done: #{events.first.to_s[0, MESSAGE_MAX]}#{more}"]
       end
 
+      # The report has the same status if the Puppet server is down. Only a server that tried to compile answers with 500.
       def outdated
-        'the new catalog did not compile, so the old one was applied' if @report.cached_catalog_status == 'on_failure'
+        return unless @report.cached_catalog_status == 'on_failure'
+
+        refused = @report.logs.any? { |log| log.message.match?(/\ACould not retrieve catalog.*Error 500 on SERVER/m) }
+        "#{refused ? 'the new catalog did not compile' : 'no new catalog came from the Puppet server'}, so the old one was applied"
       end
 
       def resources

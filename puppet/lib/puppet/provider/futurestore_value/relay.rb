@@ -1,21 +1,24 @@
 # frozen_string_literal: true
 
+require 'openssl'
 require 'timeout'
 require_relative '../../../puppet_x/futurestore/hooks' unless defined?(PuppetX::Futurestore::Hooks)
 
 Puppet::Type.type(:futurestore_value).provide(:relay) do
   desc 'Through the Futurestore relay on this machine.'
 
-  # @return [Symbol] absent, pending, resolved, rejected, expired; unknown: no server answers
+  # @return [Symbol] absent, pending, resolved, rejected, expired; unknown: no server answers, and nothing was published before
   def state
     @present = noting { present }
-    return :unknown if @present == :unknown
+    return (last_published['state'] || :unknown).to_sym if @present == :unknown
 
     @present ? @present['state'].to_sym : :absent
   end
 
   # Called when the state is the wanted one.
   def as_wanted?
+    return same_as_last_run? if @present == :unknown
+
     wanted = resource[:ensure] == :rejected ? same_rejection? : same_value?
     return false unless wanted
 
@@ -98,7 +101,38 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
     PuppetX::Futurestore::Run.current&.promises&.queued(answer['queued']['id'], resource)
   end
 
+  # No server answers. What an earlier run has published is no change, but is queued again in case it was deleted or has expired.
+  def same_as_last_run?
+    return false unless last_published['fingerprint'] == fingerprint
+
+    if resource.noop? || resource[:sealed_for] # A sealed value can't be queued.
+      kept
+    else
+      resource[:ensure] == :rejected ? reject : publish
+    end
+    true
+  end
+
+  # From Puppet's state.yaml.
+  def last_published
+    Puppet::Util::Storage.cache(resource)[:futurestore_published] || {}
+  end
+
+  # Slow for secrets, so that nobody finds one by trying.
+  def fingerprint
+    @fingerprint ||= begin
+      wanted = %i[ensure code reason command user ttl sealed_for].map { |name| resource[name].to_s }
+      bytes, content_type, secret = resource[:ensure] == :rejected || resource[:command] ? ['', '', resource.secret?] : content
+      text = [*wanted, content_type, secret].to_json.b + bytes.b
+      OpenSSL::KDF.pbkdf2_hmac(text, salt: "#{Puppet[:certname]} #{resource[:key]}", iterations: secret ? 50_000 : 1, length: 32,
+                                     hash: 'sha256').unpack1('H*')
+    end
+  end
+
   def kept
+    unless resource.noop?
+      Puppet::Util::Storage.cache(resource)[:futurestore_published] = { 'state' => resource[:ensure].to_s, 'fingerprint' => fingerprint }
+    end
     PuppetX::Futurestore::Run.current&.promises&.kept(resource[:key])
   end
 
