@@ -146,6 +146,25 @@ test('output has all of an earlier step while a later one of the same node says 
   await expect.poll(() => existsSync(`${go}.begun`)).toBe(true);
   const { code, stdout } = await futurestore('output', 'two', '--timeout', '8s');
   expect([code, stdout.slice(-12)]).toEqual([4, '29999\n30000\n']);
+  const following = futurestore('output', 'two', '--follow', '--json');
+  const soFar = await futurestore('output', 'two');
+  expect([soFar.code, soFar.stdout.slice(-6), soFar.stderr]).toEqual([
+    0,
+    '30000\n',
+    expect.stringContaining('still running on web1'),
+  ]);
+  writeFileSync(go, '');
+  expect(JSON.parse((await following).stdout)).toMatchObject({
+    outputs: [
+      {
+        step: 'long',
+        node: 'web1',
+        text: expect.stringMatching(/^1\n[^]*30000\n$/) as string,
+        isComplete: true,
+      },
+      { step: 'quiet', text: '', isComplete: true },
+    ],
+  });
 });
 
 // Last, because it stops a relay.

@@ -12,7 +12,7 @@ import {
 import { resolveTo, type Future } from '../../protocol/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import { failure } from '../command-options.ts';
-import type { CommandEnvironment, VerbClient } from '../environment.ts';
+import type { VerbClient } from '../environment.ts';
 import { UsageError } from '../exit-codes.ts';
 import { hasErrorCode } from '../member-changes.ts';
 import { visible } from '../output.ts';
@@ -70,18 +70,23 @@ const cancelRun = async (
   return resolveFirst(client, planResultKey(address.plan, address.run), writePlanResult(result), timeoutMs);
 };
 
+export interface CancelledRun extends RunAddress {
+  /** False: it had finished already. */
+  readonly cancelled: boolean;
+}
+
 /** `text`: an id, or the name of a plan. */
-export const cancelAndTell = async (
-  { stdout }: Pick<CommandEnvironment, 'stdout'>,
+export const cancelNamedRun = async (
   client: VerbClient,
   text: string,
   options: CancelOptions,
-): Promise<void> => {
-  const found = await findRun(client, text, options.timeoutMs);
-  const isCancelled = await cancelRun(client, found, options);
-  const how = isCancelled ? 'is cancelled' : 'had ended already';
-  stdout.write(`${visible(found.plan)} ${visible(found.run)} ${how}\n`);
+): Promise<CancelledRun> => {
+  const { plan, run } = await findRun(client, text, options.timeoutMs);
+  return { plan, run, cancelled: await cancelRun(client, { plan, run }, options) };
 };
+
+export const cancelledLine = ({ plan, run, cancelled }: CancelledRun): string =>
+  `${visible(plan)} ${visible(run)} ${cancelled ? 'is cancelled' : 'had ended already'}\n`;
 
 /** Throws if one of these names, which no node has, is that of a plan or a run. It is not cancelled: a node that is gone could be meant. */
 export const refusePlans = async (

@@ -14,10 +14,12 @@ import {
   wholeNumber,
   warningTo,
   withVerbs,
+  writeJson,
 } from '../command-options.ts';
 import type { CommandEnvironment, VerbClient } from '../environment.ts';
 import { UsageError } from '../exit-codes.ts';
 import { visible } from '../output.ts';
+import type { CancelledRun } from './cancel.ts';
 import type { ShownOutput } from './follow-command.ts';
 import type { Signer } from './signed-work.ts';
 
@@ -295,12 +297,19 @@ const cancel = async (
   options: CancelOptions,
 ): Promise<void> => {
   const timeoutMs = await durationOption('--timeout', options.timeout ?? defaultTimeout);
-  const { cancelAndTell, cancelOrders, refusePlans } = await import('./cancel.ts');
+  const { cancelledLine, cancelNamedRun, cancelOrders, refusePlans } = await import('./cancel.ts');
   const { chooseNodes } = await import('./choose-nodes.ts');
   const { knownNodes } = await import('./known-nodes.ts');
+  const runs: CancelledRun[] = [];
+  const nodes: { readonly node: string; readonly cancelledOrders: number }[] = [];
+  const isJson = options.json === true;
   await withVerbs(environment, options, async (client) => {
     const cancelOptions = { timeoutMs, ...(options.reason !== undefined && { reason: options.reason }) };
-    for (const id of specs.filter(isRunId)) await cancelAndTell(environment, client, id, cancelOptions);
+    for (const id of specs.filter(isRunId)) {
+      const cancelled = await cancelNamedRun(client, id, cancelOptions);
+      runs.push(cancelled);
+      if (!isJson) environment.stdout.write(cancelledLine(cancelled));
+    }
     const nodeSpecs = specs.filter((spec) => !isRunId(spec));
     if (nodeSpecs.length === 0) return;
     const known = await knownNodes(client, timeoutMs);
@@ -311,10 +320,11 @@ const cancel = async (
       const count = await cancelOrders(client, node, cancelOptions);
       const what =
         count === 0 ? 'nothing to cancel' : `${count} ${count === 1 ? 'order' : 'orders'} cancelled`;
-      environment.stdout.write(`${visible(node)}: ${what}
-`);
+      nodes.push({ node, cancelledOrders: count });
+      if (!isJson) environment.stdout.write(`${visible(node)}: ${what}\n`);
     }
   });
+  if (isJson) await writeJson(environment, { runs, nodes });
 };
 
 const nodeCommand = (program: Command, name: string): Command =>

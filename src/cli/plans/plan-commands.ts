@@ -134,13 +134,13 @@ const cancel = async (
   options: CancelOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { cancelAndTell } = await import('./cancel.ts');
-  await withVerbs(environment, options, (client) =>
-    cancelAndTell(environment, client, text, {
-      timeoutMs,
-      ...(options.reason !== undefined && { reason: options.reason }),
-    }),
-  );
+  const { cancelledLine, cancelNamedRun } = await import('./cancel.ts');
+  await withVerbs(environment, options, async (client) => {
+    const reason = options.reason !== undefined && { reason: options.reason };
+    const run = await cancelNamedRun(client, text, { timeoutMs, ...reason });
+    if (options.json === true) await writeJson(environment, run);
+    else environment.stdout.write(cancelledLine(run));
+  });
 };
 
 interface ResumeOptions extends PlanOptions {
@@ -189,6 +189,13 @@ const answer = async (
       timeoutMs,
       ...(refusal !== undefined && { refusal }),
     });
+    if (options.json === true)
+      return writeJson(environment, {
+        plan: found.plan,
+        run: found.run,
+        step: answered,
+        approved: verdict === 'approve',
+      });
     environment.stdout.write(`${visible(answered)} is ${verdict === 'refuse' ? 'refused' : 'approved'}\n`);
   });
 };

@@ -166,18 +166,28 @@ const showTask = async (
   await writeTasks(environment, name, (task) => own.answer(task, signal), isJson);
 };
 
+interface ShowOutputOptions extends ClientOptions {
+  readonly follow?: true;
+}
+
 const showOutput = async (
   environment: CommandEnvironment,
   text: string,
   specs: readonly string[],
-  options: ClientOptions,
+  options: ShowOutputOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const { findRun } = await import('./find-run.ts');
+  const whenQuiet =
+    options.follow === true ? 'follow' : options.timeout === undefined ? 'return' : 'time_out';
   const { writeOutputs } = await import('./whole-output.ts');
   await withVerbs(environment, options, async (client) => {
     const found = await findRun(client, text, timeoutMs);
-    await writeOutputs(environment, client, found, specs, timeoutMs);
+    await writeOutputs(environment, client, found, specs, {
+      timeoutMs,
+      isJson: options.json === true,
+      whenQuiet,
+    });
   });
 };
 
@@ -232,7 +242,8 @@ export const addProgramCommands = (program: Command, environment: CommandEnviron
     .description('print all that nodes have printed in a run. They keep it for three days')
     .argument('<run>', 'the id of a run, or the name of a plan for its newest run')
     .argument('[node...]', nodesHelp)
-    .action((text: string, specs: string[], options: ClientOptions) =>
+    .option('--follow', 'wait until running orders have finished, also if they print nothing for a while')
+    .action((text: string, specs: string[], options: ShowOutputOptions) =>
       showOutput(environment, text, specs, options),
     );
 };
