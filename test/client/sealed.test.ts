@@ -150,7 +150,7 @@ describe('a sealed value', () => {
     const { value = new Uint8Array(), contentType } = await stored(key);
     await db1.resolve(other, value, { contentType });
     expect((await web1.get(other))?.sealed?.problem).toContain(`was sealed for generation 1 of ${key}`);
-    await db1.resolve(key, 'newer', { supersede: true });
+    await db1.resolve(key, 'newer', { supersede: true, sealedFor: ['web1'] });
     await db1.resolve(key, value, { contentType, supersede: true });
     await expect(read(web1, key)).rejects.toThrow(
       `was sealed for generation 1 of ${key}, and is in generation 3`,

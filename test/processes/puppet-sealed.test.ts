@@ -81,6 +81,13 @@ describe.skipIf(!puppetVersion)('sealed values of the Puppet module', () => {
     const late = await web2;
     expect(late.code, late.output).toBe(2);
     expect(readFileSync(work('web2'), 'utf8')).toBe(secret);
+
+    const forgotten = await apply('db1', `futurestore_value { '${key}': value => Sensitive('new secret') }`);
+    expect([forgotten.code, forgotten.output]).toEqual([
+      4,
+      expect.stringContaining('and the new value is not'),
+    ]);
+    expect(await admin.get(key, { asStored: true })).toMatchObject({ contentType: sealedContentType });
   });
 
   test('of a command are sealed for later readers without running it again', async () => {

@@ -275,6 +275,11 @@ export class Store {
     return changesAfter(this.#tables.futures, query, this.#tables.counters.revision);
   }
 
+  /** Whether this write of the session has been applied, and its answer is still remembered. */
+  hasAnswered(session: string, sequence: number): boolean {
+    return this.#tables.sessions.find(session)?.answers?.get(sequence) !== undefined;
+  }
+
   /** Whether the session is attached to a server other than `member`. Then its agent has moved there. */
   isAttachedElsewhere(session: string, member: number): boolean {
     const at = this.#tables.sessions.find(session)?.member ?? 0;

@@ -8,6 +8,7 @@
  * it names.
  */
 import { FuturestoreError, TransientMap } from '../../../protocol/index.ts';
+import type { Operation } from '../../../protocol/index.ts';
 import type { Dropped, Proposal, Raft, Token } from '../../raft/index.ts';
 import {
   decodeCommand,
@@ -108,6 +109,13 @@ export class Commands {
     this.#unsent.push(pending);
     if (waiter) waiter.command = number;
     return pending;
+  }
+
+  /** The operations of a session's writes that have not been applied yet. */
+  pendingOperations(session: string): readonly Operation[] {
+    return [...this.#pending.values()].flatMap(({ command }) =>
+      command.kind === 'write' && command.session === session ? command.operations : [],
+    );
   }
 
   #encode(command: Command): Uint8Array {

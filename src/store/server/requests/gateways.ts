@@ -15,6 +15,7 @@ import type { Commands } from './commands.ts';
 import { DueReads } from './due-reads.ts';
 import type { Environment, ServerMetrics, Timer } from '../environment.ts';
 import type { Leadership } from '../members/leadership.ts';
+import { protectionFailure } from './protection.ts';
 import type { MemberRequests } from './member-requests.ts';
 import type {
   ConnectionId,
@@ -368,6 +369,12 @@ export class Gateways {
       }
       case 'write': {
         const { session, principal, sequence, answeredBelow, operations, author } = request;
+        const { store, commands, clusterMs } = this.#options;
+        const failure = protectionFailure(request, store(), commands, clusterMs);
+        if (failure !== undefined) {
+          this.answerLater(inFlight, { kind: 'failed', failure });
+          return;
+        }
         const write = { kind: 'write', session, principal, sequence, answeredBelow, operations } as const;
         const authorship =
           author === undefined ? undefined : this.#options.access.authorship(author, operations);

@@ -1,0 +1,51 @@
+/**
+ * Refuses a write that would replace a sealed or sensitive value by a less protected one: a forgotten flag must not publish a new secret.
+ *
+ * The server that receives the write checks its own state, before the value reaches the log and the disks. So this is a guard against
+ * mistakes and no access rule: a server that lags can miss a key that was protected a moment ago.
+ */
+import { sealedContentType } from '../../../protocol/index.ts';
+import type { Failure, Operation } from '../../../protocol/index.ts';
+import type { Store } from '../../state/index.ts';
+import type { Commands } from './commands.ts';
+
+interface Write {
+  readonly session: string;
+  readonly principal: string;
+  readonly sequence: number;
+  readonly operations: readonly Operation[];
+}
+
+const removesValue = (operation: Operation): boolean =>
+  operation.kind === 'delete' ||
+  (operation.kind === 'declare' && operation.renew) ||
+  (operation.kind === 'reject' && operation.supersede);
+
+export const protectionFailure = (
+  { session, principal, sequence, operations }: Write,
+  store: Store,
+  commands: Commands,
+  clusterMs: () => number,
+): Failure | undefined => {
+  for (const [index, operation] of operations.entries()) {
+    if (operation.kind !== 'resolve' || operation.preconditions.ifAbsent === true) continue;
+    if (operation.contentType === sealedContentType) continue;
+    const { key } = operation;
+    const present = store.get(key);
+    if (present === undefined) continue;
+    const losesSeal = present.contentType === sealedContentType;
+    if (!losesSeal && (!present.sensitive || operation.sensitive)) continue;
+    // This write fails with ALREADY_SETTLED anyway.
+    if (!operation.supersede && store.fresh(present, clusterMs()).state === 'resolved') continue;
+    // A node must not block the orchestrator by marking its own records. And a repeated write must get its first answer.
+    if (principal.startsWith('system:') || store.hasAnswered(session, sequence)) return undefined;
+    const earlier = [...commands.pendingOperations(session), ...operations.slice(0, index)];
+    if (earlier.some((one) => one.key === key && removesValue(one))) continue;
+    const [state, remedy] = losesSeal
+      ? ['sealed', 'name its readers again']
+      : ['sensitive', 'mark it as sensitive'];
+    const message = `${key} is ${state}, and the new value is not: ${remedy}, or delete the key first to drop the protection`;
+    return { code: 'INVALID_ARGUMENT', message, operation: index };
+  }
+  return undefined;
+};
