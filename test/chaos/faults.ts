@@ -16,6 +16,8 @@ export interface FaultContext {
   readonly nodes: ChaosNodes | undefined;
   /** The nodes that no other fault uses at present. */
   readonly freeNodes: readonly string[];
+  /** The length of the run. */
+  readonly seconds: number;
   /** The share of the run that is over, from 0 to 1. */
   readonly progress: number;
   /** Whether no other fault uses the network at present. */

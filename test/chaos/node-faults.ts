@@ -4,16 +4,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { FaultKind } from './faults.ts';
 import type { ChaosNodes } from './nodes.ts';
 
-/** `heldMs`: mostly short, and sometimes longer than the relay's session lasts. */
+/** `heldMs`: mostly short. In a long run, it is sometimes longer than the relay's session lasts. */
 type Harm = (nodes: ChaosNodes, node: string, heldMs: number) => Promise<string>;
 
 const onNode = (name: string, harm: Harm): FaultKind => ({
   name,
   needs: 'nodes',
-  plan: async ({ nodes, freeNodes, random }) => {
+  plan: async ({ nodes, freeNodes, random, seconds }) => {
     const node = freeNodes[Math.floor(random() * freeNodes.length)];
     if (nodes === undefined || node === undefined) return undefined;
-    const heldMs = Math.round(random() < 0.1 ? 20_000 : 4_000 * random() ** 2);
+    const heldMs = Math.round(seconds >= 60 && random() < 0.1 ? 20_000 : 4_000 * random() ** 2);
     return { servers: [], node, target: node, run: () => harm(nodes, node, heldMs) };
   },
 });

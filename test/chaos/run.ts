@@ -156,6 +156,7 @@ class Faults {
       nodes: this.#nodes,
       freeNodes:
         this.#nodes?.names.filter((name) => ![...this.#active].some(({ node }) => node === name)) ?? [],
+      seconds: this.#options.seconds,
       progress: (nowMs() - this.#startedMs) / (this.#options.seconds * 1000),
       networkFree: ![...this.#active].some((plan) => plan.network === true),
     };
