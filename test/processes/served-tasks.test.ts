@@ -1,10 +1,10 @@
 /** Tasks that only the Puppet server has: a node runs them, and tells which ones there are. */
-import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseDocument } from 'yaml';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { ProcessCluster, run, type CommandResult } from '../support/process-cluster.ts';
+import { freeBasePort, ProcessCluster, run, type CommandResult } from '../support/process-cluster.ts';
 import { PuppetAgents } from '../support/puppet-agents.ts';
 import { missingForPuppetServer, sitePuppetServer } from '../support/site-puppet-server.ts';
 
@@ -22,20 +22,24 @@ describe.skipIf(missing !== undefined)('with a real Puppet server', () => {
     const [made, site] = await Promise.all([ProcessCluster.create({ servers: 1 }), sitePuppetServer()]);
     cluster = made;
     const module = join(site.environment('tasks'), 'modules', 'shop');
-    for (const part of ['tasks', 'files']) mkdirSync(join(module, part), { recursive: true });
+    for (const part of ['tasks', 'files', 'lib']) mkdirSync(join(module, part), { recursive: true });
     const parameters = { name: { type: 'Enum[all, one]' } };
     const metadata = {
       description: 'Greets',
       parameters,
-      files: ['shop/files/words'],
+      files: ['shop/files/words', 'shop/lib/a.rb'],
       input_method: 'environment',
     };
     writeFileSync(join(module, 'tasks', 'greet.json'), JSON.stringify(metadata));
     writeFileSync(
       join(module, 'tasks', 'greet.sh'),
-      'echo "$(cat "$PT__installdir/shop/files/words") $PT_name"',
+      'cd "$PT__installdir/shop"; echo "$(cat files/words) $PT_name" $(stat -c %a files/words lib/a.rb tasks/greet.sh)',
     );
     writeFileSync(join(module, 'files', 'words'), 'hello');
+    writeFileSync(join(module, 'lib', 'a.rb'), '');
+    const modes = { 'files/words': 0o664, 'lib/a.rb': 0o444, 'tasks/greet.sh': 0o644 };
+    for (const [name, mode] of Object.entries(modes)) chmodSync(join(module, name), mode);
+    site.classify(node, 'tasks');
     copyFileSync(site.authorities, cluster.path('puppet-ca.pem'));
     const policy = parseDocument(readFileSync(cluster.path('policy.yaml'), 'utf8'));
     policy.setIn(['realms', 'puppet'], {
@@ -47,7 +51,9 @@ describe.skipIf(missing !== undefined)('with a real Puppet server', () => {
     cluster.startServer(1);
     await cluster.ready();
     agents = new PuppetAgents(cluster);
-    await agents.addServed(node, site.port, { take: ['task'] }, 'environment = tasks');
+    // Nothing listens on the first address.
+    const servers = `server_list = 127.0.0.1:${await freeBasePort()},localhost:${site.port}`;
+    await agents.addServed(node, site.port, { take: ['task'] }, servers);
     const client = await cluster.connect();
     while ((await client.get(`nodes/${node}/relay`)) === undefined) await sleep(50);
     await client.close();
@@ -68,7 +74,7 @@ describe.skipIf(missing !== undefined)('with a real Puppet server', () => {
 
   test('a node runs its tasks, and no others', async () => {
     const { code, stdout, stderr } = await task('run', 'shop::greet', 'name=all', '--nodes', node);
-    expect([code, stderr, stdout.split('\n')[0]]).toEqual([0, '', `${node}: hello all`]);
+    expect([code, stderr, stdout.split('\n')[0]]).toEqual([0, '', `${node}: hello all 664 444 744`]);
     const wrong = await task('run', 'shop::greed', 'name=all', '--nodes', node);
     expect([wrong.code, wrong.stderr]).toEqual([2, expect.stringContaining('did you mean shop::greet?')]);
     const parameter = await task('run', 'shop::greet', 'name=none', '--nodes', node);

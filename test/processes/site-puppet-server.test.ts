@@ -196,6 +196,19 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', () => {
     await expect.poll(() => puppetDb.query(catalogs)).not.toEqual([before]);
   });
 
+  test('a class can come from another environment', async () => {
+    const other = site.environment('shop_next');
+    mkdirSync(join(other, 'modules/next/manifests'), { recursive: true });
+    writeFileSync(
+      join(other, 'modules/next/manifests/init.pp'),
+      `class next { file { '${cluster.path('next')}': content => $server_facts['environment'] } }`,
+    );
+    writeFileSync(join(other, 'manifests/site.pp'), `futurestore::orders('${agents.socket('puppet')}')\n`);
+    const { code, stdout } = await command('run', db, '--class', 'next', '--environment', 'shop_next');
+    expect(code, stdout).toBe(0);
+    expect(written('next')).toBe('shop_next');
+  });
+
   test('a node gets no class that was ordered for another one, or for nobody', async () => {
     const { futures } = await admin.list(`nodes/${db}/orders/*/*`);
     const order = futures[0]?.key.split('/').slice(3).join('/') ?? '';

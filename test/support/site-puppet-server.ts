@@ -89,6 +89,11 @@ export class SitePuppetServer implements Place {
     return directory;
   }
 
+  /** Lets the node classifier put a node into an environment. It says nothing about other nodes. */
+  classify(node: string, environment: string): void {
+    writeFileSync(this.path('code', `${node}.yaml`), `environment: ${environment}\n`);
+  }
+
   /** `puppetserver ca …`: signs, revokes, lists. Gives what it has said. */
   async ca(...args: readonly string[]): Promise<string> {
     const config = ['--config', this.path('conf', 'puppet.conf')];
@@ -126,6 +131,8 @@ group = ${ownUser}
 [server]
 autosign = true
 environment_timeout = 0
+node_terminus = exec
+external_nodes = ${directory}/conf/classifier
 ${existsSync(puppetDbTerminus) ? 'storeconfigs = true\nstoreconfigs_backend = puppetdb\nreports = puppetdb\n' : ''}`;
 
 const configure = (place: Place): void => {
@@ -134,6 +141,8 @@ const configure = (place: Place): void => {
   for (const part of ['conf', 'conf.d', 'var', 'run', 'log', 'ruby', 'code/environments'])
     mkdirSync(join(directory, part), { recursive: true });
   write('conf/puppet.conf', settingsOf(place));
+  write('conf/classifier', `#!/bin/sh\ncat "${directory}/code/$1.yaml" 2>/dev/null || echo '{}'\n`);
+  chmodSync(join(directory, 'conf/classifier'), 0o755);
   const puppetDb = `server_urls = https://localhost:${port + 1}\nsoft_write_failure = true\n`;
   write('conf/puppetdb.conf', `[main]\n${puppetDb}`);
   for (const name of ['auth.conf', 'ca.conf', 'metrics.conf', 'web-routes.conf'])
