@@ -49,7 +49,7 @@ const withDeadMember = (drawn: Plan): Plan => {
   const network = { ...drawn.network, loss: 0 };
   const plan = withNodes({ ...drawn, network, faults: [], durationMs: 4000 }, 3, 90_000);
   const nodes = plan.fleet.nodes.map((node) => ({ ...node, meanRebootMs: 1500 }));
-  const death: NodeFault = { atMs: 5000, node: drawn.seed % 3, kind: 'power_off', forMs: 300_000 };
+  const death: NodeFault = { atMs: 5000, node: drawn.seed % 2, kind: 'power_off', forMs: 300_000 };
   return { ...plan, fleet: { ...plan.fleet, nodes, faults: [death], onlyRolls: true } };
 };
 

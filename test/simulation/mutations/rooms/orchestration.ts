@@ -66,6 +66,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     replace: 'before === undefined ? {}',
     relays: true,
     quick: true,
+    likelySeed: 3,
   },
   {
     name: 'window-that-never-closes',

@@ -20,6 +20,7 @@ export const relayMutations: readonly Mutation[] = [
     replace: 'if (group.size > 0) await this.#claimed.begin(group, order, allowed, undefined);',
     relays: true,
     quick: true,
+    likelySeed: 6,
   },
   {
     name: 'wrong-boot-clock-never-corrected',
@@ -29,6 +30,7 @@ export const relayMutations: readonly Mutation[] = [
     replace: '',
     relays: true,
     quick: true,
+    likelySeed: 8,
   },
   {
     name: 'copy-starts-what-it-has-claimed',
@@ -38,6 +40,7 @@ export const relayMutations: readonly Mutation[] = [
     replace: 'return future.revision;',
     relays: true,
     quick: true,
+    likelySeed: 22,
   },
   {
     name: 'copy-starts-what-it-has-prepared',
@@ -63,6 +66,7 @@ export const relayMutations: readonly Mutation[] = [
     replace: 'if (future === undefined || runPartOf(change.key) === undefined);',
     relays: true,
     quick: true,
+    likelySeed: 4,
   },
   {
     name: 'dead-member-only-loses-its-place',
@@ -72,6 +76,7 @@ export const relayMutations: readonly Mutation[] = [
     replace: 'takesMembersDown(step) && step.noop &&',
     relays: true,
     quick: true,
+    likelySeed: 29,
   },
   {
     name: 'cancelled-work-continues',
