@@ -170,7 +170,7 @@ else
   installed() { rpm -q --qf '%{NAME} %{VERSION}-%{RELEASE}\n' -a; }
   packaged_files() { rpm -qal; }
   updatable() { rpm -q --qf '%{NAME}\n' "$@" | grep -v ' is not installed$'; }
-  duplicates() { "$dnf" -q check --duplicates >"$work/duplicates" 2>&1 && return 1; grep -qi duplicate "$work/duplicates"; }
+  duplicates() { "$dnf" -q check --duplicates >"$work/duplicates" 2>&1 && return 1; grep -q 'duplicate with' "$work/duplicates"; }
   is_rpm_busy() { [ -n "$(find /proc/[0-9]*/fd -lname '*/.rpm.lock' 2>/dev/null)" ]; }
   refuse_duplicates() {
     duplicates || return 0
@@ -206,15 +206,15 @@ else
         if (count == 3 && !seen[field[1]]++) print field[1], (replaces ? "new" : "->"), field[2], field[3]
       }' "$work/pending"
   }
-  has_advisories() { "$dnf" -q --repo="$1" updateinfo list --all 2>/dev/null | grep -q .; }
+  has_advisories() { "$dnf" -q "$@" updateinfo list --all 2>/dev/null | grep -v '^Name ' | grep -q .; }
   # Without advisories (updateinfo), dnf finds no security update. That is usual for repositories of third parties, so they are only named.
   check_advisories() {
     pending >"$work/all" || return
     for repository in $(cut -d ' ' -f 4 "$work/all" | sort -u); do
-      has_advisories "$repository" && continue
+      has_advisories --repo="$repository" && continue
       why="the repository $repository has no advisories (updateinfo)"
       waiting=$(awk -v repository="$repository" '$4 == repository { print $1 }' "$work/all" | listed)
-      if "$dnf" -q --repo="$repository" repoquery glibc 2>/dev/null | grep -q . || ! has_advisories '*'; then
+      if "$dnf" -q --repo="$repository" repoquery glibc 2>/dev/null | grep -q . || ! has_advisories; then
         cannot_tell "$why" "$waiting" 'Mirror it with its metadata'
         return
       fi

@@ -141,6 +141,10 @@ describe.each([
     install('openssl', 'glibc', 'editor');
     offer('base', ['openssl', 'glibc'], ['openssl']);
     offer('vendor', ['editor']);
+    write(
+      'changes/srv/repos/off.repo',
+      '[off]\nname=off\nbaseurl=file:///none\nenabled=0\nskip_if_unavailable=0\n',
+    );
     expect(patch(security)).toBe(
       "openssl 1-1 -> 2-1\ncan't tell whether the updates of editor.noarch are for security: the repository vendor has no advisories (updateinfo)\n",
     );
