@@ -88,7 +88,7 @@ class futurestore::server (
         * => $list;
     }
     contain futurestore::policy
-    # Puppet goes on to the next server also if this one has not started again. So a wrong setting must not get into the file.
+    # A wrong setting must not get into the file: the server would not start again.
     file { '/etc/futurestore/server.yaml':
       owner        => 'futurestore',
       group        => 'futurestore',
@@ -100,6 +100,11 @@ class futurestore::server (
     ~> service { 'futurestore-server':
       ensure => running,
       enable => true,
+    }
+
+    if $members.length > 1 {
+      class { 'futurestore::server_turn': admin => ($configuration + $added)['admin']['listen'] }
+      contain futurestore::server_turn
     }
   }
 }

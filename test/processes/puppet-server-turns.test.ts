@@ -1,0 +1,137 @@
+/** The servers that the Puppet module sets up restart one after the other: three machines with systemd and our package. */
+import { spawnSync } from 'node:child_process';
+import { cpSync } from 'node:fs';
+import { resolve } from 'node:path';
+import process from 'node:process';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { packageParts } from '../../src/cli/packaging/contents.ts';
+import { debOf } from '../../src/cli/packaging/deb.ts';
+import { Machines, missingForMachines, type Machine } from '../support/machines.ts';
+
+const missing =
+  ['puppet', 'apt-get'].find((program) => spawnSync('which', [program]).status !== 0) ?? missingForMachines();
+if (missing !== undefined)
+  console.warn(`SKIPPED: no servers take turns, because this machine lacks ${missing}`);
+
+const names = ['fs1.site', 'fs2.site', 'fs3.site'];
+const architecture = process.arch === 'arm64' ? 'arm64' : 'amd64';
+const environment = '/etc/puppet/code/environments/production';
+const module = `${environment}/modules/futurestore`;
+const ssl = '/var/lib/puppet/ssl';
+const futurestore = 'FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock futurestore';
+/** Only for what hangs: three machines at once take long on a busy one. */
+const patienceMs = 900_000;
+
+describe.skipIf(missing !== undefined)('servers that Puppet has set up', { timeout: patienceMs }, () => {
+  let machines: Machines;
+  let all: Machine[];
+  /** Puppet runs on the first two. The third one holds them up. */
+  let first: Machine, second: Machine, third: Machine;
+
+  const apply = async (machine: Machine, viewers: readonly string[]): Promise<string> => {
+    const data = {
+      'futurestore::servers': names,
+      'futurestore::administrators': names,
+      'futurestore::viewers': viewers,
+    };
+    machine.write(`${environment}/data/common.yaml`, JSON.stringify(data));
+    const { code, output } = await machine.run(
+      `puppet apply --certname ${names[all.indexOf(machine)]} --ca_server 127.0.0.1 --color=false --detailed-exitcodes -e 'include futurestore'`,
+    );
+    expect(code, output).toBe(2);
+    return output;
+  };
+
+  const publishPackage = async (version: string): Promise<void> => {
+    // The machine's own Node.js as a script, because the real one would only take long to pack.
+    const node = {
+      program: Buffer.from(`#!/bin/sh\nexec ${process.execPath} "$@"\n`),
+      license: '',
+      version: process.versions.node,
+    };
+    const parts = packageParts(resolve('.'), node);
+    const files = parts.files.map((file) =>
+      file.path === 'usr/lib/futurestore/package.json'
+        ? {
+            ...file,
+            content: Buffer.from(String(file.content).replace(`"${parts.version}"`, `"${version}"`)),
+          }
+        : file,
+    );
+    const archive = await debOf({ ...parts, version, files }, architecture, 0);
+    for (const machine of all)
+      machine.write(`${module}/files/futurestore_${version}_${architecture}.deb`, archive);
+  };
+
+  /** When the server last stopped and when it was back, by the clock that all machines share. */
+  const downtime = async (machine: Machine): Promise<readonly [number, number]> => {
+    const time = async (event: string): Promise<number> =>
+      Number(
+        await machine.ask(`systemctl show --value -p Active${event}TimestampMonotonic futurestore-server`),
+      );
+    return [await time('Exit'), await time('Enter')];
+  };
+
+  /** Neither run gets the turn until both wait for it. */
+  const expectRollingRestart = async (viewers: readonly string[]): Promise<void> => {
+    const turn = `${futurestore} turn futurestore-server --`;
+    const downtimes = () => Promise.all([first, second].map(downtime));
+    const before = await downtimes();
+    expect(await third.run(`${turn} false`)).toMatchObject({ code: 1 });
+    const runs = Promise.all([first, second].map((machine) => apply(machine, viewers)));
+    const bothWait = `until [ $(${futurestore} turns | grep -c '^futurestore-server .* waits ') = 2 ]; do sleep 2; done`;
+    await Promise.race([third.run(bothWait), runs]);
+    expect(await downtimes()).toEqual(before);
+    await third.ask(`${turn} true`);
+    for (const output of await runs)
+      expect(output).toMatch(/is ready\]: Triggered.*the other nodes may go on/s);
+    const times = (await downtimes()).toSorted(([one], [other]) => one - other).flat();
+    expect(times).toEqual(times.toSorted((one, other) => one - other));
+    expect(times[0]).toBeGreaterThan(Math.max(...before.flat()));
+  };
+
+  beforeAll(async () => {
+    machines = await Machines.start(names);
+    all = await Promise.all(names.map((name) => machines.add(name)));
+    [first, second, third] = all as [Machine, Machine, Machine];
+    // There is no Puppet server, so the first machine makes all certificates and the revocation list.
+    first.write(
+      '/root/ca.conf',
+      '[ca]\ndefault_ca = own\n[own]\ndatabase = /dev/null\ndefault_md = sha256\n',
+    );
+    await first.ask(`mkdir -p ssl/{certs,private_keys} && cd ssl && key='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes' &&
+      openssl req -x509 $key -subj /CN=ca -keyout ca.key -out certs/ca.pem &&
+      for name in ${names.join(' ')}; do
+        openssl req -x509 $key -subj /CN=$name -CA certs/ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE \
+          -addext subjectAltName=DNS:$name -keyout private_keys/$name.pem -out certs/$name.pem
+      done &&
+      openssl ca -config /root/ca.conf -gencrl -crldays 30 -cert certs/ca.pem -keyfile ca.key -out crl.pem`);
+    for (const machine of all) {
+      await machine.ask(`rm -rf ${ssl}`);
+      cpSync(first.path('/root/ssl'), machine.path(ssl), { recursive: true });
+      cpSync(resolve('puppet'), machine.path(module), { recursive: true });
+      machine.write(`${environment}/hiera.yaml`, 'version: 5\n');
+    }
+    await publishPackage('0.1.0');
+  }, patienceMs);
+  afterAll(() => machines?.close());
+
+  test('start without a turn in their first run', async () => {
+    for (const output of await Promise.all(all.map((machine) => apply(machine, []))))
+      expect(output).not.toContain("this node's turn");
+  });
+
+  test('restart one after the other after a change in Hiera', () => expectRollingRestart(['alice']));
+
+  test('install a new package one after the other', async () => {
+    await publishPackage('0.1.1');
+    await expectRollingRestart(['alice']);
+  });
+
+  test('restart without a turn if there is no majority', async () => {
+    await Promise.all([second, third].map((machine) => machine.ask('systemctl stop futurestore-server')));
+    const [, started] = await downtime(first);
+    expect(await apply(first, ['bob'])).not.toContain("this node's turn");
+    expect((await downtime(first))[1]).toBeGreaterThan(started);
+  });
+});
