@@ -5,7 +5,6 @@
  */
 import {
   isOk,
-  isShutOut,
   isTakenBack,
   readOrder,
   readOrderResult,
@@ -17,6 +16,7 @@ import {
 } from '../../../src/orchestration/plans/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { scheduledPlanName } from '../fleet/scheduled-runs.ts';
+import { keepsToWindow } from './step-rules.ts';
 import { violated } from './violation.ts';
 
 const check = 'runs of plans';
@@ -81,7 +81,7 @@ export class PlanChecks {
     if (step === undefined) return violated(check, `${key} belongs to no step`);
     if (part?.startsWith('.probe') === true) return;
     const read = readOrder(value);
-    const isFirst = part === undefined && number === '1' && isShutOut(step, 'closing');
+    const isFirst = part === undefined && number === '1' && keepsToWindow(step);
     if (isFirst && read.ok && read.value.beginByMs >= run.untilMs)
       violated(check, `${key} may be begun after the window of its run has closed`);
     this.#countTries(

@@ -3,9 +3,7 @@
  * or its turn allows. The store is asked only what was ordered, and which work a run has given up.
  */
 import {
-  concurrencyOf,
   isOk,
-  isShutOut,
   isTakenBack,
   orderResultKey,
   readOrderResult,
@@ -20,6 +18,7 @@ import type { FleetNode } from '../fleet/node.ts';
 import type { Work, WorkObserver } from '../fleet/work.ts';
 import type { ProgramWorld } from '../programs.ts';
 import type { TurnTakers } from '../turn-takers.ts';
+import { keepsToWindow, nodesAtOnce } from './step-rules.ts';
 
 /** The clocks of a node and of the cluster run at slightly different rates. */
 const startSlackMs = 200;
@@ -208,7 +207,7 @@ export class WorkChecks implements WorkObserver {
 
   /** A node that has had its first try in time may finish the step. */
   #judgeWindow({ key, work: { startedAtMs }, run, step, isMain }: Done): void {
-    if (!isMain || !isShutOut(step, 'closing') || !this.#isFirstTry(key)) return;
+    if (!isMain || !keepsToWindow(step) || !this.#isFirstTry(key)) return;
     const { plan, fail } = this.#world;
     const lateMs = startedAtMs - (run.closedAtMs ?? Infinity);
     if (lateMs > startSlackMs)
@@ -246,7 +245,7 @@ export class WorkChecks implements WorkObserver {
   /** A rolling step takes no member down while others have been off for so long that the servers must know it. */
   #judgeMembers({ key, work, run, step, isMain }: Done): void {
     const takesDown = step.work.kind === 'reboot' || step.reboot !== undefined || step.turn !== undefined;
-    const isRolling = takesDown && concurrencyOf(step) < step.targets.length;
+    const isRolling = takesDown && nodesAtOnce(step) < step.targets.length;
     const orderedAtMs = this.#orderedInCalm.get(key);
     if (!isRolling || !isMain || work.isNoop || orderedAtMs === undefined || !this.#isFirstTry(key)) return;
     const down = step.targets.filter((node) => {
@@ -301,7 +300,7 @@ export class WorkChecks implements WorkObserver {
     const running = nodesOf(
       ofStep.filter((one) => one.work.outcome === undefined && this.#outcomeInStore(one.key) === undefined),
     );
-    const atOnce = concurrencyOf(step);
+    const atOnce = nodesAtOnce(step);
     if (running.length > atOnce)
       fail('concurrency', `with ${key}, ${running.join(', ')} work at the same time`);
     const notOk = nodesOf(ofStep).filter((node) => !this.#hasDone(run, step, node));
