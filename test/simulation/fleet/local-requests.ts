@@ -22,7 +22,15 @@ export const post = (
   new Promise((resolve, reject) => {
     const served = relay?.served;
     if (relay === undefined || served === undefined) return resolve(undefined);
-    const breakOff = (): void => resolve(undefined);
+    const connection = new AbortController();
+    const close = (): void => connection.abort(hangUp.reason);
+    if (hangUp.aborted) close();
+    hangUp.addEventListener('abort', close);
+    const breakOff = (): void => {
+      hangUp.removeEventListener('abort', close);
+      relay.requests.delete(breakOff);
+      resolve(undefined);
+    };
     relay.requests.add(breakOff);
     let status = 0;
     const write = (line?: string): void => {
@@ -44,12 +52,12 @@ export const post = (
         response: response as unknown as ServerResponse,
         rest,
         query,
-        signal: hangUp,
+        signal: connection.signal,
       })
       .catch((error: unknown) => {
         if (hangUp.aborted || relay.served === undefined) resolve(undefined);
         else if (error instanceof FuturestoreError) resolve({ error });
         else reject(error);
       })
-      .finally(() => relay.requests.delete(breakOff));
+      .finally(breakOff);
   });

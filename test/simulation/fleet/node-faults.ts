@@ -50,10 +50,7 @@ export class NodeFaults {
     this.#isHealed = true;
     for (const end of this.#endings) end();
     this.#endings.clear();
-    for (const node of this.#nodes) {
-      node.powerOn();
-      node.startRelay();
-    }
+    for (const node of this.#nodes) node.heal();
   }
 
   #passes(moment: 'record' | 'claim', node: FleetNode): void {

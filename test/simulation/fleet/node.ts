@@ -23,6 +23,7 @@ import type { WorkObserver } from './work.ts';
 
 /** The default of a relay. No fault lasts as long. */
 export const longGraceMs = 600_000;
+export const usualRebootMs = 1500;
 export const service = 'shop';
 
 /** As systemd's RestartSec. */
@@ -77,6 +78,7 @@ export class FleetNode {
   #boot: { readonly life: Life; readonly atMs: number } | undefined;
   #process: RelayProcess | undefined;
   readonly #programs = new Map<number, LocalProgram>();
+  #meanRebootMs: number;
   #lastPid = 0;
   #starts = 0;
   /** Its state directory, or the cluster, was replaced by an older one. */
@@ -86,6 +88,7 @@ export class FleetNode {
     const { time } = world;
     this.#world = world;
     this.#plan = plan;
+    this.#meanRebootMs = plan.meanRebootMs;
     this.agent = agentOfProgram(world.plan, number);
     this.name = nameOf(this.agent);
     this.#random = world.random(`fleet/${number}`);
@@ -98,7 +101,7 @@ export class FleetNode {
       disk: this.disk,
       observer,
       wallMs: () => this.clock.wallMs(),
-      reboot: () => this.powerOff(this.#random.exponential(plan.meanRebootMs)),
+      reboot: () => this.powerOff(this.#random.exponential(this.#meanRebootMs)),
     });
   }
 
@@ -125,6 +128,13 @@ export class FleetNode {
   /** The cluster was restored from a snapshot, which may lack the relay's session. */
   restored(): void {
     this.#mayLoseSession = true;
+  }
+
+  /** The machine and its relay come back, and no later reboot takes long. */
+  heal(): void {
+    this.#meanRebootMs = usualRebootMs;
+    this.powerOn();
+    this.startRelay();
   }
 
   powerOn(): void {

@@ -1,7 +1,7 @@
 /** Draws nodes with relays, and their faults, for some of the simulated runs. */
 import type { Fault, FleetPlan, NodeFault, NodePlan, Plan } from '../plan.ts';
 import { Random, weighted } from '../random.ts';
-import { longGraceMs } from './node.ts';
+import { longGraceMs, usualRebootMs } from './node.ts';
 
 const weights: readonly (readonly [kind: NodeFault['kind'], weight: number])[] = [
   ['kill_relay', 5],
@@ -48,7 +48,7 @@ export const withLongFleet = (drawn: Plan): Plan => {
 const withDeadMember = (drawn: Plan): Plan => {
   const network = { ...drawn.network, loss: 0 };
   const plan = withNodes({ ...drawn, network, faults: [], durationMs: 4000 }, 3, 90_000);
-  const nodes = plan.fleet.nodes.map((node) => ({ ...node, meanRebootMs: 1500 }));
+  const nodes = plan.fleet.nodes.map((node) => ({ ...node, meanRebootMs: usualRebootMs }));
   const death: NodeFault = { atMs: 5000, node: drawn.seed % 2, kind: 'power_off', forMs: 300_000 };
   return { ...plan, fleet: { ...plan.fleet, nodes, faults: [death], onlyRolls: true } };
 };
@@ -91,7 +91,7 @@ const drawNode = (random: Random): NodePlan => ({
   wallOffsetMs: random.pick([0, 0, 0, -3_600_000, 3_600_000]),
   sessionGraceMs: random.pick([2000, 20_000, longGraceMs, longGraceMs]),
   queueEntriesMax: random.pick([2, 10_000]),
-  meanRebootMs: random.chance(0.1) ? 300_000 : 1500,
+  meanRebootMs: random.chance(0.1) ? 300_000 : usualRebootMs,
 });
 
 const drawMoment = (random: Random): NonNullable<NodeFault['moment']> =>

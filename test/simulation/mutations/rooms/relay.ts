@@ -57,6 +57,7 @@ export const relayMutations: readonly Mutation[] = [
     find: 'heardSinceMs + Math.min(order.timeoutMs, reconnectMs)',
     replace: 'heardSinceMs + order.timeoutMs',
     relays: true,
+    likelySeed: 30,
   },
   {
     name: 'busy-turn-postpones-timeouts',
