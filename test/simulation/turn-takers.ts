@@ -118,7 +118,7 @@ export class TurnTakers {
   }
 }
 
-export const turnPort = (
+const turnPort = (
   time: ProgramWorld['time'],
   { life, client }: Pick<Program, 'life' | 'client'>,
 ): TurnPort => ({

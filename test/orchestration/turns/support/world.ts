@@ -24,7 +24,7 @@ import type { NodeTurn, TurnIntent, TurnStep } from '../../../../src/protocol/wa
 import { FutureMap, type Writer } from '../../../support/future-map.ts';
 import { planOf, runOf, stepOf as planStep } from '../../plans/engine/support/plans.ts';
 
-export type Fault = 'late write' | 'lost session' | 'kill' | 'failure' | 'give up' | 'restore' | 'cancel';
+type Fault = 'late write' | 'lost session' | 'kill' | 'failure' | 'give up' | 'restore' | 'cancel';
 
 type Phase = 'start' | 'working' | 'release' | 'keep' | 'leave' | 'done' | 'killed';
 
