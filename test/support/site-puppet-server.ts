@@ -122,6 +122,8 @@ rundir = ${directory}/run
 logdir = ${directory}/log
 ssldir = ${directory}/ssl
 cadir = ${directory}/ca
+# Not the modules that happen to be installed on this machine.
+basemodulepath = ${directory}/code/modules
 certname = puppet
 dns_alt_names = puppet,localhost
 server = localhost
