@@ -23,7 +23,7 @@ import {
   type ClientOptions,
 } from './command-options.ts';
 import type { CommandEnvironment, VerbClient } from './environment.ts';
-import { badOption, UsageError } from './exit-codes.ts';
+import { badOption, EndedWith, UsageError } from './exit-codes.ts';
 import { roughly, Table, visible } from './output.ts';
 
 interface TurnOptions extends ClientOptions {
@@ -54,6 +54,7 @@ const turn = async (
     command,
     ...(until !== undefined && { until }),
     withinMs: await durationOption('--within', options.within),
+    output: options.json === true ? ('stderr' as const) : ('stdout' as const),
     reboots: options.reboot === true,
     ifKept: options.ifKept === true,
     relayPatienceMs: await durationOption('--relay-patience', options.relayPatience),
@@ -61,7 +62,11 @@ const turn = async (
   };
   // Loaded here, so that `turns` starts quickly.
   const { workInTurn } = await import('./turn/work-in-turn.ts');
-  await withVerbs(environment, options, (client) => workInTurn(environment, client, asked));
+  await withVerbs(environment, options, async (client) => {
+    const result = await workInTurn(environment, client, asked);
+    if (options.json === true) await writeJson(environment, { turn: name, ...result });
+    if (result.exitCode !== 0) throw new EndedWith(result.exitCode);
+  });
 };
 
 interface TurnsOptions extends ClientOptions {

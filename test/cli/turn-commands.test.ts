@@ -65,6 +65,13 @@ describe('turn', () => {
     expect(store.keys).toEqual([]);
   });
 
+  test('prints how the turn has ended with --json', async () => {
+    const { code, stdout } = await runCommand(['turn', 't', '--json', '--', 'false'], {
+      client: slowly().client,
+    });
+    expect([code, JSON.parse(stdout)]).toEqual([1, { turn: 't', node: 'db1', status: 'kept', exitCode: 1 }]);
+  });
+
   test('keeps no turn for a command that cannot be started', async () => {
     const { client, store } = slowly();
     const { code, stderr } = await runCommand(['turn', 't', '--', '/no/such/program'], { client });

@@ -38,8 +38,18 @@ const interruptible = (
   return ended.finally(() => interrupted.removeEventListener('abort', stop));
 };
 
-export const runCheck = (check: string, interrupted: AbortSignal, late: AbortSignal): Promise<Ended> => {
-  const child = spawn('/bin/sh', ['-c', check], { stdio: 'inherit' });
+/** Where a child's standard output goes. With --json, standard output is kept for the result. */
+export type Output = 'stdout' | 'stderr';
+
+const stdioFor = (output: Output) => ['inherit', output === 'stdout' ? 'inherit' : 2, 'inherit'] as const;
+
+export const runCheck = (
+  check: string,
+  output: Output,
+  interrupted: AbortSignal,
+  late: AbortSignal,
+): Promise<Ended> => {
+  const child = spawn('/bin/sh', ['-c', check], { stdio: [...stdioFor(output)] });
   late.addEventListener('abort', () => child.kill('SIGKILL'));
   return interruptible(child, endOf(child), interrupted);
 };
@@ -78,12 +88,12 @@ export class WaitingCommand {
   readonly #child: ChildProcess;
   readonly #ended: Promise<Ended>;
 
-  constructor(command: readonly string[]) {
+  constructor(command: readonly string[], output: Output) {
     const variables = droppedVariables();
     const line = variables.length === 0 ? command : ['/usr/bin/env', '--', ...variables, ...command];
     this.#program = command[0] ?? '';
     this.#child = spawn('/bin/sh', ['-c', 'read -r _ <&3 && exec "$@" 3<&-', 'futurestore', ...line], {
-      stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
+      stdio: [...stdioFor(output), 'pipe'],
     });
     this.#ended = endOf(this.#child);
     // `problem` and the exit code report a process that is gone.

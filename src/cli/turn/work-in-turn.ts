@@ -3,10 +3,10 @@ import { basename } from 'node:path';
 import { FutureRejectedError, turnBusyMs } from '../../client/index.ts';
 import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
 import type { CommandEnvironment, VerbClient } from '../environment.ts';
-import { EndedWith, exitCodes } from '../exit-codes.ts';
+import { exitCodes } from '../exit-codes.ts';
 import { roughly, visible } from '../output.ts';
 import { SocketError } from '../relay-client.ts';
-import { notFound, runCheck, WaitingCommand, type Ended } from './children.ts';
+import { notFound, runCheck, WaitingCommand, type Ended, type Output } from './children.ts';
 import { isRebootCommand, watchForShutdown } from './reboots.ts';
 import { pause, turnAccess, type HeldTurn, type TurnContext } from './turn-access.ts';
 
@@ -24,6 +24,14 @@ export interface TurnWork {
   readonly reboots: boolean;
   readonly ifKept: boolean;
   readonly relayPatienceMs: number;
+  readonly output: Output;
+}
+
+export interface TurnResult {
+  readonly node: string;
+  /** `rebooting`: the turn is held until the next boot. `not started`: the command was not run. */
+  readonly status: 'released' | 'kept' | 'rebooting' | 'not started';
+  readonly exitCode: number;
 }
 
 type Say = (text: string) => unknown;
@@ -44,13 +52,13 @@ export const workInTurn = async (
   environment: CommandEnvironment,
   client: VerbClient,
   work: TurnWork,
-): Promise<void> => {
+): Promise<TurnResult> => {
   const { turn, atMost } = work;
   const say: Say = (text) => environment.stderr.write(`futurestore: ${text}\n`);
   const interrupted = environment.interruption();
   const node = await ownNode(client, Math.min(askMs, work.timeoutMs ?? askMs));
   const ends = { signal: AbortSignal.any([interrupted, after(work.timeoutMs ?? Infinity)]) };
-  const command = new WaitingCommand(work.command);
+  const command = new WaitingCommand(work.command, work.output);
   let lastWhy = '';
   const onWhy = (why: string): void => {
     if (why !== lastWhy) say(`${visible(node)} waits for its turn of ${turn}: ${visible(why)}`);
@@ -75,10 +83,10 @@ export const workInTurn = async (
       throw ends.signal.aborted ? tooLate(work, visible(lastWhy)) : explained(error, turn);
     });
     ends.signal = interrupted;
-    if (held === undefined) return;
+    if (held === undefined) return { node, status: 'not started', exitCode: 0 };
     if (held.isLeftOver)
       say(`${visible(node)} still has its turn of ${turn} from before, and continues with it`);
-    await carryOut(environment, held, work, { command, say, interrupted });
+    return { node, ...(await carryOut(environment, held, work, { command, say, interrupted })) };
   } catch (error) {
     throw error instanceof RelayGone ? new SocketError('UNAVAILABLE', error.message) : error;
   } finally {
@@ -163,7 +171,7 @@ const carryOut = async (
   held: HeldTurn,
   work: TurnWork,
   { command, say, interrupted }: Circumstances,
-): Promise<void> => {
+): Promise<Omit<TurnResult, 'node'>> => {
   const { turn, until } = work;
   const program = basename(work.command[0] ?? '');
   const { problem } = command;
@@ -172,7 +180,7 @@ const carryOut = async (
     if (interrupted.aborted)
       throw new FuturestoreError('CANCELLED', `${program} was interrupted before it started`);
     say(`${program} could not be started (${problem}): correct the command, and run it again`);
-    throw new EndedWith(notFound);
+    return { status: 'not started', exitCode: notFound };
   }
   const isShuttingDown = watchForShutdown();
   const done = await command.run(interrupted);
@@ -185,24 +193,27 @@ const carryOut = async (
     say(
       `this node holds its turn of ${turn} until it has rebooted${isReleased ? '' : ` and has run: ${resume}`}`,
     );
-    return;
+    return { status: 'rebooting', exitCode: 0 };
   }
   const failure =
     done.exit === 0
       ? await check(environment, work, interrupted)
       : { exit: done.exit, text: `${program} ${done.text}` };
-  if (failure === undefined) return held.giveBack();
+  if (failure === undefined) {
+    await held.giveBack();
+    return { status: 'released', exitCode: 0 };
+  }
   await held.keep(failure.text);
   say(
     `${failure.text}. So this node keeps its turn of ${turn}, and the others wait. Repair it, and run this command again`,
   );
-  throw new EndedWith(failure.exit);
+  return { status: 'kept', exitCode: failure.exit };
 };
 
 /** Undefined if the check has succeeded, or there is none. */
 const check = async (
   environment: CommandEnvironment,
-  { until, withinMs }: TurnWork,
+  { until, withinMs, output }: TurnWork,
   interrupted: AbortSignal,
 ): Promise<Ended | undefined> => {
   if (until === undefined) return undefined;
@@ -210,7 +221,7 @@ const check = async (
   for (;;) {
     // The last try gets some time, too.
     const late = after(Math.max(checkMsMin, Math.ceil(endMs - environment.now())));
-    const { exit, text } = await runCheck(until, interrupted, late);
+    const { exit, text } = await runCheck(until, output, interrupted, late);
     if (exit === 0) return undefined;
     if (interrupted.aborted) return { exit: exitCodes.other, text: 'the check was interrupted' };
     if (late.aborted || environment.now() >= endMs) {
