@@ -57,6 +57,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     find: 'else end.push({ key, ...ended });',
     replace: 'else if (end.length > 0) end.push({ key, ...ended });',
     relays: true,
+    likelySeed: 32,
   },
   {
     name: 'refused-and-approved',

@@ -86,6 +86,7 @@ export const relayMutations: readonly Mutation[] = [
     find: 'if (!this.#isWanted(group)) runners.end(directory);',
     replace: '',
     relays: true,
+    likelySeed: 16,
   },
   {
     name: 'promise-outlives-its-program',
@@ -94,6 +95,7 @@ export const relayMutations: readonly Mutation[] = [
     find: "return this.#host.isAlive(holder) ? 'alive' : 'dead';",
     replace: "return 'unknown';",
     relays: true,
+    likelySeed: 41,
   },
   {
     name: 'queue-only-in-memory',
