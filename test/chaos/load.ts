@@ -73,6 +73,8 @@ const unknownOutcomes: ReadonlySet<string> = new Set(['OUTCOME_UNKNOWN', 'CONNEC
 const outcomeOfError = (error: unknown): HistoryError | 'unknown' | 'never' => {
   if (!(error instanceof FuturestoreError)) throw error;
   if ('mayHaveHappened' in error) return error.mayHaveHappened === true ? 'unknown' : 'never';
+  // The request was never sent: a fault came before the client's first connection.
+  if (error.code === 'UNAVAILABLE') return 'never';
   if (unknownOutcomes.has(error.code)) return 'unknown';
   if (expectedErrors.has(error.code)) return { error: error.code };
   throw error;
