@@ -31,7 +31,7 @@ CONNECTION WITH THE USE OR PERFORMANCE OF THIS SOFTWARE.`;
 const missingLicences = {
   saxes: `The ISC License
 
-Copyright (c) Louis-Dominique Dubeau and Contributors
+Copyright (c) Contributors
 Copyright (c) Isaac Z. Schlueter and Contributors (sax, from which saxes was forked)
 
 ${iscTerms}`,
