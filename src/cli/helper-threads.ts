@@ -34,8 +34,6 @@ export const letHelperThreadsYield = (): void => {
     for (const id of helperThreads()) setPriority(id, constants.priority.PRIORITY_LOW);
     // Otherwise the main thread would wait for them in the short collections of new objects.
     setFlagsFromString('--no-parallel-scavenge');
-    // Otherwise a busy server would keep the memory of dead buffers until they get a processor.
-    setFlagsFromString('--no-concurrent-array-buffer-sweeping');
   } catch {
     // The server works as well without it.
   }
