@@ -130,6 +130,17 @@ test('an ending waits on disk for the servers, and needs no state directory to b
   await becomes('absent, absent');
 });
 
+test('a holder that a lost state directory knew is watched again, and ends with its program', async () => {
+  const forgotten = program();
+  await hold('a', { pids: [forgotten.pid] });
+  await relay.close();
+  rmSync(join(site.directory, 'state'), { recursive: true });
+  await start();
+  expect([await post('status'), await stored()]).toEqual([{ state: 'busy' }, 'resolved, pending']);
+  await forgotten.kill();
+  await becomes('resolved, PRODUCER_LOST');
+});
+
 test('after a lost session, a holder is the holder again and a waiter is queued again', async () => {
   await hold('a');
   await acquire('b', { turn: 'other' });

@@ -214,8 +214,12 @@ const hold = (own: OwnTurn, program: TurnProgram): TurnStep => {
   if (atWork.state !== 'pending') return claim(own, program, holder);
   if (program.processes?.untilReboot === true && holder.processes?.untilReboot !== true)
     return write(guard(atWork), recorded(own, program, holder));
-  if (isPlanGrant(granted)) return { kind: 'held', grant: 'shared' };
-  return { kind: 'held', grant: holder.earlier === undefined ? 'new' : 'kept' };
+  return { kind: 'held', grant: grantOf(own, holder) };
+};
+
+export const grantOf = ({ granted }: NodeTurn, { earlier }: TurnHolder): TurnGrant => {
+  if (isPlanGrant(granted)) return 'shared';
+  return earlier === undefined ? 'new' : 'kept';
 };
 
 /** After any of these writes the program is not the holder, unless it lingers. */

@@ -35,6 +35,8 @@ export interface TurnProcesses {
   readonly ids: readonly string[];
   /** The holder counts as running until the machine has rebooted. */
   readonly untilReboot?: boolean;
+  /** The node's relay watches them, and ends the holder when they have exited. */
+  readonly isRelayed?: boolean;
 }
 
 /** The program that uses a node's turn, or waits for it. A node has at most one for each turn. */
@@ -128,6 +130,7 @@ export const writeTurnRequest = ({ atMost, what, run, step }: TurnRequest, holde
         scope: holder.processes?.scope,
         processes: holder.processes?.ids,
         until_reboot: holder.processes?.untilReboot,
+        relayed: holder.processes?.isRelayed,
         earlier_code: holder.earlier?.code,
         earlier_message: holder.earlier?.message,
       },
@@ -150,12 +153,15 @@ export const readTurnHolder = (value: Uint8Array | undefined): TurnHolder | unde
   const generation = Number(fields.get('generation'));
   const listed: unknown = fields.get('processes');
   const ids = Array.isArray(listed) ? listed.filter((one) => typeof one === 'string') : [];
-  const untilReboot = fields.get('until_reboot') === true;
+  const flags = {
+    ...(fields.get('until_reboot') === true && { untilReboot: true }),
+    ...(fields.get('relayed') === true && { isRelayed: true }),
+  };
   return {
     id,
     phase,
     ...(Number.isSafeInteger(generation) && { generation }),
-    ...(scope !== undefined && { processes: { scope, ids, ...(untilReboot && { untilReboot }) } }),
+    ...(scope !== undefined && { processes: { scope, ids, ...flags } }),
     ...(code !== undefined && { earlier: { code, message: text('earlier_message') ?? '' } }),
   };
 };

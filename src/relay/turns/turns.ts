@@ -4,11 +4,26 @@
  * processes do.
  */
 import { strict as assert } from 'node:assert';
-import { FutureRejectedError, isTransient, readNodeTurn } from '../../client/index.ts';
+import { FutureRejectedError, isTransient, readNodeTurn, turnRetryMs } from '../../client/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
-import { turnAtWorkKey, turnGrantedKey, turnStatus } from '../../protocol/waiting/index.ts';
-import type { TurnEnding, TurnGrant, TurnRequest } from '../../protocol/waiting/index.ts';
+import {
+  grantOf,
+  holderOf,
+  readTurnRequest,
+  turnAtWorkKey,
+  turnGrantedKey,
+  turnKey,
+  turnPartOf,
+  turnStatus,
+} from '../../protocol/waiting/index.ts';
+import type {
+  NodeTurn,
+  TurnEnding,
+  TurnGrant,
+  TurnProcesses,
+  TurnRequest,
+} from '../../protocol/waiting/index.ts';
 import { Bell, until } from '../bell.ts';
 import type { Host } from '../host.ts';
 import { nodeOf } from '../orders/node-card.ts';
@@ -83,6 +98,40 @@ export class Turns {
     const records: HolderRecord[] = [];
     for await (const [, record] of this.#options.state.readAll(prefix)) records.push(record as HolderRecord);
     for (const record of records) this.#add(record, true);
+    void this.#adoptForgotten();
+  }
+
+  /** A state directory that was lost or restored from a copy lacks holders. Nothing else would end them while their session lasts. */
+  async #adoptForgotten(): Promise<void> {
+    const { uplink, host, logger, stopping } = this.#options;
+    while (!stopping.aborted) {
+      try {
+        const node = await this.#tools.node();
+        for await (const { key } of uplink.client.listAll(turnKey(node, '*'), { signal: stopping }))
+          this.#adopt(await readNodeTurn(this.#tools.store, { node, turn: turnPartOf(key)?.turn ?? '' }));
+        return;
+      } catch (error) {
+        // Without the right to list turns, the node has none.
+        if (!isTransient(error)) return logger.debug({ err: error }, 'earlier turns were not looked for');
+        await host.sleep(turnRetryMs, stopping).catch(() => undefined);
+      }
+    }
+  }
+
+  #adopt(view: NodeTurn): void {
+    const holder = holderOf(view);
+    if (holder?.processes?.isRelayed !== true) return;
+    const { id, processes, phase } = holder;
+    const record = { turn: view.turn, id, request: readTurnRequest(view.request?.value) };
+    if (this.#holders.has(nameOf(record))) return;
+    // A waiter leaves the queue, because it may have done so already. If not, its next request asks again.
+    const progress =
+      phase === 'started' ? { processes, grant: grantOf(view, holder) } : { processes: this.#watched([]) };
+    this.#add({ ...record, ...progress }, true);
+  }
+
+  #watched(processes: readonly ProcessId[]): TurnProcesses {
+    return { ...this.#tools.processes.named(processes), isRelayed: true };
   }
 
   async status(turn: string, signal: AbortSignal): Promise<ReturnType<typeof turnStatus>> {
@@ -96,7 +145,7 @@ export class Turns {
 
   /** Can be repeated. The program stays in the queue between two calls. */
   async acquire(asked: Acquisition, timeoutMs: number, signal: AbortSignal): Promise<Acquired> {
-    const record = { ...asked, processes: this.#tools.processes.named(asked.processes) };
+    const record = { ...asked, processes: this.#watched(asked.processes) };
     const holder = this.#holders.get(nameOf(asked)) ?? this.#add(record, false);
     if (holder.record.ending !== undefined) {
       const text = `holder ${asked.id} has ended its turn of ${asked.turn}: acquire it with a new holder`;
@@ -119,7 +168,7 @@ export class Turns {
   /** False if the ending is on disk, but not yet in the store. It also works for a holder that a lost state directory knew. */
   async end(name: HolderName, ending: TurnEnding, afterReboot: boolean): Promise<boolean> {
     const { uplink, host, stopping } = this.#options;
-    const unknown = { ...name, request: { atMost: 1 }, processes: this.#tools.processes.named([]) };
+    const unknown = { ...name, request: { atMost: 1 }, processes: this.#watched([]) };
     const holder = this.#holders.get(nameOf(name)) ?? this.#add({ ...unknown, ending }, true);
     const processes = { ...holder.record.processes, ...(afterReboot && { untilReboot: true }) };
     const saved = this.#save(holder, { ending, processes });

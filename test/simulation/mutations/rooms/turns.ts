@@ -52,10 +52,10 @@ export const turnMutations: readonly Mutation[] = [
   },
   {
     name: 'turn-of-a-ghost',
-    rule: 'A holder that has exited holds up nobody on its node, also if a restore or a lost directory hides its exit.',
-    file: steps,
-    find: 'return running !== false;',
-    replace: 'return true;',
-    relays: true,
+    rule: 'A holder that has exited holds up nobody, also if its relay has lost its state directory.',
+    file: 'relay/turns/turns.ts',
+    find: 'void this.#adoptForgotten();',
+    replace: '',
+    likelySeed: 133,
   },
 ];
