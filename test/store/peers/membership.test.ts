@@ -10,6 +10,7 @@ import type {
   SnapshotSource,
 } from '../../../src/store/peers/index.ts';
 import { encodeFrame } from '../../../src/store/peers/peer-codec.ts';
+import { peerProtocolVersion } from '../../../src/store/peers/versions.ts';
 import {
   batchOf,
   certificateOf,
@@ -355,7 +356,7 @@ describe('servers that are not in the list of members', () => {
 
   test('a stranger gets no answer to a hello for another cluster or server', async () => {
     const first = await startPeer(1, new Ports(), { acceptPeer: removedBelow4 });
-    for (const changes of [{ clusterId: 'other' }, { to: three }, { version: 9 }])
+    for (const changes of [{ clusterId: 'other' }, { to: three }, { version: peerProtocolVersion + 1 }])
       expect(await answersTo(first.transport.port, nameOf(9), hello({ from: three, ...changes }))).toEqual(
         [],
       );
