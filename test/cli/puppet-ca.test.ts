@@ -4,6 +4,7 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
+import { withRole } from '../../src/cli/access/roles.ts';
 import { policyText } from '../../src/cli/authority/yaml-text.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
 import { readPolicyDocument } from '../../src/cli/server-files.ts';
@@ -78,9 +79,10 @@ test.each([
 
 test('the module for Puppet has the same rules', () => {
   const template = readFileSync(resolve('puppet', 'templates', 'policy.yaml.epp'), 'utf8');
-  const { policies } = parse(template.replaceAll(/<%.*?%>/gs, '')) as PolicyDocument;
+  const fixedLines = template.split('\n').filter((line) => !line.includes('<%'));
+  const { policies } = parse(fixedLines.join('\n')) as PolicyDocument;
   const made = parse(policyText({ hasList: true, server: undefined })) as PolicyDocument;
-  expect(policies).toEqual(made.policies);
+  expect(policies).toEqual(withRole(made, { realm: 'puppet', name: 'reader' }, 'viewer').policies);
 });
 
 test('without a list, the command says what that means', async () => {

@@ -123,17 +123,17 @@ export class RunAtWork {
 
   /** The name of the plan. */
   get plan(): string {
-    return this.records.facts?.run.plan.name ?? '';
+    return this.records.plan?.name ?? '';
   }
 
   /** Whether its decisions depend on which nodes are offline. */
   get isRolling(): boolean {
-    return !this.hasEnded && this.records.facts?.run.plan.steps.some(isRolling) === true;
+    return !this.hasEnded && this.records.plan?.steps.some(isRolling) === true;
   }
 
   /** Whether a step of the run takes this turn. */
   takes(turn: string): boolean {
-    return this.records.facts?.run.plan.steps.some((step) => step.turn?.name === turn) === true;
+    return this.records.plan?.steps.some((step) => step.turn?.name === turn) === true;
   }
 
   /** Something has changed that is not the run's own, but may be its own last write. */
@@ -169,7 +169,7 @@ export class RunAtWork {
 
   /** Whether a step depends on what an earlier one has printed. */
   #usesOutput(): boolean {
-    const steps = this.records.facts?.run.plan.steps;
+    const steps = this.records.plan?.steps;
     return steps?.some(({ only = [], values = [] }) => only.length + values.length > 0) ?? true;
   }
 
@@ -305,7 +305,7 @@ export class RunAtWork {
     const preconditions: Preconditions =
       this.#resultRevision === 0 ? { ifAbsent: true } : { ifRevision: this.#resultRevision };
     if (kind === 'result') return operations.map((operation) => ({ ...operation, preconditions }));
-    const timeoutMs = this.records.facts?.run.plan.timeoutMs ?? 0;
+    const timeoutMs = this.records.plan?.timeoutMs ?? 0;
     const guard: Operation = {
       kind: 'declare',
       key: this.#resultKey,

@@ -118,6 +118,12 @@ export class RunRecords {
     };
   }
 
+  /** The run's plan, without the cost of `facts`. */
+  get plan(): PlanRun['plan'] | undefined {
+    const read = this.#readRun();
+    return read?.ok === true ? read.value.plan : undefined;
+  }
+
   /** Why the run can't be read. */
   get problem(): string | undefined {
     const read = this.#readRun();
