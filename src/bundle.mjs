@@ -21,6 +21,7 @@ const scripts = [
   'cli/gateway-thread',
   'cli/orchestrator-thread',
   'cli/touching-thread',
+  'cli/upkeep-thread',
   'relay/orders/runner',
   'store/gateway/identity/revocation-list-thread',
 ];

@@ -15,7 +15,7 @@ class futurestore::package {
     # Only Debian's packages remove these themselves.
     -> file { [
         '/etc/futurestore', '/etc/default/futurestore.rpmsave', '/etc/default/futurestore.rpmnew',
-        '/etc/systemd/system/futurestore-relay.service.d',
+        '/etc/systemd/system/futurestore-relay.service.d', '/etc/systemd/system/futurestore-server.service.d',
         '/var/lib/futurestore-relay', '/var/lib/futurestore-server-marks',
       ]:
         ensure => absent,

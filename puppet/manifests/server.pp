@@ -3,12 +3,16 @@
 #
 # @param settings
 #   More settings of `server.yaml`. Those in a section, such as `agents`, are added to what the module writes there.
+# @param backup
+#   Scheduled, encrypted snapshots: `to_keys`, and optionally `directory`, `every` and `keep`. The module creates an absolute `directory`,
+#   and lets the service write there.
 # @param crl_source
 #   The `source` of a current copy of the CA's `ca_crl.pem`. Needed only if the CA has `enable-infra-crl` and does not compile the
 #   servers' catalogs itself.
 class futurestore::server (
   Hash[String[1], Data] $settings = {},
   Optional[String[1]] $crl_source = undef,
+  Optional[Hash[String[1], Data]] $backup = undef,
 ) {
   include futurestore
 
@@ -57,7 +61,8 @@ class futurestore::server (
       'admin'         => { 'listen' => '127.0.0.1:7441' },
       'policy'        => 'policy.yaml',
     }
-    $added = Hash($settings.map |$key, $value| {
+    $all_settings = $backup ? { undef => $settings, default => $settings + { 'backup' => $backup } }
+    $added = Hash($all_settings.map |$key, $value| {
       [$key, [$configuration[$key], $value] ? { [Hash, Hash] => $configuration[$key] + $value, default => $value }]
     })
 
@@ -88,6 +93,34 @@ class futurestore::server (
         * => $list;
     }
     contain futurestore::policy
+
+    # The service's sandbox lets it write only below /var/lib/futurestore-server.
+    $directory = $all_settings['backup'] ? { Hash => $all_settings['backup']['directory'], default => undef }
+    $drop_in = '/etc/systemd/system/futurestore-server.service.d'
+    if $directory =~ Pattern[/\A\//] {
+      if $directory !~ /\A(\/[\w.@+-]+){2,}\/?\z/ or $directory =~ /\A\/(home|root|tmp|var\/tmp|run\/user)(\/|\z)/ {
+        fail(@("END"/L))
+          The server cannot save backups in ${directory}: choose a directory of its own, such as /srv/futurestore-backups, with \
+          no spaces, and outside /home, /root, /tmp and /var/tmp, which its sandbox hides
+          |-END
+      }
+      file { $directory:
+        ensure  => directory,
+        owner   => 'futurestore',
+        group   => 'futurestore',
+        mode    => '0700',
+        require => Package['futurestore'],
+      }
+      -> file { $drop_in: ensure => directory, mode => '0755' }
+      # With the minus, the server also starts if the directory is missing.
+      $sandbox = { 'content' => "# Puppet writes this file.\n[Service]\nReadWritePaths=-${directory}\n", 'mode' => '0644' }
+    } else {
+      $sandbox = { 'ensure' => absent }
+    }
+    file { "${drop_in}/backup.conf": * => $sandbox }
+    ~> exec { '/bin/systemctl daemon-reload # futurestore-server': refreshonly => true }
+    ~> Service['futurestore-server']
+
     # A wrong setting must not get into the file: the server would not start again.
     file { '/etc/futurestore/server.yaml':
       owner        => 'futurestore',

@@ -19,7 +19,7 @@ import {
   type StoredRecord,
 } from '../orchestration/waits/index.ts';
 import type { Future } from '../protocol/index.ts';
-import type { VerbClient } from './environment.ts';
+import type { StoreReader } from './environment.ts';
 import { runsIn } from './node-runs.ts';
 import { listRuns } from './plans/find-run.ts';
 import { keysOfRecord, listAll } from './wait-facts.ts';
@@ -72,7 +72,7 @@ export interface CardedState extends NodeState {
 
 /** By name. `pattern`: one segment, `*` for all nodes. Whatever may not be listed is left out. */
 export const nodeStates = async (
-  client: VerbClient,
+  client: StoreReader,
   pattern: string,
   { timeoutMs, nowMs, records, outcomes = false }: NodeStatesOptions,
 ): Promise<ReadonlyMap<string, CardedState>> => {
@@ -123,7 +123,7 @@ export const nodesBehind = (keys: readonly string[], records: readonly StoredRec
 
 /** Who could make values. `names`: see `nodesBehind`. */
 export const nodesAtWork = async (
-  client: VerbClient,
+  client: StoreReader,
   names: readonly string[],
   options: Omit<NodeStatesOptions, 'outcomes'>,
 ): Promise<KnownNodes> => {
@@ -140,7 +140,7 @@ export const nodesAtWork = async (
 };
 
 const openPlans = async (
-  client: VerbClient,
+  client: StoreReader,
   timeoutMs: number,
 ): Promise<readonly { readonly plan: string; readonly left: ReturnType<typeof workLeftOf> }[]> => {
   const runs = await listRuns(client, '*', { timeoutMs });

@@ -199,8 +199,12 @@ const heardCell = ({ id, heardMsAgo }: MemberStatus, answering: number): string 
 const drainedCell = ({ draining }: { readonly draining?: true }): string =>
   draining === true ? ', draining' : '';
 
+const backupCell = ({ backupAtMs }: { readonly backupAtMs?: number }, nowMs: number): string =>
+  backupAtMs === undefined ? 'none' : `${roughly(nowMs - backupAtMs)} ago`;
+
 /** Prints the output of `status`. */
-export const writeStatus = (output: OutputStream, status: ClusterStatus): void => {
+export const writeStatus = (output: OutputStream, status: ClusterStatus, nowMs: number): void => {
+  const hasBackups = status.members.some(({ backupAtMs }) => backupAtMs !== undefined);
   const answering =
     status.members.find(({ id }) => id === status.serverId)?.name ?? `server ${status.serverId}`;
   output.write(
@@ -216,6 +220,7 @@ export const writeStatus = (output: OutputStream, status: ClusterStatus): void =
     'KEYS',
     'CONNECTIONS',
     'HEARD',
+    ...(hasBackups ? ['BACKUP'] : []),
     'VERSION',
     'AGENTS',
   ];
@@ -230,6 +235,7 @@ export const writeStatus = (output: OutputStream, status: ClusterStatus): void =
       String(member.keys),
       String(member.connections),
       heardCell(member, status.serverId),
+      ...(hasBackups ? [backupCell(member, nowMs)] : []),
       visible(member.version),
       visible(member.agentsUrl),
     ]),

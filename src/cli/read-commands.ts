@@ -423,7 +423,7 @@ const status = async (environment: CommandEnvironment, options: ClientOptions): 
   await withVerbs(environment, options, async (client) => {
     const answer = await client.status({ timeoutMs });
     if (options.json === true) await writeJson(environment, statusAsJson(answer));
-    else writeStatus(environment.stdout, answer);
+    else writeStatus(environment.stdout, answer, environment.now());
   });
 };
 

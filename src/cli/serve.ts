@@ -22,6 +22,9 @@ import { readServerConfiguration, readServerFiles } from './server-files.ts';
 import { ServerWarnings } from './server-warnings.ts';
 import { collectGarbageOfLoading, keepObjectsYoung, keepStoredBytes, letHeapGrow } from './server-memory.ts';
 import { notifySystemd } from './systemd-notify.ts';
+import { Backups } from './upkeep/backups.ts';
+import { JobThreads } from './upkeep/job-threads.ts';
+import { addSurveyMetrics } from './upkeep/survey-metrics.ts';
 
 /** Explains an error of `listen`. Other errors are passed on. */
 const startError = (error: unknown, { file, agents, peers, adminListen }: ServerConfiguration): unknown => {
@@ -122,14 +125,17 @@ export const serve = async (
   process.on('unhandledRejection', onFatal);
   const warnings = new ServerWarnings(configuration, logger);
   const policyFile = new PolicyFileKeeper(configuration, logger);
+  const backups = configuration.backup && new Backups(configuration.backup, configuration, logger);
   const removal = new AbortController();
   let member: RunningMember | undefined;
   let orchestrator: Supervisor | undefined;
+  let jobs: JobThreads | undefined;
   let stopReloading: (() => void) | undefined;
   /** Stops what has been started. */
   const stopAll = async (graceMs: number): Promise<void> => {
     stopReloading?.();
     orchestrator?.stop();
+    jobs?.stop();
     await member?.stop(graceMs);
     warnings.close();
   };
@@ -141,7 +147,8 @@ export const serve = async (
       version: packageVersion(),
       join: join || configuration.join,
       logger,
-      warnings: () => [...policyFile.warnings, ...warnings.texts],
+      warnings: () => [...policyFile.warnings, ...(backups?.warnings ?? []), ...warnings.texts],
+      backupAtMs: () => backups?.newestAtMs,
       adminActions: recoveryActions(configuration, policyFile),
       credentials: () => warnings.credentials,
       startGatewayThread: (gateway) => threads.start({ gateway, log: logOptionsOf(configuration) }),
@@ -154,6 +161,14 @@ export const serve = async (
     threads.endUnused();
     warnings.watch(running);
     policyFile.watch(running);
+    running.addGauge({
+      name: 'policy_drift',
+      help: "Whether this server's managed policy file is not in force",
+      read: () => Number(policyFile.warnings.length > 0),
+    });
+    jobs = new JobThreads(running);
+    backups?.start(running, jobs);
+    addSurveyMetrics(running, jobs, logger);
     orchestrator = orchestrateInThreads({
       member: running,
       policies: files.policies.document,

@@ -41,7 +41,6 @@ export const publicKeysOf = async (
   environment: CommandEnvironment,
   given: readonly string[],
 ): Promise<readonly string[]> => {
-  const { Encrypter } = await loadAge();
   const keys: string[] = [];
   for (const one of given) {
     if (one.startsWith(secretKeyStart))
@@ -57,19 +56,28 @@ export const publicKeysOf = async (
     if (found.length === 0) throw new UsageError(`there is no key in ${one}`);
     keys.push(...found);
   }
+  const problem = await publicKeysProblem(keys, '--to-key');
+  if (problem !== undefined) throw new UsageError(problem);
+  return [...new Set(keys)];
+};
+
+/** `source`: the option or setting that has the keys. */
+export const publicKeysProblem = async (
+  keys: readonly string[],
+  source: string,
+): Promise<string | undefined> => {
+  const { Encrypter } = await loadAge();
   const encrypter = new Encrypter();
   for (const [at, key] of keys.entries()) {
     try {
       encrypter.addRecipient(key);
     } catch {
-      throw new UsageError(
-        key.startsWith('age1')
-          ? `key ${at + 1} of --to-key is cut off or mistyped: copy it again`
-          : `key ${at + 1} of --to-key is no public key of age, which begins with age1: make one with futurestore snapshot new-key`,
-      );
+      return key.startsWith('age1')
+        ? `key ${at + 1} of ${source} is cut off or mistyped: copy it again`
+        : `key ${at + 1} of ${source} is no public key of age, which begins with age1: make one with futurestore snapshot new-key`;
     }
   }
-  return [...new Set(keys)];
+  return undefined;
 };
 
 export const secretKeysIn = async (

@@ -1,38 +1,14 @@
 /** The command waits: who waits for which keys, and why these have no value. */
 import type { Command } from 'commander';
-import type { OpenAwait, SilentServer, WaitsPage } from '../protocol/index.ts';
 import type { ClientOptions } from './command-options.ts';
 import { clientCommand, collect, nodesHelp, timeoutOf, withVerbs, writeJson } from './command-options.ts';
-import type { VerbClient, CommandEnvironment } from './environment.ts';
+import type { CommandEnvironment } from './environment.ts';
 import { visible } from './output.ts';
 
 interface WaitsOptions extends ClientOptions {
   readonly stuck?: true;
   readonly nodes?: readonly string[];
 }
-
-const pageAwaitsMax = 1000;
-
-interface AllWaits {
-  readonly awaits: readonly OpenAwait[];
-  readonly silent: readonly SilentServer[];
-}
-
-const allWaits = async (client: VerbClient, pattern: string, timeoutMs: number): Promise<AllWaits> => {
-  const awaits: OpenAwait[] = [];
-  const silent = new Map<number, SilentServer>();
-  let after: string | undefined = '';
-  while (after !== undefined) {
-    const page: WaitsPage = await client.waits(pattern, { after, limit: pageAwaitsMax, timeoutMs });
-    awaits.push(...page.awaits);
-    for (const server of page.silent) silent.set(server.member, server);
-    after = page.next;
-  }
-  return { awaits, silent: [...silent.values()] };
-};
-
-const keysOfAwait = ({ pattern, alternatives }: OpenAwait): readonly string[] =>
-  pattern === undefined ? alternatives.flatMap(({ keys }) => keys) : [pattern];
 
 const waits = async (
   environment: CommandEnvironment,
@@ -43,7 +19,7 @@ const waits = async (
   // Loaded here, so that other commands start quickly.
   const { missingFor, reportOf, reportAsJson, reportAsText } = await import('./wait-report.ts');
   const { nodesAtWork, nodesBehind } = await import('./node-states.ts');
-  const { waitingRecords } = await import('./wait-facts.ts');
+  const { allWaits, keysOfAwait, waitingRecords } = await import('./wait-facts.ts');
   await withVerbs(environment, options, async (client) => {
     let waiting: readonly string[] | undefined;
     if (options.nodes !== undefined) {

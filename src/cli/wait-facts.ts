@@ -16,8 +16,8 @@ import {
   waitingRecordsPattern,
 } from '../protocol/waiting/index.ts';
 import { sealedContentType } from '../protocol/index.ts';
-import type { Future } from '../protocol/index.ts';
-import type { CommandListPage, VerbClient } from './environment.ts';
+import type { Future, OpenAwait, SilentServer, WaitsPage } from '../protocol/index.ts';
+import type { CommandListPage, StoreReader } from './environment.ts';
 import { hasErrorCode } from './member-changes.ts';
 
 const pageFuturesMax = 1000;
@@ -38,7 +38,7 @@ const ifAllowed = async <T>(asked: Promise<T>): Promise<T | undefined> => {
 
 /** All futures of the pattern. Empty if they may not be listed. */
 export const listAll = async (
-  client: VerbClient,
+  client: StoreReader,
   pattern: string,
   options: { readonly timeoutMs: number; readonly values?: boolean },
 ): Promise<readonly Future[]> => {
@@ -55,7 +55,7 @@ export const listAll = async (
 };
 
 const listOfEach = async (
-  client: VerbClient,
+  client: StoreReader,
   patterns: readonly string[],
   options: { readonly timeoutMs: number; readonly values?: boolean },
 ): Promise<readonly Future[]> =>
@@ -83,7 +83,7 @@ const differingOnlyIn = (segment: 1 | -1, keys: Iterable<string>): ReadonlyMap<s
  * listed by patterns where that is quicker.
  */
 export const statesOf = async (
-  client: VerbClient,
+  client: StoreReader,
   keys: Iterable<string>,
   timeoutMs: number,
 ): Promise<ReadonlyMap<string, Future | undefined>> => {
@@ -111,7 +111,7 @@ export const statesOf = async (
   return states;
 };
 
-const inParallel = async <T>(all: readonly T[], work: (one: T) => Promise<void>): Promise<void> => {
+export const inParallel = async <T>(all: readonly T[], work: (one: T) => Promise<void>): Promise<void> => {
   const left = all.values();
   const next = async (): Promise<void> => {
     for (const one of left) await work(one);
@@ -126,7 +126,7 @@ export interface DatedRecord extends StoredRecord {
 
 /** Records that this version cannot read are left out. */
 export const waitingRecords = async (
-  client: VerbClient,
+  client: StoreReader,
   timeoutMs: number,
   patterns: readonly string[] = [waitingRecordsPattern],
 ): Promise<readonly DatedRecord[]> => {
@@ -137,6 +137,33 @@ export const waitingRecords = async (
     return read.ok ? [{ key, revision, principal: producer, record: read.record, value, changedAtMs }] : [];
   });
 };
+
+const pageAwaitsMax = 1000;
+
+interface AllWaits {
+  readonly awaits: readonly OpenAwait[];
+  readonly silent: readonly SilentServer[];
+}
+
+export const allWaits = async (
+  client: StoreReader,
+  pattern: string,
+  timeoutMs: number,
+): Promise<AllWaits> => {
+  const awaits: OpenAwait[] = [];
+  const silent = new Map<number, SilentServer>();
+  let after: string | undefined = '';
+  while (after !== undefined) {
+    const page: WaitsPage = await client.waits(pattern, { after, limit: pageAwaitsMax, timeoutMs });
+    awaits.push(...page.awaits);
+    for (const server of page.silent) silent.set(server.member, server);
+    after = page.next;
+  }
+  return { awaits, silent: [...silent.values()] };
+};
+
+export const keysOfAwait = ({ pattern, alternatives }: OpenAwait): readonly string[] =>
+  pattern === undefined ? alternatives.flatMap(({ keys }) => keys) : [pattern];
 
 /** All keys that a record names. */
 export const keysOfRecord = ({ record }: StoredRecord): readonly string[] => [
@@ -152,7 +179,7 @@ const patternsNear = (key: string): readonly string[] => {
 
 /** For keys that nobody has announced: the announced one that may be meant. */
 const nearKeys = async (
-  client: VerbClient,
+  client: StoreReader,
   keys: readonly string[],
   timeoutMs: number,
 ): Promise<ReadonlyMap<string, string>> => {
@@ -180,7 +207,7 @@ export interface KnowledgeOptions {
 
 /** What explains why these keys have no value, and what the reader may know. */
 export const knowledgeAbout = async (
-  client: VerbClient,
+  client: StoreReader,
   keys: readonly string[],
   records: readonly StoredRecord[],
   { timeoutMs, further = [], nodes }: KnowledgeOptions,

@@ -3,7 +3,7 @@ import { missingKeys, nameOf, placeText, waitersFor } from '../orchestration/wai
 import type { JudgedWaiter, KnownNodes, MissingKey } from '../orchestration/waits/index.ts';
 import type { Future, OpenAwait, SilentServer } from '../protocol/index.ts';
 import { parsePattern } from '../protocol/scopes/index.ts';
-import type { VerbClient } from './environment.ts';
+import type { StoreReader } from './environment.ts';
 import { roughly, visible } from './output.ts';
 import { knowledgeAbout, listAll, type DatedRecord } from './wait-facts.ts';
 
@@ -16,7 +16,7 @@ interface Asked {
   readonly timeoutMs: number;
 }
 
-export const reportOf = async (client: VerbClient, asked: Asked): Promise<readonly MissingKey[]> => {
+export const reportOf = async (client: StoreReader, asked: Asked): Promise<readonly MissingKey[]> => {
   const { awaits, records, nodes, timeoutMs } = asked;
   const parsed = parsePattern(asked.pattern);
   if (!parsed.ok) return [];
@@ -54,7 +54,7 @@ export const missingFor = (
 
 /** For runs that wait in vain: why. By the key of their waiting record. */
 export const vainRecords = async (
-  client: VerbClient,
+  client: StoreReader,
   records: readonly DatedRecord[],
   nodes: KnownNodes,
   timeoutMs: number,

@@ -82,6 +82,7 @@ export function statusToMessage(status: ClusterStatus): StatusMessage {
       lag: outgoing(member.lag),
       ...(member.draining && { draining: true }),
       ...(member.warnings && { warnings: [...member.warnings] }),
+      ...(member.backupAtMs !== undefined && { backupAtMs: outgoing(member.backupAtMs) }),
     })),
   };
 }
@@ -98,6 +99,7 @@ export function statusFromMessage(message: StatusMessage): ClusterStatus {
 
 function memberStatusFromMessage(message: MemberStatusMessage): MemberStatus {
   const field = 'answer.status.members';
+  const backupAtMs = incoming(message.backupAtMs, `${field}.backup_at_ms`);
   return {
     id: incoming(message.id, `${field}.id`),
     name: message.name ?? '',
@@ -116,6 +118,7 @@ function memberStatusFromMessage(message: MemberStatusMessage): MemberStatus {
     lag: incoming(message.lag, `${field}.lag`),
     ...(message.draining === true && { draining: true }),
     ...((message.warnings?.length ?? 0) > 0 && { warnings: message.warnings ?? [] }),
+    ...(backupAtMs > 0 && { backupAtMs }),
   };
 }
 

@@ -148,6 +148,8 @@ export interface MemberStatus {
   readonly draining?: true;
   /** What operators should see to, such as a certificate that ends soon. */
   readonly warnings?: readonly string[];
+  /** When it saved its newest scheduled snapshot, in milliseconds since 1970. */
+  readonly backupAtMs?: number;
 }
 
 export interface ClusterStatus {

@@ -12,8 +12,9 @@ import type { RequestBody } from './frames.ts';
  * of a member's status.
  * Level 6: Welcome.variables.
  * Level 7: the request `rights`.
+ * Level 8: `backupAtMs` of a member's status.
  */
-export const protocolLevel = 7;
+export const protocolLevel = 8;
 
 /**
  * The least level of a server that understands the request. Older servers refuse it. A server that does not tell its

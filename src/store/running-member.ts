@@ -3,7 +3,7 @@ import type { Worker } from 'node:worker_threads';
 import { formatHostAndPort, type HostAndPort } from '../protocol/index.ts';
 import type { Policies } from '../protocol/scopes/index.ts';
 import { createAdminServer, createMetrics } from './monitoring/index.ts';
-import type { AdminActions, AdminServer, Metrics, ObservedHost } from './monitoring/index.ts';
+import type { AddedGauge, AdminActions, AdminServer, Metrics, ObservedHost } from './monitoring/index.ts';
 import {
   createGatewayThreads,
   fileReader,
@@ -70,7 +70,7 @@ export interface MemberSettings {
 
 export interface StartMemberOptions extends Pick<
   StartServerOptions,
-  'version' | 'join' | 'onFatal' | 'onRemoved' | 'onData' | 'warnings'
+  'version' | 'join' | 'onFatal' | 'onRemoved' | 'onData' | 'warnings' | 'backupAtMs'
 > {
   readonly settings: MemberSettings;
   /** The content of the files that the settings name. */
@@ -106,6 +106,7 @@ export interface RunningMember {
   attachGateway(gateway: Gateway): GatewayPort;
   /** Adds a counter to the metrics of the server. Returns the function that counts. */
   addCounter(name: string, help: string): () => void;
+  addGauge(gauge: AddedGauge): void;
   /** For new certificates of agents' connections, and for new authorities and revocation lists. */
   readonly gateway: AgentGateway;
   /** For new certificates of the connections to other servers. */
@@ -159,6 +160,7 @@ class MemberParts {
       status: () => server.status(),
       attachGateway: (one) => server.attachGateway(one),
       addCounter: (name, help) => this.#metrics.addCounter(name, help),
+      addGauge: (gauge) => this.#metrics.addGauge(gauge),
       gateway,
       transport: started(this.#transport),
       stop: (graceMs) => this.stop(graceMs),
@@ -175,7 +177,8 @@ class MemberParts {
   }
 
   #startServer(storage: Storage): Promise<Server> {
-    const { settings, files, logger, onFatal, onRemoved, onData, warnings, version, join } = this.#options;
+    const { settings, files, logger, onFatal, onRemoved, onData, warnings, backupAtMs, version, join } =
+      this.#options;
     const { clusterId, self, members, electionTimeoutMs, heartbeatIntervalMs, logRetainBytes } = settings;
     const metrics = this.#metrics;
     return startServer({
@@ -194,6 +197,7 @@ class MemberParts {
       ...(onRemoved && { onRemoved }),
       ...(onData && { onData }),
       ...(warnings && { warnings }),
+      ...(backupAtMs && { backupAtMs }),
       tryPolicies: (trial, inForce = files.policies.document, report) => {
         const setting = { inForce, files: fileReader, thread: revocationListThread, wallMs: Date.now() };
         policyTrialProblem(trial, setting).then(report, onFatal);

@@ -8,6 +8,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageParts } from '../../src/cli/packaging/contents.ts';
 import { debOf } from '../../src/cli/packaging/deb.ts';
 import { withoutSymbols } from '../../src/cli/packaging/node-binary.ts';
+import { makeKey } from '../../src/cli/snapshot-keys.ts';
+import { hasPrometheus } from '../support/monitoring-files.ts';
 import { Machines, missingForMachines, type Machine } from '../support/machines.ts';
 import {
   missingForPuppetServer,
@@ -25,6 +27,8 @@ const names = [...servers, 'app1.site', 'sql1.site'];
 const patienceMs = 900_000;
 const architecture = process.arch === 'arm64' ? 'arm64' : 'amd64';
 const archive = `futurestore_0.1.0_${architecture}.deb`;
+
+const backupKey = await makeKey(0);
 
 const manifest = `
 include futurestore
@@ -201,8 +205,13 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
   const setHiera = (settings: string): void =>
     writeFileSync(
       join(environment, 'data', 'common.yaml'),
-      `futurestore::servers: [${servers.join(', ')}]\n${settings}`,
+      `futurestore::servers: [${servers.join(', ')}]
+futurestore::server::backup: { to_keys: [${backupKey.publicKey}] }
+futurestore::server::settings: { admin: { listen: '0.0.0.0:7441' } }
+${settings}`,
     );
+  const metric = (server: string, name: string): Promise<string> =>
+    on(server).ask(`curl -s http://127.0.0.1:7441/metrics | sed -n 's/^futurestore_${name} //p'`);
   /** People work on a machine that is no server, with the one file that they were given. */
   const as = (person: string, args: string): ReturnType<Machine['run']> =>
     on('sql1.site').run(`futurestore ${args} --profile /root/${person}.yaml`);
@@ -214,6 +223,11 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
       on('sql1.site').write(`/root/${person}.yaml`, readFileSync(on('puppet').path(`/root/${person}.yaml`)));
     }
     expect(await on('puppet').ask('ls /var/lib/puppet/ssl/private_keys')).toBe('puppet.pem');
+    // For the tests of backups below. This directory is outside the service's sandbox.
+    writeFileSync(
+      join(environment, 'data', 'puppet.yaml'),
+      `futurestore::server::backup: { to_keys: [${backupKey.publicKey}], directory: /srv/backups }\n`,
+    );
     setHiera(`futurestore::administrators: [puppet, alice]
 futurestore::viewers: [bob]
 futurestore::policies: { no-secrets: [{ deny: ['*'], 'on': 'secrets/**' }] }
@@ -251,6 +265,7 @@ futurestore::bindings: [{ realm: puppet, principal: alice, policies: [no-secrets
     expect(undecided.output).toContain('Set futurestore::policy_source');
     expect(undecided.code).toBe(6);
     await expect.poll(() => on('puppet').ask('futurestore status')).toContain('the applied policies differ');
+    expect(await metric('fs1.site', 'policy_drift')).toBe('1');
     setHiera('futurestore::policy_source: hiera\n');
     const { code, output } = await runPuppet('fs1.site');
     expect(code, output).toBe(2);
@@ -276,6 +291,45 @@ futurestore::bindings: [{ realm: puppet, principal: alice, policies: [no-secrets
       .toMatchObject({ connected: true });
   });
 
+  test('each server has saved the backup that Hiera asks for', async () => {
+    const status = await on('puppet').ask('futurestore status');
+    expect(status.match(/ \d+[sm] ago +0\.1\.0 /g), status).toHaveLength(servers.length);
+    expect(status).not.toContain('the backup failed');
+    expect(await on('puppet').ask('ls /srv/backups')).toMatch(/^futurestore-\w+-1-\S+\.age$/);
+  });
+
+  test('a server is lost, and its backup is restored on another machine', async () => {
+    // The rule waits for a minute, so it is checked two tests later.
+    if (hasPrometheus) {
+      const configuration = {
+        global: { scrape_interval: '5s', evaluation_interval: '1s' },
+        rule_files: ['/usr/share/futurestore/monitoring/alerts.yaml'],
+        scrape_configs: [
+          { job_name: 'futurestore', static_configs: [{ targets: servers.map((name) => `${name}:7441`) }] },
+        ],
+      };
+      on('sql1.site').write('/root/prometheus.yaml', JSON.stringify(configuration));
+      await on('sql1.site').ask(
+        'systemd-run prometheus --config.file /root/prometheus.yaml --storage.tsdb.path /root/prometheus --web.listen-address 127.0.0.1:9099',
+      );
+    }
+    await on('fs2.site').ask('systemctl stop futurestore-server');
+    const file = await on('fs2.site').ask('ls /var/lib/futurestore-server/backups/*.age');
+    on('sql1.site').write('/root/backup.age', readFileSync(on('fs2.site').path(file)));
+    on('sql1.site').write('/root/backup.key', backupKey.text);
+    await on('sql1.site').ask(
+      'futurestore snapshot restore backup.age restored --key backup.key --servers 1',
+    );
+    await on('sql1.site').ask(
+      'systemd-run --unit restored futurestore server --config /root/restored/server-1/server.yaml',
+    );
+    expect(await as('restored/admin', 'get nodes/sql1.site/out/port --timeout 5m')).toMatchObject({
+      code: 0,
+      output: expect.stringMatching(/^5432\n?$/) as string,
+    });
+    await on('sql1.site').ask('systemctl stop restored');
+  });
+
   test('a node can be taken out without a trace', async () => {
     writeFileSync(join(environment, 'data', 'app1.site.yaml'), 'futurestore::ensure: absent\n');
     writeFileSync(join(environment, 'manifests', 'site.pp'), 'include futurestore\n');
@@ -287,6 +341,27 @@ futurestore::bindings: [{ realm: puppet, principal: alice, policies: [no-secrets
     expect(await on('puppet').ask('futurestore list "nodes/*/relay"')).not.toContain('app1.site');
     expect((await runPuppet('app1.site')).code).toBe(0);
   });
+
+  test.runIf(hasPrometheus)(
+    'Prometheus fires an alert for the server that is down, with the rules of the package',
+    async () => {
+      const down = async (): Promise<readonly unknown[]> => {
+        const { data } = JSON.parse(
+          await on('sql1.site').ask('curl -s http://127.0.0.1:9099/api/v1/alerts'),
+        ) as {
+          readonly data: { readonly alerts: readonly { state: string; labels: Record<string, string> }[] };
+        };
+        return data.alerts
+          .filter(
+            ({ state, labels }) => state === 'firing' && labels['alertname'] === 'FuturestoreServerDown',
+          )
+          .map(({ labels }) => labels['instance']);
+      };
+      await expect.poll(down, { timeout: 200_000, interval: 1000 }).toEqual(['fs2.site:7441']);
+      await on('fs2.site').ask('systemctl start futurestore-server');
+      await expect.poll(down, { interval: 500 }).toEqual([]);
+    },
+  );
 
   test('the last server can be taken out, although there is no cluster any more', async () => {
     await Promise.all(

@@ -330,6 +330,7 @@ const member = record(
   {
     draining: fc.constant(true as const),
     warnings: fc.array(text, { minLength: 1, maxLength: 2 }),
+    backupAtMs: fc.constant(1_800_000_000_000),
   },
 );
 

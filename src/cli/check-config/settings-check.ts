@@ -8,6 +8,7 @@ import { readFactNames, readOrderSettings } from '../../relay/index.ts';
 import { certificateFacts } from '../authority/certificate-facts.ts';
 import { settingsInForce } from '../configuration/settings-in-force.ts';
 import { readPolicyDocument, readServerConfiguration, readServerFiles, readText } from '../server-files.ts';
+import { publicKeysProblem } from '../snapshot-keys.ts';
 import { credentialsIn, credentialTable, endingSoon, tokenClaims } from './credentials-check.ts';
 import type { FileToCheck, Findings } from './findings.ts';
 import { listWarnings } from './policy-check.ts';
@@ -49,7 +50,9 @@ const checkPeerCertificate = (files: PeerCertificates, texts: PeerCertificates):
 export const checkServer = async ({ file, nowMs }: FileToCheck): Promise<Findings> => {
   const configuration = readServerConfiguration(file);
   const texts = readServerFiles(configuration, nowMs);
-  const { agents, peers, self } = configuration;
+  const { agents, peers, self, backup } = configuration;
+  const keyProblem = backup && (await publicKeysProblem(backup.publicKeys, 'backup.to_keys'));
+  if (keyProblem !== undefined) throw new FuturestoreError('CONFIGURATION_INVALID', `${file}: ${keyProblem}`);
   const settings = settingsInForce(dataOf(file));
   const found = await credentialsIn([agents.cert, peers.ca, peers.cert]);
   checkPeerCertificate(peers, texts.peers);

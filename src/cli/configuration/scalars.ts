@@ -80,6 +80,12 @@ export const file = (expected: string) =>
     ),
   );
 
+/** A public key of age. The message omits the value, which could be the secret key. */
+export const publicKey = () => {
+  const message = 'must be a public key, which starts with age1: futurestore snapshot new-key prints one';
+  return v.pipe(v.string(message), v.regex(/^age1[0-9a-z]{58,}$/, message));
+};
+
 /** 16 bytes as 32 lower-case hex digits. */
 export const clusterId = () => {
   const expected = '32 lower-case hex digits in quotes';

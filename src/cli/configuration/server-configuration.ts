@@ -1,5 +1,5 @@
 /** Reads server.yaml: returns the checked configuration, or reports all problems at once. */
-import { dirname, resolve } from 'node:path';
+import { dirname, resolve, sep } from 'node:path';
 import * as v from 'valibot';
 import { defaultGatewayThreads, gatewayLimits } from '../../store/index.ts';
 import type { MemberSettings } from '../../store/index.ts';
@@ -9,6 +9,13 @@ import type { ServerSettings } from './settings.ts';
 import { serverSettings } from './settings.ts';
 import type { SettingProblem } from './schema-walk.ts';
 import { describeSettings, placeOf, unknownSettings } from './schema-walk.ts';
+
+export interface BackupSettings {
+  readonly publicKeys: readonly string[];
+  readonly directory: string;
+  readonly everyMs: number;
+  readonly keep: number;
+}
 
 /** All settings of one server, as `server.yaml` has them. Paths are absolute, durations in milliseconds, sizes in bytes. */
 export interface ServerConfiguration extends MemberSettings {
@@ -24,6 +31,8 @@ export interface ServerConfiguration extends MemberSettings {
   readonly policyFile: string;
   readonly logLevel: ServerSettings['log']['level'];
   readonly stopGraceMs: number;
+  /** Absent: the server saves no snapshots. */
+  readonly backup?: BackupSettings;
 }
 
 /** A file of another kind can have a problem on each line, and the first ones tell enough. */
@@ -87,6 +96,24 @@ const contradictions = (settings: ServerSettings): SettingProblem[] => {
   return problems;
 };
 
+const backupOf = ({ backup, data }: ServerSettings, file: string, dataIn: string): BackupSettings => {
+  const directory = resolve(dataIn, backup.directory);
+  if (`${directory}${sep}`.startsWith(`${resolve(dataIn, data)}${sep}`))
+    throw invalid(file, [
+      `backup.directory: ${directory} is in the data directory, and would be deleted with it: choose another one`,
+    ]);
+  return { publicKeys: [...new Set(backup.to_keys)], directory, everyMs: backup.every, keep: backup.keep };
+};
+
+/** Backup settings without a key would look as if there were backups. `data`: the file's content, without defaults. */
+const missingBackupKey = (data: unknown, { backup }: ServerSettings): SettingProblem[] => {
+  const { backup: given = {} } = data as { readonly backup?: object };
+  if (backup.to_keys.length > 0 || Object.keys(given).every((name) => name === 'to_keys')) return [];
+  const problem =
+    'needs to_keys, because snapshots are encrypted: make a key with futurestore snapshot new-key';
+  return [{ place: 'backup', problem }];
+};
+
 const resolved = (settings: ServerSettings, file: string, dataIn: string): ServerConfiguration => {
   const beside = (path: string): string => resolve(dirname(file), path);
   const members = settings.cluster.members.toSorted((a, b) => a.id - b.id);
@@ -121,6 +148,7 @@ const resolved = (settings: ServerSettings, file: string, dataIn: string): Serve
     logLevel: settings.log.level,
     logRetainBytes: settings.log_retain,
     stopGraceMs: settings.stop_grace,
+    ...(settings.backup.to_keys.length > 0 && { backup: backupOf(settings, file, dataIn) }),
     connectionsMax: settings.limits.connections,
     unauthenticatedConnectionsMax: settings.limits.unauthenticated_connections,
     bytesPerPrincipalMax:
@@ -152,7 +180,7 @@ const checkedSettings = (text: string, file: string): ServerSettings => {
     problem: issue.input === undefined ? 'is missing' : issue.message,
   }));
   if (!parsed.success) throw invalid(file, [...unknown, ...wrong].map(told));
-  const problems = [...unknown, ...contradictions(parsed.output)];
+  const problems = [...unknown, ...contradictions(parsed.output), ...missingBackupKey(data, parsed.output)];
   if (problems.length > 0) throw invalid(file, problems.map(told));
   return parsed.output;
 };

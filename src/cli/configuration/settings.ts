@@ -17,6 +17,7 @@ import {
   network,
   origin,
   peerAddress,
+  publicKey,
   size,
   sizeOrAuto,
   yesOrNo,
@@ -222,6 +223,41 @@ export const serverSettings = v.object(
     stop_grace: v.pipe(
       v.optional(duration('0ms', '10m'), '5s'),
       v.description('The time over which the agents of a stopping server move to the others.'),
+    ),
+    backup: v.optional(
+      v.object(
+        {
+          to_keys: v.optional(
+            v.pipe(
+              v.array(
+                v.pipe(
+                  publicKey(),
+                  v.description(
+                    'The public keys for which scheduled snapshots are encrypted. None: the server saves no snapshots.',
+                  ),
+                ),
+                'must be a list of public keys',
+              ),
+              v.maxLength(20, 'may have at most 20 keys'),
+            ),
+            [],
+          ),
+          directory: v.pipe(
+            v.optional(file('a directory'), 'backups'),
+            v.description('Where the snapshots are saved. A relative path starts where that of data does.'),
+          ),
+          every: v.pipe(
+            v.optional(duration('1m', '30d'), '24h'),
+            v.description('The time between two snapshots.'),
+          ),
+          keep: v.pipe(
+            v.optional(integer(1, 10_000), 14),
+            v.description('How many of its snapshots the server keeps.'),
+          ),
+        },
+        group,
+      ),
+      {},
     ),
     gateway: v.optional(
       v.object(

@@ -50,7 +50,7 @@ fi
 fi
 `,
   purged: `rm -rf /etc/futurestore /etc/systemd/system/futurestore-relay.service.d \\
-  /var/lib/futurestore-relay /var/lib/futurestore-server-marks
+  /etc/systemd/system/futurestore-server.service.d /var/lib/futurestore-relay /var/lib/futurestore-server-marks
 # If a disk is mounted there, the directory can only be emptied.
 rm -rf /var/lib/futurestore-server || [ -z "$(ls -A /var/lib/futurestore-server)" ]
 if getent passwd futurestore >/dev/null; then
@@ -154,6 +154,9 @@ export const packageParts = (root: string, node?: NodeBinary): PackageParts => {
       { ...file('etc/default/futurestore', defaults), isConfiguration: true },
       // Not with the documentation, which some systems do not install.
       file(`${home}/sbom.cdx.json`, sbomOf(root, node)),
+      ...['alerts.yaml', 'grafana-dashboard.json'].map((name) =>
+        file(`usr/share/futurestore/monitoring/${name}`, readFileSync(join(root, 'monitoring', name))),
+      ),
       file('usr/share/doc/futurestore/copyright', licenses(root, node)),
     ]),
     scripts,

@@ -2,7 +2,7 @@
 import { isRunId, planResultKey, planRunKey, planRunsPattern } from '../../orchestration/plans/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { failure } from '../command-options.ts';
-import type { VerbClient } from '../environment.ts';
+import type { StoreReader } from '../environment.ts';
 import { UsageError } from '../exit-codes.ts';
 import { listAll } from '../wait-facts.ts';
 import type { RunAddress } from './followed-run.ts';
@@ -20,7 +20,7 @@ const addressOf = (key: string): RunAddress => {
 
 /** The newest first. `plan` can be `*`. */
 export const listRuns = async (
-  client: VerbClient,
+  client: StoreReader,
   plan: string,
   options: { readonly timeoutMs: number; readonly values?: boolean },
 ): Promise<readonly KnownRun[]> => {
@@ -43,7 +43,7 @@ export const listRuns = async (
 
 /** A program that writes a run can give it any id, also one that looks like a name, or that a run of another plan has. */
 export const runWithId = async (
-  client: VerbClient,
+  client: StoreReader,
   id: string,
   timeoutMs: number,
 ): Promise<KnownRun | undefined> => {
@@ -60,7 +60,7 @@ export const runWithId = async (
 
 /** Without a text, the newest run of all; those that go on come first. The name of a plan counts before an id with the same text. */
 export const findRun = async (
-  client: VerbClient,
+  client: StoreReader,
   text: string | undefined,
   timeoutMs: number,
 ): Promise<KnownRun> => {

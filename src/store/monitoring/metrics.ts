@@ -28,6 +28,12 @@ interface ServerGauges {
   readonly clockAheadSeconds: number;
 }
 
+/** A gauge of another part of the process, read at every scrape. It is omitted while it has no value. */
+export type AddedGauge = { readonly name: string; readonly help: string } & (
+  | { readonly read: () => number | undefined }
+  | { readonly label: string; readonly read: () => ReadonlyMap<string, number> | undefined }
+);
+
 /** Includes what the gateway and the peers report. They know only interfaces of their own. */
 export interface Metrics extends ServerMetrics {
   readonly registry: Registry;
@@ -47,6 +53,7 @@ export interface Metrics extends ServerMetrics {
   gatewayThread(place: number, state: GatewayThreadState): void;
   /** A counter of another part of the process. Returns the function that counts. */
   addCounter(name: string, help: string): () => void;
+  addGauge(gauge: AddedGauge): void;
 }
 
 /** From a fast local disk to one that hangs. */
@@ -243,6 +250,26 @@ class PrometheusMetrics implements Metrics {
   addCounter(name: string, help: string): () => void {
     const counter = this.#counter(name, help);
     return () => counter.inc();
+  }
+
+  addGauge(added: AddedGauge): void {
+    const gauge: Gauge = new Gauge({
+      name: `futurestore_${added.name}`,
+      help: added.help,
+      labelNames: 'label' in added ? [added.label] : [],
+      registers: [this.registry],
+      collect: () => {
+        if ('label' in added) {
+          gauge.reset();
+          for (const [label, value] of added.read() ?? []) gauge.labels(label).set(value);
+          return;
+        }
+        const value = added.read();
+        // A reset would report 0.
+        if (value === undefined) gauge.remove();
+        else gauge.set(value);
+      },
+    });
   }
 
   #counter(name: string, help: string): Counter {

@@ -11,6 +11,7 @@ import type { PeerStatus } from './types.ts';
 import {
   agreedVersion,
   peerProtocolVersion,
+  backupsSince,
   policyChecksSince,
   unansweredSince,
   waitsSince,
@@ -122,6 +123,10 @@ export class OutgoingLink {
     if (known.wallTimeMs !== undefined && this.#version < wallTimeSince) {
       const { wallTimeMs: _unknown, ...rest } = known;
       known = rest;
+    }
+    if (known.status?.backupAtMs !== undefined && this.#version < backupsSince) {
+      const { backupAtMs: _unknown, ...status } = known.status;
+      known = { ...known, status };
     }
     if (known.status !== undefined && this.#version < wallTimeSince)
       known = { ...known, status: firstReleaseStatus(known.status) };

@@ -248,6 +248,7 @@ const statusFromMessage = (message: messages.peer.PeerStatus): PeerStatus => ({
   ...(message.draining && { draining: true }),
   ...(message.wallTimeMs && { wallTimeMs: asWhole(message.wallTimeMs) }),
   ...(message.warnings.length > 0 && { warnings: warningsOf(message.warnings) }),
+  ...(message.backupAtMs && { backupAtMs: asWhole(message.backupAtMs) }),
 });
 
 const warningsOf = (warnings: readonly string[]): readonly string[] => {

@@ -18,6 +18,8 @@ export interface PeerStatus {
   readonly wallTimeMs?: number;
   /** What the server's operators should see to. At most 16 texts. */
   readonly warnings?: readonly string[];
+  /** When it saved its newest scheduled snapshot, in milliseconds since 1970. */
+  readonly backupAtMs?: number;
 }
 
 /** Everything for one peer from one turn of the server's loop. */

@@ -32,6 +32,9 @@ export const authorsSince = 9;
 /** From this version on, a server confirms new policies, and accepts those that a server applies by itself. */
 export const policyChecksSince = 9;
 
+/** From this version on, a server's status has the time of its newest backup. */
+export const backupsSince = 9;
+
 const prefix = 'futurestore-peer/';
 
 /** The names that are offered in the TLS handshake, the newest first. */

@@ -35,6 +35,8 @@ export interface ServerOptions {
   readonly agentsDoor?: AgentsDoor;
   /** What operators should see to, for the status of this server: a few short texts. */
   readonly warnings?: () => readonly string[];
+  /** When the newest scheduled snapshot was saved, for the status of this server. */
+  readonly backupAtMs?: () => number | undefined;
   /**
    * Calls `done` later with the reason why this server cannot use new policies, if there is one. `applied`: the cluster's current
    * policies. Absent: this server can use any policies.

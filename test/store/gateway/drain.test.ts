@@ -200,7 +200,7 @@ describe('levels', () => {
     ]);
   });
 
-  test.each([4, 5])('clients of level %d are told warnings only from level 5 on', (level) => {
+  test.each([4, 5, 7, 8])('clients of level %d get warnings from level 5 on, backups from 8', (level) => {
     const member = {
       id: 1,
       name: 'server-1',
@@ -216,6 +216,7 @@ describe('levels', () => {
       heardMsAgo: 0,
       draining: true as const,
       warnings: ['a certificate ends'],
+      backupAtMs: 9,
     };
     const status: ClusterStatus = {
       clusterId: 'c0ffee',
@@ -225,10 +226,13 @@ describe('levels', () => {
       members: [member],
     };
     const body = forLevel({ kind: 'status', status }, level);
-    const { warnings, ...known } = member;
+    const { warnings, backupAtMs, ...known } = member;
     expect(body).toEqual({
       kind: 'status',
-      status: { ...status, members: [level === 5 ? { ...known, warnings } : known] },
+      status: {
+        ...status,
+        members: [{ ...known, ...(level >= 5 && { warnings }), ...(level >= 8 && { backupAtMs }) }],
+      },
     });
   });
 

@@ -16,11 +16,21 @@ export const serverLevelSince = 5;
 /** The first level whose clients are told the variables of their identity. */
 export const variablesSince = 6;
 
+/** The first level whose clients are told when servers saved their backups. */
+const backupsSince = 8;
+
 /** The answer without fields that a client of this level does not know. */
 export const forLevel = (body: AnswerBody, level: number): AnswerBody => {
-  if (level >= serverLevelSince) return body;
-  const known = withoutWarnings(withoutProducers(body));
+  if (level >= backupsSince) return body;
+  if (level >= serverLevelSince) return withoutBackups(body);
+  const known = withoutWarnings(withoutProducers(withoutBackups(body)));
   return level >= drainingSince ? known : withoutDrains(known);
+};
+
+const withoutBackups = (body: AnswerBody): AnswerBody => {
+  if (body.kind !== 'status') return body;
+  const members = body.status.members.map(({ backupAtMs: _backup, ...member }) => member);
+  return { ...body, status: { ...body.status, members } };
 };
 
 const withoutWarnings = (body: AnswerBody): AnswerBody => {

@@ -87,6 +87,7 @@ export class PeerStatuses {
         heardMsAgo,
         ...(reachable && heard?.status.draining && { draining: true }),
         ...(reachable && heard?.status.warnings && { warnings: heard.status.warnings }),
+        ...(heard?.status.backupAtMs !== undefined && { backupAtMs: heard.status.backupAtMs }),
       };
     });
     const commitMax = Math.max(...lines.map((line) => line.commitIndex));
@@ -121,6 +122,7 @@ export const ownStatus = (
     readonly draining: boolean;
     readonly wallTimeMs: number;
     readonly warnings: readonly string[];
+    readonly backupAtMs?: number | undefined;
   },
 ): PeerStatus => ({
   name: rest.name,
@@ -130,6 +132,7 @@ export const ownStatus = (
   ...(rest.draining && { draining: true }),
   wallTimeMs: Math.floor(rest.wallTimeMs),
   ...(rest.warnings.length > 0 && { warnings: rest.warnings }),
+  ...(rest.backupAtMs !== undefined && { backupAtMs: rest.backupAtMs }),
   role: roleOf(raft.role, isLearner),
   term: raft.term,
   commitIndex: raft.commit,

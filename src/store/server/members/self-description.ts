@@ -53,6 +53,7 @@ export class SelfDescription {
       draining: isDraining(),
       wallTimeMs: options.environment.wallMs(),
       warnings: options.warnings?.() ?? [],
+      backupAtMs: options.backupAtMs?.(),
     });
   }
 

@@ -1,0 +1,129 @@
+# Alert rules for Prometheus. They expect the servers of a cluster in a job named futurestore: see docs/monitoring.md.
+groups:
+  - name: futurestore-servers
+    rules:
+      - alert: FuturestoreServerDown
+        expr: up{job="futurestore"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The Futurestore server {{ $labels.instance }} is down
+          description: Run systemctl status futurestore-server there. The cluster works only while a majority of its servers is up.
+      - alert: FuturestoreNotScraped
+        expr: absent(up{job="futurestore"})
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Prometheus scrapes no Futurestore server
+          description: Put the servers into a job named futurestore. Otherwise no alert fires when one is down.
+      - alert: FuturestoreWithoutLeader
+        expr: futurestore_has_leader == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The Futurestore server {{ $labels.instance }} has no leader
+          description: It cannot reach a majority of the servers. Run futurestore status.
+      - alert: FuturestoreCertificateExpires
+        expr: futurestore_certificate_expiration_timestamp_seconds - time() < 21 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: The certificate {{ $labels.subject }} on {{ $labels.instance }} expires within 21 days
+          description: Renew it. futurestore status says how.
+      - alert: FuturestoreRevocationListExpires
+        expr: futurestore_revocation_list_expiration_timestamp_seconds - time() < 86400
+        labels: { severity: critical }
+        annotations:
+          summary: The revocation list of the realm {{ $labels.realm }} on {{ $labels.instance }} expires within a day
+          description: Replace it. The realm's agents are refused once it has expired.
+      - alert: FuturestoreClockIsWrong
+        expr: abs(futurestore_clock_ahead_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The clock of {{ $labels.instance }} differs from those of the other servers
+          description: Check the time synchronisation of that machine.
+      - alert: FuturestoreDiskFillsUp
+        expr: futurestore_disk_available_bytes < 2 * futurestore_data_bytes or futurestore_disk_available_bytes < 1e9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The data disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free
+          description: Make room. A server exits when it cannot write.
+      - alert: FuturestorePolicyDrift
+        expr: futurestore_policy_drift == 1
+        # Longer than Puppet's default run interval, in which one server has a change and the others do not.
+        for: 45m
+        labels: { severity: critical }
+        annotations:
+          summary: The managed policy file of {{ $labels.instance }} is not in force
+          description: An administrator who is removed there keeps all rights. futurestore status says what to do.
+      - alert: FuturestoreBackupStale
+        expr: time() - futurestore_backup_last_success_timestamp_seconds > futurestore_backup_interval_seconds + 1800
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The backup of {{ $labels.instance }} is overdue
+          description: futurestore status shows why it failed.
+      - alert: FuturestoreWithoutBackup
+        expr: count by (job) (futurestore_build_info) unless count by (job) (futurestore_backup_interval_seconds)
+        for: 1h
+        labels: { severity: info }
+        annotations:
+          summary: No Futurestore server saves snapshots
+          description: Set backup.to_keys. Silence this alert if you save snapshots in another way.
+      - alert: FuturestoreOrchestratorFails
+        expr: increase(futurestore_orchestrator_failures_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The orchestrator on {{ $labels.instance }} has errors
+          description: Plans and turns may be delayed. The server's log has the errors.
+      - alert: FuturestoreSurveyMissing
+        expr: count by (job) (futurestore_is_leader == 1) unless count by (job) (time() - futurestore_survey_timestamp_seconds < 1800)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The Futurestore leader reports nothing about nodes, plans, turns and waits
+          description: Their alerts cannot fire. The leader's log has the reason.
+
+  # Only the leader reports these metrics. last_over_time bridges the gap when another server becomes the leader.
+  - name: futurestore-site
+    rules:
+      - alert: FuturestoreNodesOffline
+        expr: max by (job) (last_over_time(futurestore_offline_nodes[3m])) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} nodes are offline'
+          description: futurestore nodes lists them. Remove a node that is gone for good with futurestore nodes --forget NODE.
+      - alert: FuturestoreNodeRunsFailed
+        expr: max by (job) (last_over_time(futurestore_failed_nodes[3m])) > 0
+        # Puppet's next run gets its chance.
+        for: 45m
+        labels: { severity: warning }
+        annotations:
+          summary: The last run failed on {{ $value }} nodes
+          description: futurestore nodes shows the causes.
+      - alert: FuturestorePlanFailed
+        expr: time() - max by (job, plan) (last_over_time(futurestore_plan_failed_timestamp_seconds[3m])) < 3600
+        labels: { severity: info }
+        annotations:
+          summary: The last run of the plan {{ $labels.plan }} failed
+          description: futurestore plan list shows the cause.
+      - alert: FuturestoreScheduleFailed
+        expr: time() - max by (job, schedule) (last_over_time(futurestore_schedule_failed_timestamp_seconds[3m])) < 86400
+        labels: { severity: warning }
+        annotations:
+          summary: The last run of the schedule {{ $labels.schedule }} failed or did not start
+          description: futurestore schedule list shows the cause.
+      - alert: FuturestoreTurnHeldTooLong
+        expr: max by (job, turn) (last_over_time(futurestore_turn_held_seconds[3m])) > 3600
+        labels: { severity: warning }
+        annotations:
+          summary: A node has held the turn {{ $labels.turn }} for {{ $value | humanizeDuration }}
+          description: Other nodes cannot get it. futurestore turns shows the node, and what to do.
+      - alert: FuturestoreWaitsStuck
+        expr: max by (job) (last_over_time(futurestore_stuck_wait_seconds[3m])) > 900
+        labels: { severity: warning }
+        annotations:
+          summary: A wait has been stuck for {{ $value | humanizeDuration }}
+          description: Nobody is working on the value. futurestore waits says what to do.

@@ -1,0 +1,60 @@
+/** One server's files in a backup directory. Their names have the cluster and the member, so all other files are left alone. */
+import { mkdir, readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+
+interface OwnFile {
+  readonly path: string;
+  readonly atMs: number;
+  readonly isPartial: boolean;
+}
+
+const nameEnd = /^(\d{4}-\d\d-\d\dT\d\d)(\d\d)(\d\d)Z\.age(\.[0-9a-f]{8}\.partial)?$/;
+
+export class BackupFiles {
+  readonly #directory: string;
+  readonly #prefix: string;
+
+  constructor(directory: string, clusterId: string, member: number) {
+    this.#directory = directory;
+    this.#prefix = `futurestore-${clusterId}-${member}-`;
+  }
+
+  /** `atMs` is cut to whole seconds. */
+  pathAt(atMs: number): string {
+    const time = new Date(atMs).toISOString().slice(0, 19).replaceAll(':', '');
+    return join(this.#directory, `${this.#prefix}${time}Z.age`);
+  }
+
+  /** The time of the newest snapshot. Creates the directory if it is missing. */
+  async newest(nowMs: number): Promise<number | undefined> {
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    return (await this.#savedUntil(nowMs))[0]?.atMs;
+  }
+
+  /** Keeps the snapshot of `goodAtMs`, and the newest before it: `keep` in all. */
+  async prune(goodAtMs: number, keep: number): Promise<void> {
+    for (const { path } of (await this.#savedUntil(goodAtMs)).slice(keep)) await rm(path, { force: true });
+  }
+
+  /** A server that stops while it saves leaves one. */
+  async removePartial(): Promise<void> {
+    for (const { path, isPartial } of await this.#own()) if (isPartial) await rm(path, { force: true });
+  }
+
+  /** The newest first. Later ones are from a wrong clock, and must neither delay a backup nor displace one. */
+  async #savedUntil(untilMs: number): Promise<readonly OwnFile[]> {
+    const saved = (await this.#own()).filter(({ atMs, isPartial }) => !isPartial && atMs <= untilMs);
+    return saved.sort((one, other) => other.atMs - one.atMs);
+  }
+
+  async #own(): Promise<readonly OwnFile[]> {
+    const entries = await readdir(this.#directory, { withFileTypes: true });
+    return entries.flatMap((entry) => {
+      if (!entry.isFile() || !entry.name.startsWith(this.#prefix)) return [];
+      const [, hour, minute, second, partial] = nameEnd.exec(entry.name.slice(this.#prefix.length)) ?? [];
+      if (hour === undefined) return [];
+      const atMs = Date.parse(`${hour}:${minute}:${second}Z`);
+      return [{ path: join(this.#directory, entry.name), atMs, isPartial: partial !== undefined }];
+    });
+  }
+}

@@ -1,0 +1,118 @@
+/** The shipped alert rules and dashboard queries, with the real promtool. test/processes/upkeep.test.ts checks that their metrics exist. */
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { afterAll, describe, expect, test } from 'vitest';
+import { alertRules, alertsFile, dashboardQueries, hasPrometheus } from '../support/monitoring-files.ts';
+
+/** By metric: a constant, or one value a minute in promtool's notation. Time starts at 0. */
+type Series = Readonly<Record<string, number | string>>;
+
+const hour = 3600;
+const day = 24 * hour;
+const healthy: Series = {
+  up: 1,
+  build_info: 1,
+  has_leader: 1,
+  is_leader: 1,
+  certificate_expiration_timestamp_seconds: 22 * day,
+  revocation_list_expiration_timestamp_seconds: 2 * day,
+  clock_ahead_seconds: -59,
+  disk_available_bytes: 5e9,
+  data_bytes: 2e9,
+  policy_drift: 0,
+  backup_last_success_timestamp_seconds: 0,
+  backup_interval_seconds: day,
+  orchestrator_failures_total: 3,
+  survey_timestamp_seconds: '0+60x120',
+  offline_nodes: 0,
+  failed_nodes: 0,
+  stuck_wait_seconds: 800,
+  turn_held_seconds: 3500,
+  plan_failed_timestamp_seconds: 0,
+  schedule_failed_timestamp_seconds: -day,
+};
+const absent = '_';
+/** For the last minutes of the two hours. */
+const lately = (minutes: number, before: number | string, after: number | string): string =>
+  [...Array<unknown>(121 - minutes).fill(before), ...Array<unknown>(minutes).fill(after)].join(' ');
+
+/** Each differs from `healthy`, and is followed by the only alert that fires after two hours. */
+const cases: readonly (readonly [what: string, series: Series, alert?: string])[] = [
+  ['all is well', {}],
+  ['a server restarts', { up: lately(1, 1, 0), has_leader: lately(1, 1, 0) }],
+  ['a server is down', { up: lately(2, 1, 0) }, 'ServerDown'],
+  ['the job has another name', { up: absent }, 'NotScraped'],
+  ['there is no leader', { has_leader: lately(2, 1, 0) }, 'WithoutLeader'],
+  ['a certificate expires', { certificate_expiration_timestamp_seconds: 20 * day }, 'CertificateExpires'],
+  ['a list expires', { revocation_list_expiration_timestamp_seconds: day }, 'RevocationListExpires'],
+  ['a clock is behind', { clock_ahead_seconds: -61 }, 'ClockIsWrong'],
+  ['the data are large', { data_bytes: 3e9 }, 'DiskFillsUp'],
+  ['the disk is small', { disk_available_bytes: 9e8, data_bytes: 1 }, 'DiskFillsUp'],
+  ['a policy change is on its way', { policy_drift: lately(30, 0, 1) }],
+  ['the policies drift', { policy_drift: 1 }, 'PolicyDrift'],
+  ['a backup is a little late', { backup_last_success_timestamp_seconds: 1.5 * hour - day }],
+  ['a backup is overdue', { backup_last_success_timestamp_seconds: -day }, 'BackupStale'],
+  ['no backup is set up', { backup_interval_seconds: absent }, 'WithoutBackup'],
+  ['the orchestrator fails', { orchestrator_failures_total: lately(5, 3, 4) }, 'OrchestratorFails'],
+  ['the survey fails', { survey_timestamp_seconds: absent }, 'SurveyMissing'],
+  ['the survey is old', { survey_timestamp_seconds: 0 }, 'SurveyMissing'],
+  ['a node reboots', { offline_nodes: lately(10, 0, 1) }],
+  ['a node is offline', { offline_nodes: 1 }, 'NodesOffline'],
+  ['a node is offline while the leader changes', { offline_nodes: '1+0x110 stale _ 1+0x7' }, 'NodesOffline'],
+  ['one run of a node fails', { failed_nodes: lately(30, 0, 1) }],
+  ['runs of a node keep failing', { failed_nodes: 1 }, 'NodeRunsFailed'],
+  ['a plan fails', { plan_failed_timestamp_seconds: 1.5 * hour }, 'PlanFailed'],
+  ['a schedule fails', { schedule_failed_timestamp_seconds: 0 }, 'ScheduleFailed'],
+  ['a turn is kept', { turn_held_seconds: 3700 }, 'TurnHeldTooLong'],
+  ['a turn was released', { turn_held_seconds: '3700+0x110 stale' }],
+  ['a wait is stuck', { stuck_wait_seconds: 1000 }, 'WaitsStuck'],
+];
+
+const inputOf = (series: Series) =>
+  Object.entries({ ...healthy, ...series }).map(([name, values]) => ({
+    series: `${name === 'up' ? name : `futurestore_${name}`}{job="futurestore", instance="fs1"}`,
+    values: typeof values === 'number' ? `${values}+0x120` : values,
+  }));
+
+test('every rule has a case in which it fires, and a row in docs/monitoring.md', () => {
+  const names = alertRules.map(({ alert }) => alert).sort();
+  const tested = new Set(cases.flatMap(([, , alert]) => (alert === undefined ? [] : `Futurestore${alert}`)));
+  expect([...tested].sort()).toEqual(names);
+  const page = readFileSync(resolve('docs', 'monitoring.md'), 'utf8');
+  expect([...page.matchAll(/^\| `(Futurestore\w+)`/gm)].map(([, name = '']) => name).sort()).toEqual(names);
+});
+
+describe.skipIf(!hasPrometheus)('promtool', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'futurestore-rules-'));
+  afterAll(() => rmSync(directory, { recursive: true }));
+  const expectAccepted = (verb: 'check' | 'test', content: object): void => {
+    const file = join(directory, 'input.yaml');
+    writeFileSync(file, JSON.stringify(content));
+    const { status, stdout, stderr } = spawnSync('promtool', [verb, 'rules', file], { encoding: 'utf8' });
+    expect(status, stdout + stderr).toBe(0);
+  };
+
+  test('fires the right alert for each fault, and none for what passes', () => {
+    const tests = cases.map(([name, series, alert]) => ({
+      name,
+      interval: '1m',
+      input_series: inputOf(series),
+      promql_expr_test: [
+        {
+          expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: '2h',
+          exp_samples: alert === undefined ? [] : [{ labels: `{alertname="Futurestore${alert}"}`, value: 1 }],
+        },
+      ],
+    }));
+    expectAccepted('test', { rule_files: [alertsFile], evaluation_interval: '1m', tests });
+  });
+
+  test("parses the dashboard's queries", () => {
+    expect(dashboardQueries.length).toBeGreaterThan(20);
+    const rules = dashboardQueries.map((expr, at) => ({ record: `query_${at}`, expr }));
+    expectAccepted('check', { groups: [{ name: 'dashboard', rules }] });
+  });
+});
