@@ -4,8 +4,8 @@
 # @param settings
 #   More settings of `server.yaml`. Those in a section, such as `agents`, are added to what the module writes there.
 # @param backup
-#   Scheduled, encrypted snapshots: `to_keys`, and optionally `directory`, `every` and `keep`. The module creates an absolute `directory`,
-#   and lets the service write there.
+#   Scheduled, encrypted snapshots: `to_keys`, and optionally `directory`, `every` and `keep`. The module creates an absolute `directory`
+#   if it is missing, and lets the service write there.
 # @param crl_source
 #   The `source` of a current copy of the CA's `ca_crl.pem`. Needed only if the CA has `enable-infra-crl` and does not compile the
 #   servers' catalogs itself.
@@ -98,17 +98,15 @@ class futurestore::server (
     $directory = $all_settings['backup'] ? { Hash => $all_settings['backup']['directory'], default => undef }
     $drop_in = '/etc/systemd/system/futurestore-server.service.d'
     if $directory =~ Pattern[/\A\//] {
-      if $directory !~ /\A(\/[\w.@+-]+){2,}\/?\z/ or $directory =~ /\A\/(home|root|tmp|var\/tmp|run\/user)(\/|\z)/ {
+      if $directory !~ /\A(\/[\w.@+-]+)+\/?\z/ or $directory =~ /\A\/(home|root|tmp|var\/tmp|run\/user)(\/|\z)/ {
         fail(@("END"/L))
           The server cannot save backups in ${directory}: choose a directory of its own, such as /srv/futurestore-backups, with \
           no spaces, and outside /home, /root, /tmp and /var/tmp, which its sandbox hides
           |-END
       }
-      file { $directory:
-        ensure  => directory,
-        owner   => 'futurestore',
-        group   => 'futurestore',
-        mode    => '0700',
+      # An existing directory, such as /var/backups, keeps its owner.
+      exec { "/usr/bin/install -d -o futurestore -g futurestore -m 700 ${directory}":
+        creates => $directory,
         require => Package['futurestore'],
       }
       -> file { $drop_in: ensure => directory, mode => '0755' }
