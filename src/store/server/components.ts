@@ -98,7 +98,7 @@ export class Components {
     this.commands = new Commands({
       member: options.self.id,
       run: given.run,
-      entryTimeMs: () => this.clusterMs(),
+      entryTimeMs: () => this.clock.entryTimeMs(this.state.store.timeMs),
       forward: (commands) => this.outgoing.forward(commands),
       logger: options.logger,
     });

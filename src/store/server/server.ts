@@ -514,15 +514,17 @@ export class Server {
   }
 
   #correctClock(nowMs: number): void {
-    const { clock, peerStatuses, membership } = this.#parts;
+    const { clock, peerStatuses, membership, commands } = this.#parts;
     const byMs = Math.round(
       clock.correctGuess(peerStatuses.clocksAheadMs(nowMs), membership.others.length + 1),
     );
-    if (byMs > 0)
-      this.#options.logger.warn(
-        { byMs },
-        'cluster time was moved forward: a clock was wrong when the cluster started',
-      );
+    if (byMs === 0) return;
+    // Any entry carries the new time.
+    commands.submit({ kind: 'expire', futures: [], sessions: [] });
+    this.#options.logger.warn(
+      { byMs },
+      'cluster time is moved forward: a clock was wrong when the cluster started',
+    );
   }
 
   #roleChanged(soft: SoftState): void {

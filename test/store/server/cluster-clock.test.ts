@@ -102,6 +102,18 @@ describe('after an outage of all servers, with the clock of one of the first two
     expect(behindMs(cluster)).toBeGreaterThan(dayMs - 1000);
   });
 
+  test('a leader that cannot commit the correction does not move its own time either', async () => {
+    const cluster = await restart();
+    const leader = cluster.leader as number;
+    setClock(cluster, 1, 0);
+    // The leader keeps hearing that the clocks agree, but its entries reach nobody.
+    const other = leader === 1 ? 2 : 1;
+    cluster.network.cut(leader, other);
+    await cluster.time.run(3000);
+    const { clusterMs } = cluster.server(leader).inspect();
+    expect(Math.abs(clusterMs() - cluster.server(other).inspect().clusterMs())).toBeLessThan(1000);
+  });
+
   test('the leader only reports the difference if the clocks agree more than ten minutes later', async () => {
     const cluster = await restart();
     await cluster.time.run(600_000);

@@ -7,7 +7,8 @@
  *
  * Wall clocks count only when no server that can be reached knows cluster time, because all were restarted. One of them may
  * be wrong, so the new leader goes by the median. If the clocks disagreed, that is a guess, which may lack the time of the outage.
- * The leader moves cluster time forward once if a majority of the clocks soon shows that the guess was too early.
+ * The leader moves cluster time forward once if a majority of the clocks soon shows that the guess was too early. It does so with
+ * the time of a log entry, so either all servers make the step or none does.
  *
  * Otherwise a leader's time drifts towards its wall clock by at most one part in a thousand. So it stays near the time of
  * day, and no TTL is shortened by more than that.
@@ -48,6 +49,9 @@ export class ClusterClock {
   /** Cluster time was started from clocks that disagreed. `aheadMsMax`: by how much the latest of them was ahead of it. */
   #guess: { readonly atMs: number; readonly aheadMsMax: number } | undefined;
 
+  /** The corrected time that this leader proposes. No server uses it before an entry with it is committed. */
+  #proposedMs = 0;
+
   constructor(environment: Environment) {
     this.#environment = environment;
   }
@@ -55,8 +59,15 @@ export class ClusterClock {
   /** The estimate of cluster time, in whole milliseconds. `floorMs` is the time of the last applied entry. */
   nowMs(floorMs: number): number {
     this.#advance();
+    // A correction has been applied.
+    if (floorMs - (this.#timeMs ?? floorMs) > agreementMs) this.#set(floorMs);
     this.#toldMs = Math.max(this.#toldMs, floorMs, Math.floor(this.#timeMs ?? floorMs));
     return this.#toldMs;
+  }
+
+  /** The time for a new log entry. */
+  entryTimeMs(floorMs: number): number {
+    return Math.max(this.nowMs(floorMs), this.#proposedMs);
   }
 
   /** What this server tells its peers. */
@@ -120,7 +131,7 @@ export class ClusterClock {
   }
 
   /**
-   * Compares a guess with the wall clocks, and returns by how much cluster time was moved forward. `othersAheadMs`: by how much the
+   * Compares a guess with the wall clocks, and returns by how much the next log entry moves cluster time forward. `othersAheadMs`: by how much the
    * clocks of other members are ahead of this server's. `members` includes this server and those that are down.
    */
   correctGuess(othersAheadMs: readonly number[], members: number): number {
@@ -139,13 +150,14 @@ export class ClusterClock {
     const stepMs = Math.min(ahead[majority - 1] ?? 0, guess.aheadMsMax);
     if (stepMs <= agreementMs) return 0;
     this.#guess = undefined;
-    this.#set(timeMs + stepMs);
+    this.#proposedMs = Math.floor(timeMs + stepMs);
     return stepMs;
   }
 
   follow(): void {
     this.#advance();
     this.#leading = false;
+    this.#proposedMs = 0;
   }
 
   /**
