@@ -1,4 +1,4 @@
-/** Deletes what is not needed any more of finished runs, one write after the other, with the rights of whoever has written it. */
+/** Deletes the obsolete records of finished runs, one write at a time, each with the rights of its writer. */
 import { ordersOfRunPattern, runPartOf } from '../plans/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { visitAll, type ListingTools } from './listing.ts';
