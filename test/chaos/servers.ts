@@ -1,10 +1,11 @@
 /** The servers under faults: real processes with their disks and their network, and the fate of each. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, readdirSync, rmSync, statfsSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
 import { promisify } from 'node:util';
+import { parse } from 'yaml';
 import { eventually, ProcessCluster, run, sleep } from '../support/process-cluster.ts';
 import type { Launch } from '../support/process-cluster.ts';
 import { openNetwork } from './network.ts';
@@ -145,8 +146,12 @@ export class ChaosServers {
     );
   }
 
+  /** A replacement has its own directory, whose name is in its settings. */
   dataDirectory(id: number): string {
-    return this.processes.serverPath(id, 'data');
+    const { data } = parse(readFileSync(this.processes.configuration(id), 'utf8')) as {
+      readonly data: string;
+    };
+    return this.processes.serverPath(id, data);
   }
 
   leader(): Promise<number | undefined> {

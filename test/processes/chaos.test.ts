@@ -1,5 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { faultHead, faultLine, runChaos } from '../chaos/run.ts';
+import type { ChaosReport } from '../chaos/run.ts';
+
+/** CI's summary shows one line of a failure, so that line names the violations. */
+const expectNoViolation = ({ violations, directory }: ChaosReport): void => {
+  const summary = violations.join('; ').replaceAll(/\s+/g, ' ');
+  expect(violations, `${summary} (the files are in ${directory})`).toEqual([]);
+};
 
 describe('under the load of six clients nothing that was promised is broken', () => {
   // `npm run chaos` takes longer runs, five servers, and whatever seed.
@@ -12,7 +19,7 @@ describe('under the load of six clients nothing that was promised is broken', ()
       faults: [],
     });
     console.log([...report.skipped, faultHead, ...report.faults.map(faultLine)].join('\n'));
-    expect(report.violations, `the servers' files are in ${report.directory ?? 'no place'}`).toEqual([]);
+    expectNoViolation(report);
     expect(report.faults.length).toBeGreaterThanOrEqual(6);
     expect(report.load.acknowledged.length).toBeGreaterThan(200);
     expect(report.load.history.length).toBeGreaterThan(500);
@@ -31,7 +38,7 @@ test('turns and plans keep their limits while relays and servers are killed', as
     faults: ['kill-leader', 'pause-leader', 'kill-relay', 'stop-relay'],
   });
   console.log([faultHead, ...report.faults.map(faultLine)].join('\n'));
-  expect(report.violations, `the files are in ${report.directory ?? 'no place'}`).toEqual([]);
+  expectNoViolation(report);
   expect(report.nodes?.turns.ok).toBeGreaterThanOrEqual(3);
   expect(report.nodes?.plans.ok).toBeGreaterThanOrEqual(1);
 });
