@@ -18,10 +18,10 @@ const library = ['client/index', 'orchestration/nets/index'];
 /** What is started by its path: the command, threads, and the process that carries out an order. */
 const scripts = [
   'cli/futurestore',
-  'cli/gateway-thread',
-  'cli/orchestrator-thread',
-  'cli/touching-thread',
-  'cli/upkeep-thread',
+  'cli/daemons/gateway-thread',
+  'cli/daemons/orchestrator-thread',
+  'cli/daemons/touching-thread',
+  'cli/daemons/upkeep-thread',
   'relay/orders/runner',
   'store/gateway/identity/revocation-list-thread',
 ];
@@ -31,11 +31,11 @@ const scripts = [
  * modules are put together by who needs them.
  */
 const groups = [
-  { name: 'start', test: /\/src\/cli\/(package-version|profile-places)\.ts$/ },
+  { name: 'start', test: /\/src\/cli\/(package-version|command\/profile-places)\.ts$/ },
   {
     name: 'basics',
     // The protocol without its messages and without YAML.
-    test: /\/src\/(protocol\/(?!.*(messages|codec|-frames|-mapping|plain-|strict-|protobuf|yaml|networks))([^/]+|scopes\/patterns)|client\/errors)\.ts$/,
+    test: /\/src\/(protocol\/(?!.*(messages|codec|-frames|-mapping|plain-|strict-|protobuf))([^/]+|scopes\/patterns)|lib\/(?!.*(yaml|networks)).*|client\/errors)\.ts$/,
   },
   { name: 'profile', test: /\/src\/client\/profile\.ts$/ },
   // Servers need these, but not the client.
@@ -43,7 +43,7 @@ const groups = [
   { name: 'websockets', test: /\/node_modules\/ws\// },
   // What seals values is loaded only with a sealed value.
   { name: 'client', test: /\/src\/client\/(?!seal)/ },
-  { name: 'command', test: /\/src\/cli\/(program|command-options|output|member-changes)\.ts$/ },
+  { name: 'command', test: /\/src\/cli\/(program|command\/(command-options|output)|cluster\/member-changes)\.ts$/ },
 ].map((group, at, { length }) => ({ ...group, priority: length - at }));
 
 /** Modules find files by `import.meta.url`. It stays as if each module still had a file of its own. */
@@ -53,9 +53,10 @@ const ownPlaces = {
     filter: { id: /\/src\/.*\.ts$/, code: 'import.meta.url' },
     handler: (code, id) => {
       const place = relative(source, id).replace(/\.ts$/, '.js');
-      return { code: code.replaceAll('import.meta.url', `new URL('../${place}', import.meta.url).href`) };
+      return { code: code.replaceAll('import.meta.url', `new URL('__DIST__/${place}', import.meta.url).href`) };
     },
   },
+  renderChunk: (code, { fileName }) => code.replaceAll('__DIST__', relative(dirname(fileName), '.')),
 };
 
 /** Node.js's numbers are enough for this program. The package starts WebAssembly, which needs time and memory. */

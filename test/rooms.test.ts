@@ -5,10 +5,15 @@ import { describe, expect, test } from 'vitest';
 
 const source = join(dirname(fileURLToPath(import.meta.url)), '..', 'src');
 
-const protocol = ['protocol', 'protocol/scopes', 'protocol/waiting'];
+const lib = ['lib/admission', 'lib/certificates', 'lib/collections', 'lib/text'];
+const protocol = [...lib, 'protocol', 'protocol/scopes', 'protocol/waiting'];
 
 /** Which rooms each room may import. */
 const mayImport: Record<string, readonly string[]> = {
+  'lib/admission': [],
+  'lib/certificates': ['lib/text'],
+  'lib/collections': [],
+  'lib/text': [],
   protocol: ['protocol/scopes'],
   'protocol/scopes': [],
   'protocol/waiting': ['protocol', 'protocol/scopes'],
@@ -42,7 +47,7 @@ const mayImport: Record<string, readonly string[]> = {
     'orchestration/schedules',
     'orchestration/waits',
   ],
-  'orchestration/outputs': ['protocol', 'client', 'orchestration/plans'],
+  'orchestration/outputs': [...protocol, 'client', 'orchestration/plans'],
   'orchestration/puppetdb': [...protocol, 'client', 'orchestration/plans'],
   relay: [...protocol, 'client', 'client/sealed', 'orchestration/plans', 'orchestration/waits'],
   dashboard: [
@@ -87,13 +92,14 @@ const pureRooms: Record<string, readonly string[]> = {
 
 /** Each folder of src/ is a wing. What it may import of the others is the map of the product. */
 const wingMayImport: Record<string, readonly string[]> = {
+  lib: [],
   protocol: [],
-  store: ['protocol'],
-  client: ['protocol'],
-  orchestration: ['client', 'protocol'],
-  relay: ['client', 'orchestration', 'protocol'],
-  dashboard: ['client', 'orchestration', 'protocol'],
-  cli: ['client', 'dashboard', 'orchestration', 'protocol', 'relay', 'store'],
+  store: ['lib', 'protocol'],
+  client: ['lib', 'protocol'],
+  orchestration: ['client', 'lib', 'protocol'],
+  relay: ['client', 'lib', 'orchestration', 'protocol'],
+  dashboard: ['client', 'lib', 'orchestration', 'protocol'],
+  cli: ['client', 'dashboard', 'lib', 'orchestration', 'protocol', 'relay', 'store'],
 };
 
 const wingOf = (room: string): string => room.split('/')[0] ?? '';
@@ -174,7 +180,7 @@ describe('the rooms', () => {
     // Outside of protocol, the page says only of the rooms that import nothing at all that they don't import protocol.
     const imports = Object.entries(mayImport).map(([room, allowed]) => {
       const others =
-        wingOf(room) === 'protocol' ? allowed : allowed.filter((other) => !protocol.includes(other));
+        ['lib', 'protocol'].includes(wingOf(room)) ? allowed : allowed.filter((other) => !protocol.includes(other));
       return [room, allowed.length === 0 ? 'nothing' : others.map((other) => `\`${other}\``).join(', ')];
     });
     expect(described).toEqual(imports);

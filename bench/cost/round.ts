@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 import { pathToFileURL } from 'node:url';
-import type * as Serve from '../../src/cli/serve.ts';
+import type * as Serve from '../../src/cli/daemons/serve.ts';
 import type * as Client from '../../src/client/index.ts';
 import { freeBasePort } from '../../test/support/process-cluster.ts';
 import { builtModules } from '../built-modules.ts';

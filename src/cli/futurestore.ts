@@ -3,9 +3,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import process from 'node:process';
 import { setTimeout as pause } from 'node:timers/promises';
-import { keepCompiledCode } from './compile-cache.ts';
-import type { OutlinedCommand } from './completion/outline.ts';
-import type { CommandEnvironment } from './environment.ts';
+import { keepCompiledCode } from './command/compile-cache.ts';
+import type { OutlinedCommand } from './command/completion/outline.ts';
+import type { CommandEnvironment } from './command/environment.ts';
 import { packageVersion } from './package-version.ts';
 
 /**
@@ -74,7 +74,7 @@ const environment: CommandEnvironment = {
   pause: (ms) => pause(ms),
   connect: async (profileFile, tokenFile) => {
     const { connectWithProfile } = await import('../client/index.ts');
-    const { rememberedServers } = await import('./servers-directory.ts');
+    const { rememberedServers } = await import('./command/servers-directory.ts');
     return connectWithProfile(profileFile, {
       name: 'futurestore',
       ...rememberedServers(),
@@ -85,11 +85,11 @@ const environment: CommandEnvironment = {
     hangupListener = listener;
   },
   relayOf: async (profileFile) => {
-    const { relayOfProfile } = await import('./relay-of-profile.ts');
+    const { relayOfProfile } = await import('./command/relay-of-profile.ts');
     return relayOfProfile(profileFile);
   },
   connectToRelay: async (socket) => {
-    const { RelayClient } = await import('./relay-client.ts');
+    const { RelayClient } = await import('./command/relay-client.ts');
     return new RelayClient(socket);
   },
   interruption,
@@ -123,13 +123,13 @@ const [first, second] = commandLine;
 /** Loads this only for the commands that it knows. */
 const isReadQuickly = async (): Promise<boolean> =>
   (first === 'get' || first === 'await') &&
-  (await import('./quick-read.ts')).quickRead(commandLine, environment);
+  (await import('./futures/quick-read.ts')).quickRead(commandLine, environment);
 
 // What scripts ask first, and shells at each TAB, is answered without the commands.
 if (first === '--version' && second === undefined) {
   process.stdout.write(`${packageVersion()}\n`);
 } else if (first === 'complete-words' && second === '--' && existsSync(outline)) {
-  const { completion } = await import('./completion/words.ts');
+  const { completion } = await import('./command/completion/words.ts');
   const program = JSON.parse(readFileSync(outline, 'utf8')) as OutlinedCommand;
   process.stdout.write(completion(program, commandLine.slice(2)));
 } else if (!(await isReadQuickly())) {

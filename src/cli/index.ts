@@ -12,6 +12,6 @@
  *
  * The process begins in futurestore.ts.
  */
-export type { CommandClient, CommandEnvironment } from './environment.ts';
+export type { CommandClient, CommandEnvironment } from './command/environment.ts';
 export { run } from './program.ts';
-export { detachTurns, haltWork } from './restored-work.ts';
+export { detachTurns, haltWork } from './cluster/restored-work.ts';

@@ -1,7 +1,7 @@
 /** Puts all commands together, runs one, and turns every failure into an exit code and one line of text. */
 import { Command, CommanderError } from 'commander';
-import type { CommandEnvironment } from './environment.ts';
-import { describeError, EndedWith, exitCodes, UsageError } from './exit-codes.ts';
+import type { CommandEnvironment } from './command/environment.ts';
+import { describeError, EndedWith, exitCodes, UsageError } from './command/exit-codes.ts';
 import { packageVersion } from './package-version.ts';
 
 type AddCommands = (program: Command, environment: CommandEnvironment) => void;
@@ -15,58 +15,58 @@ interface CommandGroup {
 export const commandGroups: readonly CommandGroup[] = [
   {
     names: ['init', 'server', 'dev'],
-    load: async () => (await import('./cluster-commands.ts')).addClusterCommands,
+    load: async () => (await import('./cluster/cluster-commands.ts')).addClusterCommands,
   },
-  { names: ['cert'], load: async () => (await import('./cert-commands.ts')).addCertCommands },
+  { names: ['cert'], load: async () => (await import('./access/cert-commands.ts')).addCertCommands },
   {
     names: ['member', 'transfer-leader'],
-    load: async () => (await import('./member-commands.ts')).addMemberCommands,
+    load: async () => (await import('./cluster/member-commands.ts')).addMemberCommands,
   },
   {
     names: ['check-config'],
-    load: async () => (await import('./check-config/command.ts')).addCheckConfigCommand,
+    load: async () => (await import('./configuration/check/command.ts')).addCheckConfigCommand,
   },
-  { names: ['dashboard'], load: async () => (await import('./dashboard-command.ts')).addDashboardCommand },
+  { names: ['dashboard'], load: async () => (await import('./daemons/dashboard-command.ts')).addDashboardCommand },
   {
     names: ['drain', 'rebalance'],
-    load: async () => (await import('./drain-commands.ts')).addDrainCommands,
+    load: async () => (await import('./cluster/drain-commands.ts')).addDrainCommands,
   },
-  { names: ['snapshot'], load: async () => (await import('./snapshot-commands.ts')).addSnapshotCommands },
-  { names: ['relay'], load: async () => (await import('./relay-command.ts')).addRelayCommand },
-  { names: ['puppetdb'], load: async () => (await import('./puppetdb-command.ts')).addPuppetDbCommand },
+  { names: ['snapshot'], load: async () => (await import('./cluster/snapshot-commands.ts')).addSnapshotCommands },
+  { names: ['relay'], load: async () => (await import('./daemons/relay-command.ts')).addRelayCommand },
+  { names: ['puppetdb'], load: async () => (await import('./daemons/puppetdb-command.ts')).addPuppetDbCommand },
   { names: ['user'], load: async () => (await import('./access/user-commands.ts')).addUserCommands },
-  { names: ['acl'], load: async () => (await import('./acl-commands.ts')).addAclCommands },
+  { names: ['acl'], load: async () => (await import('./access/acl-commands.ts')).addAclCommands },
   {
     names: ['get', 'await', 'list', 'watch', 'status'],
-    load: async () => (await import('./read-commands.ts')).addReadCommands,
+    load: async () => (await import('./futures/read-commands.ts')).addReadCommands,
   },
-  { names: ['waits'], load: async () => (await import('./wait-commands.ts')).addWaitCommands },
-  { names: ['runs'], load: async () => (await import('./run-commands.ts')).addRunCommands },
-  { names: ['turn', 'turns'], load: async () => (await import('./turn-commands.ts')).addTurnCommands },
-  { names: ['nodes'], load: async () => (await import('./node-commands.ts')).addNodeCommands },
-  { names: ['group'], load: async () => (await import('./plans/group-commands.ts')).addGroupCommands },
-  { names: ['plan'], load: async () => (await import('./plans/plan-commands.ts')).addPlanCommands },
+  { names: ['waits'], load: async () => (await import('./futures/wait-commands.ts')).addWaitCommands },
+  { names: ['runs'], load: async () => (await import('./nodes/run-commands.ts')).addRunCommands },
+  { names: ['turn', 'turns'], load: async () => (await import('./turns/turn-commands.ts')).addTurnCommands },
+  { names: ['nodes'], load: async () => (await import('./nodes/node-commands.ts')).addNodeCommands },
+  { names: ['group'], load: async () => (await import('./runs/group-commands.ts')).addGroupCommands },
+  { names: ['plan'], load: async () => (await import('./runs/plan-commands.ts')).addPlanCommands },
   {
     names: ['schedule'],
-    load: async () => (await import('./plans/schedule-commands.ts')).addScheduleCommands,
+    load: async () => (await import('./runs/schedule-commands.ts')).addScheduleCommands,
   },
   {
     names: ['run', 'rerun', 'restart', 'reboot', 'update', 'cancel'],
-    load: async () => (await import('./plans/order-commands.ts')).addOrderCommands,
+    load: async () => (await import('./runs/order-commands.ts')).addOrderCommands,
   },
   {
     names: ['command', 'script', 'task', 'output'],
-    load: async () => (await import('./plans/program-commands.ts')).addProgramCommands,
+    load: async () => (await import('./runs/program-commands.ts')).addProgramCommands,
   },
   {
     names: ['declare', 'resolve', 'reject', 'claim', 'delete', 'touch'],
-    load: async () => (await import('./write-commands.ts')).addWriteCommands,
+    load: async () => (await import('./futures/write-commands.ts')).addWriteCommands,
   },
-  { names: ['net'], load: async () => (await import('./net-commands.ts')).addNetCommands },
+  { names: ['net'], load: async () => (await import('./nets/net-commands.ts')).addNetCommands },
   {
     names: ['completion', 'complete-words', 'outline'],
     load: async () => {
-      const { addCompletionCommands } = await import('./completion/command.ts');
+      const { addCompletionCommands } = await import('./command/completion/command.ts');
       return (program, environment) =>
         addCompletionCommands(program, environment, () => programFor([], environment));
     },

@@ -7,14 +7,8 @@ import type { Duplex } from 'node:stream';
 import { connect as connectTls, createSecureContext } from 'node:tls';
 import type { SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
-import {
-  FuturestoreError,
-  levelToken,
-  limits,
-  protobufCodec,
-  readTokenText,
-  retryAfterMsOfField,
-} from '../protocol/index.ts';
+import { readTokenText } from '../lib/text/index.ts';
+import { FuturestoreError, levelToken, limits, protobufCodec, retryAfterMsOfField } from '../protocol/index.ts';
 import { Client } from './client.ts';
 import type { ClientOptions } from './options.ts';
 import { endpointProblem } from './endpoints.ts';

@@ -1,7 +1,7 @@
 /** The files with which a client seals and opens values: its own certificate and key, and its copies of its readers' authorities. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { decodeTextFile } from '../protocol/index.ts';
+import { decodeTextFile } from '../lib/text/index.ts';
 import { loadProfile, sectionOfProfile } from './profile.ts';
 import type { Profile } from './profile.ts';
 import { certificatesIn, hasSigned, Seals } from './sealed/index.ts';

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
 import { createAuthority } from '../../src/cli/authority/certificates.ts';
-import { serverMemory } from '../../src/cli/server-memory.ts';
+import { serverMemory } from '../../src/cli/daemons/server-memory.ts';
 import { loadProfile } from '../../src/client/index.ts';
 import type { Client } from '../../src/client/index.ts';
 import { applyPolicies } from '../support/apply-policies.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { stringify } from 'yaml';
 import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
-import { fileKinds } from '../../src/cli/check-config/findings.ts';
+import { fileKinds } from '../../src/cli/configuration/check/findings.ts';
 import { asLogIndex, asTerm } from '../../src/store/raft/index.ts';
 import { SnapshotFileWriter } from '../../src/store/disk/index.ts';
 import { snapshotParts } from '../store/disk/support.ts';

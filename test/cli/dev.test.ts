@@ -2,10 +2,10 @@ import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { parseServerConfiguration } from '../../src/cli/configuration/server-configuration.ts';
-import type { Machine } from '../../src/cli/dev-machine.ts';
-import { runDevelopmentCluster } from '../../src/cli/dev.ts';
+import type { Machine } from '../../src/cli/cluster/dev-machine.ts';
+import { runDevelopmentCluster } from '../../src/cli/cluster/dev.ts';
 import type { CommandEnvironment } from '../../src/cli/index.ts';
-import { removedText } from '../../src/cli/logger.ts';
+import { removedText } from '../../src/cli/daemons/logger.ts';
 import type { ClusterStatus } from '../../src/protocol/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { fakeClient, temporaryDirectory } from './support/command.ts';

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
 import { parseServerConfiguration } from '../../src/cli/configuration/server-configuration.ts';
-import { readServerConfiguration, readServerFiles } from '../../src/cli/server-files.ts';
+import { readServerConfiguration, readServerFiles } from '../../src/cli/daemons/server-files.ts';
 import type { Member } from '../../src/protocol/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';

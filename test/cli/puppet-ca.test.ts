@@ -7,7 +7,7 @@ import { parse } from 'yaml';
 import { withRole } from '../../src/cli/access/roles.ts';
 import { policyText } from '../../src/cli/authority/yaml-text.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
-import { readPolicyDocument } from '../../src/cli/server-files.ts';
+import { readPolicyDocument } from '../../src/cli/daemons/server-files.ts';
 import { makeAuthority, makeRevocationList } from '../store/gateway/certificates.ts';
 import { runCommand, temporaryDirectory } from './support/command.ts';
 

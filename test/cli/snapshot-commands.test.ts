@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { readServerConfiguration, readServerFiles } from '../../src/cli/server-files.ts';
+import { readServerConfiguration, readServerFiles } from '../../src/cli/daemons/server-files.ts';
 import type { SnapshotReadPart } from '../../src/protocol/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { asLogIndex, asTerm, initialConfiguration } from '../../src/store/raft/index.ts';

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import process from 'node:process';
 import * as v from 'valibot';
 import { afterAll, describe, expect, test } from 'vitest';
-import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { exitCodes } from '../../src/cli/command/exit-codes.ts';
 import { serverSettings } from '../../src/cli/configuration/settings.ts';
-import { serverMemory } from '../../src/cli/server-memory.ts';
+import { serverMemory } from '../../src/cli/daemons/server-memory.ts';
 import { gatewayLimits } from '../../src/store/gateway/index.ts';
 import { runCommand } from './support/command.ts';
 

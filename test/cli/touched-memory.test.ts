@@ -1,10 +1,10 @@
 import process from 'node:process';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { collectGarbage } from '../../src/cli/collect-garbage.ts';
-import { TouchedMemory } from '../../src/cli/touched-memory.ts';
+import { collectGarbage } from '../../src/cli/daemons/collect-garbage.ts';
+import { TouchedMemory } from '../../src/cli/daemons/touched-memory.ts';
 
 const mebibyte = 1024 * 1024;
-const memory = new TouchedMemory(new URL('../../dist/cli/touching-thread.js', import.meta.url));
+const memory = new TouchedMemory(new URL('../../dist/cli/daemons/touching-thread.js', import.meta.url));
 
 afterEach(() => memory.rest());
 

@@ -14,7 +14,7 @@ import {
   writePlanRun,
 } from '../../src/orchestration/plans/index.ts';
 import type { Plan } from '../../src/orchestration/plans/index.ts';
-import { FakeCluster } from '../cli/plans/support.ts';
+import { FakeCluster } from '../cli/runs/support.ts';
 import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
 
 const run = '20261220-0731-k3f9x2';

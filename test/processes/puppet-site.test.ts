@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packageParts } from '../../src/cli/packaging/contents.ts';
 import { debOf } from '../../src/cli/packaging/deb.ts';
 import { withoutSymbols } from '../../src/cli/packaging/node-binary.ts';
-import { makeKey } from '../../src/cli/snapshot-keys.ts';
+import { makeKey } from '../../src/cli/cluster/snapshot-keys.ts';
 import { hasPrometheus } from '../support/monitoring-files.ts';
 import { Machines, missingForMachines, type Machine } from '../support/machines.ts';
 import {

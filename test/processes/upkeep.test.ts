@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFile
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { makeKey } from '../../src/cli/snapshot-keys.ts';
-import { BackupFiles } from '../../src/cli/upkeep/backup-files.ts';
+import { makeKey } from '../../src/cli/cluster/snapshot-keys.ts';
+import { BackupFiles } from '../../src/cli/daemons/upkeep/backup-files.ts';
 import { connect, loadProfile } from '../../src/client/index.ts';
 import {
   planResultKey,

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import process from 'node:process';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { TransientMap } from '../../src/protocol/index.ts';
+import { TransientMap } from '../../src/lib/collections/index.ts';
 
 const key = fc.integer({ min: 0, max: 40 });
 const step = fc.oneof(

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import { join } from 'node:path';
 import { writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
-import { RelayClient } from '../../src/cli/relay-client.ts';
+import { RelayClient } from '../../src/cli/command/relay-client.ts';
 import { run } from '../../src/cli/index.ts';
 import type { CommandEnvironment } from '../../src/cli/index.ts';
 import { relayOfProfile } from '../../src/client/index.ts';

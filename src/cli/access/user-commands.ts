@@ -1,8 +1,8 @@
 /** The commands user add and user remove. */
 import { Option, type Command } from 'commander';
-import { clientCommand } from '../command-options.ts';
-import type { CommandEnvironment } from '../environment.ts';
-import { defaultDirectory } from '../profile-places.ts';
+import { clientCommand } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { defaultDirectory } from '../command/profile-places.ts';
 import { roles } from './roles.ts';
 import type { AddOptions, UserOptions } from './users.ts';
 

@@ -15,13 +15,13 @@ import {
   readAuthority,
 } from '../authority/cluster-directory.ts';
 import { adminProfileOf, writePrivate } from '../authority/files.ts';
-import { timeoutOf, withClient, writeJson, type ClientOptions } from '../command-options.ts';
-import type { CommandClient, CommandEnvironment } from '../environment.ts';
-import { UsageError } from '../exit-codes.ts';
-import { visible } from '../output.ts';
-import { locateProfile } from '../profile-location.ts';
-import { machineProfile, profileVariable } from '../profile-places.ts';
-import { parsedPolicies, readPolicyDocument } from '../server-files.ts';
+import { timeoutOf, withClient, writeJson, type ClientOptions } from '../command/command-options.ts';
+import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { visible } from '../command/output.ts';
+import { locateProfile } from '../command/profile-location.ts';
+import { machineProfile, profileVariable } from '../command/profile-places.ts';
+import { parsedPolicies, readPolicyDocument } from '../daemons/server-files.ts';
 import { puppetCertificate } from './puppet-certificate.ts';
 import { fileWithRole, hasRole, withRole, type Role } from './roles.ts';
 

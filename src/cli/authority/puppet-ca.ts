@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { readPemFile, readText } from '../server-files.ts';
+import { readPemFile, readText } from '../daemons/server-files.ts';
 
 export interface PuppetCa {
   /** PEM: the intermediate and the root. */

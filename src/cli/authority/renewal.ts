@@ -14,7 +14,7 @@ import { administratorName } from './cluster-directory.ts';
 import { readClusterFile, serverDirectoryOf, serverIdsIn, writePrivate, writePublic } from './files.ts';
 import { findCredentials } from './inventory.ts';
 import { hasSigned, parseRevocationList, renewRevocationList } from './revocation-lists.ts';
-import { shellWord } from '../output.ts';
+import { shellWord } from '../command/output.ts';
 import { validityState } from './validity.ts';
 
 export interface RenewalRequest extends Renewal {

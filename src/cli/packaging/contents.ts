@@ -1,7 +1,7 @@
 /** What a package installs: the program, its own Node.js if it has one, the command, and the units of systemd. */
 import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { ownFiles } from '../relay-update/own-package.ts';
+import { ownFiles } from '../daemons/relay-update/own-package.ts';
 import type { NodeBinary } from './node-binary.ts';
 import { sbomOf } from './sbom.ts';
 import type { PackagedFile } from './tar.ts';

@@ -8,7 +8,7 @@ import { join, relative, resolve } from 'node:path';
 import process from 'node:process';
 import { parseArgs, promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { ownRoot } from '../relay-update/versions.ts';
+import { ownRoot } from '../daemons/relay-update/versions.ts';
 import { packageVersion } from '../package-version.ts';
 import { packageParts } from './contents.ts';
 import { debOf } from './deb.ts';

@@ -1,8 +1,8 @@
 /** The certificates in a producer's own revocation lists. These are trusted: a signature only tells whose list it is. */
 import { verify } from 'node:crypto';
 import type { X509Certificate } from 'node:crypto';
-import { derElementAt, derElementsIn, derTags, objectIdentifierIn } from '../../protocol/index.ts';
-import type { CertificateParts, DerElement } from '../../protocol/index.ts';
+import { derElementAt, derElementsIn, derTags, objectIdentifierIn } from '../../lib/certificates/index.ts';
+import type { CertificateParts, DerElement } from '../../lib/certificates/index.ts';
 
 /** Without its end, so that a list that was cut off is found, and then cannot be read. */
 const listPattern = /-----BEGIN X509 CRL-----([^-]*)/g;

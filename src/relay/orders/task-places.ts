@@ -4,7 +4,8 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import process from 'node:process';
 import { parse } from 'yaml';
-import { decodeTextFile, FuturestoreError } from '../../protocol/index.ts';
+import { decodeTextFile } from '../../lib/text/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
 import { puppetPath } from './puppet-settings.ts';
 
 export interface TaskPlaces {

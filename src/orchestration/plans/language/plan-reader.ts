@@ -1,5 +1,5 @@
 /** Reads a plan with its sub-plans, and collects whatever is wrong with them. */
-import { decodeTextFile, encodingProblem, parseYaml, YamlError } from '../../../protocol/index.ts';
+import { decodeTextFile, encodingProblem, parseYaml, YamlError } from '../../../lib/text/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import type { Work } from '../order.ts';
 import type { TaskValues } from '../task-values.ts';

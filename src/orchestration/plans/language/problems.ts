@@ -1,6 +1,6 @@
 /** What is wrong with a plan, in the words of whoever wrote it. */
 import { nearestKey } from '../../waits/index.ts';
-import { printableJson } from '../../../protocol/index.ts';
+import { printableJson } from '../../../lib/text/index.ts';
 
 export interface PlanProblem {
   readonly file: string;

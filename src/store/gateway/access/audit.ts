@@ -3,7 +3,7 @@
  * limited, so that nobody can flood the log. docs/monitoring.md lists all lines.
  */
 import type { AnswerBody, Failure } from '../../../protocol/index.ts';
-import { LogBudget } from '../../../protocol/index.ts';
+import { LogBudget } from '../../../lib/admission/index.ts';
 import {
   askedFields,
   auditedName,

@@ -4,7 +4,8 @@
  * these change, only the second step is repeated.
  */
 import type { X509Certificate } from 'node:crypto';
-import { closeCodes, FuturestoreError, skewMs } from '../../../protocol/index.ts';
+import { skewMs } from '../../../lib/certificates/index.ts';
+import { closeCodes, FuturestoreError } from '../../../protocol/index.ts';
 import { encodeAuthor, parseVariableSource } from '../../../protocol/scopes/index.ts';
 import type { Credential, Principal, RealmDocument } from '../../../protocol/scopes/index.ts';
 import { chainOf, hasIssued, parseAuthorities, refuseSharedKeys } from './authorities.ts';

@@ -2,7 +2,7 @@
 import 'reflect-metadata';
 import { webcrypto } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
-import { readPemText, skewMs } from '../../../protocol/index.ts';
+import { readPemText, skewMs } from '../../../lib/certificates/index.ts';
 import { serialOf } from './certificates.ts';
 import type { RevocationList } from './revocation-lists.ts';
 

@@ -1,6 +1,6 @@
 /** A gateway in a thread of its own. It reaches its server through a message channel. */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { Counts } from '../../../protocol/index.ts';
+import { Counts } from '../../../lib/collections/index.ts';
 import { compilePolicies } from '../../../protocol/scopes/index.ts';
 import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
 import type { GatewayEvent, ServerStanding } from '../../server/index.ts';

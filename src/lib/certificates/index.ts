@@ -1,0 +1,10 @@
+/** X.509 certificates and their files. */
+export {
+  certificateParts,
+  extensionText,
+  type CertificateExtension,
+  type CertificateParts,
+} from './certificate-parts.ts';
+export { clientCertificateProblem, dnsNamesIn, skewMs } from './client-certificates.ts';
+export { derElementAt, derElementsIn, derTags, objectIdentifierIn, type DerElement } from './der.ts';
+export { readPem, readPemText, type PemKind } from './pem-files.ts';
