@@ -96,7 +96,9 @@ describe('the pages in Markdown', () => {
   });
 
   test.each([
-    ['docs', 'README.md'],
+    ['docs/getting-started', 'README.md'],
+    ['docs/guides', 'README.md'],
+    ['docs/reference', 'README.md'],
     ['docs/internals', 'ARCHITECTURE.md'],
   ])('in %s are all linked from %s', (directory, index) => {
     const links = linksOf(readFileSync(join(root, index), 'utf8'));
@@ -114,14 +116,14 @@ const settingsIn = (page: string): string[] =>
     return names.map((name) => (name.startsWith('.') ? group + name : name));
   });
 
-test('docs/settings.md has every setting of a server, and no other', () => {
+test('docs/reference/settings.md has every setting of a server, and no other', () => {
   const settings = new Set(describeSettings(serverSettings).map(({ place }) => place.replace(/\[\].*$/, '')));
-  const described = settingsIn(readFileSync(join(root, 'docs', 'settings.md'), 'utf8'));
+  const described = settingsIn(readFileSync(join(root, 'docs', 'reference', 'settings.md'), 'utf8'));
   expect(described.sort()).toEqual([...settings].sort());
 });
 
-describe('docs/plans.md', () => {
-  const page = readFileSync(join(root, 'docs', 'plans.md'), 'utf8');
+describe('docs/guides/plans.md', () => {
+  const page = readFileSync(join(root, 'docs', 'guides', 'plans.md'), 'utf8');
 
   test('has plans that can run', () => {
     const files = new Map(

@@ -409,7 +409,7 @@ const timed = async (work: () => Promise<unknown>): Promise<number> => {
   return performance.now() - startMs;
 };
 
-/** As docs/deployment.md wants it. */
+/** As docs/guides/deployment.md wants it. */
 const startServer = (cluster: ProcessCluster, id: number): void => {
   const variables = Object.entries(serverMemory).map(([name, value]) => `${name}=${value}`);
   cluster.startServer(id, { prefix: ['env', ...variables] });

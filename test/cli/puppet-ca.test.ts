@@ -50,7 +50,7 @@ test("--puppet-ca makes rules that work, and takes the CA's own revocation list"
   expect(await may('puppet.example.com', 'get', 'nodes/db1/orders/run/1')).toBe(true);
 });
 
-const page = (name: string): string => readFileSync(resolve('docs', name), 'utf8');
+const page = (name: string): string => readFileSync(resolve('docs', 'guides', name), 'utf8');
 
 test.each([
   ['futurestore-0.1.0.tgz', 'server-1/server.yaml'],

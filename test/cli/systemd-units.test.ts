@@ -91,7 +91,7 @@ describe('the unit of the server', () => {
       exitCodes.usage,
       exitCodes.unusableData,
     ]);
-    expect(readFileSync('docs/command-line.md', 'utf8')).toMatch(
+    expect(readFileSync('docs/reference/command-line.md', 'utf8')).toMatch(
       /^\| 9 \| .* A supervisor should not start the server again \|$/m,
     );
   });

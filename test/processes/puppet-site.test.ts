@@ -1,5 +1,5 @@
 /**
- * A site with a Puppet server adopts Futurestore as docs/puppet-server.md says it: real machines with systemd, Debian's packages of Puppet,
+ * A site with a Puppet server adopts Futurestore as docs/getting-started/puppet-server.md says it: real machines with systemd, Debian's packages of Puppet,
  * and our own package. All begins with one line in site.pp and one in Hiera.
  */
 import { appendFileSync, cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';

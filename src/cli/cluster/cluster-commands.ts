@@ -84,7 +84,7 @@ const init = async (
   environment.stdout.write(
     puppetCa.list === undefined
       ? `nodes that Puppet's CA revokes are still let in, because there is no list of them: give it with --puppet-crl FILE\n`
-      : `ca/puppet-crl.pem is a copy of the list of revoked nodes: replace it every hour on each server (docs/identity.md)\n`,
+      : `ca/puppet-crl.pem is a copy of the list of revoked nodes: replace it every hour on each server (docs/guides/identity.md)\n`,
   );
 };
 

@@ -142,6 +142,6 @@ export const addNodeCommands = (program: Command, environment: CommandEnvironmen
     .description('print which nodes are connected, what they do, and how their last runs went')
     .argument('[nodes...]', `only these: ${nodesHelp}`)
     .option('--forget', 'delete what is known of these nodes, because they are gone for good')
-    .addHelpText('after', '\nThose in trouble come first. docs/waits.md explains the table.')
+    .addHelpText('after', '\nThose in trouble come first. docs/guides/waits.md explains the table.')
     .action((wanted: readonly string[], options: NodesOptions) => nodes(environment, wanted, options));
 };

@@ -196,7 +196,7 @@ export const addTurnCommands = (program: Command, environment: CommandEnvironmen
     .option('--relay-patience <duration>', 'how long to wait for a relay that does not answer', '60s')
     .addHelpText(
       'after',
-      '\nIf the command or the check fails, the node keeps its turn, and the others wait. docs/turns.md says what to do then.',
+      '\nIf the command or the check fails, the node keeps its turn, and the others wait. docs/guides/turns.md says what to do then.',
     )
     .action((name: string, command: readonly string[], options: TurnOptions) =>
       turn(environment, name, command, options),

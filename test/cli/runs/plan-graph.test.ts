@@ -317,16 +317,16 @@ Not known without a cluster:
     expect([code, stdout.includes('Checked: only the order')]).toEqual([0, true]);
   });
 
-  test('plan graph draws the picture of docs/nets.md from the plan of docs/plans.md', async () => {
+  test('plan graph draws the picture of docs/guides/nets.md from the plan of docs/guides/plans.md', async () => {
     const docs = new URL('../../../docs/', import.meta.url);
     mkdirSync(join(directory.path, 'orchestration'), { recursive: true });
-    const text = readFileSync(new URL('plans.md', docs), 'utf8');
+    const text = readFileSync(new URL('guides/plans.md', docs), 'utf8');
     for (const [, file = '', yaml = ''] of text.matchAll(
       /```yaml\n# (orchestration\/\w+\.yaml)\n([^]*?)```/g,
     ))
       writeFileSync(join(directory.path, file), yaml);
     const { stdout } = await offline('graph', 'release', 'version=2.4', 'web=web1,web2,web3');
-    expect(stdout).toBe(readFileSync(new URL('release-net.svg', docs), 'utf8'));
+    expect(stdout).toBe(readFileSync(new URL('pictures/release-net.svg', docs), 'utf8'));
   });
 
   test('plan graph draws the plan', async () => {

@@ -82,7 +82,7 @@ const fewNames = 5;
 const problemsMax = 10;
 
 /**
- * The nodes that are meant, in the order in which they are named. docs/choose-nodes.md describes the words. Each word must fit a node that is
+ * The nodes that are meant, in the order in which they are named. docs/guides/choose-nodes.md describes the words. Each word must fit a node that is
  * known, so that a typing error is noticed. The words of a group may fit none, because its nodes come and go, and so may an
  * exclusion that is clearly no typing error.
  */

@@ -21,7 +21,7 @@ export interface Call {
   /** The command line after the task's name. */
   readonly words?: readonly string[];
   readonly bolt: Result;
-  /** Where Futurestore differs on purpose. docs/tasks.md lists these. */
+  /** Where Futurestore differs on purpose. docs/guides/tasks.md lists these. */
   readonly here?: Result;
 }
 
