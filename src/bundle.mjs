@@ -43,7 +43,10 @@ const groups = [
   { name: 'websockets', test: /\/node_modules\/ws\// },
   // What seals values is loaded only with a sealed value.
   { name: 'client', test: /\/src\/client\/(?!seal)/ },
-  { name: 'command', test: /\/src\/cli\/(program|command\/(command-options|output)|cluster\/member-changes)\.ts$/ },
+  {
+    name: 'command',
+    test: /\/src\/cli\/(program|command\/(command-options|output)|cluster\/member-changes)\.ts$/,
+  },
 ].map((group, at, { length }) => ({ ...group, priority: length - at }));
 
 /** Modules find files by `import.meta.url`. It stays as if each module still had a file of its own. */
@@ -53,7 +56,9 @@ const ownPlaces = {
     filter: { id: /\/src\/.*\.ts$/, code: 'import.meta.url' },
     handler: (code, id) => {
       const place = relative(source, id).replace(/\.ts$/, '.js');
-      return { code: code.replaceAll('import.meta.url', `new URL('__DIST__/${place}', import.meta.url).href`) };
+      return {
+        code: code.replaceAll('import.meta.url', `new URL('__DIST__/${place}', import.meta.url).href`),
+      };
     },
   },
   renderChunk: (code, { fileName }) => code.replaceAll('__DIST__', relative(dirname(fileName), '.')),

@@ -179,8 +179,9 @@ describe('the rooms', () => {
     );
     // Outside of protocol, the page says only of the rooms that import nothing at all that they don't import protocol.
     const imports = Object.entries(mayImport).map(([room, allowed]) => {
-      const others =
-        ['lib', 'protocol'].includes(wingOf(room)) ? allowed : allowed.filter((other) => !protocol.includes(other));
+      const others = ['lib', 'protocol'].includes(wingOf(room))
+        ? allowed
+        : allowed.filter((other) => !protocol.includes(other));
       return [room, allowed.length === 0 ? 'nothing' : others.map((other) => `\`${other}\``).join(', ')];
     });
     expect(described).toEqual(imports);

@@ -26,14 +26,23 @@ export const commandGroups: readonly CommandGroup[] = [
     names: ['check-config'],
     load: async () => (await import('./configuration/check/command.ts')).addCheckConfigCommand,
   },
-  { names: ['dashboard'], load: async () => (await import('./daemons/dashboard-command.ts')).addDashboardCommand },
+  {
+    names: ['dashboard'],
+    load: async () => (await import('./daemons/dashboard-command.ts')).addDashboardCommand,
+  },
   {
     names: ['drain', 'rebalance'],
     load: async () => (await import('./cluster/drain-commands.ts')).addDrainCommands,
   },
-  { names: ['snapshot'], load: async () => (await import('./cluster/snapshot-commands.ts')).addSnapshotCommands },
+  {
+    names: ['snapshot'],
+    load: async () => (await import('./cluster/snapshot-commands.ts')).addSnapshotCommands,
+  },
   { names: ['relay'], load: async () => (await import('./daemons/relay-command.ts')).addRelayCommand },
-  { names: ['puppetdb'], load: async () => (await import('./daemons/puppetdb-command.ts')).addPuppetDbCommand },
+  {
+    names: ['puppetdb'],
+    load: async () => (await import('./daemons/puppetdb-command.ts')).addPuppetDbCommand,
+  },
   { names: ['user'], load: async () => (await import('./access/user-commands.ts')).addUserCommands },
   { names: ['acl'], load: async () => (await import('./access/acl-commands.ts')).addAclCommands },
   {

@@ -8,7 +8,13 @@ import { connect as connectTls, createSecureContext } from 'node:tls';
 import type { SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { readTokenText } from '../lib/text/index.ts';
-import { FuturestoreError, levelToken, limits, protobufCodec, retryAfterMsOfField } from '../protocol/index.ts';
+import {
+  FuturestoreError,
+  levelToken,
+  limits,
+  protobufCodec,
+  retryAfterMsOfField,
+} from '../protocol/index.ts';
 import { Client } from './client.ts';
 import type { ClientOptions } from './options.ts';
 import { endpointProblem } from './endpoints.ts';

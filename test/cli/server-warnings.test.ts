@@ -2,7 +2,11 @@ import { copyFileSync, mkdirSync, readFileSync, utimesSync, writeFileSync } from
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
-import { readPolicyDocument, readServerConfiguration, readServerFiles } from '../../src/cli/daemons/server-files.ts';
+import {
+  readPolicyDocument,
+  readServerConfiguration,
+  readServerFiles,
+} from '../../src/cli/daemons/server-files.ts';
 import { credentialsIn } from '../../src/cli/authority/credentials.ts';
 import { ServerWarnings } from '../../src/cli/daemons/server-warnings.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';

@@ -3,7 +3,12 @@ import { X509Certificate } from 'node:crypto';
 import { fc, test } from '@fast-check/vitest';
 import * as x509 from '@peculiar/x509';
 import { describe, expect } from 'vitest';
-import { certificateParts, derElementAt, derElementsIn, objectIdentifierIn } from '../../src/lib/certificates/index.ts';
+import {
+  certificateParts,
+  derElementAt,
+  derElementsIn,
+  objectIdentifierIn,
+} from '../../src/lib/certificates/index.ts';
 import { certificateProblem, extensionIn } from '../../src/client/sealed/certificates.ts';
 import { issue, makeAuthority, puppetExtension } from '../store/gateway/certificates.ts';
 

@@ -3,7 +3,14 @@ import { dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Member, MemberList } from '../../protocol/index.ts';
 import type { ClientOptions } from '../command/command-options.ts';
-import { clientCommand, failure, timeoutOf, wholeNumber, withClient, writeJson } from '../command/command-options.ts';
+import {
+  clientCommand,
+  failure,
+  timeoutOf,
+  wholeNumber,
+  withClient,
+  writeJson,
+} from '../command/command-options.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { Deadline, hasErrorCode, memberCalled, titleOf, waitForMembers } from './member-changes.ts';

@@ -1,5 +1,11 @@
 /** Formats output: futures as JSON, tables, and text that is safe on a terminal. */
-import type { ClusterStatus, Future, MemberList, MemberStatus, OperationResult } from '../../protocol/index.ts';
+import type {
+  ClusterStatus,
+  Future,
+  MemberList,
+  MemberStatus,
+  OperationResult,
+} from '../../protocol/index.ts';
 import type { OutputStream } from './environment.ts';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });

@@ -6,7 +6,12 @@
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { administratorsProfile, namedProfile, socketVariable, usualProfile } from '../command/profile-places.ts';
+import {
+  administratorsProfile,
+  namedProfile,
+  socketVariable,
+  usualProfile,
+} from '../command/profile-places.ts';
 import { askRelay, type Question } from './relay-question.ts';
 
 type Place = Pick<CommandEnvironment, 'variables' | 'workingDirectory'>;

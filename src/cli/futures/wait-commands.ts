@@ -1,7 +1,14 @@
 /** The command waits: who waits for which keys, and why these have no value. */
 import type { Command } from 'commander';
 import type { ClientOptions } from '../command/command-options.ts';
-import { clientCommand, collect, nodesHelp, timeoutOf, withVerbs, writeJson } from '../command/command-options.ts';
+import {
+  clientCommand,
+  collect,
+  nodesHelp,
+  timeoutOf,
+  withVerbs,
+  writeJson,
+} from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { visible } from '../command/output.ts';
 

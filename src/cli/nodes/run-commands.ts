@@ -2,7 +2,14 @@
 import type { Command } from 'commander';
 import type { NodeRun } from '../../orchestration/waits/index.ts';
 import type { ClientOptions } from '../command/command-options.ts';
-import { clientCommand, failure, nodesHelp, timeoutOf, withVerbs, writeJson } from '../command/command-options.ts';
+import {
+  clientCommand,
+  failure,
+  nodesHelp,
+  timeoutOf,
+  withVerbs,
+  writeJson,
+} from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import type { ReplacedValue } from './node-runs.ts';
 import { roughly, Table, visible } from '../command/output.ts';

@@ -12,7 +12,14 @@ import {
 import type { FurtherFacts, KnownNode, SelectedNodes } from '../../orchestration/plans/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import type { ClientOptions } from '../command/command-options.ts';
-import { clientCommand, failure, nodesHelp, timeoutOf, withVerbs, writeJson } from '../command/command-options.ts';
+import {
+  clientCommand,
+  failure,
+  nodesHelp,
+  timeoutOf,
+  withVerbs,
+  writeJson,
+} from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { Table, visible } from '../command/output.ts';

@@ -2,7 +2,13 @@
 import type { Command } from 'commander';
 import { stepText } from '../../orchestration/plans/index.ts';
 import { nameOf } from '../../orchestration/waits/index.ts';
-import { clientCommand, optionalDuration, timeoutOf, withVerbs, writeJson } from '../command/command-options.ts';
+import {
+  clientCommand,
+  optionalDuration,
+  timeoutOf,
+  withVerbs,
+  writeJson,
+} from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
 import { badOption, UsageError } from '../command/exit-codes.ts';

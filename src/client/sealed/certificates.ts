@@ -2,7 +2,13 @@
 import { X509Certificate } from 'node:crypto';
 // Node 20: after toLegacyObject, a first import of node:tls would get a module without createSecureContext.
 import 'node:tls';
-import { certificateParts, clientCertificateProblem, dnsNamesIn, extensionText, skewMs } from '../../lib/certificates/index.ts';
+import {
+  certificateParts,
+  clientCertificateProblem,
+  dnsNamesIn,
+  extensionText,
+  skewMs,
+} from '../../lib/certificates/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { algorithmFor } from './envelopes.ts';
 import { Revoked } from './revoked.ts';

@@ -8,7 +8,12 @@ import { FuturestoreError } from '../../../protocol/index.ts';
 import { readFactNames, readOrderSettings } from '../../../relay/index.ts';
 import { certificateFacts } from '../../authority/certificate-facts.ts';
 import { settingsInForce } from '../settings-in-force.ts';
-import { readPolicyDocument, readServerConfiguration, readServerFiles, readText } from '../../daemons/server-files.ts';
+import {
+  readPolicyDocument,
+  readServerConfiguration,
+  readServerFiles,
+  readText,
+} from '../../daemons/server-files.ts';
 import { publicKeysProblem } from '../../cluster/snapshot-keys.ts';
 import { credentialsIn, credentialTable, endingSoon, tokenClaims } from './credentials-check.ts';
 import type { FileToCheck, Findings } from './findings.ts';

@@ -2,7 +2,12 @@
 import type { X509Certificate } from 'node:crypto';
 // Node 20: after toLegacyObject, a first import of node:tls would get a module without createSecureContext.
 import 'node:tls';
-import { certificateParts, clientCertificateProblem, dnsNamesIn, extensionText } from '../../../lib/certificates/index.ts';
+import {
+  certificateParts,
+  clientCertificateProblem,
+  dnsNamesIn,
+  extensionText,
+} from '../../../lib/certificates/index.ts';
 import type { CertificateExtension } from '../../../lib/certificates/index.ts';
 import { isSegment, parseSerial } from '../../../protocol/scopes/index.ts';
 import type { TlsIdentity } from '../../../protocol/scopes/index.ts';
