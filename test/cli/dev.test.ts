@@ -27,7 +27,7 @@ class FakeMachine implements Machine {
   #pauses = 0;
   elapsedMs = 0;
 
-  launch(configurationFile: string) {
+  launch([, , configurationFile = '']: readonly string[]) {
     const signals: string[] = [];
     let end: (how: string) => void = () => {};
     const ended = new Promise<string>((resolve) => (end = resolve));
@@ -109,7 +109,7 @@ const dev = (servers = 3, chosen = false): Promise<void> =>
   runDevelopmentCluster(
     environment(),
     { directory: clusterDirectory(), servers, hosts: [], basePort: 7421, nowMs: Date.UTC(2026, 0, 1) },
-    chosen,
+    { countChosen: chosen },
     machine,
   );
 

@@ -117,14 +117,21 @@ const server = async (environment: CommandEnvironment, options: ServerOptions): 
   });
 };
 
+/** Each demo node is a relay process, and runs Puppet at the same time as the others. */
+const demoNodesMax = 20;
+
 interface DevOptions extends PlanOptions {
   readonly dir: string;
+  readonly nodes?: string;
 }
 
 const dev = async (environment: CommandEnvironment, options: DevOptions): Promise<void> => {
   const planned = await plannedCluster(environment, options.dir, options);
   const { runDevelopmentCluster } = await import('./dev.ts');
-  await runDevelopmentCluster(environment, planned, options.servers !== undefined);
+  await runDevelopmentCluster(environment, planned, {
+    countChosen: options.servers !== undefined,
+    ...(options.nodes !== undefined && { nodes: wholeNumber('--nodes', options.nodes, 2, demoNodesMax) }),
+  });
 };
 
 export const withPlan = (command: Command): Command =>
@@ -170,5 +177,6 @@ export const addClusterCommands = (program: Command, environment: CommandEnviron
   withPlan(program.command('dev'))
     .description('run a whole cluster on this machine; it is made the first time')
     .option('--dir <dir>', 'the directory of the cluster', defaultDirectory)
+    .option('--nodes <n>', `also run 2 to ${demoNodesMax} demo nodes, and print a plan to try on them`)
     .action((options: DevOptions) => dev(environment, options));
 };

@@ -6,9 +6,8 @@ import { extname } from 'node:path';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
 import type { HostAndPort } from '../configuration/scalars.ts';
-import { serverMemory } from '../daemons/server-memory.ts';
 
-export interface ServerProcess {
+export interface DaemonProcess {
   readonly pid: number;
   /** Resolves when the process has ended, with 'exit code 1' or 'signal SIGKILL'. */
   readonly ended: Promise<string>;
@@ -21,8 +20,8 @@ export interface OpenedDashboard {
 }
 
 export interface Machine {
-  /** Runs `futurestore server` with its output appended to the log file. */
-  launch(configurationFile: string, logFile: string): ServerProcess;
+  /** Runs `futurestore` with these arguments and environment variables, and appends its output to the log file. */
+  launch(args: readonly string[], variables: NodeJS.ProcessEnv, logFile: string): DaemonProcess;
   /** No process listens on this address. */
   isFree(address: HostAndPort): Promise<boolean>;
   /** Resolves after this time, or when the signal is aborted. */
@@ -33,21 +32,23 @@ export interface Machine {
   lastLine(file: string): string | undefined;
 }
 
-const launch = (configurationFile: string, logFile: string): ServerProcess => {
-  // The same program as this one: either the built file or its source.
-  const script = fileURLToPath(new URL(`../futurestore${extname(import.meta.url)}`, import.meta.url));
+/** The command line that runs this program: either the built file or its source. */
+export const ownCommand = (): readonly [string, ...string[]] => [
+  process.execPath,
+  ...process.execArgv,
+  fileURLToPath(new URL(`../futurestore${extname(import.meta.url)}`, import.meta.url)),
+];
+
+const launch: Machine['launch'] = (args, variables, logFile) => {
+  const [program, ...options] = ownCommand();
   const log = openSync(logFile, 'a', 0o600);
-  const child = spawn(
-    process.execPath,
-    [...process.execArgv, script, 'server', '--config', configurationFile],
-    {
-      // The server ends when this channel closes, which happens when this process dies.
-      stdio: ['ignore', log, log, 'ipc'],
-      env: { ...serverMemory, ...process.env },
-      // In its own process group, so that Ctrl-C reaches only this process, which then stops the servers in good order.
-      detached: true,
-    },
-  );
+  const child = spawn(program, [...options, ...args], {
+    // The child exits when this channel closes, which happens when this process dies.
+    stdio: ['ignore', log, log, 'ipc'],
+    env: variables,
+    // In its own process group, so that Ctrl-C reaches only this process, which then stops the servers in good order.
+    detached: true,
+  });
   closeSync(log);
   const ended = new Promise<string>((resolve) => {
     child.once('error', (error) => resolve(error.message));

@@ -1,5 +1,6 @@
 /** `futurestore dev` runs a whole cluster of real server processes on this machine. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import type { ClusterStatus } from '../../protocol/index.ts';
 import type { InitOptions } from '../authority/cluster-directory.ts';
@@ -10,12 +11,15 @@ import type { HostAndPort } from '../configuration/scalars.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import { parseServerConfiguration } from '../configuration/server-configuration.ts';
 import { thisMachine } from './dev-machine.ts';
-import type { Machine, OpenedDashboard, ServerProcess } from './dev-machine.ts';
+import type { Machine, DaemonProcess, OpenedDashboard } from './dev-machine.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { oneLine } from '../command/exit-codes.ts';
 import { leaderOf, shellWord, Table } from '../command/output.ts';
 import { defaultDirectory } from '../command/profile-places.ts';
 import { endsRemoved } from '../daemons/logger.ts';
+import { serverMemory } from '../daemons/server-memory.ts';
+import { describeDemo, launchRelays, whenNodesReady, type RunningNode } from './dev-demo.ts';
+import { prepareDemo, type Demo } from './dev-nodes.ts';
 
 /** Three servers start in about a second, and in ten on a busy machine. */
 const readyTimeoutMs = 30_000;
@@ -27,7 +31,7 @@ const stopTimeoutMs = 30_000;
 interface RunningServer {
   readonly configuration: ServerConfiguration;
   readonly logFile: string;
-  readonly process: ServerProcess;
+  readonly process: DaemonProcess;
 }
 
 const readServers = (directory: string): ServerConfiguration[] => {
@@ -162,6 +166,7 @@ const describe = (
   running: readonly RunningServer[],
   status: ClusterStatus,
   dashboard: OpenedDashboard | undefined,
+  demo: Demo | undefined,
 ): void => {
   const { stdout, workingDirectory } = environment;
   new Table(stdout, ['SERVER', 'ROLE', 'AGENTS', 'ADMIN', 'PID', 'LOG']).write(
@@ -177,6 +182,7 @@ const describe = (
   const profile = profileOption(workingDirectory, directory);
   if (dashboard !== undefined)
     stdout.write(`\nWhat is wrong now, and what to do about it:\n  ${dashboard.newLink()}\n`);
+  if (demo !== undefined) return describeDemo(environment, demo, profile);
   stdout.write(
     `\nIn another terminal, wait for a value, give it, and look at the cluster:\n` +
       `  npx futurestore await nodes/web1/out/url${profile}\n` +
@@ -188,8 +194,9 @@ const describe = (
 const stopAll = async (
   environment: CommandEnvironment,
   machine: Machine,
-  running: readonly RunningServer[],
+  running: readonly { readonly process: DaemonProcess }[],
 ): Promise<void> => {
+  if (running.length === 0) return;
   for (const { process } of running) process.signal('SIGTERM');
   const giveUp = new AbortController();
   const all = Promise.all(running.map(({ process }) => process.ended));
@@ -200,7 +207,7 @@ const stopAll = async (
   giveUp.abort();
   if (stopped) return;
   environment.stderr.write(
-    `futurestore: some servers did not stop within ${stopTimeoutMs / 1000} s and are killed\n`,
+    `futurestore: some processes did not stop within ${stopTimeoutMs / 1000} s and are killed\n`,
   );
   for (const { process } of running) process.signal('SIGKILL');
   await all;
@@ -249,11 +256,18 @@ const openDashboard = async (
   }
 };
 
-/** Runs until it is interrupted, then stops all servers. `countChosen`: the user has given the number of servers. */
+export interface DevChoices {
+  /** The user has given the number of servers. */
+  readonly countChosen: boolean;
+  /** How many demo nodes to run. */
+  readonly nodes?: number;
+}
+
+/** Runs until it is interrupted, then stops all relays and servers. */
 export const runDevelopmentCluster = async (
   environment: CommandEnvironment,
   plan: InitOptions,
-  countChosen: boolean,
+  { countChosen, nodes: count }: DevChoices,
   machine: Machine = thisMachine,
 ): Promise<void> => {
   const { directory } = plan;
@@ -269,20 +283,41 @@ export const runDevelopmentCluster = async (
     );
   }
   await refuseIfTaken(environment, machine, directory, servers);
-  const running = servers.map((configuration): RunningServer => {
-    const logFile = join(dirname(configuration.file), 'server.log');
-    return { configuration, logFile, process: machine.launch(configuration.file, logFile) };
-  });
+  const sockets = mkdtempSync(join(tmpdir(), 'futurestore-dev-'));
+  let running: readonly RunningServer[] = [];
+  let nodes: readonly RunningNode[] = [];
   let dashboard: OpenedDashboard | undefined;
   try {
-    const status = await whenReady(environment, machine, running, adminProfileOf(directory), interruption);
+    const { variables } = environment;
+    const searchPath = variables['PATH'] ?? '/usr/bin:/bin';
+    const demo =
+      count === undefined
+        ? undefined
+        : await prepareDemo({ directory, count, sockets, searchPath, nowMs: environment.now() });
+    running = servers.map((configuration): RunningServer => {
+      const logFile = join(dirname(configuration.file), 'server.log');
+      const args = ['server', '--config', configuration.file];
+      return {
+        configuration,
+        logFile,
+        process: machine.launch(args, { ...serverMemory, ...variables }, logFile),
+      };
+    });
+    const profile = adminProfileOf(directory);
+    const status = await whenReady(environment, machine, running, profile, interruption);
+    if (demo !== undefined && !interruption.aborted) {
+      nodes = launchRelays(environment, machine, demo);
+      await whenNodesReady(environment, machine, nodes, profile, interruption);
+    }
     if (status !== undefined && !interruption.aborted) {
       dashboard = await openDashboard(environment, machine, directory);
-      describe(environment, directory, running, status, dashboard);
+      describe(environment, directory, running, status, dashboard, demo);
     }
     await whileRunning(environment, machine, running, interruption);
   } finally {
     await dashboard?.close();
+    await stopAll(environment, machine, nodes);
     await stopAll(environment, machine, running);
+    rmSync(sockets, { recursive: true, force: true });
   }
 };
