@@ -35,7 +35,7 @@ const groups = [
   {
     name: 'basics',
     // The protocol without its messages and without YAML.
-    test: /\/src\/(protocol\/(?!.*(messages|codec|-frames|-mapping|plain-|strict-|protobuf))([^/]+|scopes\/patterns)|lib\/(?!.*(yaml|networks)).*|client\/errors)\.ts$/,
+    test: /\/src\/(protocol\/(?!.*(messages|codec|-frames|-mapping|plain-|strict-|protobuf))([^/]+|scopes\/patterns)|lib\/(?!.*(yaml|networks|issuing|certificates\/(?!pem-files))).*|client\/errors)\.ts$/,
   },
   { name: 'profile', test: /\/src\/client\/profile\.ts$/ },
   // Servers need these, but not the client.

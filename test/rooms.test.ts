@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 
 const source = join(dirname(fileURLToPath(import.meta.url)), '..', 'src');
 
-const lib = ['lib/admission', 'lib/certificates', 'lib/collections', 'lib/text'];
+const lib = ['lib/admission', 'lib/certificates', 'lib/collections', 'lib/issuing', 'lib/text'];
 const protocol = [...lib, 'protocol', 'protocol/scopes', 'protocol/waiting'];
 
 /** Which rooms each room may import. */
@@ -13,6 +13,7 @@ const mayImport: Record<string, readonly string[]> = {
   'lib/admission': [],
   'lib/certificates': ['lib/text'],
   'lib/collections': [],
+  'lib/issuing': [],
   'lib/text': [],
   protocol: ['protocol/scopes'],
   'protocol/scopes': [],

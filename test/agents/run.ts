@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
-import { createAuthority } from '../../src/cli/authority/certificates.ts';
+import { createAuthority } from '../../src/lib/issuing/index.ts';
 import { serverMemory } from '../../src/cli/daemons/server-memory.ts';
 import { loadProfile } from '../../src/client/index.ts';
 import type { Client } from '../../src/client/index.ts';

@@ -2,7 +2,7 @@ import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { stringify } from 'yaml';
-import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
+import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
 import { fileKinds } from '../../src/cli/configuration/check/findings.ts';
 import { asLogIndex, asTerm } from '../../src/store/raft/index.ts';
 import { SnapshotFileWriter } from '../../src/store/disk/index.ts';

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { withRole } from '../../src/cli/access/roles.ts';
-import { policyText } from '../../src/cli/authority/yaml-text.ts';
+import { policyText } from '../../src/cli/cluster/yaml-text.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
 import { readPolicyDocument } from '../../src/cli/daemons/server-files.ts';
 import { makeAuthority, makeRevocationList } from '../store/gateway/certificates.ts';

@@ -4,7 +4,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { readServersAuthority } from '../../src/cli/authority/server-directory.ts';
+import { readServersAuthority } from '../../src/cli/cluster/server-directory.ts';
 import { readServerConfiguration } from '../../src/cli/daemons/server-files.ts';
 import { Realms } from '../../src/store/gateway/identity/identity.ts';
 import { asLogIndex, asTerm, initialConfiguration } from '../../src/store/raft/index.ts';

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { fileWithRole, withRole } from '../../src/cli/access/roles.ts';
-import { policyText } from '../../src/cli/authority/yaml-text.ts';
+import { policyText } from '../../src/cli/cluster/yaml-text.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
 
 const alice = { realm: 'agents', name: 'alice' };

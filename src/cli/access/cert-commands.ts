@@ -2,9 +2,9 @@
 import { isIP } from 'node:net';
 import { relative, resolve } from 'node:path';
 import type { Command } from 'commander';
-import type { FoundCredential } from '../authority/inventory.ts';
-import type { RenewedFile } from '../authority/renewal.ts';
-import type { ValidityState } from '../authority/validity.ts';
+import type { FoundCredential } from './certificate-inventory.ts';
+import type { RenewedFile } from './certificate-renewal.ts';
+import type { ValidityState } from '../../lib/certificates/index.ts';
 import { writeJson } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
@@ -18,8 +18,8 @@ interface IssueOptions {
 }
 
 const issue = async (environment: CommandEnvironment, name: string, options: IssueOptions): Promise<void> => {
-  const { issueAgentCertificate } = await import('../authority/cluster-directory.ts');
-  const { leafDays } = await import('../authority/certificates.ts');
+  const { issueAgentCertificate } = await import('../cluster/cluster-directory.ts');
+  const { leafDays } = await import('../../lib/issuing/index.ts');
   const issued = await issueAgentCertificate({
     directory: resolve(environment.workingDirectory, options.dir),
     name,
@@ -84,8 +84,8 @@ const list = async (
   paths: readonly string[],
   options: DirectoryOptions,
 ): Promise<void> => {
-  const { findCredentials } = await import('../authority/inventory.ts');
-  const { validityState } = await import('../authority/validity.ts');
+  const { findCredentials } = await import('./certificate-inventory.ts');
+  const { validityState } = await import('../../lib/certificates/index.ts');
   const directory = resolve(environment.workingDirectory, options.dir);
   const places = paths.map((path) => resolve(environment.workingDirectory, path));
   const { found, problems } = await findCredentials(places.length === 0 ? [directory] : places);
@@ -141,7 +141,7 @@ const renew = async (
   subjects: readonly string[],
   options: RenewOptions,
 ): Promise<void> => {
-  const { renewCredentials } = await import('../authority/renewal.ts');
+  const { renewCredentials } = await import('./certificate-renewal.ts');
   const hosts = (options.san ?? []).map(checkedAlternativeName);
   if (subjects.length === 0 && (hosts.length > 0 || options.newKey === true))
     throw new UsageError('name the servers or agents whose certificates are to change');

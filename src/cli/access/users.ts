@@ -7,14 +7,9 @@ import { stringify } from 'yaml';
 import { loadProfile } from '../../client/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { canonicalJson, type PolicyDocument, type Principal } from '../../protocol/scopes/index.ts';
-import { issueLeaf, type Credentials } from '../authority/certificates.ts';
-import {
-  administratorName,
-  checkName,
-  isInitialized,
-  readAuthority,
-} from '../authority/cluster-directory.ts';
-import { adminProfileOf, writePrivate } from '../authority/files.ts';
+import { issueLeaf, type Credentials } from '../../lib/issuing/index.ts';
+import { administratorName, checkName, isInitialized, readAuthority } from '../cluster/cluster-directory.ts';
+import { adminProfileOf, writePrivate } from '../cluster/cluster-files.ts';
 import { timeoutOf, withClient, writeJson, type ClientOptions } from '../command/command-options.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';

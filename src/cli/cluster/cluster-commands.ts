@@ -22,7 +22,7 @@ export const plannedCluster = async (
   directory: string,
   options: PlanOptions,
 ) => {
-  const { basePortMax, serversMax } = await import('../authority/cluster-directory.ts');
+  const { basePortMax, serversMax } = await import('./cluster-directory.ts');
   const servers =
     options.servers === undefined ? defaultServers : wholeNumber('--servers', options.servers, 1, serversMax);
   const hosts = (options.host ?? []).map(checkedHost);
@@ -59,9 +59,9 @@ const init = async (
   directory: string,
   options: InitCommandOptions,
 ): Promise<void> => {
-  const { initCluster } = await import('../authority/cluster-directory.ts');
-  const { authorityDays, leafDaysMax, leafDaysMin } = await import('../authority/certificates.ts');
-  const { readPuppetCa } = await import('../authority/puppet-ca.ts');
+  const { initCluster } = await import('./cluster-directory.ts');
+  const { authorityDays, leafDaysMax, leafDaysMin } = await import('../../lib/issuing/index.ts');
+  const { readPuppetCa } = await import('./puppet-ca.ts');
   const absolute = (file: string): string => resolve(environment.workingDirectory, file);
   if (options.puppetCrl !== undefined && options.puppetCa === undefined)
     throw new UsageError('--puppet-crl is the list of a CA: name the CA, too, with --puppet-ca FILE');

@@ -4,8 +4,8 @@
  */
 import { existsSync } from 'node:fs';
 import type { Member, MemberList } from '../../protocol/index.ts';
-import { serverDirectoryOf, serverIdsIn } from '../authority/files.ts';
-import { findSettings } from '../authority/taken-settings.ts';
+import { serverDirectoryOf, serverIdsIn } from './cluster-files.ts';
+import { findSettings } from './taken-settings.ts';
 
 /** As the server's own server.yaml describes it. Undefined if there is none that does. */
 const describedIn = async (directory: string, id: number): Promise<Member | undefined> => {

@@ -4,7 +4,7 @@
  */
 import type { Member } from '../../protocol/index.ts';
 import { formatHostAndPort, parseHostAndPort } from '../../protocol/index.ts';
-import { portStride } from '../authority/cluster-directory.ts';
+import { portStride } from './cluster-directory.ts';
 import { UsageError } from '../command/exit-codes.ts';
 
 /** The ports follow the scheme of `init`: for other servers 10 above the port for agents, for operators 20. */

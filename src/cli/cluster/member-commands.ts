@@ -49,7 +49,7 @@ interface ChangeOptions extends ClientOptions {
 const placeOf = async (environment: CommandEnvironment, options: PlaceOptions): Promise<Place> => {
   const { peers, agents, dir, host, port } = options;
   if (peers === undefined && agents === undefined) {
-    const { basePortMax } = await import('../authority/cluster-directory.ts');
+    const { basePortMax } = await import('./cluster-directory.ts');
     const { checkedHost } = await import('./cluster-commands.ts');
     return {
       kind: 'directory',
@@ -268,7 +268,7 @@ const leaveEndpoint = async (
 ): Promise<string> => {
   // A server that replaces this one may have the same address. Then the endpoint stays.
   if (list.members.some((other) => other.id !== id && other.agentsUrl === agentsUrl)) return '';
-  const { removeAdminEndpoint } = await import('../authority/server-directory.ts');
+  const { removeAdminEndpoint } = await import('./server-directory.ts');
   try {
     await removeAdminEndpoint(profile, agentsUrl);
     return '';
@@ -280,7 +280,7 @@ const leaveEndpoint = async (
 
 /** The end of the line that reports a server's departure: which directory the user can remove. '' if there is none. */
 const uselessPart = async (directory: string, member: number): Promise<string> => {
-  const { uselessDirectoryOf } = await import('../authority/files.ts');
+  const { uselessDirectoryOf } = await import('./cluster-files.ts');
   const path = uselessDirectoryOf(directory, member);
   return path === undefined ? '' : `: ${path} is no longer used, remove it`;
 };

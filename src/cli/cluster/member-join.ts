@@ -3,19 +3,19 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Member, MemberList } from '../../protocol/index.ts';
 import { isAgentsUrl, isMemberName, isPeersAddress } from '../../protocol/index.ts';
-import { anyAddressFor, readEndpoints, serversMax } from '../authority/cluster-directory.ts';
-import { serverDirectoryOf } from '../authority/files.ts';
-import type { ServerCertificates, ServerDirectory } from '../authority/server-directory.ts';
+import { anyAddressFor, readEndpoints, serversMax } from './cluster-directory.ts';
+import { serverDirectoryOf } from './cluster-files.ts';
+import type { ServerCertificates, ServerDirectory } from './server-directory.ts';
 import {
   issueServerCertificates,
   readServersAuthority,
   refuseIfUsed,
   updateAdminEndpoints,
   writeServerDirectory,
-} from '../authority/server-directory.ts';
-import { advertisedHosts, findSettings } from '../authority/taken-settings.ts';
-import type { PlannedMember } from '../authority/yaml-text.ts';
-import { memberLine } from '../authority/yaml-text.ts';
+} from './server-directory.ts';
+import { advertisedHosts, findSettings } from './taken-settings.ts';
+import type { PlannedMember } from './yaml-text.ts';
+import { memberLine } from './yaml-text.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { addressesFor, isLoopback } from './member-addresses.ts';

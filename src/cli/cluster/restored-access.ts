@@ -15,7 +15,7 @@ import {
   type RealmDocument,
   type Revocation,
 } from '../../protocol/scopes/index.ts';
-import { administratorName, agentsAuthorityPattern } from '../authority/cluster-directory.ts';
+import { administratorName, agentsAuthorityPattern } from './cluster-directory.ts';
 
 export interface SnapshotAccess {
   /** Undefined if no policies were applied: then the new cluster uses its policy file. */

@@ -3,8 +3,8 @@
  * certificate ends all connections at once.
  */
 import type { FileReader } from '../../store/index.ts';
-import { validityProblem } from '../authority/advice.ts';
-import type { CredentialFacts } from '../authority/certificate-facts.ts';
+import { validityProblem } from '../access/certificate-advice.ts';
+import type { CredentialFacts } from '../../lib/certificates/index.ts';
 import { staleListProblem } from './stale-lists.ts';
 
 /** Where certificates or lists are: in a file, or as text in a policy document. */

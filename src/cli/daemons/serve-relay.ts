@@ -12,7 +12,7 @@ import {
   readOrderSettings,
   startRelay,
 } from '../../relay/index.ts';
-import { certificatesIn } from '../authority/certificate-facts.ts';
+import { certificatesIn } from '../../lib/certificates/index.ts';
 import { CertificateWatch, certificateWatchMs } from './certificate-watch.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
 import { clientLogger, createLogger } from './logger.ts';

@@ -4,13 +4,12 @@ import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { parsePolicyFile } from '../../store/index.ts';
 import type { PemKind } from '../../lib/certificates/index.ts';
-import { readPem } from '../../lib/certificates/index.ts';
+import { credentialsIn, readPem } from '../../lib/certificates/index.ts';
 import { decodeTextFile, encodingProblem, parseYaml } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Policies, PolicyDocument, RealmDocument } from '../../protocol/scopes/index.ts';
 import { compilePolicies, PolicyError, problemsText } from '../../protocol/scopes/index.ts';
-import { validityProblem } from '../authority/advice.ts';
-import { credentialsIn } from '../authority/credentials.ts';
+import { validityProblem } from '../access/certificate-advice.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import { parseServerConfiguration } from '../configuration/server-configuration.ts';
 

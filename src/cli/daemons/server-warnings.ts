@@ -2,7 +2,7 @@
 import { fileReader } from '../../store/index.ts';
 import type { StartMemberOptions } from '../../store/index.ts';
 import type { PolicyDocument } from '../../protocol/scopes/index.ts';
-import { credentialsIn } from '../authority/credentials.ts';
+import { credentialsIn } from '../../lib/certificates/index.ts';
 import { CertificateWatch, certificateWatchMs } from './certificate-watch.ts';
 import type { CredentialSource } from './certificate-watch.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';

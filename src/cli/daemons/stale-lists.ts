@@ -4,7 +4,7 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import type { CredentialFacts } from '../authority/certificate-facts.ts';
+import type { CredentialFacts } from '../../lib/certificates/index.ts';
 
 const dayMs = 24 * 3600 * 1000;
 /** A list that is valid for less than this has to be renewed anyway. */

@@ -8,3 +8,6 @@ export {
 export { clientCertificateProblem, dnsNamesIn, skewMs } from './client-certificates.ts';
 export { derElementAt, derElementsIn, derTags, objectIdentifierIn, type DerElement } from './der.ts';
 export { readPem, readPemText, type PemKind } from './pem-files.ts';
+export { certificateFacts, certificatesIn, type CredentialFacts } from './certificate-facts.ts';
+export { credentialsIn, type PemCredential } from './credentials.ts';
+export { validityState, type ValidityState } from './validity.ts';

@@ -8,8 +8,8 @@ import type {
   RuleDocument,
 } from '../../../protocol/scopes/index.ts';
 import { bindingNameProblems, compilePolicies, PolicyError } from '../../../protocol/scopes/index.ts';
-import { validityProblem } from '../../authority/advice.ts';
-import { credentialsIn } from '../../authority/credentials.ts';
+import { validityProblem } from '../../access/certificate-advice.ts';
+import { credentialsIn } from '../../../lib/certificates/index.ts';
 import { readExpectations } from '../../access/expectations-file.ts';
 import { policyProblem, readPolicyDocument, readText } from '../../daemons/server-files.ts';
 import { staleListProblem } from '../../daemons/stale-lists.ts';

@@ -6,7 +6,7 @@ import { certificatesIn, hasSigned } from '../../../client/sealed/index.ts';
 import { parseYaml } from '../../../lib/text/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
 import { readFactNames, readOrderSettings } from '../../../relay/index.ts';
-import { certificateFacts } from '../../authority/certificate-facts.ts';
+import { certificateFacts } from '../../../lib/certificates/index.ts';
 import { settingsInForce } from '../settings-in-force.ts';
 import {
   readPolicyDocument,

@@ -2,8 +2,8 @@
  * Reads only the beginning of a revocation list: its authority and its dates. Reading all entries of a long list takes
  * seconds, in which a server could not answer.
  */
-import { derElementAt, derElementsIn, derTags, objectIdentifierIn } from '../../lib/certificates/index.ts';
-import type { DerElement } from '../../lib/certificates/index.ts';
+import { derElementAt, derElementsIn, derTags, objectIdentifierIn } from './der.ts';
+import type { DerElement } from './der.ts';
 
 interface RevocationListHead {
   /** The authority's common name, or else all parts of its name. */

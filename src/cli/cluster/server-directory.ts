@@ -4,9 +4,15 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseDocument } from 'yaml';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { issueLeaf } from './certificates.ts';
-import type { Credentials } from './certificates.ts';
-import { adminProfileOf, makeDirectory, readClusterFile, writeCredentials, writePublic } from './files.ts';
+import { issueLeaf } from '../../lib/issuing/index.ts';
+import type { Credentials } from '../../lib/issuing/index.ts';
+import {
+  adminProfileOf,
+  makeDirectory,
+  readClusterFile,
+  writeCredentials,
+  writePublic,
+} from './cluster-files.ts';
 import type { SettingsSource } from './taken-settings.ts';
 import { withSettingsOf } from './taken-settings.ts';
 import type { PlannedMember, PlannedServer } from './yaml-text.ts';

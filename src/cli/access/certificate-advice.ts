@@ -1,6 +1,6 @@
 /** Tells people what to do about a certificate or revocation list that is near its end. */
-import type { CredentialFacts } from './certificate-facts.ts';
-import { validityState } from './validity.ts';
+import type { CredentialFacts } from '../../lib/certificates/index.ts';
+import { validityState } from '../../lib/certificates/index.ts';
 
 /** Authorities that `init` made. */
 const ownAuthority = /^Futurestore [0-9a-f]{8} (servers|agents) CA$/;

@@ -4,7 +4,7 @@ import { chmod, mkdir, readdir, readFile, rename, writeFile } from 'node:fs/prom
 import { join } from 'node:path';
 import process from 'node:process';
 import { FuturestoreError } from '../../protocol/index.ts';
-import type { Credentials } from './certificates.ts';
+import type { Credentials } from '../../lib/issuing/index.ts';
 
 /** Writes a temporary file and renames it, so that nobody can read half a file, or read it before its mode is set. */
 const writeNew = async (path: string, text: string, mode: number): Promise<void> => {

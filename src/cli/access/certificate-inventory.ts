@@ -7,9 +7,8 @@ import * as x509 from '@peculiar/x509';
 import { parseAllDocuments, visit } from 'yaml';
 import { decodeTextFile } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
-import type { CredentialFacts } from './certificate-facts.ts';
-import { credentialsIn } from './credentials.ts';
-import type { PemCredential } from './credentials.ts';
+import type { CredentialFacts, PemCredential } from '../../lib/certificates/index.ts';
+import { credentialsIn } from '../../lib/certificates/index.ts';
 
 export interface FoundCredential extends CredentialFacts {
   /** The subject's alternative names. */

@@ -9,8 +9,6 @@ import * as x509 from '@peculiar/x509';
 import { signerOf, validSignerOf } from './signer.ts';
 import type { Credentials, Signer } from './signer.ts';
 
-export type { Credentials } from './signer.ts';
-
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
 const dayMs = 24 * 3600 * 1000;
 

@@ -8,8 +8,8 @@ import { parse } from 'yaml';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { keyProblem } from '../../protocol/scopes/index.ts';
 import { formatHostAndPort } from '../configuration/scalars.ts';
-import { commonNameLengthMax, createAuthority, issueLeaf } from './certificates.ts';
-import type { Credentials } from './certificates.ts';
+import { commonNameLengthMax, createAuthority, issueLeaf } from '../../lib/issuing/index.ts';
+import type { Credentials } from '../../lib/issuing/index.ts';
 import {
   adminProfileOf,
   makeDirectory,
@@ -17,7 +17,7 @@ import {
   serverDirectoryOf,
   writeCredentials,
   writePublic,
-} from './files.ts';
+} from './cluster-files.ts';
 import { issueServerCertificates, writeServerDirectory } from './server-directory.ts';
 import type { PlannedServer } from './yaml-text.ts';
 import { policyText, profileText } from './yaml-text.ts';

@@ -7,15 +7,25 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { certificatesIn } from './certificate-facts.ts';
-import { renewAuthority, renewLeaf } from './certificates.ts';
-import type { Credentials, Renewal } from './certificates.ts';
-import { administratorName } from './cluster-directory.ts';
-import { readClusterFile, serverDirectoryOf, serverIdsIn, writePrivate, writePublic } from './files.ts';
-import { findCredentials } from './inventory.ts';
-import { hasSigned, parseRevocationList, renewRevocationList } from './revocation-lists.ts';
+import { certificatesIn, validityState } from '../../lib/certificates/index.ts';
+import {
+  hasSigned,
+  parseRevocationList,
+  renewAuthority,
+  renewLeaf,
+  renewRevocationList,
+} from '../../lib/issuing/index.ts';
+import type { Credentials, Renewal } from '../../lib/issuing/index.ts';
+import { administratorName } from '../cluster/cluster-directory.ts';
+import {
+  readClusterFile,
+  serverDirectoryOf,
+  serverIdsIn,
+  writePrivate,
+  writePublic,
+} from '../cluster/cluster-files.ts';
+import { findCredentials } from './certificate-inventory.ts';
 import { shellWord } from '../command/output.ts';
-import { validityState } from './validity.ts';
 
 export interface RenewalRequest extends Renewal {
   readonly directory: string;

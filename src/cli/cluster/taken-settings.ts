@@ -11,7 +11,7 @@ import type { Document, YAMLMap } from 'yaml';
 import type { GenericSchema } from 'valibot';
 import { settingsOf } from '../configuration/schema-walk.ts';
 import { isOwnSetting, serverSettings } from '../configuration/settings.ts';
-import { serverDirectoryOf } from './files.ts';
+import { serverDirectoryOf } from './cluster-files.ts';
 
 /** A server.yaml in the cluster's directory, whose settings a new server takes over. */
 export interface SettingsSource {

@@ -6,7 +6,12 @@ import 'reflect-metadata';
 import { createPrivateKey, webcrypto, X509Certificate as NodeCertificate } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
-import { FuturestoreError } from '../../protocol/index.ts';
+
+/** The authority's files cannot be used to sign. */
+class AuthorityError extends Error {
+  override readonly name = 'AuthorityError';
+  readonly code = 'CONFIGURATION_INVALID';
+}
 
 /** PEM texts. */
 export interface Credentials {
@@ -46,8 +51,7 @@ const algorithmOf = ({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject): Si
         ? { name: 'Ed25519' }
         : curves.get(curve);
   if (algorithm !== undefined) return algorithm;
-  throw new FuturestoreError(
-    'CONFIGURATION_INVALID',
+  throw new AuthorityError(
     `the authority's key is of the kind ${asymmetricKeyType ?? 'unknown'} ${curve}, which cannot sign here: ` +
       'use an authority with an RSA, P-256, P-384, P-521 or Ed25519 key',
   );
@@ -87,8 +91,7 @@ export const signerOf = async (authority: Credentials): Promise<Signer> => {
 export const validSignerOf = async (authority: Credentials, nowMs: number): Promise<Signer> => {
   const signer = await signerOf(authority);
   if (signer.expiresAtMs > nowMs) return signer;
-  throw new FuturestoreError(
-    'CONFIGURATION_INVALID',
+  throw new AuthorityError(
     `the authority ${JSON.stringify(signer.name.toString())} expired at ${instant(signer.expiresAtMs)}, and this machine's ` +
       `clock says ${instant(nowMs)}: if the clock is right, renew the authority first (futurestore cert renew FILE)`,
   );
