@@ -41,6 +41,8 @@ const mayImport: Record<string, readonly string[]> = {
   'orchestration/nets': [],
   'orchestration/waits': protocol,
   'orchestration/plans': [...protocol, 'orchestration/nets', 'orchestration/waits'],
+  'orchestration/processes': protocol,
+  'orchestration/work': [...protocol, 'client/sealed', 'orchestration/plans'],
   'orchestration/schedules': [...protocol, 'orchestration/plans'],
   'orchestration/orchestrator': [
     ...protocol,
@@ -50,7 +52,15 @@ const mayImport: Record<string, readonly string[]> = {
   ],
   'orchestration/outputs': [...protocol, 'client', 'orchestration/plans'],
   'orchestration/puppetdb': [...protocol, 'client', 'orchestration/plans'],
-  relay: [...protocol, 'client', 'client/sealed', 'orchestration/plans', 'orchestration/waits'],
+  relay: [
+    ...protocol,
+    'client',
+    'client/sealed',
+    'orchestration/plans',
+    'orchestration/processes',
+    'orchestration/waits',
+    'orchestration/work',
+  ],
   dashboard: [
     ...protocol,
     'client',
@@ -69,9 +79,11 @@ const mayImport: Record<string, readonly string[]> = {
     'orchestration/orchestrator',
     'orchestration/outputs',
     'orchestration/plans',
+    'orchestration/processes',
     'orchestration/puppetdb',
     'orchestration/schedules',
     'orchestration/waits',
+    'orchestration/work',
     'relay',
     'store',
     'store/gateway',
@@ -194,6 +206,14 @@ describe('the rooms', () => {
       .filter(({ room, to }) => to !== room && !(mayImport[room] ?? []).includes(to))
       .map(({ from, to }) => `${from} imports ${to}`);
     expect(wrong).toEqual([]);
+  });
+
+  test('keep the relay out of the command, except to run it and to check its settings', () => {
+    const importers = importsOfRooms
+      .filter(({ file, target }) => file.room !== 'relay' && roomOf(target) === 'relay')
+      .map(({ file }) => file.path);
+    expect(importers).toContain('cli/daemons/serve-relay.ts');
+    expect(importers.filter((path) => !/^cli\/(daemons|configuration\/check)\//.test(path))).toEqual([]);
   });
 
   test('are entered by their doors', () => {

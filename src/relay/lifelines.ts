@@ -4,6 +4,7 @@
  */
 import type { Client } from '../client/index.ts';
 import { declareOperation, deleteOperation, rejectOperation, resolveOperation } from '../client/index.ts';
+import type { ProcessId } from '../orchestration/processes/index.ts';
 import {
   verdictKey,
   waitingRecordContentType,
@@ -14,7 +15,6 @@ import type { WaitingRecord } from '../protocol/waiting/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Operation, Preconditions } from '../protocol/index.ts';
 import type { Host } from './host.ts';
-import type { ProcessId } from './orders/processes.ts';
 import type { Promises } from './promises.ts';
 import type { Outcome, WriteQueue } from './write-queue.ts';
 

@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { declareOperation, deleteOperation } from '../../client/index.ts';
 import { patchTask, readTaskAnswer, taskQuestionKey } from '../../orchestration/plans/index.ts';
 import type { KnownNode, TaskAnswer, TaskDescription } from '../../orchestration/plans/index.ts';
+import { answerAboutTask, TaskLibrary, taskPlacesOf } from '../../orchestration/work/index.ts';
 import { formatDuration } from '../../protocol/index.ts';
-import { TaskLibrary, taskPlacesOf } from '../../relay/index.ts';
 import type { VerbClient } from '../command/environment.ts';
 import { hasErrorCode } from '../cluster/member-changes.ts';
 import { visible } from '../command/output.ts';
@@ -14,6 +14,11 @@ export const ownTasks = (given: string | undefined, workingDirectory: string): T
   const { modulepath, project } = taskPlacesOf(given, workingDirectory);
   return new TaskLibrary(modulepath, project);
 };
+
+export const askOwnTasks =
+  (given: string | undefined, workingDirectory: string) =>
+  (task: string): Promise<TaskAnswer> =>
+    answerAboutTask(task, ownTasks(given, workingDirectory));
 
 export const askTasks = async (
   client: Pick<VerbClient, 'batch' | 'await'>,

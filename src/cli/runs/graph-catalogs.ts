@@ -7,6 +7,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { readCatalog } from '../../orchestration/plans/index.ts';
 import type { CatalogValues, Plan, Step } from '../../orchestration/plans/index.ts';
+import { manifestOf, puppetErrorsIn } from '../../orchestration/work/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { catalogIn } from './catalog-text.ts';
@@ -59,9 +60,8 @@ const fromFiles = async (
 };
 
 /** The classes of a step, one after the other. Undefined if it applies anything else. */
-const manifestOfStep = async ({ work }: Step): Promise<string | undefined> => {
+const manifestOfStep = ({ work }: Step): string | undefined => {
   if (work.kind !== 'apply') return undefined;
-  const { manifestOf } = await import('../../relay/index.ts');
   const classes = work.sections.flatMap((section) => (section.kind === 'class' ? [section] : []));
   if (classes.length < work.sections.length) return undefined;
   const order = classes.map(({ name }) => `Class['${name}']`).join(' -> ');
@@ -89,7 +89,6 @@ const compile = async (
     if (error instanceof UsageError) throw error;
     if (isMissing(error)) throw new UsageError('there is no puppet on this machine: leave out --modulepath');
     const output = error instanceof Error && 'stderr' in error ? String(error.stderr) : '';
-    const { puppetErrorsIn } = await import('../../relay/index.ts');
     const reason = puppetErrorsIn(output).find((one) => !/Facter|puppet help/.test(one));
     throw new UsageError(`the catalog of ${node} does not compile: ${reason ?? 'puppet gave no reason'}`);
   }
@@ -132,7 +131,7 @@ export const valuesOfCatalogs = async (
     addCatalog(known, step, node, values);
   const tasks: Task[] = [];
   for (const step of plan.steps) {
-    const manifest = modulepath === undefined ? undefined : await manifestOfStep(step);
+    const manifest = modulepath === undefined ? undefined : manifestOfStep(step);
     for (const node of step.targets) {
       const found =
         catalogs === undefined ? undefined : await fromFiles(resolve(workingDirectory, catalogs), step, node);

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { packagePartKey } from '../../orchestration/plans/index.ts';
 import type { CatalogKey, StoredPackage } from '../../orchestration/plans/index.ts';
+import { encryptCatalog } from '../../orchestration/work/index.ts';
 import { FuturestoreError, resolveTo } from '../../protocol/index.ts';
-import { encryptCatalog } from '../../relay/index.ts';
 import type { VerbClient } from '../command/environment.ts';
 import { validForMs } from './signed-work.ts';
 

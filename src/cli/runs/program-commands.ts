@@ -160,10 +160,8 @@ const showTask = async (
     );
     return;
   }
-  const { NodeTasks, taskPlacesOf } = await import('../../relay/index.ts');
-  const own = new NodeTasks(taskPlacesOf(modulepath, environment.workingDirectory), undefined);
-  const { signal } = new AbortController();
-  await writeTasks(environment, name, (task) => own.answer(task, signal), isJson);
+  const { askOwnTasks } = await import('./asked-tasks.ts');
+  await writeTasks(environment, name, askOwnTasks(modulepath, environment.workingDirectory), isJson);
 };
 
 interface ShowOutputOptions extends ClientOptions {

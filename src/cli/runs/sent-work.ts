@@ -11,7 +11,7 @@ import type {
   Step,
   TaskWork,
 } from '../../orchestration/plans/index.ts';
-import { sumOf } from '../../relay/index.ts';
+import { sumOf } from '../../orchestration/work/index.ts';
 import type { VerbClient } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { amountOfBytes } from '../command/output.ts';

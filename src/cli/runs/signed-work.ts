@@ -10,7 +10,7 @@ import type {
   SignedWork,
   Work,
 } from '../../orchestration/plans/index.ts';
-import { signWork } from '../../relay/index.ts';
+import { signWork } from '../../orchestration/work/index.ts';
 import { UsageError } from '../command/exit-codes.ts';
 
 /** Nodes can be away, or wait for their turn. */

@@ -2,10 +2,10 @@
 import { randomUUID } from 'node:crypto';
 import { isTransient, readNodeTurn, takeTurn, turnRetryMs, whyQueued } from '../../client/index.ts';
 import type { TurnPort } from '../../client/index.ts';
+import { LocalProcesses, ownPidNamespace } from '../../orchestration/processes/index.ts';
 import { FuturestoreError, limits } from '../../protocol/index.ts';
 import { turnStatus } from '../../protocol/waiting/index.ts';
 import type { TurnRequest } from '../../protocol/waiting/index.ts';
-import { LocalProcesses, ownPidNamespace } from '../../relay/index.ts';
 import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
 
 export interface HeldTurn {

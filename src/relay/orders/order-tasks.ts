@@ -5,11 +5,10 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CatalogSection, ClassSection, Order, Work } from '../../orchestration/plans/index.ts';
+import { manifestOf, puppetPath } from '../../orchestration/work/index.ts';
 import { systemHost } from '../host.ts';
 import type { OrderFiles } from './order-files.ts';
 import { programFor } from './programs.ts';
-import { manifestOf } from './puppet-literals.ts';
-import { puppetPath } from './puppet-settings.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
 import { rebootCommand } from './reboot.ts';
 import type { OrderSettings } from './settings.ts';

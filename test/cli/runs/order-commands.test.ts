@@ -15,8 +15,8 @@ import type {
   SignedText,
   SignedWork,
 } from '../../../src/orchestration/plans/index.ts';
+import { makeOperatorKey } from '../../../src/orchestration/work/index.ts';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
-import { makeOperatorKey } from '../../../src/relay/index.ts';
 import { future, nowMs, runCommand, temporaryDirectory } from '../support/command.ts';
 import { cardOf, FakeCluster } from './support.ts';
 

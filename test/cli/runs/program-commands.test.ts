@@ -6,8 +6,8 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { askTasks } from '../../../src/cli/runs/asked-tasks.ts';
 import { readPlanRun } from '../../../src/orchestration/plans/index.ts';
 import type { OrderResult } from '../../../src/orchestration/plans/index.ts';
+import { makeOperatorKey } from '../../../src/orchestration/work/index.ts';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
-import { makeOperatorKey } from '../../../src/relay/index.ts';
 import { runCommand, temporaryDirectory } from '../support/command.ts';
 import { cardOf, catalogKey, FakeCluster } from './support.ts';
 

@@ -17,7 +17,7 @@ import {
   writePlanResult,
 } from '../../../src/orchestration/plans/index.ts';
 import type { NodeCard, Order, OrderResult } from '../../../src/orchestration/plans/index.ts';
-import { encryptCatalog } from '../../../src/relay/index.ts';
+import { encryptCatalog } from '../../../src/orchestration/work/index.ts';
 import { FuturestoreError, type Future, type Operation } from '../../../src/protocol/index.ts';
 import { matches, parsePattern } from '../../../src/protocol/scopes/index.ts';
 import { future, nowMs } from '../support/command.ts';

@@ -14,7 +14,7 @@ import {
   readTaskJson,
 } from '../../../../src/orchestration/plans/index.ts';
 import type { NodeCard } from '../../../../src/orchestration/plans/index.ts';
-import { encryptCatalog } from '../../../../src/relay/index.ts';
+import { encryptCatalog } from '../../../../src/orchestration/work/index.ts';
 import { Node } from '../../../relay/support/orders.ts';
 import { Site } from '../../../relay/support/site.ts';
 import { runCommand } from '../../support/command.ts';

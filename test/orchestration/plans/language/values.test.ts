@@ -8,7 +8,7 @@ import {
   readPlanRun,
   writePlanRun,
 } from '../../../../src/orchestration/plans/index.ts';
-import { manifestOf } from '../../../../src/relay/orders/puppet-literals.ts';
+import { manifestOf } from '../../../../src/orchestration/work/index.ts';
 
 type Files = Readonly<Record<string, string>>;
 

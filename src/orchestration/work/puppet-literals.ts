@@ -1,6 +1,6 @@
 /** Values as they stand in a Puppet manifest. */
-import { WholeFloat } from '../../orchestration/plans/index.ts';
-import type { ClassSection, ParameterValue } from '../../orchestration/plans/index.ts';
+import { WholeFloat } from '../plans/index.ts';
+import type { ClassSection, ParameterValue } from '../plans/index.ts';
 
 /** In single quotes Puppet knows only two escapes, and interpolates nothing. */
 const quoted = (text: string): string => `'${text.replaceAll(/[\\']/g, String.raw`\$&`)}'`;

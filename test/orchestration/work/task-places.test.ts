@@ -2,8 +2,8 @@
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { taskPlacesOf } from '../../src/relay/index.ts';
-import { temporaryDirectory } from '../cli/support/command.ts';
+import { taskPlacesOf } from '../../../src/orchestration/work/index.ts';
+import { temporaryDirectory } from '../../cli/support/command.ts';
 
 let root: ReturnType<typeof temporaryDirectory>;
 beforeEach(() => void (root = temporaryDirectory()));

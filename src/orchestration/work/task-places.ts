@@ -6,7 +6,7 @@ import process from 'node:process';
 import { parse } from 'yaml';
 import { decodeTextFile } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { puppetPath } from './puppet-settings.ts';
+import { puppetPath } from './puppet-program.ts';
 
 export interface TaskPlaces {
   /** Directories with modules. The first one that has a module applies. */

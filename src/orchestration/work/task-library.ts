@@ -1,22 +1,13 @@
 /** The tasks in the modules of this machine: of a node, or of somebody who gives orders. */
-import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
-import {
-  aliasesFor,
-  knownTaskOf,
-  nearestName,
-  readTask,
-  taskPlace,
-  tasksAmong,
-} from '../../orchestration/plans/index.ts';
-import type { KnownTask, ListedTask, TaskDescription } from '../../orchestration/plans/index.ts';
+import { aliasesFor, knownTaskOf, nearestName, readTask, taskPlace, tasksAmong } from '../plans/index.ts';
+import type { KnownTask, ListedTask, TaskDescription } from '../plans/index.ts';
+import { sumOf } from './checksums.ts';
 import { isDirectory, namesIn } from './task-places.ts';
 import type { TaskPlaces } from './task-places.ts';
-
-export const sumOf = (content: Uint8Array): string => createHash('sha256').update(content).digest('hex');
 
 export interface FoundTask extends KnownTask {
   readonly description: TaskDescription;

@@ -4,8 +4,8 @@
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, sign, verify } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
-import { readSignedWork } from '../../orchestration/plans/index.ts';
-import type { SignedText, SignedWork } from '../../orchestration/plans/index.ts';
+import { readSignedWork } from '../plans/index.ts';
+import type { SignedText, SignedWork } from '../plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 
 export interface OperatorKey {

@@ -1,24 +1,13 @@
 /** Names the processes of a turn's holder, so that the node's other programs can tell whether it is still running. */
-import { readlinkSync } from 'node:fs';
 import type { IsRunning, TurnProcesses } from '../../protocol/waiting/index.ts';
-import { linuxClock } from '../clock.ts';
-import { isAlive as isAliveHere, processId } from '../orders/processes.ts';
-import type { ProcessId } from '../orders/processes.ts';
-
-/** As /proc/self/ns/pid has it. Empty if that cannot be read. */
-export const ownPidNamespace = (): string => {
-  try {
-    return readlinkSync('/proc/self/ns/pid');
-  } catch {
-    return '';
-  }
-};
+import { isAlive as isAliveHere, ownBootId, ownPidNamespace, processId } from './proc.ts';
+import type { ProcessId } from './proc.ts';
 
 export class LocalProcesses {
   readonly #scope: string;
   readonly #isAlive: (process: ProcessId) => boolean;
 
-  constructor(bootId = linuxClock().bootId, isAlive = isAliveHere) {
+  constructor(bootId = ownBootId(), isAlive = isAliveHere) {
     this.#scope = `${bootId}/${ownPidNamespace()}`;
     this.#isAlive = isAlive;
   }

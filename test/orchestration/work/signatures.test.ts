@@ -1,9 +1,8 @@
 import { X509Certificate } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { namesIn } from '../../src/client/sealed/index.ts';
-import { makeOperatorKey, signWork } from '../../src/relay/index.ts';
-import { checkSigned } from '../../src/relay/orders/signatures.ts';
-import { issue, makeCa } from '../support/certificates.ts';
+import { namesIn } from '../../../src/client/sealed/index.ts';
+import { checkSigned, makeOperatorKey, signWork } from '../../../src/orchestration/work/index.ts';
+import { issue, makeCa } from '../../support/certificates.ts';
 
 const ops = makeOperatorKey();
 const work = { kind: 'catalog', nodes: ['web1', 'web2'], untilMs: 2_000, id: 'c1', content: '{}' } as const;
