@@ -82,7 +82,7 @@ describe('the pages in Markdown', () => {
   });
 
   test('name only source files that exist', () => {
-    const sources = ['src', 'test', 'bench', 'puppet'].flatMap((directory) =>
+    const sources = ['src', 'scripts', 'test', 'bench', 'puppet'].flatMap((directory) =>
       readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).map(
         (name) => `/${directory}/${name}`,
       ),

@@ -5,9 +5,9 @@
 import { appendFileSync, cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { packageParts } from '../../src/cli/packaging/contents.ts';
-import { debOf } from '../../src/cli/packaging/deb.ts';
-import { withoutSymbols } from '../../src/cli/packaging/node-binary.ts';
+import { packageParts } from '../../scripts/packaging/contents.ts';
+import { debOf } from '../../scripts/packaging/deb.ts';
+import { withoutSymbols } from '../../scripts/packaging/node-binary.ts';
 import { makeKey } from '../../src/cli/cluster/snapshot-keys.ts';
 import { hasPrometheus } from '../support/monitoring-files.ts';
 import { Machines, missingForMachines, type Machine } from '../support/machines.ts';

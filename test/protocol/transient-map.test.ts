@@ -51,7 +51,7 @@ test('entries may be deleted during an iteration, and are not seen then', () => 
 /** Prints how many full collections there are while two million entries come and go, after a few have lived long. */
 const program = `
   import { PerformanceObserver, constants } from 'node:perf_hooks';
-  import { TransientMap } from './build/protocol/transient-map.js';
+  import { TransientMap } from './build/lib/collections/transient-map.js';
   let full = 0;
   new PerformanceObserver((list) => {
     for (const { detail } of list.getEntries()) if (detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR) full += 1;

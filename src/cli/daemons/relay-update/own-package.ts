@@ -104,5 +104,7 @@ export const ownFiles = (root: string): Files => {
     for (const part of ['dist', 'proto', 'puppet/orchestration', 'puppet/tasks'])
       addFiles(files, join(source, part), `${part}/`);
   }
-  return new Map([...files].sort(([one], [other]) => (one < other ? -1 : 1)));
+  // `npm run package` writes there.
+  const own = [...files].filter(([path]) => !path.startsWith('dist/packages/'));
+  return new Map(own.sort(([one], [other]) => (one < other ? -1 : 1)));
 };

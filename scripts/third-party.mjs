@@ -1,7 +1,12 @@
-// The build runs this. It lists the code of others that is in the program: as licence texts, and as a CycloneDX SBOM for scanners, which
+// Lists the code of others that is in the program: as licence texts, and as a CycloneDX SBOM for scanners, which
 // cannot see into a bundle.
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { root } from './files.mjs';
+
+/** @import { OutputFile } from './files.mjs' */
+/** @typedef {{ name: string, version: string, license: string, dependencies?: Record<string, string> }} Manifest */
+/** @typedef {{ name: string, version: string, license: string, purl: string, cpe?: string }} Component */
 
 /** Shipped as packages beside the bundle, with their dependencies: see `own-package.ts`. */
 const unbundled = ['classic-level', 'preact'];
@@ -9,7 +14,10 @@ const unbundled = ['classic-level', 'preact'];
 /** The published files of these packages are bundles themselves, and contain their dependencies. */
 const prebundled = new Set(['@dagrejs/dagre']);
 
-/** What is compiled into a package's native parts. Check the versions with each new version of that package. */
+/**
+ * What is compiled into a package's native parts. Check the versions with each new version of that package.
+ * @type {Record<string, { name: string, version: string, licenceFile: string }[]>}
+ */
 const nativeLibraries = {
   'classic-level@3.0.0': [
     { name: 'leveldb', version: '1.20', licenceFile: 'deps/leveldb/leveldb-1.20/LICENSE' },
@@ -27,7 +35,10 @@ ANY SPECIAL, DIRECT, INDIRECT, OR CONSEQUENTIAL DAMAGES OR ANY DAMAGES WHATSOEVE
 DATA OR PROFITS, WHETHER IN AN ACTION OF CONTRACT, NEGLIGENCE OR OTHER TORTIOUS ACTION, ARISING OUT OF OR IN
 CONNECTION WITH THE USE OR PERFORMANCE OF THIS SOFTWARE.`;
 
-/** For packages that name a licence and are published without its text. */
+/**
+ * For packages that name a licence and are published without its text.
+ * @type {Record<string, string>}
+ */
 const missingLicences = {
   saxes: `The ISC License
 
@@ -37,9 +48,13 @@ Copyright (c) Isaac Z. Schlueter and Contributors (sax, from which saxes was for
 ${iscTerms}`,
 };
 
+/** @type {(directory: string) => Manifest} */
 const manifestIn = (directory) => JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
 
-/** Where Node.js finds a package that a file in the directory imports. */
+/**
+ * Where Node.js finds a package that a file in the directory imports.
+ * @type {(name: string, directory: string) => string}
+ */
 const findPackage = (name, directory) => {
   const found = join(directory, 'node_modules', name);
   if (existsSync(found)) return found;
@@ -47,6 +62,7 @@ const findPackage = (name, directory) => {
   return findPackage(name, dirname(directory));
 };
 
+/** @type {(directory: string) => string[]} */
 const withDependencies = (directory) => [
   directory,
   ...Object.keys(manifestIn(directory).dependencies ?? {}).flatMap((name) =>
@@ -54,19 +70,22 @@ const withDependencies = (directory) => [
   ),
 ];
 
+/** @type {(directory: string, name: string) => string} */
 const licenceTextIn = (directory, name) => {
   const files = readdirSync(directory).filter((file) => /^(licen[cs]e|copying|notice)/i.test(file));
   const texts = files.map((file) => readFileSync(join(directory, file), 'utf8').trim());
   const text = texts.length > 0 ? texts.join('\n\n') : missingLicences[name];
-  if (text === undefined) throw new Error(`${name} has no licence file: add its text to src/third-party.mjs`);
+  if (text === undefined)
+    throw new Error(`${name} has no licence file: add its text to scripts/third-party.mjs`);
   return text;
 };
 
+/** @type {(directory: string) => (Component & { text: string })[]} */
 const librariesIn = (directory) => {
   const { name, version, license } = manifestIn(directory);
   const native = nativeLibraries[`${name}@${version}`];
   if (native === undefined && existsSync(join(directory, 'binding.gyp')))
-    throw new Error(`${name} ${version} has native parts: list their libraries in src/third-party.mjs`);
+    throw new Error(`${name} ${version} has native parts: list their libraries in scripts/third-party.mjs`);
   const purl = `pkg:npm/${name.replace('@', '%40')}@${version}`;
   return [
     { name, version, license, purl, text: licenceTextIn(directory, name) },
@@ -80,6 +99,7 @@ const librariesIn = (directory) => {
   ];
 };
 
+/** @type {(type: string, component: Component) => object} */
 const componentOf = (type, { name, version, license, purl, cpe }) => ({
   type,
   'bom-ref': purl,
@@ -90,8 +110,11 @@ const componentOf = (type, { name, version, license, purl, cpe }) => ({
   purl,
 });
 
-/** `moduleIds`: the paths of all bundled modules. */
-export const writeThirdParty = (root, built, moduleIds) => {
+/**
+ * @param {readonly string[]} moduleIds The paths of all bundled modules.
+ * @returns {OutputFile[]}
+ */
+export const thirdPartyFiles = (moduleIds) => {
   const bundled = new Set(moduleIds.flatMap((id) => /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []));
   const directories = [
     ...[...bundled].flatMap((directory) =>
@@ -105,7 +128,6 @@ export const writeThirdParty = (root, built, moduleIds) => {
   const texts = libraries.map(
     ({ name, version, license, text }) => `${name} ${version} (${license})\n\n${text}\n`,
   );
-  writeFileSync(join(built, 'third-party-licences.txt'), texts.join(`\n${'-'.repeat(80)}\n\n`));
 
   const own = manifestIn(root);
   // Without a time and a serial number, so that the same sources give the same file.
@@ -118,5 +140,8 @@ export const writeThirdParty = (root, built, moduleIds) => {
     },
     components: libraries.map((library) => componentOf('library', library)),
   };
-  writeFileSync(join(built, 'sbom.cdx.json'), `${JSON.stringify(sbom, undefined, 2)}\n`);
+  return [
+    ['dist/third-party-licences.txt', texts.join(`\n${'-'.repeat(80)}\n\n`)],
+    ['dist/sbom.cdx.json', `${JSON.stringify(sbom, undefined, 2)}\n`],
+  ];
 };

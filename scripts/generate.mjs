@@ -2,12 +2,9 @@
 //   messages.js        protobuf's binary form of the agents' messages, by protobufjs
 //   store-messages.js  the same with those of the log and of the servers, which no client needs
 //   json-fields.js     the fields of the agents' messages, which json-mapping.ts reads and writes as JSON
-//
-//   node src/protocol/generate.mjs              generates them, if a .proto file is newer
-//   node src/protocol/generate.mjs --copy DIR   copies them to DIR, for a build
+// It does nothing unless a .proto file is newer than these.
 import { execFileSync } from 'node:child_process';
 import {
-  copyFileSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -17,32 +14,26 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
+import { root } from './files.mjs';
 
-const here = dirname(fileURLToPath(import.meta.url));
-const root = join(here, '..', '..');
 const protoDirectory = join(root, 'proto');
-const generated = join(here, 'generated');
+const generated = join(root, 'src', 'protocol', 'generated');
 const names = ['messages', 'store-messages', 'json-fields'].flatMap((name) => [`${name}.js`, `${name}.d.ts`]);
 
-if (process.argv[2] === '--copy') {
-  const target = join(root, process.argv[3]);
-  mkdirSync(target, { recursive: true });
-  for (const name of names) copyFileSync(join(generated, name), join(target, name));
-} else {
-  const sources = readdirSync(protoDirectory)
-    .filter((name) => name.endsWith('.proto'))
-    .map((name) => join(protoDirectory, name));
-  if (!isUpToDate(sources)) {
-    mkdirSync(generated, { recursive: true });
-    generateMessages(sources);
-    generateJsonFields();
-  }
+const sources = readdirSync(protoDirectory)
+  .filter((name) => name.endsWith('.proto'))
+  .map((name) => join(protoDirectory, name));
+
+if (!isUpToDate()) {
+  mkdirSync(generated, { recursive: true });
+  generateMessages();
+  generateJsonFields();
 }
 
-function isUpToDate(sources) {
+function isUpToDate() {
   const newestSource = Math.max(
     ...[...sources, fileURLToPath(import.meta.url)].map((file) => statSync(file).mtimeMs),
   );
@@ -52,12 +43,15 @@ function isUpToDate(sources) {
   });
 }
 
-/** Files are written under another name first, so that a build that runs at the same time never reads half of one. */
+/**
+ * Files are written under another name first, so that a build that runs at the same time never reads half of one.
+ * @param {string} name
+ */
 function temporaryName(name) {
   return join(generated, `new-${process.pid}-${name}`);
 }
 
-function generateMessages(sources) {
+function generateMessages() {
   const pbjs = createRequire(import.meta.url).resolve('protobufjs-cli/bin/pbjs');
   const flags =
     '-t static-module -w esm --null-semantics --force-number --no-delimited --no-typeurl --no-service --no-create --no-verify --no-convert --dependency protobufjs/minimal.js -d';
@@ -67,7 +61,7 @@ function generateMessages(sources) {
   });
   renameSync(temporary.replace(/\.js$/, '.d.ts'), join(generated, 'messages.d.ts'));
   const code = readFileSync(temporary, 'utf8');
-  const [beginning, log, end] = [
+  const [beginning = -1, log = -1, end = -1] = [
     'export const futurestore',
     '    futurestore.log = ',
     '    return futurestore;',
@@ -85,29 +79,33 @@ function generateMessages(sources) {
 
 function generateJsonFields() {
   const agent = protobuf.loadSync(join(protoDirectory, 'agent.proto')).lookup('futurestore.agent');
+  if (!(agent instanceof protobuf.Namespace)) throw new Error('agent.proto has no package futurestore.agent');
   const types = agent.nestedArray.filter((nested) => nested instanceof protobuf.Type);
   const enums = agent.nestedArray.filter((nested) => nested instanceof protobuf.Enum);
   const messageNames = types.map(({ name }) => name);
   const enumNames = enums.map(({ name }) => name);
   const scalars = new Set();
+  /** @type {Record<string, object>} */
   const fields = {};
   for (const type of types) {
     const oneofs = type.oneofsArray.filter(({ isProto3Optional }) => !isProto3Optional);
     if (oneofs.length > 1)
       throw new Error(`${type.name} has two oneofs: json-mapping.ts expects at most one`);
-    fields[type.name] = {};
+    /** @type {Record<string, object>} */
+    const ofType = (fields[type.name] = {});
     for (const field of type.fieldsArray) {
       if (field.map) throw new Error(`${type.name}.${field.name} is a map: json-mapping.ts knows none`);
       const isMessage = messageNames.includes(field.type);
       if (!isMessage && !enumNames.includes(field.type)) scalars.add(field.type);
       const explicit = isMessage || field.partOf !== null;
-      fields[type.name][field.name] = {
+      ofType[field.name] = {
         type: field.type,
         presence: field.repeated ? 'repeated' : explicit ? 'explicit' : 'implicit',
-        oneof: oneofs.includes(field.partOf),
+        oneof: oneofs.some((oneof) => oneof === field.partOf),
       };
     }
   }
+  /** @param {Iterable<string>} members */
   const union = (members) => [...members].map((member) => `'${member}'`).join(' | ');
   const declarations = `export type MessageName = ${union(messageNames)};
 export type EnumName = ${union(enumNames)};
@@ -128,6 +126,10 @@ export declare const jsonFields: Readonly<Record<MessageName, Readonly<Record<st
   write('json-fields.js', `export const jsonFields = ${JSON.stringify(fields, undefined, 2)};\n`);
 }
 
+/**
+ * @param {string} name
+ * @param {string} text
+ */
 function write(name, text) {
   writeFileSync(temporaryName(name), text);
   renameSync(temporaryName(name), join(generated, name));

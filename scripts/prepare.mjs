@@ -9,6 +9,7 @@ import process from 'node:process';
 import { fileURLToPath } from 'node:url';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
+/** @param {string[]} args */
 const npm = (...args) => execFileSync('npm', args, { cwd: root, stdio: 'inherit' });
 
 const canBuild = () => {
@@ -23,12 +24,12 @@ const canBuild = () => {
 
 const isPackage = !existsSync(join(root, 'src', 'tsconfig.json'));
 // `npm pack` in a fresh clone.
-const packs = ['pack', 'publish'].includes(process.env.npm_command ?? '');
+const packs = ['pack', 'publish'].includes(process.env['npm_command'] ?? '');
 if (!isPackage && packs && !canBuild()) npm('install', '--ignore-scripts', '--include=dev', '--no-save');
 
 const isBuilt = existsSync(join(root, 'dist', 'cli', 'futurestore.js'));
 // The first `npx futurestore` in a clone also runs this. Building anew would take away the files of servers that are running.
-const onlyRuns = process.env.npm_command === 'exec' && isBuilt;
+const onlyRuns = process.env['npm_command'] === 'exec' && isBuilt;
 
 if (!isPackage && !onlyRuns && canBuild()) {
   npm('run', '--silent', 'build');

@@ -1,17 +1,16 @@
-// The build runs this. It puts the program and its packages into few files in dist/, because Node.js needs longer to find and read
-// hundreds of files than to run a command. What a command does not need is in other files. Declarations for users of the library come
-// from the compiled modules in build/.
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+// Bundles the program and its packages into few files, because Node.js needs longer to find and read hundreds of files than to run a
+// command. The library's declarations come from the compiled modules in build/.
 import { builtinModules } from 'node:module';
 import { dirname, join, relative } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
-import { writeThirdParty } from './third-party.mjs';
+import { bundlePages } from './bundle-pages.mjs';
+import { read, root } from './files.mjs';
+import { thirdPartyFiles } from './third-party.mjs';
 
-const source = dirname(fileURLToPath(import.meta.url));
-const root = dirname(source);
-const modules = join(root, 'build');
-const built = join(root, 'dist');
+/** @import { OutputChunk, Plugin } from 'rolldown' */
+/** @import { OutputFile } from './files.mjs' */
+
+const source = join(root, 'src');
 
 /** What programs import. */
 const library = ['client/index', 'orchestration/nets/index'];
@@ -49,7 +48,10 @@ const groups = [
   },
 ].map((group, at, { length }) => ({ ...group, priority: length - at }));
 
-/** Modules find files by `import.meta.url`. It stays as if each module still had a file of its own. */
+/**
+ * Modules find files by `import.meta.url`. It stays as if each module still had a file of its own.
+ * @type {Plugin}
+ */
 const ownPlaces = {
   name: 'own-places',
   transform: {
@@ -64,7 +66,10 @@ const ownPlaces = {
   renderChunk: (code, { fileName }) => code.replaceAll('__DIST__', relative(dirname(fileName), '.')),
 };
 
-/** Node.js's numbers are enough for this program. The package starts WebAssembly, which needs time and memory. */
+/**
+ * Node.js's numbers are enough for this program. The package starts WebAssembly, which needs time and memory.
+ * @type {Plugin}
+ */
 const withoutLong = {
   name: 'without-long',
   transform: {
@@ -73,7 +78,10 @@ const withoutLong = {
   },
 };
 
-/** The native part of LevelDB stays in its package, which has one for each kind of machine. */
+/**
+ * The native part of LevelDB stays in its package, which has one for each kind of machine.
+ * @type {Plugin}
+ */
 const nativeParts = {
   name: 'native-parts',
   resolveId: {
@@ -82,7 +90,10 @@ const nativeParts = {
   },
 };
 
-/** commander needs it only for commands that are programs of their own, and it takes longer to load than commander. */
+/**
+ * commander needs it only for commands that are programs of their own, and it takes longer to load than commander.
+ * @type {Plugin}
+ */
 const withoutChildProcesses = {
   name: 'without-child-processes',
   transform: {
@@ -94,6 +105,7 @@ const withoutChildProcesses = {
 /**
  * Importing a module of Node.js reads everything that the module has. For `process` this even opens the standard streams, and it takes
  * longer than the modules themselves. So they are taken from where they are.
+ * @type {Plugin}
  */
 const plainNodeModules = {
   name: 'plain-node-modules',
@@ -114,13 +126,20 @@ const plainNodeModules = {
       ),
 };
 
-/** A single other character in a file makes V8 keep the whole file in twice the memory. */
+/**
+ * A single other character in a file makes V8 keep the whole file in twice the memory.
+ * @type {(code: string) => string}
+ */
 const inAscii = (code) =>
   code.replace(/[^\0-\x7f]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
+/** @type {(name: string) => string} */
 const nodeModule = (name) => `globalThis.process.getBuiltinModule("${name}")`;
 
-/** A script begins its work when it is loaded. `import()` of a room's door loads each file that has a part of the room, also a script. */
+/**
+ * A script begins its work when it is loaded. `import()` of a room's door loads each file that has a part of the room, also a script.
+ * @type {(chunks: readonly OutputChunk[]) => void}
+ */
 const refuseImportedScripts = (chunks) => {
   for (const { fileName, imports } of chunks) {
     const script = scripts.find((name) => imports.includes(`${name}.js`));
@@ -131,10 +150,12 @@ const refuseImportedScripts = (chunks) => {
   }
 };
 
+/** @returns {Promise<OutputFile[]>} */
 const bundlePrograms = async () => {
   const entries = [...library, ...scripts];
-  const bundle = await rolldown({
+  const modules = await rolldown({
     input: Object.fromEntries(entries.map((entry) => [entry, join(source, `${entry}.ts`)])),
+    cwd: root,
     platform: 'node',
     tsconfig: join(root, 'tsconfig.json'),
     plugins: [ownPlaces, withoutLong, nativeParts, withoutChildProcesses, plainNodeModules],
@@ -155,38 +176,35 @@ const bundlePrograms = async () => {
       define: { 'process.env.WS_NO_BUFFER_UTIL': '"1"', 'process.env.WS_NO_UTF_8_VALIDATE': '"1"' },
     },
   });
-  const { output } = await bundle.generate({
+  const { output } = await modules.generate({
     comments: { legal: false, annotation: false, jsdoc: false },
     codeSplitting: { groups },
     // With the hash, a process that is running never loads a part of another version.
     chunkFileNames: 'chunks/[name]-[hash].js',
   });
-  await bundle.close();
-  refuseImportedScripts(output);
-  for (const { fileName, code } of output) {
-    const file = join(built, fileName);
-    mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(file, inAscii(code));
-  }
-  return output.flatMap(({ moduleIds }) => moduleIds);
+  await modules.close();
+  const chunks = output.filter((file) => file.type === 'chunk');
+  refuseImportedScripts(chunks);
+  return [
+    ...chunks.map(
+      /** @returns {OutputFile} */ ({ fileName, code }) => [join('dist', fileName), inAscii(code)],
+    ),
+    ...thirdPartyFiles(chunks.flatMap(({ moduleIds }) => moduleIds)),
+  ];
 };
 
-/** Declarations of the library, with those that they import. */
-const copyDeclarations = () => {
-  const copied = new Set(library.map((entry) => join(modules, `${entry}.d.ts`)));
+/**
+ * Declarations of the library, with those that they import.
+ * @returns {OutputFile[]}
+ */
+const declarations = () => {
+  const files = new Set(library.map((entry) => join('build', `${entry}.d.ts`)));
   // The set grows while it is walked.
-  for (const file of copied) {
-    const target = join(built, relative(modules, file));
-    mkdirSync(dirname(target), { recursive: true });
-    copyFileSync(file, target);
-    for (const [, name] of readFileSync(file, 'utf8').matchAll(
-      /\b(?:from|import)\s*\(?["'](\.[^"']+)\.[jt]s["']/g,
-    ))
-      copied.add(join(dirname(file), `${name}.d.ts`));
-  }
+  for (const file of files)
+    for (const [, name] of read(file).matchAll(/\b(?:from|import)\s*\(?["'](\.[^"']+)\.[jt]s["']/g))
+      files.add(join(dirname(file), `${name}.d.ts`));
+  return [...files].map((file) => [file.replace(/^build/, 'dist'), read(file)]);
 };
 
-for (const name of ['chunks', ...readdirSync(source)])
-  rmSync(join(built, name), { recursive: true, force: true });
-writeThirdParty(root, built, await bundlePrograms());
-copyDeclarations();
+/** All files of dist/, except the outline, which the bundled command prints. */
+export const bundle = async () => [...(await bundlePrograms()), ...declarations(), ...(await bundlePages())];

@@ -1,7 +1,7 @@
 /** What a package installs: the program, its own Node.js if it has one, the command, and the units of systemd. */
 import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { ownFiles } from '../daemons/relay-update/own-package.ts';
+import { ownFiles } from '../../src/cli/daemons/relay-update/own-package.ts';
 import type { NodeBinary } from './node-binary.ts';
 import { sbomOf } from './sbom.ts';
 import type { PackagedFile } from './tar.ts';
@@ -85,9 +85,6 @@ const unit = (root: string, name: string, changes: Readonly<Record<string, strin
 const isForOthers = (path: string): boolean =>
   path.endsWith('.node') && !/\/linux-(x64\/[a-z-]+|arm64\/[a-z-]+\.armv8)\.node$/.test(path);
 
-/** What other commands of a clone have built. */
-const isOfClone = (path: string): boolean => /^dist\/(agents|bench|chaos|examples|simulation)\//.test(path);
-
 /** The licences of all that the package contains. */
 const licenses = (root: string, node: NodeBinary | undefined): Uint8Array => {
   const own = `futurestore\n\n${readFileSync(join(root, 'LICENSE'), 'utf8')}`;
@@ -120,7 +117,7 @@ export const packageParts = (root: string, node?: NodeBinary): PackageParts => {
     content: Buffer.from(content),
     mode,
   });
-  const program = [...ownFiles(root)].filter(([path]) => !isForOthers(path) && !isOfClone(path));
+  const program = [...ownFiles(root)].filter(([path]) => !isForOthers(path));
   const nodePath = node === undefined ? '/usr/bin/node' : `/${home}/node`;
   const start = `#!/bin/sh\nexec ${nodePath} /${home}/dist/cli/futurestore.js "$@"\n`;
   const options = {

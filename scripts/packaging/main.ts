@@ -8,8 +8,6 @@ import { join, relative, resolve } from 'node:path';
 import process from 'node:process';
 import { parseArgs, promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { ownRoot } from '../daemons/relay-update/versions.ts';
-import { packageVersion } from '../package-version.ts';
 import { packageParts } from './contents.ts';
 import { debOf } from './deb.ts';
 import { nodeBinary } from './node-binary.ts';
@@ -17,6 +15,12 @@ import { rpmOf } from './rpm.ts';
 import { sbomOf } from './sbom.ts';
 import type { PackagedFile } from './tar.ts';
 import { tar } from './tar.ts';
+
+/** npm runs scripts in the repository's root. */
+const root = resolve('.');
+const { version: ownVersion } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+  readonly version: string;
+};
 
 const architectures = [
   { npm: 'x64', deb: 'amd64', rpm: 'x86_64' },
@@ -62,11 +66,11 @@ const sign =
 const puppetModule = async (
   modifiedSeconds: number,
 ): Promise<readonly (readonly [name: string, content: Uint8Array])[]> => {
-  const source = join(ownRoot, 'puppet');
+  const source = join(root, 'puppet');
   const metadata = JSON.parse(readFileSync(join(source, 'metadata.json'), 'utf8')) as {
     readonly name: string;
   };
-  const title = `${metadata.name}-${packageVersion()}`;
+  const title = `${metadata.name}-${ownVersion}`;
   const own = readdirSync(source, { recursive: true, withFileTypes: true })
     .map((entry): PackagedFile => {
       const file = join(entry.parentPath, entry.name);
@@ -79,7 +83,7 @@ const puppetModule = async (
     })
     .filter(({ path }) => !/^(examples|files)(\/|$)/.test(path))
     .toSorted((one, other) => (one.path < other.path ? -1 : 1));
-  const license = { path: 'LICENSE', mode: 0o644, content: readFileSync(join(ownRoot, 'LICENSE')) };
+  const license = { path: 'LICENSE', mode: 0o644, content: readFileSync(join(root, 'LICENSE')) };
   const files = [...own, license];
   // Packages for the nodes go into `files`.
   const below = [...files, { path: 'files', mode: 0o755 }].map((file) => ({
@@ -90,7 +94,7 @@ const puppetModule = async (
     promisify(gzip)(tar(all, modifiedSeconds));
   return [
     [`${title}.tar.gz`, await archive([{ path: title, mode: 0o755 }, ...below])],
-    [`futurestore-puppetfile-${packageVersion()}.tar.gz`, await archive(files)],
+    [`futurestore-puppetfile-${ownVersion}.tar.gz`, await archive(files)],
   ];
 };
 
@@ -115,11 +119,11 @@ const main = async (): Promise<void> => {
   for (const archive of await puppetModule(modifiedSeconds)) write(archive);
   for (const { npm, deb, rpm } of architectures.filter((one) => wanted.includes(one.deb))) {
     const node = values['without-node'] === true ? undefined : await nodeBinary(npm);
-    const parts = packageParts(ownRoot, node);
-    const version = packageVersion().replace('-', '~');
+    const parts = packageParts(root, node);
+    const version = ownVersion.replace('-', '~');
     write([`futurestore_${version}_${deb}.deb`, await debOf(parts, deb, modifiedSeconds, sign)]);
     write([`futurestore-${version}-1.${rpm}.rpm`, await rpmOf(parts, rpm, modifiedSeconds, sign)]);
-    write([`futurestore_${version}_${deb}.cdx.json`, sbomOf(ownRoot, node)]);
+    write([`futurestore_${version}_${deb}.cdx.json`, sbomOf(root, node)]);
     const installed = parts.files.reduce((sum, { content }) => sum + (content?.length ?? 0), 0);
     const ofNode = node === undefined ? '' : `, of which Node.js is ${megabytes(node.program.length)}`;
     process.stdout.write(`  installed: ${megabytes(installed)}${ofNode}\n`);
