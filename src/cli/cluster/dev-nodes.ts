@@ -12,7 +12,7 @@ import {
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isSeq, parseDocument } from 'yaml';
-import { issueAgentCertificate } from '../authority/cluster-directory.ts';
+import { issueAgentCertificate } from './cluster-directory.ts';
 import { shellWord } from '../command/output.ts';
 import { ownCommand } from './dev-machine.ts';
 
