@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 const source = join(dirname(fileURLToPath(import.meta.url)), '..', 'src');
 
 const lib = ['lib/admission', 'lib/certificates', 'lib/collections', 'lib/issuing', 'lib/text'];
-const protocol = [...lib, 'protocol', 'protocol/scopes', 'protocol/waiting'];
+const protocol = [...lib, 'protocol', 'protocol/schemas', 'protocol/scopes', 'protocol/waiting'];
 
 /** Which rooms each room may import. */
 const mayImport: Record<string, readonly string[]> = {
@@ -17,7 +17,8 @@ const mayImport: Record<string, readonly string[]> = {
   'lib/text': [],
   protocol: ['protocol/scopes'],
   'protocol/scopes': [],
-  'protocol/waiting': ['protocol', 'protocol/scopes'],
+  'protocol/schemas': ['protocol', 'protocol/scopes'],
+  'protocol/waiting': ['protocol', 'protocol/schemas', 'protocol/scopes'],
   'store/raft': [],
   'store/state': protocol,
   'store/feed': [...protocol, 'store/state'],
@@ -95,12 +96,13 @@ const mayImport: Record<string, readonly string[]> = {
 const pureRooms: Record<string, readonly string[]> = {
   'store/raft': [],
   'protocol/scopes': [],
-  'protocol/waiting': [],
+  'protocol/schemas': ['valibot'],
+  'protocol/waiting': ['valibot'],
   'store/state': ['node:assert/strict', 'node:crypto', 'protobufjs/minimal.js'],
   'store/feed': ['node:assert/strict'],
   'orchestration/nets': ['@dagrejs/dagre', 'saxes'],
   'orchestration/waits': ['node:assert/strict'],
-  'orchestration/plans': ['node:assert/strict'],
+  'orchestration/plans': ['node:assert/strict', 'valibot'],
 };
 
 /** Each folder of src/ is a wing. What it may import of the others is the map of the product. */

@@ -175,6 +175,17 @@ export type TaskInput = (typeof taskInputs)[number];
 
 export type WorkKind = Work['kind'];
 
+export const workKinds = [
+  'apply',
+  'agent',
+  'restart',
+  'reboot',
+  'update',
+  'command',
+  'script',
+  'task',
+] as const satisfies readonly WorkKind[];
+
 export type ProgramWork = CommandWork | ScriptWork | TaskWork;
 
 /** A program of anybody's choice: nobody knows what it does, so it is never run twice for two orders, and its output is told. */

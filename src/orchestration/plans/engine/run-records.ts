@@ -1,7 +1,7 @@
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
+import type { Read } from '../../../protocol/schemas/index.ts';
 import { runPartOf, type RunPart } from '../keys.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
-import type { Read } from '../records/json-fields.ts';
 import { readPlanResult, readPlanRun } from '../records/plans.ts';
 import type { Approval, RunFacts } from './facts.ts';
 import { OrderRecords, type OrderFutures } from './order-records.ts';

@@ -2,7 +2,7 @@
 import { formatDuration, limits, parseDuration } from '../../../protocol/index.ts';
 import { WholeFloat } from '../parameter-values.ts';
 import type { ParameterValue } from '../parameter-values.ts';
-import { readParameter } from '../records/json-fields.ts';
+import { readParameter } from '../records/task-json.ts';
 import { advice, shown } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
 

@@ -1,20 +1,20 @@
 /** What nodes are chosen by, beside their cards. All of it is stored as JSON. */
-import { limits, type Future } from '../../../protocol/index.ts';
-import { Fields, listOf, readJson, textOf } from './json-fields.ts';
-import type { Read } from './json-fields.ts';
+import type { Future } from '../../../protocol/index.ts';
+import { list, object, optional, text } from '../../../protocol/schemas/index.ts';
+import type { Read } from '../../../protocol/schemas/index.ts';
 import type { KnownNode } from '../language/nodes.ts';
-import { readNodeCard, written } from './orders.ts';
+import { readJson, written } from './json.ts';
+import { readNodeCard } from './node-cards.ts';
 
 export interface Group {
   /** Each one as it could stand on a command line: a name, a pattern, or words such as `role=web and not db1`. */
   readonly nodes: readonly string[];
 }
 
+const groupSchema = object({ nodes: list(text, 1) });
+
 /** Newer versions may add fields, so unknown ones are ignored. */
-const readGroup = (value: Uint8Array): Read<Group> =>
-  readJson(value, 'the group', limits.valueBytesMax, (place, json) => ({
-    nodes: new Fields(place, json).get('nodes', listOf(textOf, 1)),
-  }));
+const readGroup = (value: Uint8Array): Read<Group> => readJson(value, 'the group', groupSchema);
 
 /** Throws INVALID_ARGUMENT if it is too large. */
 export const writeGroup = (group: Group): Uint8Array => written('group', group, readGroup);
@@ -26,18 +26,17 @@ export interface ChosenNodes {
   readonly problem?: string;
 }
 
+const chosenNodes = object({ nodes: optional(list(text)), problem: optional(text) });
+
 export const readChosenNodes = (value: Uint8Array): Read<ChosenNodes> =>
-  readJson(value, 'the answer', limits.valueBytesMax, (place, json) => {
-    const fields = new Fields(place, json);
-    return { ...fields.given('nodes', listOf(textOf)), ...fields.given('problem', textOf) };
-  });
+  readJson(value, 'the answer', chosenNodes);
 
 /** Throws INVALID_ARGUMENT if it is too large. */
 export const writeChosenNodes = (answer: ChosenNodes): Uint8Array =>
   written('answer', answer, readChosenNodes);
 
 const readClasses = (value: Uint8Array): Read<readonly string[]> =>
-  readJson(value, 'the list of classes', limits.valueBytesMax, listOf(textOf));
+  readJson(value, 'the list of classes', list(text));
 
 type Stored = Pick<Future, 'key' | 'value'>;
 
