@@ -91,6 +91,9 @@ export class FuturestoreError extends Error {
   }
 }
 
+export const hasErrorCode = (error: unknown, code: string): error is Error =>
+  error instanceof Error && 'code' in error && error.code === code;
+
 /** An error as plain data, for answers, the replicated log, and other rooms. */
 export interface Failure {
   readonly code: ErrorCode;

@@ -1,12 +1,12 @@
 /** Takes revoked certificates out of the store, so that nobody seals values for them any more. */
 import { X509Certificate } from 'node:crypto';
 import { certificateKey } from '../../client/sealed/index.ts';
+import { listAll } from '../../orchestration/operations/index.ts';
+import { hasErrorCode } from '../../protocol/index.ts';
+import type { Future, Revocation } from '../../protocol/index.ts';
 import { parsePrincipal, parseSerial } from '../../protocol/scopes/index.ts';
 import type { Principal } from '../../protocol/scopes/index.ts';
-import type { Future, Revocation } from '../../protocol/index.ts';
 import type { VerbClient } from '../command/environment.ts';
-import { hasErrorCode } from '../cluster/member-changes.ts';
-import { listAll } from '../futures/wait-facts.ts';
 
 /** The realm is not in the certificate, but the node has written the future itself. Undefined if somebody else has. */
 const nodeOf = ({ key, producer }: Future): Principal | undefined => {

@@ -1,23 +1,23 @@
 /** The commands drain and rebalance. */
 import type { Command } from 'commander';
-import { formatDuration, limits } from '../../protocol/index.ts';
+import { formatDuration, hasErrorCode, limits } from '../../protocol/index.ts';
 import type { DrainStanding, MemberList } from '../../protocol/index.ts';
-import type { ClientOptions } from '../command/command-options.ts';
 import {
   clientCommand,
+  defaultTimeout,
   durationOption,
   failure,
   optionalDuration,
   withClient,
   writeJson,
 } from '../command/command-options.ts';
-import { defaultTimeout } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
-import { Deadline, hasErrorCode, memberCalled, titleOf } from './member-changes.ts';
 import { Table, visible } from '../command/output.ts';
-import type { Progress } from '../command/progress.ts';
 import { withProgress } from '../command/progress.ts';
+import type { Progress } from '../command/progress.ts';
+import { Deadline, memberCalled, titleOf } from './member-changes.ts';
 
 interface GraceOptions extends ClientOptions {
   readonly grace?: string;

@@ -1,11 +1,12 @@
 /** What the commands about members share: finding the member that is meant, and waiting for a change. */
+import { hasErrorCode } from '../../protocol/index.ts';
 import type { Member, MemberList } from '../../protocol/index.ts';
 import { failure } from '../command/command-options.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { visible } from '../command/output.ts';
-import type { Progress } from '../command/progress.ts';
 import { withProgress } from '../command/progress.ts';
+import type { Progress } from '../command/progress.ts';
 
 const pollIntervalMs = 200;
 
@@ -30,8 +31,7 @@ export const memberCalled = ({ members }: MemberList, who: string): Member => {
 };
 
 /** Looks at the shape, not the class, so that the registry of errors need not be loaded. */
-export const hasErrorCode = (error: unknown, code: string): error is Error =>
-  error instanceof Error && 'code' in error && error.code === code;
+export { hasErrorCode };
 
 /** The time limit of one command, over all its requests. */
 export class Deadline {

@@ -106,9 +106,6 @@ export interface VerbClient {
   close(): Promise<void>;
 }
 
-/** Enough to read the state of nodes, runs and waits. */
-export type StoreReader = Pick<VerbClient, 'get' | 'list' | 'waits'>;
-
 /** What the commands about the cluster need in addition. */
 export interface CommandClient extends VerbClient {
   members(options: RequestOptions): Promise<MemberList>;

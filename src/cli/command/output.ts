@@ -1,4 +1,5 @@
 /** Formats output: futures as JSON, tables, and text that is safe on a terminal. */
+import { visible } from '../../lib/text/index.ts';
 import type {
   ClusterStatus,
   Future,
@@ -7,6 +8,8 @@ import type {
   OperationResult,
 } from '../../protocol/index.ts';
 import type { OutputStream } from './environment.ts';
+
+export { amountOfBytes, visible } from '../../lib/text/index.ts';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
@@ -88,20 +91,6 @@ export const valueAsLine = ({ value = new Uint8Array() }: Future): string => {
   const line = text.endsWith('\n') ? text.slice(0, -1) : text;
   return breaksLine.test(line) ? visible(text) : line;
 };
-
-const shortEscapes: Readonly<Record<string, string>> = {
-  '\n': '\\n',
-  '\r': '\\r',
-  '\t': '\\t',
-  '\\': '\\\\',
-};
-
-/** Escapes control characters, formatting characters and backslashes. */
-export const visible = (text: string): string =>
-  text.replaceAll(
-    /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\\]/gu,
-    (character) => shortEscapes[character] ?? `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`,
-  );
 
 /** For a command that people copy: quoted if anything in the text could mean something else to a shell. */
 export const shellWord = (text: string): string =>
@@ -276,12 +265,4 @@ export const writeMembers = (
   const silent = members.filter(({ reachable }) => !reachable).map(({ name }) => visible(name));
   if (silent.length > 0 && answeredBy !== undefined)
     output.write(`${visible(answeredBy)} does not hear ${silent.join(', ')}; other servers may\n`);
-};
-
-/** '512 B', '3.4 MiB'. */
-export const amountOfBytes = (bytes: number): string => {
-  if (bytes < 1024) return `${bytes} B`;
-  const unit = bytes < 1024 ** 2 ? 'KiB' : bytes < 1024 ** 3 ? 'MiB' : 'GiB';
-  const size = { KiB: 1024, MiB: 1024 ** 2, GiB: 1024 ** 3 }[unit];
-  return `${(bytes / size).toFixed(1)} ${unit}`;
 };

@@ -1,16 +1,12 @@
 /** The command waits: who waits for which keys, and why these have no value. */
 import type { Command } from 'commander';
+import { listWaits } from '../../orchestration/operations/index.ts';
+import { clientCommand, collect, nodesHelp, timeoutOf, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
-import {
-  clientCommand,
-  collect,
-  nodesHelp,
-  timeoutOf,
-  withVerbs,
-  writeJson,
-} from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { visible } from '../command/output.ts';
+import { withOperations } from '../runs/with-operations.ts';
+import { reportAsJson, reportAsText } from './wait-report.ts';
 
 interface WaitsOptions extends ClientOptions {
   readonly stuck?: true;
@@ -23,26 +19,11 @@ const waits = async (
   options: WaitsOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  // Loaded here, so that other commands start quickly.
-  const { missingFor, reportOf, reportAsJson, reportAsText } = await import('./wait-report.ts');
-  const { nodesAtWork, nodesBehind } = await import('../nodes/node-states.ts');
-  const { allWaits, keysOfAwait, waitingRecords } = await import('./wait-facts.ts');
-  await withVerbs(environment, options, async (client) => {
-    let waiting: readonly string[] | undefined;
-    if (options.nodes !== undefined) {
-      const { chosenAmongAll } = await import('../runs/further-facts.ts');
-      waiting = await chosenAmongAll(environment, client, options.nodes, timeoutMs);
-    }
-    const { awaits, silent } = await allWaits(client, pattern, timeoutMs);
-    const nowMs = (await client.clock?.({ timeoutMs })) ?? environment.now();
-    const records = await waitingRecords(client, timeoutMs);
-    const names = nodesBehind(awaits.flatMap(keysOfAwait), records);
-    const nodes = await nodesAtWork(client, names, { timeoutMs, nowMs, records });
-    const found = await reportOf(client, { pattern, awaits, records, nodes, timeoutMs });
-    const all = options.stuck === true ? found.filter(({ isStuck }) => isStuck) : found;
-    const report = waiting === undefined ? all : missingFor(waiting, all);
-    if (options.json === true) await writeJson(environment, reportAsJson(report, silent));
-    else environment.stdout.write(reportAsText(report, nowMs));
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const request = { pattern, nodes: options.nodes, onlyStuck: options.stuck === true };
+    const { missing, silent, nowMs } = await listWaits(context, request);
+    if (options.json === true) await writeJson(environment, reportAsJson(missing, silent));
+    else environment.stdout.write(reportAsText(missing, nowMs));
     if (options.json !== true)
       for (const { name, member, reason } of silent)
         environment.stderr.write(

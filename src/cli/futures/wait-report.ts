@@ -1,76 +1,8 @@
-/** The report of the command waits: every wait, grouped by what is missing, with the most urgent cause first. */
-import { missingKeys, nameOf, placeText, waitersFor } from '../../orchestration/waits/index.ts';
-import type { JudgedWaiter, KnownNodes, MissingKey } from '../../orchestration/waits/index.ts';
-import type { Future, OpenAwait, SilentServer } from '../../protocol/index.ts';
-import { parsePattern } from '../../protocol/scopes/index.ts';
-import type { StoreReader } from '../command/environment.ts';
+/** The report of the command waits, as text and as JSON. */
+import { nameOf, placeText } from '../../orchestration/waits/index.ts';
+import type { JudgedWaiter, MissingKey } from '../../orchestration/waits/index.ts';
+import type { SilentServer } from '../../protocol/index.ts';
 import { roughly, visible } from '../command/output.ts';
-import { knowledgeAbout, listAll, type DatedRecord } from './wait-facts.ts';
-
-interface Asked {
-  readonly pattern: string;
-  readonly awaits: readonly OpenAwait[];
-  readonly records: readonly DatedRecord[];
-  /** Who could make the values. */
-  readonly nodes: KnownNodes;
-  readonly timeoutMs: number;
-}
-
-export const reportOf = async (client: StoreReader, asked: Asked): Promise<readonly MissingKey[]> => {
-  const { awaits, records, nodes, timeoutMs } = asked;
-  const parsed = parsePattern(asked.pattern);
-  if (!parsed.ok) return [];
-  const times = new Map(records.map(({ key, changedAtMs }) => [key, changedAtMs]));
-  const writtenAtMs = (record: string): number | undefined => times.get(record);
-  const { waiters, own } = waitersFor(parsed.pattern, { awaits, records, writtenAtMs });
-  const keys = waiters.flatMap(({ wait }) => (wait.kind === 'sets' ? wait.sets.flat() : []));
-  const { knowledge, reader } = await knowledgeAbout(client, keys, records, {
-    timeoutMs,
-    nodes,
-    further: own,
-  });
-  const matching = new Map<string, readonly Future[]>();
-  for (const { wait } of waiters) {
-    if (wait.kind === 'pattern' && !matching.has(wait.pattern))
-      matching.set(wait.pattern, await listAll(client, wait.pattern, { timeoutMs }));
-  }
-  const futuresOf = (pattern: string): readonly Future[] => matching.get(pattern) ?? [];
-  return missingKeys({ waiters, knowledge, reader, futuresOf });
-};
-
-/** Only what these nodes wait for. */
-export const missingFor = (
-  nodes: readonly string[],
-  report: readonly MissingKey[],
-): readonly MissingKey[] => {
-  const names = new Set(nodes);
-  return report
-    .map((missing) => ({
-      ...missing,
-      waiters: missing.waiters.filter(({ principal }) => names.has(nameOf(principal))),
-    }))
-    .filter(({ waiters }) => waiters.length > 0);
-};
-
-/** For runs that wait in vain: why. By the key of their waiting record. */
-export const vainRecords = async (
-  client: StoreReader,
-  records: readonly DatedRecord[],
-  nodes: KnownNodes,
-  timeoutMs: number,
-): Promise<ReadonlyMap<string, MissingKey>> => {
-  const found = new Map<string, MissingKey>();
-  if (records.length === 0) return found;
-  const report = await reportOf(client, { pattern: '**', awaits: [], records, nodes, timeoutMs });
-  // The most urgent one comes first.
-  for (const missing of report)
-    if (missing.isVain)
-      for (const { record, isVain } of missing.waiters)
-        if (isVain && !found.has(record)) found.set(record, missing);
-  return found;
-};
-
-// ---- as text ----
 
 /** More waiters of one key are only counted. `--json` has all. */
 const waitersShownMax = 10;
@@ -102,8 +34,6 @@ const waiterText = ({ principal, sinceMs, wait, hidden, open, run }: JudgedWaite
   const choice = sets > 1 ? `; ${wait.atLeast ?? 1} of ${sets} sets of keys is enough` : '';
   return `${parts.join(' ')}${choice}${hidden > 0 ? `; ${hidden} other keys are hidden from you` : ''}`;
 };
-
-// ---- as JSON ----
 
 export const reportAsJson = (report: readonly MissingKey[], silent: readonly SilentServer[]) => ({
   missing: report.map(({ key, cause, story, advice, isVain, troubleSinceMs, isStuck, waiters }) => ({

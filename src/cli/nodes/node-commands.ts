@@ -1,12 +1,13 @@
 /** The command nodes: whether each node is connected, what it does, and how its last run went. */
 import type { Command } from 'commander';
+import { forgetNodes, listNodes } from '../../orchestration/operations/index.ts';
+import type { CardedState } from '../../orchestration/operations/index.ts';
+import { clientCommand, nodesHelp, timeoutOf, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
-import { clientCommand, nodesHelp, timeoutOf, withVerbs, writeJson } from '../command/command-options.ts';
-import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
-import type { CardedState } from './node-states.ts';
-import { byTrouble, isOwnRecord } from '../../orchestration/waits/index.ts';
 import { roughly, Table, visible } from '../command/output.ts';
+import { withOperations } from '../runs/with-operations.ts';
 
 interface NodesOptions extends ClientOptions {
   readonly forget?: true;
@@ -20,64 +21,16 @@ const nodes = async (
   if (options.forget === true && wanted.length === 0)
     throw new UsageError('--forget needs the names of the nodes that are gone for good');
   const timeoutMs = await timeoutOf(options);
-  await withVerbs(environment, options, async (client) => {
-    const nowMs = (await client.clock?.({ timeoutMs })) ?? environment.now();
-    const states = await wantedStates(environment, client, wanted, { timeoutMs, nowMs });
-    if (options.forget === true) await forget(client, states, timeoutMs);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const { states, nowMs } = await listNodes(context, wanted);
+    if (options.forget === true)
+      await forgetNodes(
+        context,
+        states.map(({ node }) => node),
+      );
     if (options.json === true) await writeJson(environment, { nodes: states.map(asJson) });
     else writeNodes(environment, states, nowMs);
   });
-};
-
-/** Its keys are deleted, so that nobody misses the node any more. */
-const forget = async (
-  client: VerbClient,
-  states: readonly CardedState[],
-  timeoutMs: number,
-): Promise<void> => {
-  const { listAll } = await import('../futures/wait-facts.ts');
-  const { deleteOperation } = await import('../../client/index.ts');
-  const present = states.filter(({ connection }) => connection.kind === 'connected');
-  if (present.length > 0)
-    throw new UsageError(
-      `${present.map(({ node }) => visible(node)).join(', ')} would come back at once: stop the relay there first`,
-    );
-  for (const { node } of states)
-    for (const { key } of await listAll(client, `nodes/${node}/**`, { timeoutMs }))
-      // One by one, because a relay takes no batches.
-      if (isOwnRecord(key)) await client.batch([deleteOperation(key)], { timeoutMs });
-};
-
-/** Those in trouble first. */
-const wantedStates = async (
-  environment: CommandEnvironment,
-  client: VerbClient,
-  wanted: readonly string[],
-  times: { readonly timeoutMs: number; readonly nowMs: number },
-): Promise<readonly CardedState[]> => {
-  // Loaded here, so that other commands start quickly.
-  const { nodeStates } = await import('./node-states.ts');
-  const { waitingRecords } = await import('../futures/wait-facts.ts');
-  const { whyInVain } = await import('../futures/vain-runs.ts');
-  const { timeoutMs } = times;
-  const records = await waitingRecords(client, timeoutMs);
-  const all = await nodeStates(client, '*', { ...times, records, outcomes: true });
-  const known = [...all.values()].map((state) => ({ name: state.node, ...state }));
-  const { selectedNodes } = await import('../runs/further-facts.ts');
-  const selected =
-    wanted.length === 0
-      ? [...all.keys()]
-      : await selectedNodes(environment, client, wanted, { nodes: known, timeoutMs });
-  const states = selected.flatMap((node) => all.get(node) ?? []);
-  const latest = states.flatMap(({ runs }) => runs.slice(0, 1));
-  const reasons = await whyInVain(client, latest, times);
-  return states
-    .map((state): CardedState => {
-      const [run] = state.runs;
-      const why = run && reasons.get(run);
-      return why === undefined || state.status !== 'waiting' ? state : { ...state, tone: 'bad', detail: why };
-    })
-    .sort(byTrouble);
 };
 
 const instant = (ms: number): string => new Date(ms).toISOString();

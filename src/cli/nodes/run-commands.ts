@@ -1,18 +1,13 @@
 /** The command runs: the runs of nodes, how they went, and which nodes work with values that have been replaced since. */
 import type { Command } from 'commander';
+import { listNodeRuns } from '../../orchestration/operations/index.ts';
+import type { ReplacedValue } from '../../orchestration/operations/index.ts';
 import type { NodeRun } from '../../orchestration/waits/index.ts';
+import { clientCommand, nodesHelp, timeoutOf, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
-import {
-  clientCommand,
-  failure,
-  nodesHelp,
-  timeoutOf,
-  withVerbs,
-  writeJson,
-} from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import type { ReplacedValue } from './node-runs.ts';
 import { roughly, Table, visible } from '../command/output.ts';
+import { withOperations } from '../runs/with-operations.ts';
 
 const runs = async (
   environment: CommandEnvironment,
@@ -20,26 +15,8 @@ const runs = async (
   options: ClientOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  // Loaded here, so that other commands start quickly.
-  const { readRuns, replacedFor } = await import('./node-runs.ts');
-  const { whyInVain } = await import('../futures/vain-runs.ts');
-  await withVerbs(environment, options, async (client) => {
-    // Bare names are taken as they are, and * as all: the node may be gone or have no relay, and its runs are still there.
-    let nodes = specs.includes('*') ? [] : specs;
-    if (!nodes.every((spec) => /^[\w.~:-][\w.~:@-]*$/.test(spec))) {
-      const { chosenAmongAll } = await import('../runs/further-facts.ts');
-      nodes = await chosenAmongAll(environment, client, specs, timeoutMs);
-    }
-    const runs = await readRuns(client, timeoutMs, nodes.length === 0 ? undefined : nodes);
-    if (specs.length > 0 && runs.length === 0)
-      throw await failure(
-        'NOT_FOUND',
-        `no run of ${specs.join(', ')} is known: only runs of the Puppet module are`,
-      );
-    const nowMs = (await client.clock?.({ timeoutMs })) ?? environment.now();
-    const reasons = await whyInVain(client, runs, { timeoutMs, nowMs });
-    const found = runs.map((run) => ({ ...run, detail: reasons.get(run) ?? run.detail }));
-    const replaced = await replacedFor(client, found, timeoutMs);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const { runs: found, replaced } = await listNodeRuns(context, specs);
     if (options.json === true) await writeJson(environment, asJson(found, replaced));
     else writeRuns(environment, found, replaced);
   });

@@ -1,19 +1,24 @@
 /** plan check|graph: what a plan can come to, proven with its Petri net. As much as possible also works without a cluster. */
 import type { Command } from 'commander';
+import { withoutUnprintable } from '../../lib/text/index.ts';
 import type { Net } from '../../orchestration/nets/index.ts';
+import { checkPlan, findRun, loadRun, preparePlan } from '../../orchestration/operations/index.ts';
+import type { OfflineContext, OperationContext } from '../../orchestration/operations/index.ts';
 import { arrangedNet, jsonText, netOfRun, planNet } from '../../orchestration/plans/index.ts';
 import type { Plan } from '../../orchestration/plans/index.ts';
+import { hasErrorCode } from '../../protocol/index.ts';
+import { clientCommand, timeoutOf, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
-import { clientCommand, timeoutOf, withVerbs, writeJson } from '../command/command-options.ts';
-import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
-import { hasErrorCode } from '../cluster/member-changes.ts';
-import { readNet } from '../nets/net-commands.ts';
 import { visible } from '../command/output.ts';
 import { hasProfile } from '../command/profile-location.ts';
-import { withoutUnprintable } from '../../lib/text/index.ts';
+import { readNet } from '../nets/net-commands.ts';
+import { valuesOfCatalogs } from './graph-catalogs.ts';
 import type { CatalogOptions } from './graph-catalogs.ts';
-import type { AskedCluster } from './graph-check.ts';
+import { endWith, findingsJson, writeFindings } from './graph-check.ts';
+import { writePlan } from './plan-outline.ts';
+import { withOperations, withoutCluster } from './with-operations.ts';
 
 interface PlanFileOptions extends ClientOptions {
   readonly offline?: true;
@@ -23,31 +28,18 @@ interface PlanFileOptions extends ClientOptions {
 const withAnyCluster = async (
   environment: CommandEnvironment,
   options: PlanFileOptions,
-  use: (client: VerbClient | undefined) => Promise<void>,
+  timeoutMs: number,
+  use: (context: OperationContext | OfflineContext) => Promise<void>,
 ): Promise<void> => {
-  if (options.offline === true || !hasProfile(options.profile, environment)) return use(undefined);
+  if (options.offline === true || !hasProfile(options.profile, environment))
+    return withoutCluster(environment, timeoutMs, use);
   try {
-    await withVerbs(environment, options, use);
+    await withOperations(environment, options, timeoutMs, use);
   } catch (error) {
     if (!hasErrorCode(error, 'UNAVAILABLE') && !hasErrorCode(error, 'TIMED_OUT')) throw error;
     environment.stderr.write(`futurestore: goes on without the cluster: ${visible(error.message)}\n`);
-    await use(undefined);
+    await withoutCluster(environment, timeoutMs, use);
   }
-};
-
-const askedCluster = async (client: VerbClient, timeoutMs: number): Promise<AskedCluster> => {
-  const { knownNodes } = await import('./known-nodes.ts');
-  return { client, nodes: await knownNodes(client, timeoutMs), timeoutMs };
-};
-
-const planFrom = async (
-  environment: CommandEnvironment,
-  cluster: AskedCluster | undefined,
-  text: string,
-  words: readonly string[],
-): Promise<Plan> => {
-  const { compiledPlan } = await import('./compiled-plan.ts');
-  return (await compiledPlan(environment, text, words, cluster)).plan;
 };
 
 interface CheckOptions extends PlanFileOptions, CatalogOptions {}
@@ -59,16 +51,15 @@ const check = async (
   options: CheckOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { endWith, findingsJson, findingsOf, writeFindings } = await import('./graph-check.ts');
-  await withAnyCluster(environment, options, async (client) => {
-    const cluster = client && (await askedCluster(client, timeoutMs));
-    const plan = await planFrom(environment, cluster, text, words);
-    const findings = await findingsOf(environment, plan, options, cluster);
+  const request = { plan: text, parameters: parametersOf(words), compile: options.compile !== false };
+  await withAnyCluster(environment, options, timeoutMs, async (context) => {
+    const { plan, findings } = await checkPlan(context, request, (compiled) =>
+      valuesOfCatalogs(environment, compiled, options),
+    );
     if (options.json === true) {
       const text = jsonText({ ...plan, check: findingsJson(findings) });
       environment.stdout.write(`${withoutUnprintable(text)}\n`);
     } else {
-      const { writePlan } = await import('./plan-outline.ts');
       writePlan(environment.stdout, plan);
       await writeFindings(environment.stdout, findings);
     }
@@ -111,16 +102,13 @@ const graph = async (
   if (options.like !== undefined && options.pnml !== true) throw new UsageError('--like is only for --pnml');
   const timeoutMs = await timeoutOf(options);
   if (text !== undefined)
-    return withAnyCluster(environment, options, async (client) => {
-      const cluster = client && (await askedCluster(client, timeoutMs));
-      const plan = await planFrom(environment, cluster, text, words);
+    return withAnyCluster(environment, options, timeoutMs, async (context) => {
+      const { plan } = await preparePlan(context, { plan: text, parameters: parametersOf(words) });
       await writeGraph(environment, plan, planNet(plan).net, options);
     });
-  const { findRun } = await import('./find-run.ts');
-  const { loadedRun } = await import('./follow-command.ts');
-  await withVerbs(environment, options, async (client) => {
-    const run = await findRun(client, options.run, timeoutMs);
-    const { plan, view } = await loadedRun(client, run, timeoutMs);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const { facts, view } = await loadRun(context, await findRun(context, options.run));
+    const { plan } = facts.run;
     await writeGraph(environment, plan, netOfRun(plan, view), options);
   });
 };
@@ -156,4 +144,17 @@ export const addCheckCommands = (plan: Command, environment: CommandEnvironment)
     .action((text: string | undefined, words: string[], options: GraphOptions) =>
       graph(environment, text, words, options),
     );
+};
+
+/** From words such as `version=2.4`. */
+export const parametersOf = (words: readonly string[]): Readonly<Record<string, string>> => {
+  const parameters = new Map<string, string>();
+  for (const word of words) {
+    const [, name, value] = /^([\w-]+)=([^]*)$/.exec(word) ?? [];
+    if (name === undefined || value === undefined)
+      throw new UsageError('a parameter of the plan must look like name=value');
+    if (parameters.has(name)) throw new UsageError(`the parameter ${name} is given twice`);
+    parameters.set(name, value);
+  }
+  return Object.fromEntries(parameters);
 };

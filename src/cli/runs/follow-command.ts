@@ -1,57 +1,63 @@
 /** Follows a run until it ends, and ends the command as the run has ended. */
+import { visible, withoutUnprintable } from '../../lib/text/index.ts';
+import { clusterClock, stateOfRun, taskResults } from '../../orchestration/operations/index.ts';
+import type { OperationContext, RunAddress, StartedRun } from '../../orchestration/operations/index.ts';
 import { OutputReader } from '../../orchestration/outputs/index.ts';
-import { isRunId, jsonText, type Plan, type PlanView } from '../../orchestration/plans/index.ts';
-import { withoutUnprintable } from '../../lib/text/index.ts';
-import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
-import { failure, warningTo } from '../command/command-options.ts';
+import { isRunId, jsonText } from '../../orchestration/plans/index.ts';
+import { clusterOptions, failure, warningTo, writeJson } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
-import { FollowedRun, type RunAddress } from './followed-run.ts';
 import { LiveOutput } from './live-output.ts';
 import { RunDisplay } from './run-display.ts';
 import { exitCodeOf, runAsJson, writeRun } from './run-report.ts';
-import { taskResults } from './task-results.ts';
+import { ShownRun } from './shown-run.ts';
 
-/** How far the cluster's clock is ahead of this machine's. A relay does not tell. */
-const clusterClock = async (
-  environment: CommandEnvironment,
-  client: VerbClient,
-  timeoutMs: number,
-): Promise<() => number> => {
-  const ahead = client.clock === undefined ? 0 : (await client.clock({ timeoutMs })) - environment.now();
-  return () => environment.now() + ahead;
-};
-
-const howToGoOn = ({ address, argument }: FollowedRun): string => {
+const howToGoOn = ({ address, argument }: ShownRun): string => {
   // `cancel` takes an id that a program has chosen for the name of a node.
   const cancel = isRunId(address.run) ? 'cancel' : 'plan cancel';
   return `the run goes on: see it with futurestore plan status ${argument}, end it with futurestore ${cancel} ${argument}`;
 };
 
-const missing = (run: string): Promise<Error> =>
-  failure('NOT_FOUND', `the run ${run} is no longer there, or was written by a newer version of futurestore`);
-
 /** What nodes print is what the user wants to see: while they work, or only at the end. */
 export type ShownOutput = 'live' | 'end';
 
-interface FollowOptions {
-  readonly timeoutMs: number;
-  readonly json: boolean;
-  readonly output?: ShownOutput;
-  /** See `clusterOptions`. */
-  readonly cluster: string;
-}
+/** Prints the id of the run, or follows it unless the user has said --no-wait. */
+export const showStartedRun = async (
+  environment: CommandEnvironment,
+  context: OperationContext,
+  { plan, run, delays }: StartedRun,
+  options: ClientOptions & { readonly wait: boolean },
+  output?: ShownOutput,
+): Promise<void> => {
+  const { stdout } = environment;
+  const json = options.json === true;
+  if (!options.wait) {
+    if (json) await writeJson(environment, { plan, run });
+    else stdout.write(`${run}\n`);
+    return;
+  }
+  // On a terminal the table says it.
+  if (!json && output === undefined && stdout.isTTY !== true)
+    stdout.write(`${visible(plan)} ${run} begins\n`);
+  if (!json) for (const line of delays) stdout.write(`${line}\n`);
+  await followRun(environment, context, { plan, run }, options, output);
+};
 
 export const followRun = async (
   environment: CommandEnvironment,
-  client: VerbClient,
+  context: OperationContext,
   address: RunAddress,
-  { timeoutMs, json, output, cluster }: FollowOptions,
+  options: ClientOptions,
+  output?: ShownOutput,
 ): Promise<void> => {
+  const { client } = context;
+  const json = options.json === true;
   const interruption = environment.interruption();
-  const clusterTime = await clusterClock(environment, client, timeoutMs);
-  const followed = new FollowedRun(client, address, cluster, clusterTime);
+  const clock = await clusterClock(context);
+  const followed = new ShownRun(client, address, clusterOptions(options, environment), clock);
   const isQuiet = json || (output !== undefined && environment.stdout.isTTY !== true);
-  const display = isQuiet ? undefined : new RunDisplay(environment, followed, client, clusterTime);
+  const display = isQuiet ? undefined : new RunDisplay(environment, followed, client, clock);
   display?.begin();
   const print = (lines: readonly string[]): void => {
     if (display !== undefined) display.print(lines);
@@ -59,7 +65,7 @@ export const followRun = async (
   };
   const live =
     output === 'live' && !json ? new LiveOutput(followed, new OutputReader(client), print) : undefined;
-  const showing = live?.follow(clusterTime);
+  const showing = live?.follow(clock);
   try {
     await followed.follow(interruption);
     await live?.stop();
@@ -72,41 +78,28 @@ export const followRun = async (
     await showing;
     display?.end();
   }
-  await writeStanding(environment, client, followed, {
-    nowMs: clusterTime(),
-    timeoutMs,
-    json,
-    shown: live?.shown,
-  });
+  await writeStatus(environment, context, followed, { nowMs: clock(), json, shown: live?.shown });
   const exit = exitCodeOf[followed.view?.result?.outcome ?? 'failed'];
   if (exit !== exitCodes.done) throw new EndedWith(exit);
 };
 
-const writeStanding = async (
+interface StatusFormat {
+  readonly nowMs: number;
+  readonly json: boolean;
+  /** The orders whose output was shown already. */
+  readonly shown?: ReadonlySet<string> | undefined;
+}
+
+const writeStatus = async (
   environment: CommandEnvironment,
-  client: VerbClient,
-  followed: FollowedRun,
-  {
-    nowMs,
-    timeoutMs,
-    json,
-    shown,
-  }: {
-    readonly nowMs: number;
-    readonly timeoutMs: number;
-    readonly json: boolean;
-    readonly shown?: ReadonlySet<string> | undefined;
-  },
+  context: OperationContext,
+  followed: ShownRun,
+  { nowMs, json, shown }: StatusFormat,
 ): Promise<void> => {
-  const { address, facts, view } = followed;
-  if (facts === undefined || view === undefined) throw await missing(address.run);
-  if (!json) {
-    if (!writeRun(environment.stdout, followed, nowMs, shown)) throw await missing(address.run);
-    return;
-  }
-  const results = await taskResults(client, facts, view, timeoutMs);
-  const asJson = runAsJson(followed, view, results);
-  if (asJson === undefined) throw await missing(address.run);
+  const state = stateOfRun(followed);
+  if (!json) return writeRun(environment.stdout, followed, state, nowMs, shown);
+  const results = await taskResults(context, state);
+  const asJson = runAsJson(followed, state, results);
   // `jsonText` keeps the numbers in the results of tasks as they were printed.
   environment.stdout.write(`${withoutUnprintable(jsonText(asJson))}\n`);
   const [first, ...others] = [...results].flatMap(([{ node }, result]) =>
@@ -118,28 +111,15 @@ const writeStanding = async (
     );
 };
 
-/** Prints how the run stands now. */
+/** Prints the present status of the run. */
 export const showRun = async (
   environment: CommandEnvironment,
-  client: VerbClient,
+  context: OperationContext,
   address: RunAddress,
-  { timeoutMs, json, cluster }: FollowOptions,
+  options: ClientOptions,
 ): Promise<void> => {
-  const clusterTime = await clusterClock(environment, client, timeoutMs);
-  const followed = new FollowedRun(client, address, cluster, clusterTime);
-  await followed.load(timeoutMs);
-  await writeStanding(environment, client, followed, { nowMs: clusterTime(), timeoutMs, json });
-};
-
-/** The run's plan, and how it stands now. */
-export const loadedRun = async (
-  client: VerbClient,
-  address: RunAddress,
-  timeoutMs: number,
-): Promise<{ readonly plan: Plan; readonly view: PlanView }> => {
-  const followed = new FollowedRun(client, address);
-  await followed.load(timeoutMs);
-  const { facts, view } = followed;
-  if (facts === undefined || view === undefined) throw await missing(address.run);
-  return { plan: facts.run.plan, view };
+  const clock = await clusterClock(context);
+  const followed = new ShownRun(context.client, address, clusterOptions(options, environment), clock);
+  await followed.load(context.timeoutMs);
+  await writeStatus(environment, context, followed, { nowMs: clock(), json: options.json === true });
 };

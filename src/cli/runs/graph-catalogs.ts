@@ -5,6 +5,8 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { addCatalog } from '../../orchestration/operations/index.ts';
+import type { KnownCatalogs } from '../../orchestration/operations/index.ts';
 import { readCatalog } from '../../orchestration/plans/index.ts';
 import type { CatalogValues, Plan, Step } from '../../orchestration/plans/index.ts';
 import { manifestOf, puppetErrorsIn } from '../../orchestration/work/index.ts';
@@ -20,14 +22,6 @@ export interface CatalogOptions {
   /** False: the Puppet server of the nodes isn't asked. */
   readonly compile?: boolean;
 }
-
-/** By step and node. */
-export type KnownCatalogs = Map<string, Map<string, CatalogValues>>;
-
-export const addCatalog = (known: KnownCatalogs, step: string, node: string, values: CatalogValues): void => {
-  const own = known.get(step) ?? new Map<string, CatalogValues>();
-  known.set(step, own.set(node, values));
-};
 
 const catalogBytesMax = 256 * 1024 * 1024;
 const compileMsMax = 120_000;

@@ -1,147 +1,48 @@
 /** The command group: selections of nodes that have a name. */
 import type { Command } from 'commander';
-import { deleteOperation, resolveOperation } from '../../client/index.ts';
 import {
-  groupKey,
-  nearestName,
-  recordContentType,
-  selectGroup,
-  selectNodes,
-  writeGroup,
-} from '../../orchestration/plans/index.ts';
-import type { FurtherFacts, KnownNode, SelectedNodes } from '../../orchestration/plans/index.ts';
-import { isSegment } from '../../protocol/scopes/index.ts';
+  checkGroupName,
+  deleteGroup,
+  namesOf,
+  readGroups,
+  setGroup,
+  showGroup,
+} from '../../orchestration/operations/index.ts';
+import { clientCommand, nodesHelp, timeoutOf, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
-import {
-  clientCommand,
-  failure,
-  nodesHelp,
-  timeoutOf,
-  withVerbs,
-  writeJson,
-} from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { UsageError } from '../command/exit-codes.ts';
 import { Table, visible } from '../command/output.ts';
-import { readGroups, selectedNodes, withWanted } from './further-facts.ts';
-import { knownNodes, namesOf } from './known-nodes.ts';
-import { readNodeFile } from './node-files.ts';
+import { withOperations } from './with-operations.ts';
 
 interface SetOptions extends ClientOptions {
   readonly allowEmpty?: true;
 }
 
-/** Older versions can't read a group without selectors. */
-const noNodes = 'not *';
+const countOf = ({ length }: readonly string[]): string => `${length} ${length === 1 ? 'node' : 'nodes'}`;
 
 const set = async (
   environment: CommandEnvironment,
   name: string,
-  specs: readonly string[],
+  selectors: readonly string[],
   options: SetOptions,
 ): Promise<void> => {
-  if (!isSegment(name))
-    throw new UsageError('the name of a group has only letters, digits and . _ ~ @ : = -');
-  const timeoutMs = await timeoutOf(options);
-  const { workingDirectory } = environment;
-  await withVerbs(environment, options, async (client) => {
-    // The group has what the file says now.
-    const given = specs.flatMap((spec) =>
-      spec.startsWith('@') ? readNodeFile(spec.slice(1), workingDirectory) : [spec],
-    );
-    const allowsEmpty = options.allowEmpty === true;
-    if (given.length === 0 && !allowsEmpty)
-      throw new UsageError('no nodes are named: name at least one, or empty the group with --allow-empty');
-    const words = given.length === 0 ? [noNodes] : given;
-    const nodes = await knownNodes(client, timeoutMs);
-    // With the new words, so that a circle is found.
-    const groups = new Map(await readGroups(client, timeoutMs)).set(name, words);
-    const asked = selectNodes(words, nodes, { groups });
-    if (!asked.ok && asked.wanted.some(({ kind }) => kind === 'file'))
-      throw new UsageError(
-        'a group has no files: give @FILE as a word of its own, and its lines become part of the group',
-      );
-    const found = allowsEmpty
-      ? await nodesOfGroup({ client, timeoutMs, workingDirectory }, name, nodes, { groups })
-      : await selectedNodes(environment, client, words, { nodes, timeoutMs, further: { groups } });
-    const value = writeGroup({ nodes: words });
-    const written = resolveOperation(groupKey(name), value, {
-      contentType: recordContentType,
-      supersede: true,
+  checkGroupName(name);
+  await withOperations(environment, options, await timeoutOf(options), async (context) => {
+    const { words, nodes } = await setGroup(context, {
+      name,
+      selectors,
+      allowEmpty: options.allowEmpty === true,
     });
-    await client.batch([written], { timeoutMs });
-    const names = found.length === 0 ? '' : `: ${namesOf(new Set(found))}`;
-    if (options.json === true) await writeJson(environment, { group: name, words, nodes: found });
-    else environment.stdout.write(`${visible(name)} has ${countOf(found)}${names}\n`);
+    const names = nodes.length === 0 ? '' : `: ${namesOf(new Set(nodes))}`;
+    if (options.json === true) await writeJson(environment, { group: name, words, nodes });
+    else environment.stdout.write(`${visible(name)} has ${countOf(nodes)}${names}\n`);
   });
-};
-
-const countOf = ({ length }: readonly string[]): string => `${length} ${length === 1 ? 'node' : 'nodes'}`;
-
-type Asking = Parameters<typeof withWanted>[0];
-
-/** Fetches what `select` needs, until it has an answer. */
-const answered = async (
-  asking: Asking,
-  known: FurtherFacts,
-  select: (further: FurtherFacts) => SelectedNodes,
-): Promise<{ readonly selected: SelectedNodes; readonly further: FurtherFacts }> => {
-  const selected = select(known);
-  return selected.ok || selected.wanted.length === 0
-    ? { selected, further: known }
-    : answered(asking, await withWanted(asking, known, selected.wanted), select);
-};
-
-/** There may be none. Throws a UsageError if the group can't be used. */
-const nodesOfGroup = async (
-  asking: Asking,
-  name: string,
-  nodes: readonly KnownNode[],
-  known: FurtherFacts,
-): Promise<readonly string[]> => {
-  const { selected } = await answered(asking, known, (further) => selectGroup(name, nodes, further));
-  if (!selected.ok) throw new UsageError(selected.problems.join('; '));
-  return selected.nodes;
-};
-
-/** The nodes of a group now, and those that each of its words contributes. A word without nodes has the reason. */
-const membersOf = async (
-  asking: Asking,
-  name: string,
-  nodes: readonly KnownNode[],
-  known: FurtherFacts,
-): Promise<{
-  readonly all: readonly string[];
-  readonly members: readonly { readonly word: string; readonly nodes: readonly string[] | string }[];
-}> => {
-  const { selected: whole, further } = await answered(asking, known, (facts) =>
-    selectGroup(name, nodes, facts),
-  );
-  const all = new Set(whole.ok ? whole.nodes : []);
-  const members = (known.groups?.get(name) ?? []).map((word) => {
-    const selected = selectNodes(word, nodes, further);
-    if (!selected.ok) return { word, nodes: selected.problems.join('; ') };
-    const left = selected.nodes.filter((node) => !whole.ok || all.has(node));
-    return { word, nodes: left.length === 0 ? 'all are excluded' : left };
-  });
-  return { all: [...all], members };
 };
 
 const show = async (environment: CommandEnvironment, name: string, options: ClientOptions): Promise<void> => {
-  const timeoutMs = await timeoutOf(options);
-  await withVerbs(environment, options, async (client) => {
-    const groups = await readGroups(client, timeoutMs);
-    const words = groups.get(name);
-    if (words === undefined) throw await unknown(name, groups);
-    const { workingDirectory } = environment;
-    const nodes = await knownNodes(client, timeoutMs);
-    const { all, members } = await membersOf({ client, timeoutMs, workingDirectory }, name, nodes, {
-      groups,
-    });
-    if (options.json === true) {
-      await writeJson(environment, { group: name, words, nodes: all });
-      return;
-    }
+  await withOperations(environment, options, await timeoutOf(options), async (context) => {
+    const { words, nodes: all, members } = await showGroup(context, name);
+    if (options.json === true) return writeJson(environment, { group: name, words, nodes: all });
     new Table(environment.stdout, ['WORDS', 'NODES']).write(
       members.map(({ word, nodes }) => [
         visible(word),
@@ -151,17 +52,11 @@ const show = async (environment: CommandEnvironment, name: string, options: Clie
   });
 };
 
-const unknown = (name: string, groups: ReadonlyMap<string, unknown>): Promise<Error> =>
-  failure('NOT_FOUND', `there is no group ${visible(name)}: ${nearestName(name, [...groups.keys()])}`);
-
 const list = async (environment: CommandEnvironment, options: ClientOptions): Promise<void> => {
-  const timeoutMs = await timeoutOf(options);
-  await withVerbs(environment, options, async (client) => {
+  await withOperations(environment, options, await timeoutOf(options), async ({ client, timeoutMs }) => {
     const groups = [...(await readGroups(client, timeoutMs))];
-    if (options.json === true) {
-      await writeJson(environment, { groups: groups.map(([group, words]) => ({ group, words })) });
-      return;
-    }
+    if (options.json === true)
+      return writeJson(environment, { groups: groups.map(([group, words]) => ({ group, words })) });
     new Table(environment.stdout, ['GROUP', 'WORDS']).write(
       groups.map(([group, words]) => [visible(group), namesOf(new Set(words))]),
     );
@@ -173,11 +68,8 @@ const remove = async (
   name: string,
   options: ClientOptions,
 ): Promise<void> => {
-  const timeoutMs = await timeoutOf(options);
-  await withVerbs(environment, options, async (client) => {
-    const groups = await readGroups(client, timeoutMs);
-    if (!groups.has(name)) throw await unknown(name, groups);
-    await client.batch([deleteOperation(groupKey(name))], { timeoutMs });
+  await withOperations(environment, options, await timeoutOf(options), async (context) => {
+    await deleteGroup(context, name);
     if (options.json === true) await writeJson(environment, { group: name, deleted: true });
     else environment.stdout.write(`${visible(name)} is deleted\n`);
   });

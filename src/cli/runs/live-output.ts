@@ -3,10 +3,10 @@
  * is asked for it, so that nothing is in the store that nobody looks at.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { FollowedRun } from '../../orchestration/operations/index.ts';
 import { printedLine } from '../../orchestration/outputs/index.ts';
 import type { OutputReader } from '../../orchestration/outputs/index.ts';
 import { amountOfBytes, visible } from '../command/output.ts';
-import type { FollowedRun } from './followed-run.ts';
 
 /** What is done sooner is shown as a whole at the end, with equal outputs together. */
 const shownFromMs = 1_000;

@@ -1,27 +1,52 @@
 /** The commands run, rerun, restart, update and cancel: what single nodes are to do, without a plan in a file. */
+import { readFile } from 'node:fs/promises';
+import { basename, extname, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { defaultBackWithinMs, isRunId, planOfSteps, planOfWork } from '../../orchestration/plans/index.ts';
-import type { KnownNode, Plan, Work, WorkLimits } from '../../orchestration/plans/index.ts';
-import type { ClientOptions } from '../command/command-options.ts';
+import {
+  cancelOrders,
+  cancelRun,
+  catalogWork,
+  findRun,
+  nodesToCancel,
+  publish,
+  rerunNodes,
+  selectTargets,
+  signedUpdate,
+  startWork,
+} from '../../orchestration/operations/index.ts';
+import type {
+  CancelledRun,
+  LastWork,
+  OperationContext,
+  Signer,
+  StartedRun,
+  Targets,
+} from '../../orchestration/operations/index.ts';
+import { defaultBackWithinMs, isRunId, stepText } from '../../orchestration/plans/index.ts';
+import type { Work, WorkLimits } from '../../orchestration/plans/index.ts';
 import {
   clientCommand,
   collect,
   defaultTimeout,
   durationOption,
-  failure,
   nodesHelp,
   optionalDuration,
-  wholeNumber,
   warningTo,
-  withVerbs,
+  wholeNumber,
   writeJson,
 } from '../command/command-options.ts';
-import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { visible } from '../command/output.ts';
-import type { CancelledRun } from './cancel.ts';
+import { catalogIn } from './catalog-text.ts';
+import { classesOf } from './class-words.ts';
+import { confirm } from './confirm.ts';
+import { showStartedRun } from './follow-command.ts';
 import type { ShownOutput } from './follow-command.ts';
-import type { Signer } from './signed-work.ts';
+import { ownVersion } from './own-version.ts';
+import { cancelledLine } from './run-report.ts';
+import { withOperations } from './with-operations.ts';
 
 export interface NodeOptions extends ClientOptions {
   readonly outdated?: readonly string[];
@@ -30,43 +55,19 @@ export interface NodeOptions extends ClientOptions {
   readonly wait: boolean;
 }
 
-export interface Chosen {
-  readonly nodes: readonly string[];
-  /** All that are known. */
-  readonly known: readonly KnownNode[];
-  readonly timeoutMs: number;
-  readonly warn: (text: string) => void;
-}
-
-interface Asked {
-  readonly planFor: (client: VerbClient, chosen: Chosen) => Promise<Plan>;
-  /** Done when it is clear that the nodes take the order. */
-  readonly prepare?: (client: VerbClient, timeoutMs: number) => Promise<void>;
-  readonly noop?: boolean;
-  readonly output?: ShownOutput;
-}
-
-/** Chooses the nodes, makes the plan and runs it. */
+/** Selects the nodes, starts a run on them, and shows it. */
 const runOnNodes = async (
   environment: CommandEnvironment,
-  specs: readonly string[],
+  selectors: readonly string[],
   options: NodeOptions,
-  { planFor, prepare, noop = false, output }: Asked,
+  start: (context: OperationContext, targets: Targets) => Promise<StartedRun>,
+  output?: ShownOutput,
 ): Promise<void> => {
+  // For these commands, --timeout limits the work on each node.
   const timeoutMs = await durationOption('--timeout', defaultTimeout);
-  const { chooseNodes } = await import('./choose-nodes.ts');
-  const { knownNodes, refuseUnfitNodes } = await import('./known-nodes.ts');
-  const { beginRun } = await import('./begin-run.ts');
-  await withVerbs(environment, options, async (client) => {
-    const known = await knownNodes(client, timeoutMs);
-    const outdated = options.outdated ?? [];
-    const nodes = await chooseNodes(environment, client, { specs, outdated, known, timeoutMs });
-    const plan = await planFor(client, { nodes, known, timeoutMs, warn: warningTo(environment) });
-    refuseUnfitNodes(plan, known);
-    await prepare?.(client, timeoutMs);
-    const run = { plan, noop, skip: [] };
-    const shown = output !== undefined && { output };
-    await beginRun(environment, client, run, { options, timeoutMs, known, ...shown });
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const targets = await selectTargets(context, { selectors, outdated: options.outdated });
+    await showStartedRun(environment, context, await start(context, targets), options, output);
   });
 };
 
@@ -76,22 +77,30 @@ export const limitsOf = async ({ beginWithin, concurrency, timeout }: NodeOption
   ...(await optionalDuration('beginWithinMs', '--begin-within', beginWithin)),
 });
 
-interface AskedWork extends Omit<Asked, 'planFor'> {
+interface AskedWork {
   /** That of the plan. */
   readonly name: string;
-  readonly workFor: (client: VerbClient, chosen: Chosen) => Work | Promise<Work>;
+  readonly workFor: (context: OperationContext, targets: Targets) => Work | Promise<Work>;
   readonly limits: WorkLimits;
+  /** Called when it is clear that the nodes accept the work. */
+  readonly prepare?: (context: OperationContext) => Promise<void> | void;
+  readonly noop?: boolean;
+  readonly output?: ShownOutput;
 }
 
-export const runWork = async (
+export const runWork = (
   environment: CommandEnvironment,
-  specs: readonly string[],
+  selectors: readonly string[],
   options: NodeOptions,
-  { name, workFor, limits, ...asked }: AskedWork,
+  { workFor, prepare, output, ...request }: AskedWork,
 ): Promise<void> => {
-  const planFor = async (client: VerbClient, chosen: Chosen): Promise<Plan> =>
-    planOfWork(name, await workFor(client, chosen), chosen.nodes, limits);
-  await runOnNodes(environment, specs, options, { planFor, ...asked });
+  const start = async (context: OperationContext, targets: Targets): Promise<StartedRun> =>
+    startWork(context, targets, {
+      ...request,
+      work: await workFor(context, targets),
+      beforeStart: () => prepare?.(context),
+    });
+  return runOnNodes(environment, selectors, options, start, output);
 };
 
 interface RunOptions extends NodeOptions {
@@ -105,7 +114,7 @@ interface RunOptions extends NodeOptions {
 }
 
 /** The work that is the same whatever the nodes are. */
-const workOf = async (command: CommandEnvironment, options: RunOptions): Promise<Work> => {
+const workOf = (command: CommandEnvironment, options: RunOptions): Work => {
   const { class: words, agent, tags, environment } = options;
   if (words === undefined)
     return {
@@ -115,7 +124,6 @@ const workOf = async (command: CommandEnvironment, options: RunOptions): Promise
     };
   if (agent === true || tags !== undefined)
     throw new UsageError('--class applies classes without the agent: leave out --agent and --tags');
-  const { classesOf } = await import('./class-words.ts');
   return {
     kind: 'apply',
     sections: classesOf(words, warningTo(command)),
@@ -123,23 +131,33 @@ const workOf = async (command: CommandEnvironment, options: RunOptions): Promise
   };
 };
 
-export const signerOf = (
+const readText = async (file: string, workingDirectory: string): Promise<string> => {
+  try {
+    return await readFile(resolve(workingDirectory, file), 'utf8');
+  } catch (error) {
+    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
+    throw new UsageError(`the file ${file} cannot be read (${code})`);
+  }
+};
+
+/** The relays know the key by the name of its file. */
+export const signerOf = async (
   environment: CommandEnvironment,
   { key, noop }: { readonly key: string; readonly noop?: true },
-): Signer => ({
-  key,
+): Promise<Signer> => ({
+  name: basename(key, extname(key)),
+  privateKey: await readText(key, environment.workingDirectory),
   noop: noop === true,
-  workingDirectory: environment.workingDirectory,
   nowMs: environment.now(),
 });
 
-const workForNodes = async (
+const workForNodes = (
   environment: CommandEnvironment,
   options: RunOptions,
-): Promise<Pick<AskedWork, 'workFor' | 'prepare'>> => {
+): Pick<AskedWork, 'workFor' | 'prepare'> => {
   const { catalog, key } = options;
   if (catalog === undefined && key === undefined) {
-    const work = await workOf(environment, options);
+    const work = workOf(environment, options);
     return { workFor: () => work };
   }
   if (catalog === undefined || key === undefined)
@@ -152,17 +170,17 @@ const workForNodes = async (
     throw new UsageError(
       '--catalog has all that is applied: leave out --class, --agent, --tags and --environment',
     );
-  const { catalogWork } = await import('./catalog-work.ts');
   let warning = '';
   return {
-    workFor: async (client, chosen) => {
-      const signer = signerOf(environment, { ...options, key });
-      const { work, exposedBecause } = await catalogWork(client, catalog, chosen, signer);
+    workFor: async (context, targets) => {
+      const texts = await Promise.all(catalog.map((file) => readText(file, environment.workingDirectory)));
+      const signer = await signerOf(environment, { ...options, key });
+      const { work, exposedBecause } = await catalogWork(context, texts.map(catalogIn), targets, signer);
       if (exposedBecause !== undefined)
         warning = `futurestore: whoever may read the run can read the catalog, because ${visible(exposedBecause)}\n`;
       return work;
     },
-    prepare: () => Promise.resolve(void environment.stderr.write(warning)),
+    prepare: () => void environment.stderr.write(warning),
   };
 };
 
@@ -172,7 +190,7 @@ const run = async (
   options: RunOptions,
 ): Promise<void> => {
   const limits = await limitsOf(options);
-  const asked = await workForNodes(environment, options);
+  const asked = workForNodes(environment, options);
   await runWork(environment, specs, options, { name: 'run', ...asked, limits, noop: options.noop === true });
 };
 
@@ -186,26 +204,16 @@ const rerun = async (
   options: RerunOptions,
 ): Promise<void> => {
   const limits = await limitsOf(options);
-  const { confirm } = await import('./confirm.ts');
-  const { lastWorkOf, workLines } = await import('./last-work.ts');
-  const { refuseSigned } = await import('./resume.ts');
-  let lines: readonly string[] = [];
-  const planFor = async (client: VerbClient, { nodes, timeoutMs }: Chosen): Promise<Plan> => {
-    const works = await lastWorkOf(client, nodes, timeoutMs);
-    const steps = works.map(({ step }) => step);
-    const found = new Set(steps.flatMap(({ targets }) => targets));
-    const without = nodes.filter((node) => !found.has(node)).map((node) => visible(node));
-    if (without.length > 0)
-      throw await failure(
-        'NOT_FOUND',
-        `nothing is known that ${without.join(', ')} could do again: use futurestore run`,
-      );
-    refuseSigned(steps);
-    lines = workLines(works);
-    return planOfSteps('rerun', steps, limits);
+  const ask = (works: readonly LastWork[]): Promise<void> => {
+    const lines = works.flatMap(({ step, plan, run, startedBy }) => [
+      `${step.targets.join(', ')}: ${stepText(step)}`,
+      `  as in step ${step.name} of ${plan} ${run}, begun by ${startedBy}`,
+    ]);
+    return confirm(environment, lines, options.yes === true);
   };
-  const prepare = (): Promise<void> => confirm(environment, lines, options.yes === true);
-  await runOnNodes(environment, specs, options, { planFor, prepare });
+  await runOnNodes(environment, specs, options, (context, targets) =>
+    rerunNodes(context, targets, { limits, confirm: ask }),
+  );
 };
 
 interface RestartOptions extends NodeOptions {
@@ -273,17 +281,12 @@ const update = async (
   options: UpdateOptions,
 ): Promise<void> => {
   const limits = await limitsOf(options);
-  const { ownVersion } = await import('./own-version.ts');
-  const { publish } = await import('./packages.ts');
-  const { signedUpdate } = await import('./signed-work.ts');
   const { facts, archive } = await ownVersion();
   await runWork(environment, specs, options, {
     name: 'update',
-    workFor: (_, { nodes }) => signedUpdate(facts, nodes, signerOf(environment, options)),
+    workFor: async (_, { nodes }) => signedUpdate(facts, nodes, await signerOf(environment, options)),
     limits,
-    ...(options.noop === true
-      ? { noop: true }
-      : { prepare: (client, timeoutMs) => publish(client, archive, timeoutMs) }),
+    ...(options.noop === true ? { noop: true } : { prepare: (context) => publish(context, archive) }),
   });
 };
 
@@ -297,27 +300,19 @@ const cancel = async (
   options: CancelOptions,
 ): Promise<void> => {
   const timeoutMs = await durationOption('--timeout', options.timeout ?? defaultTimeout);
-  const { cancelledLine, cancelNamedRun, cancelOrders, refusePlans } = await import('./cancel.ts');
-  const { chooseNodes } = await import('./choose-nodes.ts');
-  const { knownNodes } = await import('./known-nodes.ts');
   const runs: CancelledRun[] = [];
   const nodes: { readonly node: string; readonly cancelledOrders: number }[] = [];
   const isJson = options.json === true;
-  await withVerbs(environment, options, async (client) => {
-    const cancelOptions = { timeoutMs, ...(options.reason !== undefined && { reason: options.reason }) };
+  await withOperations(environment, options, timeoutMs, async (context) => {
     for (const id of specs.filter(isRunId)) {
-      const cancelled = await cancelNamedRun(client, id, cancelOptions);
+      const cancelled = await cancelRun(context, await findRun(context, id), options.reason);
       runs.push(cancelled);
       if (!isJson) environment.stdout.write(cancelledLine(cancelled));
     }
     const nodeSpecs = specs.filter((spec) => !isRunId(spec));
     if (nodeSpecs.length === 0) return;
-    const known = await knownNodes(client, timeoutMs);
-    const unknown = nodeSpecs.filter((spec) => !known.some(({ name }) => name === spec));
-    await refusePlans(client, unknown, timeoutMs);
-    const wanted = { specs: nodeSpecs, outdated: [], known, timeoutMs };
-    for (const node of await chooseNodes(environment, client, wanted)) {
-      const count = await cancelOrders(client, node, cancelOptions);
+    for (const node of await nodesToCancel(context, nodeSpecs)) {
+      const count = await cancelOrders(context, node, options.reason);
       const what =
         count === 0 ? 'nothing to cancel' : `${count} ${count === 1 ? 'order' : 'orders'} cancelled`;
       nodes.push({ node, cancelledOrders: count });

@@ -1,21 +1,33 @@
 /** The command plan: runs plans from files, and shows, cancels, resumes and approves their runs. */
 import type { Command } from 'commander';
-import type { Plan } from '../../orchestration/plans/index.ts';
-import type { ClientOptions } from '../command/command-options.ts';
+import {
+  answerStep,
+  cancelRun,
+  clusterTime,
+  findRun,
+  listPlanRuns,
+  resumeRun,
+  startPlan,
+} from '../../orchestration/operations/index.ts';
+import type { ResumePreview } from '../../orchestration/operations/index.ts';
+import { stepText } from '../../orchestration/plans/index.ts';
 import {
   clientCommand,
-  clusterOptions,
   collect,
   optionalDuration,
   timeoutOf,
-  warningTo,
-  withVerbs,
   writeJson,
 } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { UsageError } from '../command/exit-codes.ts';
 import { roughly, Table, visible } from '../command/output.ts';
-import { addCheckCommands, planHelp, runHelp } from './check-commands.ts';
+import { addCheckCommands, parametersOf, planHelp, runHelp } from './check-commands.ts';
+import { confirm } from './confirm.ts';
+import { followRun, showRun, showStartedRun } from './follow-command.ts';
+import { nodesText } from './plan-outline.ts';
+import { cancelledLine } from './run-report.ts';
+import { writePlanFiles } from './shown-plans.ts';
+import { withOperations } from './with-operations.ts';
 
 interface PlanOptions extends ClientOptions {
   readonly wait: boolean;
@@ -28,21 +40,6 @@ interface RunOptions extends PlanOptions {
   readonly skip?: readonly string[];
 }
 
-/** The names of the steps that are left out. A sub-plan stands for all of its steps. */
-const skippedSteps = ({ steps }: Plan, { from, skip = [] }: RunOptions): readonly string[] => {
-  const names = steps.map(({ name }) => name);
-  const meant = (wanted: string): readonly string[] => {
-    const found = names.filter((name) => name === wanted || name.startsWith(`${wanted}.`));
-    if (found.length > 0) return found;
-    throw new UsageError(`the plan has no step ${wanted}: its steps are ${names.join(', ')}`);
-  };
-  const [first] = from === undefined ? [] : meant(from);
-  const before = first === undefined ? [] : names.slice(0, names.indexOf(first));
-  const skipped = new Set([...before, ...skip.flatMap(meant)]);
-  if (skipped.size === names.length) throw new UsageError('no step of the plan is left: skip fewer of them');
-  return [...skipped];
-};
-
 const runPlan = async (
   environment: CommandEnvironment,
   text: string,
@@ -51,23 +48,11 @@ const runPlan = async (
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const window = await optionalDuration('windowMs', '--window', options.window);
-  const { beginRun } = await import('./begin-run.ts');
-  const { compiledPlan } = await import('./compiled-plan.ts');
-  const { knownNodes } = await import('./known-nodes.ts');
-  const { withLuggage } = await import('./sent-work.ts');
-  await withVerbs(environment, options, async (client) => {
-    const known = await knownNodes(client, timeoutMs);
-    const cluster = { client, nodes: known, timeoutMs };
-    const { plan: written, luggageOf } = await compiledPlan(environment, text, words, cluster);
-    const skip = skippedSteps(written, options);
-    const plan = await withLuggage(client, written, luggageOf, {
-      known,
-      timeoutMs,
-      warn: warningTo(environment),
-    });
-    const run = { plan, noop: options.noop === true, skip };
-    await beginRun(environment, client, run, { options, timeoutMs, known, ...window });
-  });
+  const { noop, from, skip } = options;
+  const request = { plan: text, parameters: parametersOf(words), noop, from, skip, ...window };
+  await withOperations(environment, options, timeoutMs, async (context) =>
+    showStartedRun(environment, context, await startPlan(context, request), options),
+  );
 };
 
 const list = async (
@@ -76,16 +61,14 @@ const list = async (
   options: ClientOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { listRuns } = await import('./find-run.ts');
-  const { listedRun } = await import('./run-list.ts');
-  await withVerbs(environment, options, async (client) => {
-    const runs = (await listRuns(client, plan ?? '*', { timeoutMs, values: true })).map(listedRun);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const runs = await listPlanRuns(context, plan);
     if (options.json === true) return writeJson(environment, { runs });
     if (runs.length === 0) {
       environment.stdout.write('There are no runs that you may see: begin one with futurestore plan run.\n');
       return;
     }
-    const nowMs = (await client.clock?.({ timeoutMs })) ?? environment.now();
+    const nowMs = await clusterTime(context);
     new Table(environment.stdout, ['RUN', 'PLAN', 'OUTCOME', 'BEGAN', 'BY', 'CAUSE']).write(
       runs.map(({ run, plan: name, outcome = 'goes on', startedAt, by, cause = '' }) => [
         visible(run),
@@ -99,11 +82,6 @@ const list = async (
   });
 };
 
-const show = async (environment: CommandEnvironment, name: string | undefined): Promise<void> => {
-  const { writePlanFiles } = await import('./shown-plans.ts');
-  writePlanFiles(environment, name);
-};
-
 interface StatusOptions extends ClientOptions {
   readonly follow?: true;
 }
@@ -114,13 +92,9 @@ const status = async (
   options: StatusOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { findRun } = await import('./find-run.ts');
-  const { followRun, showRun } = await import('./follow-command.ts');
-  await withVerbs(environment, options, async (client) => {
-    const found = await findRun(client, text, timeoutMs);
+  await withOperations(environment, options, timeoutMs, async (context) => {
     const show = options.follow === true ? followRun : showRun;
-    const cluster = clusterOptions(options, environment);
-    await show(environment, client, found, { timeoutMs, json: options.json === true, cluster });
+    await show(environment, context, await findRun(context, text), options);
   });
 };
 
@@ -134,10 +108,8 @@ const cancel = async (
   options: CancelOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { cancelledLine, cancelNamedRun } = await import('./cancel.ts');
-  await withVerbs(environment, options, async (client) => {
-    const reason = options.reason !== undefined && { reason: options.reason };
-    const run = await cancelNamedRun(client, text, { timeoutMs, ...reason });
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const run = await cancelRun(context, await findRun(context, text), options.reason);
     if (options.json === true) await writeJson(environment, run);
     else environment.stdout.write(cancelledLine(run));
   });
@@ -154,18 +126,19 @@ const resume = async (
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const window = await optionalDuration('windowMs', '--window', options.window);
-  const { beginRun } = await import('./begin-run.ts');
-  const { confirm } = await import('./confirm.ts');
-  const { findRun } = await import('./find-run.ts');
-  const { knownNodes, refuseUnfitNodes } = await import('./known-nodes.ts');
-  const { runToResume } = await import('./resume.ts');
-  await withVerbs(environment, options, async (client) => {
-    const found = await findRun(client, text, timeoutMs);
-    const { run, lines, isOwn } = await runToResume(client, found, timeoutMs);
-    const known = await knownNodes(client, timeoutMs);
-    refuseUnfitNodes(run.plan, known);
-    await confirm(environment, lines, isOwn || options.yes === true);
-    await beginRun(environment, client, run, { options, timeoutMs, known, ...window });
+  const ask = ({ startedBy, isOwn, left }: ResumePreview): Promise<void> => {
+    const lines = left.map(
+      (step) => `${[step.name, nodesText(step.targets)].filter(Boolean).join(', ')}: ${stepText(step)}`,
+    );
+    return confirm(
+      environment,
+      [`${startedBy} has begun this run. Left to do:`, ...lines],
+      isOwn || options.yes === true,
+    );
+  };
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const started = await resumeRun(context, await findRun(context, text), { ...window, confirm: ask });
+    await showStartedRun(environment, context, started, options);
   });
 };
 
@@ -180,15 +153,10 @@ const answer = async (
   options: RefuseOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { answerStep } = await import('./approve.ts');
-  const { findRun } = await import('./find-run.ts');
-  await withVerbs(environment, options, async (client) => {
-    const found = await findRun(client, text, timeoutMs);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const found = await findRun(context, text);
     const refusal = verdict === 'refuse' ? (options.reason ?? '') : undefined;
-    const answered = await answerStep(client, found, step, {
-      timeoutMs,
-      ...(refusal !== undefined && { refusal }),
-    });
+    const answered = await answerStep(context, found, { step, refusal });
     if (options.json === true)
       return writeJson(environment, {
         plan: found.plan,
@@ -226,7 +194,7 @@ export const addPlanCommands = (program: Command, environment: CommandEnvironmen
     .command('show')
     .description('print the file of a plan, or the names of all plans that are here')
     .argument('[name]', 'such as patch, which comes with futurestore')
-    .action((name: string | undefined) => show(environment, name));
+    .action((name: string | undefined) => writePlanFiles(environment, name));
   clientCommand(plan, 'list')
     .description('print the runs of plans, the newest first')
     .argument('[plan]', 'only the runs of this plan')

@@ -1,14 +1,31 @@
 /** The commands command, script, task and output: programs on nodes, and what they print. */
+import { answerAboutTask, TaskLibrary, taskPlacesOf } from '../../orchestration/work/index.ts';
+import { readFile } from 'node:fs/promises';
+import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
-import type { ClientOptions } from '../command/command-options.ts';
-import { clientCommand, collect, nodesHelp, timeoutOf, withVerbs } from '../command/command-options.ts';
+import {
+  askTasks,
+  findRun,
+  planDirectory,
+  scriptWork,
+  sendLuggage,
+  signedProgram,
+  taskWorkFor,
+} from '../../orchestration/operations/index.ts';
+import type { OperationContext, Targets } from '../../orchestration/operations/index.ts';
 import { isUserName, isVariableName, selectNodes } from '../../orchestration/plans/index.ts';
 import type { ProgramSettings, ProgramWork, Work } from '../../orchestration/plans/index.ts';
-import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
+import { clientCommand, collect, nodesHelp, timeoutOf, withVerbs } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
 import { badOption, UsageError } from '../command/exit-codes.ts';
 import type { ShownOutput } from './follow-command.ts';
 import { limitsOf, runWork, signerOf, withNodeOptions } from './order-commands.ts';
-import type { Chosen, NodeOptions } from './order-commands.ts';
+import type { NodeOptions } from './order-commands.ts';
+import { writeTasks } from './shown-tasks.ts';
+import { typedParameters } from './task-words.ts';
+import { withOperations } from './with-operations.ts';
+import { writeOutput } from './write-output.ts';
 
 interface ProgramOptions extends NodeOptions {
   readonly nodes: readonly string[];
@@ -39,7 +56,7 @@ const shownOutput = ({ stdout }: CommandEnvironment, { follow }: ProgramOptions)
 interface ProgramToRun {
   /** That of the plan. */
   readonly name: string;
-  readonly workFor: (client: VerbClient, chosen: Chosen) => ProgramWork | Promise<ProgramWork>;
+  readonly workFor: (context: OperationContext, targets: Targets) => ProgramWork | Promise<ProgramWork>;
 }
 
 const runProgram = async (
@@ -49,11 +66,10 @@ const runProgram = async (
 ): Promise<void> => {
   const { key, ...rest } = options;
   const settings = settingsOf(options);
-  const signedFor = async (client: VerbClient, chosen: Chosen): Promise<Work> => {
-    const work = { ...(await workFor(client, chosen)), ...settings };
+  const signedFor = async (context: OperationContext, targets: Targets): Promise<Work> => {
+    const work = { ...(await workFor(context, targets)), ...settings };
     if (key === undefined) return work;
-    const { signedProgram } = await import('./signed-work.ts');
-    return signedProgram(work, chosen.nodes, signerOf(environment, { ...rest, key }));
+    return signedProgram(work, targets.nodes, await signerOf(environment, { ...rest, key }));
   };
   await runWork(environment, options.nodes, options, {
     name,
@@ -85,7 +101,7 @@ const argumentsBehindNodes = (command: Command): readonly string[] => {
 };
 
 /** `--nodes web1 web2` would run on web1 alone, with web2 as an argument. */
-const refuseNodesAsArguments = (words: readonly string[], { known }: Chosen): void => {
+const refuseNodesAsArguments = (words: readonly string[], { known }: Targets): void => {
   const stray = words.find((word) => {
     const selected = selectNodes(word, known);
     return selected.ok || selected.wanted.some(({ kind }) => kind !== 'file');
@@ -103,13 +119,16 @@ const runScript = async (
   options: ProgramOptions,
   behindNodes: readonly string[],
 ): Promise<void> => {
-  const { scriptWork, sendLuggage } = await import('./sent-work.ts');
-  const { work, luggage } = await scriptWork(file, given, environment.workingDirectory);
+  const content = await readFile(resolve(environment.workingDirectory, file)).catch((error: unknown) => {
+    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
+    throw new UsageError(`the script ${file} cannot be read (${code})`);
+  });
+  const { work, luggage } = scriptWork(basename(file), content, given);
   await runProgram(environment, options, {
     name: 'script',
-    workFor: (client, chosen) => {
-      refuseNodesAsArguments(behindNodes, chosen);
-      return sendLuggage(client, work, luggage, chosen);
+    workFor: (context, targets) => {
+      refuseNodesAsArguments(behindNodes, targets);
+      return sendLuggage(context, work, luggage, targets);
     },
   });
 };
@@ -124,18 +143,12 @@ const runTask = async (
   words: readonly string[],
   options: TaskOptions,
 ): Promise<void> => {
-  const { taskWorkFor, typedParameters } = await import('./task-words.ts');
   const { workingDirectory } = environment;
-  const wanted = {
-    name,
-    typed: typedParameters(words, workingDirectory),
-    modulepath: options.modulepath,
-    workingDirectory,
-    noop: options.noop === true,
-  };
+  const source = planDirectory(workingDirectory, { modulepath: options.modulepath });
+  const wanted = { name, typed: typedParameters(words, workingDirectory), noop: options.noop === true };
   await runProgram(environment, options, {
     name: 'task',
-    workFor: (client, chosen) => taskWorkFor(client, wanted, chosen),
+    workFor: (context, targets) => taskWorkFor({ ...context, source }, wanted, targets),
   });
 };
 
@@ -152,16 +165,15 @@ const showTask = async (
   const { node, modulepath } = options;
   const isJson = options.json === true;
   const timeoutMs = await timeoutOf(options);
-  const { writeTasks } = await import('./shown-tasks.ts');
   if (node !== undefined) {
-    const { askTasks } = await import('./asked-tasks.ts');
     await withVerbs(environment, options, (client) =>
       writeTasks(environment, name, (task) => askTasks(client, node, task, timeoutMs), isJson),
     );
     return;
   }
-  const { askOwnTasks } = await import('./asked-tasks.ts');
-  await writeTasks(environment, name, askOwnTasks(modulepath, environment.workingDirectory), isJson);
+  const places = taskPlacesOf(modulepath, environment.workingDirectory);
+  const library = new TaskLibrary(places.modulepath, places.project);
+  await writeTasks(environment, name, (task) => answerAboutTask(task, library), isJson);
 };
 
 interface ShowOutputOptions extends ClientOptions {
@@ -175,18 +187,12 @@ const showOutput = async (
   options: ShowOutputOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { findRun } = await import('./find-run.ts');
   const whenQuiet =
     options.follow === true ? 'follow' : options.timeout === undefined ? 'return' : 'time_out';
-  const { writeOutputs } = await import('./whole-output.ts');
-  await withVerbs(environment, options, async (client) => {
-    const found = await findRun(client, text, timeoutMs);
-    await writeOutputs(environment, client, found, specs, {
-      timeoutMs,
-      isJson: options.json === true,
-      whenQuiet,
-    });
-  });
+  const request = { nodes: specs, isJson: options.json === true, whenQuiet } as const;
+  await withOperations(environment, options, timeoutMs, async (context) =>
+    writeOutput(environment, context, await findRun(context, text), request),
+  );
 };
 
 const programCommand = (group: Command): Command =>

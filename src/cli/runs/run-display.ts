@@ -2,9 +2,9 @@
 import type { PlanView, RunFacts } from '../../orchestration/plans/index.ts';
 import type { CommandEnvironment, OutputStream, VerbClient } from '../command/environment.ts';
 import { roughly, visible } from '../command/output.ts';
-import type { FollowedRun } from './followed-run.ts';
 import { liveTable, windowText } from './live-table.ts';
 import { plainLines } from './plain-lines.ts';
+import type { ShownRun } from './shown-run.ts';
 
 /** Many changes come at once, and eyes need no more. */
 const refreshEveryMs = 100;
@@ -42,7 +42,7 @@ class Block {
 
 export class RunDisplay {
   readonly #output: OutputStream;
-  readonly #run: FollowedRun;
+  readonly #run: ShownRun;
   readonly #client: Pick<VerbClient, 'state'>;
   readonly #clusterTime: () => number;
   readonly #block: Block | undefined;
@@ -53,7 +53,7 @@ export class RunDisplay {
 
   constructor(
     { stdout }: Pick<CommandEnvironment, 'stdout'>,
-    run: FollowedRun,
+    run: ShownRun,
     client: Pick<VerbClient, 'state'>,
     clusterTime: () => number,
   ) {

@@ -1,14 +1,15 @@
 /** How a run stands or has ended, as text and as JSON, and the exit code that says it. */
+import type { CancelledRun, FetchedResult, RunState } from '../../orchestration/operations/index.ts';
 import { isProgram, isSigned, streamsOf } from '../../orchestration/plans/index.ts';
 import type { PlanResult, PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
-import { exitCodes, type ExitCode } from '../command/exit-codes.ts';
+import { exitCodes } from '../command/exit-codes.ts';
+import type { ExitCode } from '../command/exit-codes.ts';
 import { roughly, visible } from '../command/output.ts';
-import type { FollowedRun } from './followed-run.ts';
 import { liveTable, windowText } from './live-table.ts';
 import { nodesDone, outputLines } from './program-outputs.ts';
+import type { ShownRun } from './shown-run.ts';
 import { writeNotDone, writeSummary } from './summary.ts';
-import type { FetchedResult } from './task-results.ts';
 
 export const exitCodeOf: Readonly<Record<PlanResult['outcome'], ExitCode>> = {
   ok: exitCodes.done,
@@ -37,14 +38,11 @@ const targetAsJson = (
   since: instant(sinceMs),
 });
 
-/** Undefined if the run is not there, or can't be read. */
 export const runAsJson = (
-  followed: FollowedRun,
-  view: PlanView,
+  { address, endedAtMs }: ShownRun,
+  { facts, view }: RunState,
   results: ReadonlyMap<TargetView, FetchedResult>,
-): object | undefined => {
-  const { address, facts, endedAtMs } = followed;
-  if (facts === undefined) return undefined;
+): object => {
   const { result } = view;
   return {
     plan: address.plan,
@@ -63,7 +61,7 @@ export const runAsJson = (
 
 const writeEnd = (
   output: OutputStream,
-  { address, argument, endedAtMs = 0 }: FollowedRun,
+  { address, argument, endedAtMs = 0 }: ShownRun,
   { startedAtMs, run }: RunFacts,
   view: PlanView,
   result: PlanResult,
@@ -99,18 +97,18 @@ const writeEnd = (
     output.write(`\nGo on from there: futurestore plan resume ${visible(argument)}\n`);
 };
 
-/** Everything about the run: its summary if it has ended, else all steps and nodes. False if the run is not there, or can't be read. */
+/** Everything about the run: its summary if it has ended, else all steps and nodes. */
 export const writeRun = (
   output: OutputStream,
-  followed: FollowedRun,
+  followed: ShownRun,
+  { facts, view }: RunState,
   nowMs: number,
   shown?: ReadonlySet<string>,
-): boolean => {
-  const { address, facts, view, waits } = followed;
-  if (facts === undefined || view === undefined) return false;
+): void => {
+  const { address, waits } = followed;
   if (view.result !== undefined) {
     writeEnd(output, followed, facts, view, view.result, shown);
-    return true;
+    return;
   }
   const title = `${visible(address.plan)} ${visible(address.run)} for ${roughly(nowMs - facts.startedAtMs)}${windowText(facts.run, nowMs)}`;
   const lines = liveTable({
@@ -123,5 +121,7 @@ export const writeRun = (
     rows: Infinity,
   });
   output.write(lines.map((line) => `${line}\n`).join(''));
-  return true;
 };
+
+export const cancelledLine = ({ plan, run, cancelled }: CancelledRun): string =>
+  `${visible(plan)} ${visible(run)} ${cancelled ? 'is cancelled' : 'had ended already'}\n`;

@@ -1,26 +1,40 @@
 /** The command schedule: plans that begin by themselves. */
 import type { Command } from 'commander';
-import { stepText } from '../../orchestration/plans/index.ts';
-import { nameOf } from '../../orchestration/waits/index.ts';
 import {
-  clientCommand,
-  optionalDuration,
-  timeoutOf,
-  withVerbs,
-  writeJson,
-} from '../command/command-options.ts';
+  addSchedule,
+  checkScheduleName,
+  clusterTime,
+  findSchedule,
+  listSchedules,
+  pauseSchedule,
+  removeSchedule,
+  runSchedule,
+  scheduleStatus,
+} from '../../orchestration/operations/index.ts';
+import type {
+  OperationContext,
+  SchedulePreview,
+  ScheduleStatus,
+} from '../../orchestration/operations/index.ts';
+import { stepText } from '../../orchestration/plans/index.ts';
+import {
+  calendarProblem,
+  nextTime,
+  timeIn,
+  timeText,
+  zoneProblem,
+} from '../../orchestration/schedules/index.ts';
+import { clientCommand, optionalDuration, timeoutOf, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
-import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
 import { badOption, UsageError } from '../command/exit-codes.ts';
 import { roughly, Table, visible } from '../command/output.ts';
-import { planHelp } from './check-commands.ts';
-import type { ScheduleStanding } from './known-schedules.ts';
-
-const clusterTime = async (
-  environment: CommandEnvironment,
-  client: VerbClient,
-  timeoutMs: number,
-): Promise<number> => (await client.clock?.({ timeoutMs })) ?? environment.now();
+import { parametersOf, planHelp } from './check-commands.ts';
+import { confirm } from './confirm.ts';
+import { showStartedRun } from './follow-command.ts';
+import { machineZone } from './machine-zone.ts';
+import { nodesText } from './plan-outline.ts';
+import { withOperations } from './with-operations.ts';
 
 interface AddOptions extends ClientOptions {
   readonly at?: string;
@@ -31,13 +45,11 @@ interface AddOptions extends ClientOptions {
   readonly replace?: true;
 }
 
-const zoneOf = async (
+const zoneOf = (
   { variables }: CommandEnvironment,
   given: string | undefined,
   at: string | undefined,
-): Promise<string> => {
-  const { zoneProblem } = await import('../../orchestration/schedules/index.ts');
-  const { machineZone } = await import('./machine-zone.ts');
+): string => {
   const zone = given ?? machineZone(variables['TZ']) ?? '';
   const problem = zoneProblem(zone);
   if (problem === undefined) return zone;
@@ -51,16 +63,13 @@ const zoneOf = async (
 };
 
 /** The answer of a command that changes a schedule: with --json, the schedule as `schedule list` prints it. */
-const writeStanding = async (
+const writeStatus = async (
   environment: CommandEnvironment,
-  client: VerbClient,
+  context: OperationContext,
   name: string,
-  times: { readonly nowMs: number; readonly timeoutMs: number },
-): Promise<void> => {
-  const { findSchedule, standingOf } = await import('./known-schedules.ts');
-  const known = await findSchedule(client, name, times.timeoutMs);
-  await writeJson(environment, asJson(await standingOf(client, known, times)));
-};
+  nowMs: number,
+): Promise<void> =>
+  writeJson(environment, asJson(await scheduleStatus(context, await findSchedule(context, name), nowMs)));
 
 const add = async (
   environment: CommandEnvironment,
@@ -69,21 +78,14 @@ const add = async (
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const window = await optionalDuration('windowMs', '--window', options.window);
-  const { calendarProblem, nextTime, timeIn, timeText } =
-    await import('../../orchestration/schedules/index.ts');
-  const { isSegment } = await import('../../protocol/scopes/index.ts');
-  const { knownNodes } = await import('./known-nodes.ts');
-  const { addSchedule } = await import('./known-schedules.ts');
-  const { newSchedule } = await import('./new-schedule.ts');
-  if (!isSegment(name))
-    throw new UsageError(`${name} can not be the name of a schedule: take letters, digits and dashes`);
+  checkScheduleName(name);
   if ((at === undefined) === (every === undefined))
     throw new UsageError(
       "say when: either --at '2026-12-24 03:00', or --every '0 3 * * sun' for each Sunday at 3:00",
     );
-  const zone = await zoneOf(environment, givenZone, at);
-  await withVerbs(environment, options, async (client) => {
-    const nowMs = await clusterTime(environment, client, timeoutMs);
+  const zone = zoneOf(environment, givenZone, at);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const nowMs = await clusterTime(context);
     const problem = every === undefined ? undefined : calendarProblem(every, zone, nowMs);
     if (every !== undefined && problem !== undefined)
       throw badOption('--every', every, `no calendar: ${problem}`);
@@ -96,14 +98,13 @@ const add = async (
       atMs === undefined
         ? ({ kind: 'again', calendar: every ?? '' } as const)
         : ({ kind: 'once', atMs } as const);
-    const schedule = await newSchedule(
-      environment,
-      client,
-      { text, words, noop: noop === true, begins, zone, ...window },
-      { known: await knownNodes(client, timeoutMs), timeoutMs },
+    const request = { name, plan: text, parameters: parametersOf(words), begins, zone, ...window };
+    const schedule = await addSchedule(
+      context,
+      { ...request, noop: noop === true, replace: options.replace === true },
+      nowMs,
     );
-    await addSchedule(client, { name, schedule, replaces: options.replace === true }, { nowMs, timeoutMs });
-    if (options.json === true) return writeStanding(environment, client, name, { nowMs, timeoutMs });
+    if (options.json === true) return writeStatus(environment, context, name, nowMs);
     const nextMs = nextTime(schedule, nowMs) ?? nowMs;
     environment.stdout.write(
       `${visible(name)} begins ${visible(schedule.plan)} on ${timeText(nextMs, zone)}, in ${roughly(nextMs - nowMs)}\n`,
@@ -111,11 +112,7 @@ const add = async (
   });
 };
 
-const nextText = (
-  { nextMs, isPaused, problem, zone }: ScheduleStanding,
-  nowMs: number,
-  timeText: (atMs: number, zone: string) => string,
-): string => {
+const nextText = ({ nextMs, isPaused, problem, zone }: ScheduleStatus, nowMs: number): string => {
   if (isPaused) return 'paused';
   if (nextMs === undefined) return problem ?? '-';
   const time = timeText(nextMs, zone);
@@ -123,30 +120,24 @@ const nextText = (
   return nextMs > nowMs ? `${time}, in ${roughly(nextMs - nowMs)}` : 'now';
 };
 
-const lastText = (
-  { last, leftOut, zone }: ScheduleStanding,
-  timeText: (atMs: number, zone: string) => string,
-): string =>
+const lastText = ({ last, leftOut, zone }: ScheduleStatus): string =>
   [
     ...(last === undefined ? [] : [`${last.run} ${last.outcome ?? ''}`.trim()]),
     ...(leftOut === undefined ? [] : [`left out on ${timeText(leftOut.atMs, zone)}: ${leftOut.reason}`]),
   ].join('; ') || '-';
 
 /** Times as text. */
-const asJson = ({ nextMs, leftOut, ...standing }: ScheduleStanding): object => ({
-  ...standing,
+const asJson = ({ nextMs, leftOut, ...status }: ScheduleStatus): object => ({
+  ...status,
   next: nextMs && new Date(nextMs).toISOString(),
   leftOut: leftOut && { at: new Date(leftOut.atMs).toISOString(), reason: leftOut.reason },
 });
 
 const list = async (environment: CommandEnvironment, options: ClientOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { timeText } = await import('../../orchestration/schedules/index.ts');
-  const { knownSchedules, standingOf } = await import('./known-schedules.ts');
-  await withVerbs(environment, options, async (client) => {
-    const nowMs = await clusterTime(environment, client, timeoutMs);
-    const known = await knownSchedules(client, timeoutMs);
-    const all = await Promise.all(known.map((one) => standingOf(client, one, { nowMs, timeoutMs })));
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const nowMs = await clusterTime(context);
+    const all = await listSchedules(context, nowMs);
     if (options.json === true) return writeJson(environment, { schedules: all.map(asJson) });
     if (all.length === 0) {
       environment.stdout.write(
@@ -156,9 +147,7 @@ const list = async (environment: CommandEnvironment, options: ClientOptions): Pr
     }
     const byTime = all.toSorted((one, other) => (one.nextMs ?? Infinity) - (other.nextMs ?? Infinity));
     new Table(environment.stdout, ['NAME', 'PLAN', 'BY', 'NEXT', 'LAST']).write(
-      byTime.map((one) =>
-        [one.name, one.plan, one.by, nextText(one, nowMs, timeText), lastText(one, timeText)].map(visible),
-      ),
+      byTime.map((one) => [one.name, one.plan, one.by, nextText(one, nowMs), lastText(one)].map(visible)),
     );
   });
 };
@@ -168,31 +157,28 @@ const timesShown = 3;
 
 const show = async (environment: CommandEnvironment, name: string, options: ClientOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { nextTime, timeText } = await import('../../orchestration/schedules/index.ts');
-  const { findSchedule, standingOf } = await import('./known-schedules.ts');
-  await withVerbs(environment, options, async (client) => {
-    const nowMs = await clusterTime(environment, client, timeoutMs);
-    const known = await findSchedule(client, name, timeoutMs);
-    const standing = await standingOf(client, known, { nowMs, timeoutMs });
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const nowMs = await clusterTime(context);
+    const known = await findSchedule(context, name);
+    const status = await scheduleStatus(context, known, nowMs);
     const { schedule } = known;
     const { parameters, noop, files } = schedule;
-    if (options.json === true)
-      return writeJson(environment, { ...asJson(standing), parameters, noop, files });
+    if (options.json === true) return writeJson(environment, { ...asJson(status), parameters, noop, files });
     const later: string[] = [];
-    for (let ms = standing.nextMs; ms !== undefined && later.length < timesShown - 1;) {
+    for (let ms = status.nextMs; ms !== undefined && later.length < timesShown - 1;) {
       ms = nextTime(schedule, ms);
-      if (ms !== undefined) later.push(timeText(ms, standing.zone));
+      if (ms !== undefined) later.push(timeText(ms, status.zone));
     }
     const words = Object.entries(parameters).map(([parameter, value]) => `${parameter}=${value}`);
     const lines: readonly (readonly [string, string])[] = [
-      ['plan', [standing.plan, ...words, ...(noop ? ['(noop)'] : [])].join(' ')],
-      ['begins', standing.begins],
-      ['zone', standing.zone],
-      ['window', standing.window ?? 'none: all nodes get their turn'],
-      ['by', `${standing.by}, whose rights its runs have`],
-      ['next', nextText(standing, nowMs, timeText)],
-      ...(standing.isPaused ? [] : later.map((time) => ['', time] as const)),
-      ['last', lastText(standing, timeText)],
+      ['plan', [status.plan, ...words, ...(noop ? ['(noop)'] : [])].join(' ')],
+      ['begins', status.begins],
+      ['zone', status.zone],
+      ['window', status.window ?? 'none: all nodes get their turn'],
+      ['by', `${status.by}, whose rights its runs have`],
+      ['next', nextText(status, nowMs)],
+      ...(status.isPaused ? [] : later.map((time) => ['', time] as const)),
+      ['last', lastText(status)],
     ];
     for (const [what, text] of lines) environment.stdout.write(`${what.padEnd(8)}${visible(text)}\n`);
   });
@@ -205,19 +191,16 @@ const pause = async (
   options: ClientOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { timeText } = await import('../../orchestration/schedules/index.ts');
-  const { findSchedule, pauseSchedule, standingOf } = await import('./known-schedules.ts');
-  await withVerbs(environment, options, async (client) => {
-    const nowMs = await clusterTime(environment, client, timeoutMs);
-    const times = { nowMs, timeoutMs };
-    await pauseSchedule(client, await findSchedule(client, name, timeoutMs), isPaused, times);
-    if (options.json === true) return writeStanding(environment, client, name, times);
-    const standing = await standingOf(client, await findSchedule(client, name, timeoutMs), times);
-    const plan = visible(standing.plan);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    await pauseSchedule(context, name, isPaused);
+    const nowMs = await clusterTime(context);
+    const status = await scheduleStatus(context, await findSchedule(context, name), nowMs);
+    if (options.json === true) return writeJson(environment, asJson(status));
+    const plan = visible(status.plan);
     const resumed =
-      standing.nextMs === undefined && standing.problem === undefined
+      status.nextMs === undefined && status.problem === undefined
         ? `begins nothing, because its time is over: futurestore schedule run begins ${plan} now`
-        : `begins ${plan} again: ${nextText(standing, nowMs, timeText)}`;
+        : `begins ${plan} again: ${nextText(status, nowMs)}`;
     const next = isPaused
       ? 'begins nothing until futurestore schedule resume. A run that has begun goes on.'
       : resumed;
@@ -233,30 +216,19 @@ interface RunOptions extends ClientOptions {
 /** Like `plan run`, with the rights of whoever gives the command. */
 const runNow = async (environment: CommandEnvironment, name: string, options: RunOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { beginRun } = await import('./begin-run.ts');
-  const { confirm } = await import('./confirm.ts');
-  const { knownNodes } = await import('./known-nodes.ts');
-  const { findSchedule } = await import('./known-schedules.ts');
-  const { plannedWithPresentTasks } = await import('./new-schedule.ts');
-  const { nodesText } = await import('./plan-outline.ts');
-  await withVerbs(environment, options, async (client) => {
-    const { schedule, principal } = await findSchedule(client, name, timeoutMs);
-    const known = await knownNodes(client, timeoutMs);
-    const plan = await plannedWithPresentTasks(environment, client, schedule, { known, timeoutMs });
-    const isOwn = principal === client.state.server?.principal;
-    const lines = plan.steps.map((step) =>
+  const ask = ({ writtenBy, isOwn, steps }: SchedulePreview): Promise<void> => {
+    const lines = steps.map((step) =>
       [`${step.name}: ${stepText(step)}`, nodesText(step.targets)].filter(Boolean).join(', on '),
     );
-    await confirm(
+    return confirm(
       environment,
-      isOwn ? [] : [`${nameOf(principal)} has written this schedule. It does:`, ...lines],
+      isOwn ? [] : [`${writtenBy} has written this schedule. It does:`, ...lines],
       isOwn || options.yes === true,
     );
-    const { noop, windowMs } = schedule;
-    const run = { plan, noop, skip: [] };
-    const window = windowMs !== undefined && { windowMs };
-    await beginRun(environment, client, run, { options, timeoutMs, known, ...window });
-  });
+  };
+  await withOperations(environment, options, timeoutMs, async (context) =>
+    showStartedRun(environment, context, await runSchedule(context, name, ask), options),
+  );
 };
 
 const remove = async (
@@ -265,9 +237,8 @@ const remove = async (
   options: ClientOptions,
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const { removeSchedule } = await import('./known-schedules.ts');
-  await withVerbs(environment, options, async (client) => {
-    await removeSchedule(client, name, timeoutMs);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    await removeSchedule(context, name);
     if (options.json === true) return writeJson(environment, { name, removed: true });
     environment.stdout.write(`${visible(name)} begins nothing any more. A run that has begun goes on.\n`);
   });

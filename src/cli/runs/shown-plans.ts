@@ -1,9 +1,9 @@
 /** plan show: the plans that can be run by their names, and what stands in them. */
 import { readFileSync } from 'node:fs';
 import { parseYaml, YamlError } from '../../lib/text/index.ts';
+import { namedPlans, planDirectory } from '../../orchestration/operations/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { Table, visible } from '../command/output.ts';
-import { findPlan, namedPlans } from './plan-files.ts';
 
 const descriptionIn = (file: string): string => {
   try {
@@ -22,8 +22,8 @@ export const writePlanFiles = (
   wanted: string | undefined,
 ): void => {
   if (wanted !== undefined) {
-    const { name, sources } = findPlan(wanted, workingDirectory);
-    stdout.write(sources.read(name)?.content ?? '');
+    const opened = planDirectory(workingDirectory).open(wanted);
+    stdout.write(opened.read(opened.name)?.content ?? '');
     return;
   }
   new Table(stdout, ['PLAN', 'DESCRIPTION']).write(

@@ -1,30 +1,22 @@
 /** The commands turn and turns: do something when it is this node's turn, and see whose turn it is. */
 import type { Command } from 'commander';
-import {
-  hasTurn,
-  releaseOf,
-  turnAdvice,
-  turnsIn,
-  turnTrouble,
-  whyNoTurn,
-  type TurnSeeker,
-} from '../../orchestration/waits/index.ts';
+import { clusterTime, listTurns, releaseTurn } from '../../orchestration/operations/index.ts';
+import type { TurnEntry } from '../../orchestration/operations/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
-import { revokeTurn, turnPatterns } from '../../protocol/waiting/index.ts';
 import {
   clientCommand,
   durationOption,
-  failure,
   optionalDuration,
   timeoutOf,
   wholeNumber,
   withVerbs,
   writeJson,
-  type ClientOptions,
 } from '../command/command-options.ts';
-import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
 import { badOption, EndedWith, UsageError } from '../command/exit-codes.ts';
 import { roughly, Table, visible } from '../command/output.ts';
+import { withOperations } from '../runs/with-operations.ts';
 
 interface TurnOptions extends ClientOptions {
   readonly atMost: string;
@@ -82,100 +74,40 @@ const turns = async (
 ): Promise<void> => {
   if (name !== undefined) checkName(name);
   const timeoutMs = await timeoutOf(options);
-  await withVerbs(environment, options, async (client) => {
-    if (options.release !== undefined) await release(client, name, options, timeoutMs);
-    const nowMs = (await client.clock?.({ timeoutMs })) ?? environment.now();
-    const lines = await readTurns(client, name ?? '*', timeoutMs);
-    if (options.json === true) await writeJson(environment, { turns: [...lines.values()].flatMap(asJson) });
-    else writeTurns(environment, lines, nowMs);
+  const { release: node, reason = '', force } = options;
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    if (node !== undefined) {
+      if (name === undefined)
+        throw new UsageError('--release needs the name of the turn: futurestore turns NAME --release NODE');
+      if (reason === '') throw new UsageError('--release needs a --reason, which everybody sees');
+      await releaseTurn(context, { turn: name, node, reason, when: force === true ? 'always' : 'idle' });
+    }
+    const nowMs = await clusterTime(context);
+    const entries = await listTurns(context, name);
+    if (options.json === true) await writeJson(environment, { turns: entries.map(asJson) });
+    else writeTurns(environment, entries, nowMs);
   });
 };
 
-const readTurns = async (
-  client: VerbClient,
-  turn: string,
-  timeoutMs: number,
-): Promise<ReadonlyMap<string, readonly TurnSeeker[]>> => {
-  const { listAll } = await import('../futures/wait-facts.ts');
-  const patterns = turnPatterns(turn);
-  const futures = await Promise.all(patterns.map((one) => listAll(client, one, { timeoutMs, values: true })));
-  const lines = [...turnsIn(futures.flat())].map(
-    ([name, line]) => [name, line.filter((seeker) => statusOf(seeker) !== undefined)] as const,
+const asJson = ({ turn, node, status, sinceMs, ...rest }: TurnEntry): object => ({
+  turn,
+  node,
+  status,
+  since: new Date(sinceMs).toISOString(),
+  ...rest,
+});
+
+const writeTurns = ({ stdout }: CommandEnvironment, entries: readonly TurnEntry[], nowMs: number): void => {
+  new Table(stdout, ['TURN', 'NODE', 'STATUS', 'FOR', 'DETAIL']).write(
+    entries.map(({ turn, node, status, sinceMs, detail }) => [
+      turn,
+      visible(node),
+      status,
+      roughly(nowMs - sinceMs),
+      visible(detail),
+    ]),
   );
-  return new Map(lines.filter(([, line]) => line.length > 0).sort(([a], [b]) => (a < b ? -1 : 1)));
-};
-
-const release = async (
-  client: VerbClient,
-  turn: string | undefined,
-  { release: node = '', reason = '', force }: TurnsOptions,
-  timeoutMs: number,
-): Promise<void> => {
-  if (turn === undefined)
-    throw new UsageError('--release needs the name of the turn: futurestore turns NAME --release NODE');
-  if (reason === '') throw new UsageError('--release needs a --reason, which everybody sees');
-  const line = (await readTurns(client, turn, timeoutMs)).get(turn) ?? [];
-  const seeker = line.find((one) => one.node === node);
-  if (seeker === undefined || releaseOf(seeker) !== undefined)
-    throw await failure('NOT_FOUND', `${visible(node)} has no turn of ${turn}, and waits for none`);
-  if (hasTurn(seeker) && turnTrouble(seeker) === undefined && force !== true)
-    throw new UsageError(
-      `${visible(node)} is at work in its turn, and another node would begin at the same time: end that first, or say --force`,
-    );
-  const { planRequest } = seeker;
-  if (!hasTurn(seeker) && planRequest !== undefined)
-    throw new UsageError(
-      `${visible(node)} waits for a plan, which would ask again: end that first, with futurestore cancel ${visible(planRequest.run ?? '')}`,
-    );
-  const operations = revokeTurn(seeker.futures, reason);
-  // A relay takes one operation at a time. The first one releases the turn.
-  for (const write of client.identify === undefined ? [operations] : operations.map((one) => [one]))
-    await client.batch(write, { timeoutMs });
-};
-
-/** Undefined: there is nothing to say of this node any more. */
-const statusOf = (seeker: TurnSeeker): string | undefined => {
-  if (hasTurn(seeker)) return turnTrouble(seeker) === undefined ? 'has its turn' : 'keeps its turn';
-  if (seeker.granted.state === 'pending') return 'waits';
-  return releaseOf(seeker) === undefined ? undefined : 'released';
-};
-
-const detailOf = (line: readonly TurnSeeker[], seeker: TurnSeeker): string => {
-  const { request, granted } = seeker;
-  if (hasTurn(seeker)) return turnTrouble(seeker) ?? request.what ?? '';
-  return granted.state === 'pending' ? whyNoTurn(line, seeker, () => true) : (releaseOf(seeker) ?? '');
-};
-
-const asJson = (line: readonly TurnSeeker[]) =>
-  line.map((seeker) => ({
-    turn: seeker.turn,
-    node: seeker.node,
-    status: statusOf(seeker),
-    since: new Date(seeker.granted.changedAtMs).toISOString(),
-    atMost: seeker.request.atMost,
-    detail: detailOf(line, seeker),
-    ...(hasTurn(seeker) && turnTrouble(seeker) !== undefined && { advice: turnAdvice(seeker) }),
-  }));
-
-const writeTurns = (
-  environment: CommandEnvironment,
-  lines: ReadonlyMap<string, readonly TurnSeeker[]>,
-  nowMs: number,
-): void => {
-  const table = new Table(environment.stdout, ['TURN', 'NODE', 'STATUS', 'FOR', 'DETAIL']);
-  table.write(
-    [...lines].flatMap(([name, line]) =>
-      line.map((seeker) => [
-        name,
-        visible(seeker.node),
-        statusOf(seeker) ?? '',
-        roughly(nowMs - seeker.granted.changedAtMs),
-        visible(detailOf(line, seeker)),
-      ]),
-    ),
-  );
-  const kept = [...lines.values()].flat().filter((one) => hasTurn(one) && turnTrouble(one) !== undefined);
-  for (const seeker of kept) environment.stdout.write(`To do: ${turnAdvice(seeker)}\n`);
+  for (const { advice } of entries) if (advice !== undefined) stdout.write(`To do: ${advice}\n`);
 };
 
 export const addTurnCommands = (program: Command, environment: CommandEnvironment): void => {

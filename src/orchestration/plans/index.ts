@@ -39,6 +39,7 @@ export { jsonText, LongNumber, WholeFloat, WrittenNumber, type ParameterValue } 
 export * from './plan.ts';
 export { isUnchanged, lastStepOf, orchestratorName } from './repeat.ts';
 export { isRunId, runIdAt } from './run-id.ts';
+export { startRunWrite } from './run-start.ts';
 export type * from './schedule.ts';
 export { taskValues, valueOfText } from './task-values.ts';
 export * from './tasks.ts';

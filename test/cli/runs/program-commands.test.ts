@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { askTasks } from '../../../src/cli/runs/asked-tasks.ts';
+import { askTasks } from '../../../src/orchestration/operations/work/asked-tasks.ts';
 import { readPlanRun } from '../../../src/orchestration/plans/index.ts';
 import type { OrderResult } from '../../../src/orchestration/plans/index.ts';
 import { makeOperatorKey } from '../../../src/orchestration/work/index.ts';

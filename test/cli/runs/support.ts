@@ -1,6 +1,6 @@
 /** A cluster in memory, with relays that do what the test says. */
 import type { CommandClient } from '../../../src/cli/index.ts';
-import { patternsOfRun } from '../../../src/cli/runs/followed-run.ts';
+import { patternsOfRun } from '../../../src/orchestration/operations/runs/followed-run.ts';
 import type { SubscriptionEvent } from '../../../src/cli/command/environment.ts';
 import {
   decide,

@@ -2,7 +2,7 @@
 import { FuturestoreError, limits } from '../../../protocol/index.ts';
 import type { AnswerBody, Future, RequestOf, WaitsPage } from '../../../protocol/index.ts';
 import type { GatewayEvent, RunningMember } from '../../../store/index.ts';
-import type { CommandListPage, StoreReader } from '../../command/environment.ts';
+import type { StorePage, StoreReader } from '../../../orchestration/operations/index.ts';
 
 export type Port = ReturnType<RunningMember['attachGateway']>;
 
@@ -53,7 +53,7 @@ export class PortClient implements StoreReader {
   list(
     pattern: string,
     { after = '', limit = limits.listPageFuturesDefault, values = false }: PageOptions,
-  ): Promise<CommandListPage> {
+  ): Promise<StorePage> {
     return this.ask({ kind: 'list', pattern, after, limit, values, stale: true }, 'listed');
   }
 

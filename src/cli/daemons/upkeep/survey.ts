@@ -1,20 +1,28 @@
 /** Counts what is wrong with nodes, plans, schedules, turns and waits. It reads the store as the commands do, and so agrees with them. */
 import {
+  allWaits,
+  inParallel,
+  keysOfAwait,
+  listAll,
+  listRuns,
+  nodesAtWork,
+  nodesBehind,
+  nodeStates,
+  reportOf,
+  waitingRecords,
+} from '../../../orchestration/operations/index.ts';
+import type { DatedRecord, StoreReader } from '../../../orchestration/operations/index.ts';
+import {
   planResultKey,
   readPlanResult,
   schedulesPattern,
   stateKeyOfSchedule,
 } from '../../../orchestration/plans/index.ts';
 import { knownSchedule } from '../../../orchestration/schedules/index.ts';
-import { hasTurn, nodeRun, toneOf, turnsIn, type NodeState } from '../../../orchestration/waits/index.ts';
+import { hasTurn, nodeRun, toneOf, turnsIn } from '../../../orchestration/waits/index.ts';
+import type { NodeState } from '../../../orchestration/waits/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { turnsGrantedPattern } from '../../../protocol/waiting/index.ts';
-import type { StoreReader } from '../../command/environment.ts';
-import { nodesAtWork, nodesBehind, nodeStates } from '../../nodes/node-states.ts';
-import { listRuns } from '../../runs/find-run.ts';
-import { allWaits, inParallel, keysOfAwait, listAll, waitingRecords } from '../../futures/wait-facts.ts';
-import type { DatedRecord } from '../../futures/wait-facts.ts';
-import { reportOf } from '../../futures/wait-report.ts';
 import { requestTimeoutMs as timeoutMs } from './port-client.ts';
 
 /** Times are in seconds, as Prometheus wants them. */

@@ -1,6 +1,14 @@
 /** Follows the cluster, and keeps what the views need. */
 import type { ClusterStatus, Future } from '../../../client/index.ts';
 import {
+  allWaits,
+  ifAllowed,
+  listAll,
+  nearKey,
+  statesOf,
+  type StoreReader,
+} from '../../../orchestration/operations/index.ts';
+import {
   connectionsPattern,
   nodeRun,
   runsPattern,
@@ -47,7 +55,7 @@ import { isDown, problemOfServer } from '../incidents/server-symptoms.ts';
 import { FollowedKeys, pause, withoutValue, type Subscribing } from './followed-keys.ts';
 import { FollowedSchedules } from './followed-schedules.ts';
 import { FollowedFurtherFacts } from './further-facts.ts';
-import { allAwaits, futuresOf, ifAllowed, nearKey, statesOf, type Surveying } from './survey.ts';
+import { staleReader, type Surveying } from './survey.ts';
 
 /** What the servers don't push is asked for this often. If the answers take long, the pause is longer, too. */
 const surveyPauseMs = 2000;
@@ -87,6 +95,7 @@ export interface ClusterFactsOptions {
 
 export class ClusterFacts implements Facts {
   readonly #client: ClusterClient;
+  readonly #reader: StoreReader;
   readonly #changed: () => void;
   readonly #ready: () => void;
   readonly #signal: AbortSignal;
@@ -123,6 +132,7 @@ export class ClusterFacts implements Facts {
 
   constructor({ client, clusterId, name, shownKeys, changed, ready, signal }: ClusterFactsOptions) {
     this.#client = client;
+    this.#reader = staleReader(client);
     this.clusterId = clusterId;
     this.#shownKeys = shownKeys;
     this.#changed = changed;
@@ -409,7 +419,7 @@ export class ClusterFacts implements Facts {
 
   /** A subscription doesn't tell that a connection is lost. */
   async #askConnections(): Promise<void> {
-    const futures = await futuresOf(this.#client, connectionsPattern);
+    const futures = await listAll(this.#reader, connectionsPattern, { timeoutMs });
     const before = this.#nodes.connections;
     const isSame =
       futures.length === before.size &&
@@ -423,7 +433,7 @@ export class ClusterFacts implements Facts {
   }
 
   async #askWaits(shownKeys: readonly string[], problems: string[]): Promise<void> {
-    const { awaits, silent } = await allAwaits(this.#client);
+    const { awaits, silent } = await allWaits(this.#reader, '**', timeoutMs);
     const wanted = new Set([
       ...shownKeys,
       ...awaits.flatMap(({ alternatives }) => alternatives.flatMap(({ keys }) => keys)),
@@ -434,7 +444,7 @@ export class ClusterFacts implements Facts {
     const asked = [...unknown, ...this.#askedKeys].slice(0, keysPerSurvey);
     if (unknown.length > asked.length)
       problems.push(`${unknown.length - asked.length} awaited keys have not been looked at yet.`);
-    const states = await statesOf(this.#client, asked);
+    const states = await statesOf(this.#reader, asked, timeoutMs);
     for (const key of asked) {
       // Behind those that were not asked for this time.
       this.#askedKeys.delete(key);
@@ -451,7 +461,7 @@ export class ClusterFacts implements Facts {
     const turns = [...wanted].flatMap((key) => turnPartOf(key)?.turn ?? []);
     for (const pattern of [...awaits.map((open) => open.pattern), ...turns.map(turnPartsPattern)])
       if (pattern !== undefined && !matching.has(pattern))
-        matching.set(pattern, await futuresOf(this.#client, pattern));
+        matching.set(pattern, await listAll(this.#reader, pattern, { timeoutMs }));
     this.#waits = { ...this.#waits, awaits, silent, states: known, near, matching };
   }
 
@@ -460,7 +470,7 @@ export class ClusterFacts implements Facts {
     const absent = [...states].flatMap(([key, future]) => (future === undefined ? [key] : []));
     const near = new Map([...this.#waits.near].filter(([key]) => states.get(key) === undefined));
     for (const key of absent.filter((key) => !near.has(key)).slice(0, nearPerSurvey))
-      near.set(key, (await nearKey(this.#client, key)) ?? '');
+      near.set(key, (await nearKey(this.#reader, key, timeoutMs)) ?? '');
     return near;
   }
 }
