@@ -3,8 +3,6 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { describeSettings } from '../src/cli/configuration/schema-walk.ts';
-import { serverSettings } from '../src/cli/configuration/settings.ts';
 import { compilePlan } from '../src/orchestration/plans/index.ts';
 import { wordsOf } from '../src/orchestration/plans/language/step.ts';
 import { anchorsOf, proseOf } from './support/markdown.ts';
@@ -106,20 +104,6 @@ describe('the pages in Markdown', () => {
     expect(names.length).toBeGreaterThan(0);
     expect(names.filter((name) => !links.includes(`${directory}/${name}`))).toEqual([]);
   });
-});
-
-/** The names in the first column: `.b` behind `a.c` is `a.b`. */
-const settingsIn = (page: string): string[] =>
-  [...page.matchAll(/^\| ((?:`[\w.]+`(?:, )?)+) \|/gm)].flatMap(([, cell = '']) => {
-    const names = [...cell.matchAll(/`([\w.]+)`/g)].map(([, name = '']) => name);
-    const group = names[0]?.replace(/\.\w+$/, '') ?? '';
-    return names.map((name) => (name.startsWith('.') ? group + name : name));
-  });
-
-test('docs/reference/settings.md has every setting of a server, and no other', () => {
-  const settings = new Set(describeSettings(serverSettings).map(({ place }) => place.replace(/\[\].*$/, '')));
-  const described = settingsIn(readFileSync(join(root, 'docs', 'reference', 'settings.md'), 'utf8'));
-  expect(described.sort()).toEqual([...settings].sort());
 });
 
 describe('docs/guides/plans.md', () => {

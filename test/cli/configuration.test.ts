@@ -363,7 +363,7 @@ describe('server --print-settings', () => {
       default: 'none',
     });
     const text = await runCommand(['server', '--print-settings']);
-    expect(text.stdout).toContain('limits.connections  (default 20000)\n    The most connections of agents');
+    expect(text.stdout).toContain('limits.connections  (default 20000)\n    The maximum number of agent');
     expect(text.stdout).toContain('member  (required)');
   });
 });

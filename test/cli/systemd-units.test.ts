@@ -91,8 +91,8 @@ describe('the unit of the server', () => {
       exitCodes.usage,
       exitCodes.unusableData,
     ]);
-    expect(readFileSync('docs/reference/command-line.md', 'utf8')).toMatch(
-      /^\| 9 \| .* A supervisor should not start the server again \|$/m,
+    expect(readFileSync('docs/reference/errors.md', 'utf8')).toMatch(
+      /^\| 9 \| .* A supervisor should not restart the server\. \|$/m,
     );
   });
 

@@ -40,7 +40,7 @@ export const orchestrateInThreads = ({
 }: OrchestratorThreadsOptions): Supervisor => {
   const countError = member.addCounter(
     'orchestrator_failures_total',
-    'Errors of the orchestrator, which lets plans go on and ends circular waits',
+    'Errors in the orchestrator, which executes plans and resolves deadlocks',
   );
   return superviseOrchestrator<GatewayEvent>({
     attach: (listener) => member.attachGateway(listener),

@@ -163,7 +163,7 @@ export const serve = async (
     policyFile.watch(running);
     running.addGauge({
       name: 'policy_drift',
-      help: "Whether this server's managed policy file is not in force",
+      help: "Whether this server's managed policy file differs from the active policies",
       read: () => Number(policyFile.warnings.length > 0),
     });
     jobs = new JobThreads(running);

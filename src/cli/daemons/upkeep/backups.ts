@@ -56,7 +56,7 @@ export class Backups {
   start(member: Member, jobs: JobThreads): void {
     member.addGauge({
       name: 'backup_last_success_timestamp_seconds',
-      help: 'When this server saved its newest snapshot, in seconds since 1970; 0: it has none',
+      help: 'When this server saved its newest snapshot, as Unix time; 0 if it has none',
       read: () => (this.#newestAtMs ?? 0) / 1000,
     });
     member.addGauge({
@@ -64,7 +64,7 @@ export class Backups {
       help: 'The setting backup.every',
       read: () => this.#settings.everyMs / 1000,
     });
-    void this.#repeat(member, jobs, member.addCounter('backup_failures_total', 'Backups that failed'));
+    void this.#repeat(member, jobs, member.addCounter('backup_failures_total', 'Failed backup attempts'));
   }
 
   async #repeat(member: Member, jobs: JobThreads, countFailure: () => void): Promise<void> {

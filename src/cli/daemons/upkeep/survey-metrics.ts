@@ -28,22 +28,27 @@ const nothing: Survey = {
 };
 
 const counts = [
-  ['nodes', 'nodes', 'Nodes that the cluster knows'],
+  ['nodes', 'nodes', 'Nodes known to the cluster'],
   ['offlineNodes', 'offline_nodes', 'Nodes that are offline'],
   ['failedNodes', 'failed_nodes', 'Nodes whose last finished run failed'],
-  ['stuckWaits', 'stuck_waits', 'Waits for values that nobody is working on'],
-  ['longestStuckSeconds', 'stuck_wait_seconds', 'For how long the oldest of these waits has been stuck'],
+  ['stuckWaits', 'stuck_waits', 'Waits for values that no producer is working on'],
+  ['longestStuckSeconds', 'stuck_wait_seconds', 'How long the oldest stuck wait has been stuck'],
 ] as const;
 
 const byName = [
-  ['failedPlans', 'plan_failed_timestamp_seconds', 'plan', "When a plan's last finished run failed"],
+  [
+    'failedPlans',
+    'plan_failed_timestamp_seconds',
+    'plan',
+    "When each plan's last finished run failed or timed out, as Unix time",
+  ],
   [
     'failedSchedules',
     'schedule_failed_timestamp_seconds',
     'schedule',
-    "When a schedule's last run failed or could not start",
+    "When each unpaused schedule's last run failed or could not start, as Unix time",
   ],
-  ['heldTurns', 'turn_held_seconds', 'turn', 'For how long the earliest holder has had a turn'],
+  ['heldTurns', 'turn_held_seconds', 'turn', 'How long each turn has been held by its earliest holder'],
 ] as const;
 
 /** Then no thread is needed. */
@@ -57,10 +62,7 @@ const isEmpty = async (client: PortClient): Promise<boolean> => {
 };
 
 export const addSurveyMetrics = (member: Member, jobs: Jobs, logger: SurveyLogger): void => {
-  const countFailure = member.addCounter(
-    'survey_failures_total',
-    'Surveys of nodes, plans and waits that failed',
-  );
+  const countFailure = member.addCounter('survey_failures_total', 'Failed surveys of nodes, plans and waits');
   let last: { readonly survey: Survey; readonly term: number; readonly atMs: number } | undefined;
   let dueMs = 0;
 
@@ -94,7 +96,7 @@ export const addSurveyMetrics = (member: Member, jobs: Jobs, logger: SurveyLogge
     member.addGauge({ name, help, label, read: () => current()?.survey[field] });
   member.addGauge({
     name: 'survey_timestamp_seconds',
-    help: 'When the leader counted nodes, plans, schedules, turns and waits, in seconds since 1970',
+    help: 'When the leader last surveyed nodes, plans, schedules, turns and waits, as Unix time',
     read: () => {
       const atMs = current()?.atMs;
       return atMs === undefined ? undefined : atMs / 1000;
