@@ -4,7 +4,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { compilePlan } from '../src/orchestration/plans/index.ts';
-import { wordsOf } from '../src/orchestration/plans/language/step.ts';
+import { stepKeywords } from '../src/orchestration/plans/language/keywords.ts';
 import { anchorsOf, proseOf } from './support/markdown.ts';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
@@ -129,7 +129,7 @@ describe('docs/guides/plans.md', () => {
     );
     // It is told with what the step does.
     const words = new Set(
-      Object.values(wordsOf)
+      Object.values(stepKeywords)
         .flat()
         .filter((word) => word !== 'parameters'),
     );

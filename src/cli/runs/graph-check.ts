@@ -36,7 +36,9 @@ const soundText = ({ soundness, catalogs, unchecked, heldUp }: PlanFindings): st
   if (isSound === true) {
     const ends = 'the plan comes to its end, however its steps end';
     const unless = [
-      ...(catalogs.known < catalogs.all || unchecked.length > 0
+      ...(catalogs.known < catalogs.all ||
+      unchecked.length > 0 ||
+      soundness.unchecked.some(({ hidesWaits }) => hidesWaits)
         ? ['a node waits for a value that comes too late']
         : []),
       ...(heldUp.length > 0 ? ['a node that has failed keeps its turn'] : []),
@@ -80,8 +82,14 @@ export const writeFindings = async (output: OutputStream, findings: PlanFindings
   writeList(output, 'To look at:', problemsOf(findings));
   // Without any catalog, everything about values would be unknown.
   if (keys.awaited.length > 0 || keys.problems.length > 0) writeList(output, 'Not known:', keys.unknown);
-  // Otherwise the verdict says already that catalogs are missing.
-  if (catalogs.known === catalogs.all) writeList(output, 'Not checked:', unchecked);
+  writeList(output, 'Not checked:', [
+    // Otherwise the verdict says already that catalogs are missing.
+    ...(catalogs.known === catalogs.all ? unchecked : []),
+    ...soundness.unchecked.map(
+      ({ keyword, steps, aspect }) =>
+        `${keyword} in ${steps.length === 1 ? 'step' : 'steps'} ${someOf(steps)}: ${aspect}`,
+    ),
+  ]);
   writeList(output, 'Not known without a cluster:', notAsked);
 };
 
@@ -93,6 +101,7 @@ export const findingsJson = (findings: PlanFindings): Record<string, unknown> =>
     trouble: soundness.trouble === undefined ? null : { isShortest: true, ...soundness.trouble },
     neverRun: soundness.neverRun,
     ifFails: soundness.ifFails,
+    unchecked: soundness.unchecked,
     afterWindow,
     keys: keys.awaited,
     problems: problemsOf(findings),

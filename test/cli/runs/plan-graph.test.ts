@@ -206,6 +206,33 @@ If a step fails:
     expect(stdout.includes('can wait for a turn that a failed node keeps')).toBe(holdsUp);
   });
 
+  test.each([
+    ['when', 'when: role.output == primary', 'comparisons, which are assumed to be true on all nodes', true],
+    ['parameters', 'parameters: { role: $role.output }', 'values from earlier steps', true],
+    ['noop', 'noop: true', 'that a catalog in noop mode waits for nothing and publishes nothing', true],
+    ['check', 'check: { command: healthy }', 'futures that the check waits for', false],
+    ['repeat_on_resume', 'repeat_on_resume: true', 'resumed runs', false],
+  ])('reports that it does not model %s', async (keyword, written, aspect, hidesWaits) => {
+    const catalogs = join(directory.path, 'plain');
+    mkdirSync(catalogs, { recursive: true });
+    writeFileSync(join(catalogs, 'db1.json'), JSON.stringify({ name: 'db1', resources: [] }));
+    const steps = `{ name: role, command: a, targets: db1 }, { name: up, apply: a, targets: db1, ${written} }`;
+    const program = 'futures that the program waits for or publishes';
+    const text = await verdictOn(steps, '--catalogs', 'plain');
+    expect(text).toContain(
+      `Not checked:\n  command in step role: ${program}\n  ${keyword} in step up: ${aspect}\n`,
+    );
+    expect(text.includes('Sound: ')).toBe(!hidesWaits);
+    expect(JSON.parse(await verdictOn(steps, '--catalogs', 'plain', '--json'))).toMatchObject({
+      check: {
+        unchecked: [
+          { keyword: 'command', steps: ['role'], aspect: program, hidesWaits: false },
+          { keyword, steps: ['up'], aspect, hidesWaits },
+        ],
+      },
+    });
+  });
+
   test('does not call a plan sound if it does not know all that its classes wait for', async () => {
     const checked = await verdictOn('{ name: up, command: a, targets: db1, check: cluster::healthy }');
     expect(checked).not.toContain('Sound: ');

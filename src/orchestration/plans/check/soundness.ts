@@ -3,6 +3,7 @@ import { isOk } from '../order.ts';
 import type { Plan, Step } from '../plan.ts';
 import { earlierOf, failsPlan, limitsOf, withTurnAsLimit } from '../engine/rules.ts';
 import type { StepState } from '../engine/run-state.ts';
+import { uncheckedKeywords, type UncheckedKeyword } from './coverage.ts';
 import { foldedPlan } from './fold.ts';
 import { Play, type Event, type Moment, type Part } from './play.ts';
 import { search, type SearchOptions } from './search.ts';
@@ -12,6 +13,8 @@ import type { KnownValues, PlanValues } from './values.ts';
 export interface PlanSoundness {
   /** undefined: time or memory ended first. */
   readonly isSound: boolean | undefined;
+  /** What the verdict does not cover. */
+  readonly unchecked: readonly UncheckedKeyword[];
   /** The shortest way in which the plan can get stuck. */
   readonly trouble?: {
     readonly way: readonly string[];
@@ -41,7 +44,7 @@ export const soundnessOfPlan = (
   const play = new Play(folded.plan, folded.known);
   const tried = tryFailures(play, folded.plan.steps, () => options.timeUsed() > tryShare);
   const { ifFails, untried } = tried;
-  const rest = { ifFails, untried, others: folded.others };
+  const rest = { ifFails, untried, others: folded.others, unchecked: uncheckedKeywords(plan) };
   const unseen = folded.plan.steps.map(({ name }) => name).filter((name) => !tried.carriedOut.has(name));
   const waiting = play.parts.filter(({ values }) => values.needs.length > 0).map(({ step }) => step.name);
   if (waiting.length + unseen.length === 0) return { isSound: true, neverRun: [], ...rest };

@@ -1,10 +1,11 @@
-/** The words of one step. */
+/** Reads the keywords of one step. */
 import { formatDuration } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import { defaultBeginWithinMs, defaultTimeoutMs } from '../default-limits.ts';
 import { takesMembersDown } from '../engine/rolling.ts';
 import { knowsKind, settingNames, settingsUsedBy, type ProgramSettings, type Work } from '../order.ts';
 import type { Check, Comparison, Condition, GivenValue, Step, StepTurn } from '../plan.ts';
+import { stepKeywords } from './keywords.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { saidPath } from './parameters.ts';
 import { Interpolated, isMap } from './parts.ts';
@@ -14,35 +15,6 @@ import { settingsOf } from './program-settings.ts';
 import { agentWork, applyWork, commandWork, rebootWork, restartWork, scriptWork, taskWork } from './work.ts';
 import type { Programs } from './work.ts';
 
-const common = ['name', 'description', 'require', 'when', 'catch_errors'];
-const onTargets = [
-  ...common,
-  'targets',
-  'wait_for_all',
-  'repeat_on_resume',
-  'turn',
-  'concurrency',
-  'reboot',
-  'check',
-  'max_failures',
-  'tries',
-  'try_sleep',
-  'timeout',
-  'begin_within',
-  'noop',
-];
-/** What a step can do, and the words that it can have then. */
-export const wordsOf = {
-  apply: ['apply', 'parameters', ...onTargets],
-  agent: ['agent', ...onTargets],
-  restart: ['restart', ...onTargets],
-  reboot: onTargets,
-  command: ['command', ...settingNames, ...onTargets],
-  script: ['script', 'arguments', ...settingNames, ...onTargets],
-  task: ['task', 'parameters', 'run_as', ...onTargets],
-  plan: ['plan', 'parameters', 'noop', ...common],
-  approve: ['approve', ...common],
-} as const;
 const kinds = [
   'apply',
   'agent',
@@ -82,11 +54,11 @@ export const kindOfStep = (step: Part): StepKind | undefined => {
   const found = others.length > 0 && !others.some(isWithoutNodes) ? others : all;
   const [kind] = found;
   if (kind !== undefined && found.length === 1) {
-    step.only(wordsOf[kind], known);
+    step.only(stepKeywords[kind], known);
     if (step.field(kind) !== undefined) return kind;
     return step.problem(`there is nothing behind ${kind}`);
   }
-  step.only([...new Set(kinds.flatMap((each) => wordsOf[each]))], known);
+  step.only([...new Set(kinds.flatMap((each) => stepKeywords[each]))], known);
   return step.problem(
     found.length > 1
       ? `it has ${found.join(' and ')}, but each step does one thing: make it ${found.length} steps`
