@@ -4,7 +4,7 @@ import { withoutUnprintable } from '../../lib/text/index.ts';
 import type { Net } from '../../orchestration/nets/index.ts';
 import { checkPlan, findRun, loadRun, preparePlan } from '../../orchestration/operations/index.ts';
 import type { OfflineContext, OperationContext } from '../../orchestration/operations/index.ts';
-import { arrangedNet, jsonText, netOfRun, planNet } from '../../orchestration/plans/index.ts';
+import { arrangedNet, jsonText, netOfRun, planNet, toStoredPlan } from '../../orchestration/plans/index.ts';
 import type { Plan } from '../../orchestration/plans/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
 import { clientCommand, timeoutOf, writeJson } from '../command/command-options.ts';
@@ -57,7 +57,7 @@ const check = async (
       valuesOfCatalogs(environment, compiled, options),
     );
     if (options.json === true) {
-      const text = jsonText({ ...plan, check: findingsJson(findings) });
+      const text = jsonText({ ...toStoredPlan(plan), check: findingsJson(findings) });
       environment.stdout.write(`${withoutUnprintable(text)}\n`);
     } else {
       writePlan(environment.stdout, plan);

@@ -1,10 +1,11 @@
 /** What a plan would do, step by step. */
-import { concurrencyOf, workText } from '../../orchestration/plans/index.ts';
+import { concurrencyOf, stepsNamedBy, workText } from '../../orchestration/plans/index.ts';
 import type { Condition, Plan, Step } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { Table, visible } from '../command/output.ts';
 
-const conditionText = ({ steps, is }: Condition): string => `if ${steps.join(', ')} is ${is}`;
+const conditionText = (condition: Condition): string =>
+  `if ${stepsNamedBy(condition).join(', ')} is ${condition.is}`;
 
 /** More names than this are only counted. */
 const nodesNamedMax = 5;

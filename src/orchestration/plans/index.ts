@@ -47,6 +47,7 @@ export * from './view.ts';
 export { stepText, workText } from './work-text.ts';
 export * from './records/choices.ts';
 export * from './records/node-cards.ts';
+export { toStoredPlan } from './records/conditions.ts';
 export * from './records/orders.ts';
 export * from './records/plans.ts';
 export * from './records/schedules.ts';

@@ -14,9 +14,13 @@ export interface Condition {
   readonly steps: readonly string[];
   /** 'ok' is 'changed' or 'unchanged' for all of them; each other word is for any of them. */
   readonly is: 'ok' | 'changed' | 'unchanged' | 'failed' | 'skipped';
-  /** The steps have `catchErrors` only from a plan around them, so their failures count. */
-  readonly withCaught?: boolean;
+  /** The steps whose errors are caught inside the sub-plan: the condition waits for them, but their failures are not the sub-plan's. */
+  readonly caught?: readonly string[];
 }
+
+/** The steps that a message about the condition names: those that decide it. */
+export const stepsNamedBy = ({ steps, caught = [] }: Condition): readonly string[] =>
+  caught.length < steps.length ? steps.filter((name) => !caught.includes(name)) : steps;
 
 /** What a target has said in an earlier step. */
 export interface ValuePath {

@@ -14,7 +14,6 @@ import {
   holds,
   isMetBy,
   isShutOut,
-  needsOf,
   outcomeOfStep,
   placeIn,
   voiceOf,
@@ -76,7 +75,7 @@ const stepStateOf = (
   earlier: ReadonlyMap<string, StepState>,
 ): StepState => {
   const { step, isSkipped } = prepared;
-  const needs = earlierSteps(step, earlier);
+  const needs = earlierSteps(prepared, earlier);
   const leftOut = (reason: string): StepState => ({
     step,
     needs,
@@ -98,12 +97,15 @@ const stepStateOf = (
   return { step, needs, isLeftOut: false, ...own };
 };
 
-const earlierSteps = (step: Step, earlier: ReadonlyMap<string, StepState>): readonly EarlierStep[] => {
+const earlierSteps = (
+  { needs }: PreparedStep,
+  earlier: ReadonlyMap<string, StepState>,
+): readonly EarlierStep[] => {
   const found = new Map<StepState, EarlierStep>();
   const add = (need: EarlierStep): void => {
     found.set(need.state, { ...need, ok: need.ok || found.get(need.state)?.ok === true });
   };
-  for (const { step: name, ok } of needsOf(step)) {
+  for (const { step: name, ok } of needs) {
     const state = earlier.get(name);
     if (state?.isLeftOut === true) for (const need of state.needs) add({ ...need, ok: need.ok && ok });
     else if (state !== undefined) add({ state, ok });
@@ -164,7 +166,9 @@ class Gates {
 
   /** For the target alone, as far as the earlier steps have it, too. Without a target, for the whole step. */
   of(node?: string): Gate {
-    let found = this.#condition;
+    // The step may still be left out. Until that is known, others must not take it for skipped.
+    if (this.#condition.kind !== 'open') return this.#condition;
+    let found = open;
     for (const { need, whole, ofTarget } of this.#needs) {
       const target = node === undefined ? undefined : need.state.targets.get(node);
       let gate = whole;

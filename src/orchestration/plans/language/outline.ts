@@ -32,7 +32,13 @@ export interface Group {
   readonly items: readonly Item[];
   readonly noop: boolean;
   readonly catchErrors: boolean;
+  readonly timeoutMs: number | undefined;
 }
+
+/** It compiles to no step, because none of its commands has a value. */
+const isEmpty = ({ content }: Item): boolean =>
+  content?.kind === 'nothing' ||
+  (content?.kind === 'plan' && content.group.items.length > 0 && content.group.items.every(isEmpty));
 
 /** What must be over before the item begins, apart from what it asks about. */
 export const requiredBy = (item: Item, items: readonly Item[]): readonly string[] => {
@@ -80,7 +86,7 @@ const checkNames = (items: readonly Item[]): void => {
       if (other === undefined) asking.problem(`there is no step ${shown(step)}: ${advice(step, others)}`);
       else if (other.index >= index)
         asking.problem(`step ${step} does not stand above this one: move it there`);
-      else if (other.content?.kind === 'nothing' && item.content?.kind !== 'nothing')
+      else if (isEmpty(other) && !isEmpty(item))
         asking.problem(`step ${step} is left out, because its command has no value: give it one`);
       else if (said.includes(step) && other.content !== undefined && other.content.kind !== 'nothing')
         checkSpeaker(asking, item, other);

@@ -3,6 +3,7 @@ import { decodeTextFile, encodingProblem, parseYaml, YamlError } from '../../../
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import type { Work } from '../order.ts';
 import type { TaskValues } from '../task-values.ts';
+import { planKeywords } from './keywords.ts';
 import { selectNodes } from './nodes.ts';
 import type { FurtherFacts, KnownNode, SelectedNodes, Wanted } from './nodes.ts';
 import { inOrder } from './outline.ts';
@@ -32,14 +33,15 @@ export interface PlanSources {
   readonly task?: Programs['taskOf'];
 }
 
-const dayMs = 86_400_000;
+export const defaultPlanTimeoutMs = 86_400_000;
 const stepsMax = 500;
 const nestingMax = 8;
 
 export interface FoundPlan {
   readonly file: string;
   readonly description?: string;
-  readonly timeoutMs: number;
+  /** Undefined if the file sets none. */
+  readonly timeoutMs: number | undefined;
   readonly items: readonly Item[];
 }
 
@@ -65,11 +67,9 @@ export class PlanReader {
   plan(name: string, given: Given, outer: readonly string[]): FoundPlan | undefined {
     const root = this.#file(name, given.part);
     if (root === undefined) return undefined;
-    root.only(['description', 'parameters', 'timeout', 'steps'], (word) =>
-      word === 'return' ? noValues : undefined,
-    );
+    root.only(planKeywords, (word) => (word === 'return' ? noValues : undefined));
     const description = root.field('description')?.text();
-    const timeoutMs = root.field('timeout')?.duration(1) ?? dayMs;
+    const timeoutMs = root.field('timeout')?.duration(1);
     const values = valuesOf(root, given);
     const declared = namesDeclared(root);
     const steps = root.field('steps');
@@ -88,7 +88,7 @@ export class PlanReader {
       const ready = step.as({ value: filled(step, values, declared, names) });
       const item = hasNoCommand(step, ready)
         ? emptyItem(ready, index)
-        : this.#item(ready, index, timeoutMs, [...outer, name]);
+        : this.#item(ready, index, timeoutMs ?? defaultPlanTimeoutMs, [...outer, name]);
       return item ?? [];
     });
     return {
@@ -201,7 +201,9 @@ export class PlanReader {
     if (plans.length >= nestingMax)
       return part.problem(`at most ${nestingMax} plans can be within each other`);
     const found = this.plan(name, { values: new Map(parameters), part }, plans);
-    return found && { kind: 'plan', group: { items: found.items, noop, catchErrors } };
+    return (
+      found && { kind: 'plan', group: { items: found.items, noop, catchErrors, timeoutMs: found.timeoutMs } }
+    );
   }
 }
 

@@ -21,7 +21,7 @@ const isKnownStep = ({
   knownKinds.has(work.kind) &&
   (work.kind !== 'apply' || work.environment === undefined) &&
   knownKinds.has(check?.work.kind ?? 'apply') &&
-  when.every(({ withCaught }) => withCaught === undefined) &&
+  when.every((condition) => !('withCaught' in condition)) &&
   [reboot, turn, waitForAll, repeatOnResume, only, values].every((word) => word === undefined);
 
 export const isKnownToFirstServers = ({ plan, untilMs }: PlanRun): boolean =>

@@ -19,6 +19,7 @@ import type { Problem, Read, Schema } from '../../../protocol/schemas/index.ts';
 import { outcomes } from '../order.ts';
 import type { RebootWork } from '../order.ts';
 import type { PlanResult, PlanRun, Step } from '../plan.ts';
+import { fromStoredPlan, toStoredPlan } from './conditions.ts';
 import { enclosed, enclosedIn, isKnownToFirstServers } from './first-servers.ts';
 import { fromOne, fromZero, readJson, written } from './json.ts';
 import { work } from './work.ts';
@@ -122,14 +123,16 @@ const planResult = object({
 export const readPlanRun = (value: Uint8Array): Read<PlanRun> => {
   const read = readPlainRun(value);
   const inner = read.ok ? enclosedIn(read.value.plan) : undefined;
-  return inner === undefined ? read : readPlainRun(new TextEncoder().encode(inner));
+  const run = inner === undefined ? read : readPlainRun(new TextEncoder().encode(inner));
+  return run.ok ? { ...run, value: { ...run.value, plan: fromStoredPlan(run.value.plan) } } : run;
 };
 const readPlainRun = (value: Uint8Array): Read<PlanRun> => readJson(value, 'the run', planRun);
 export const readPlanResult = (value: Uint8Array): Read<PlanResult> =>
   readJson(value, 'the result', planResult);
 
 /** Throws INVALID_ARGUMENT if no reader would accept it, or if it is too large for a value. */
-export const writePlanRun = (run: PlanRun): Uint8Array => {
+export const writePlanRun = (given: PlanRun): Uint8Array => {
+  const run = { ...given, plan: toStoredPlan(given.plan) };
   const plain = written('run', run, readPlainRun);
   if (isKnownToFirstServers(run)) return plain;
   const whole = new TextEncoder().encode(JSON.stringify(enclosed(run, new TextDecoder().decode(plain))));
