@@ -536,28 +536,28 @@ day. For these, give --issued-before a time that is earlier by as much, or revok
 that they issue next are revoked, too.`;
 
 const withPolicy = (command: Command): Command =>
-  command.option('--policy <file>', "a policy file instead of the cluster's policies");
+  command.option('--policy <file>', "use this policy file instead of the cluster's policies");
 
 export const addAclCommands = (program: Command, environment: CommandEnvironment): void => {
-  const acl = program.command('acl').description('see and change who may do what');
+  const acl = program.command('acl').description('manage access policies and revocations');
   clientCommand(acl, 'apply')
-    .description('replace the policies of the whole cluster')
+    .description("replace the cluster's policies")
     .argument('<file>', 'the policy file')
-    .option('--if-revision <n>', 'only if the policies have this revision (default: the present one)')
-    .option('--force', 'even if you could not change policies any more after it')
+    .option('--if-revision <n>', 'only if the policies have this revision (default: the current one)')
+    .option('--force', 'apply even if you would lose permission to change policies')
     .action((file: string, options: ApplyOptions) => apply(environment, file, options));
   acl
     .command('recover')
-    .description("on a server, without a profile: apply that server's policy file to the whole cluster")
+    .description("apply a server's policy file to the cluster; run it on that server, no profile needed")
     .option('--config <file>', "the server's configuration", '/etc/futurestore/server.yaml')
     .option('--check', 'only print how the applied policies differ from the file')
     .option('--json', 'print JSON')
     .action((options: RecoverOptions) => recover(environment, options));
   withPolicy(clientCommand(acl, 'upgrade'))
-    .description('add the rules that this version needs, after an upgrade of the servers')
+    .description('add the rules that this version needs, after upgrading the servers')
     .action((options: PolicySource) => upgrade(environment, options));
   clientCommand(acl, 'get')
-    .description('print the policies of the cluster')
+    .description("print the cluster's policies")
     .action((options: ClientOptions) => get(environment, options));
   withPolicy(clientCommand(acl, 'check'))
     .description('print whether a principal may do something, and which rule decides')
@@ -569,7 +569,7 @@ export const addAclCommands = (program: Command, environment: CommandEnvironment
       check(environment, verb, key, options),
     );
   withPolicy(clientCommand(acl, 'test'))
-    .description('check a file of expectations')
+    .description('test the policies against a file of expected decisions')
     .argument('<file>', 'a list of: as, verb, on, expect (allow or deny)')
     .action((file: string, options: PolicySource) => test(environment, file, options));
   clientCommand(acl, 'diff')
@@ -577,14 +577,14 @@ export const addAclCommands = (program: Command, environment: CommandEnvironment
     .argument('<file>', 'the policy file')
     .action((file: string, options: ClientOptions) => diff(environment, file, options));
   withCredential(clientCommand(acl, 'revoke'))
-    .description('close the connections of a credential everywhere, and refuse new ones')
-    .option('--until <instant>', 'forget the revocation at this time, when the credential has expired anyway')
+    .description('revoke a credential: close its connections and refuse new ones')
+    .option('--until <instant>', 'drop the revocation at this time, such as when the credential expires')
     .addHelpText('after', backdatingHelp)
     .action((who: string, options: RevokeOptions) => revoke(environment, who, options));
   clientCommand(acl, 'revocations')
-    .description('print all revocations')
+    .description('list all revocations')
     .action((options: ClientOptions) => revocations(environment, options));
   withCredential(clientCommand(acl, 'restore'))
-    .description('take a revocation back')
+    .description('undo a revocation')
     .action((who: string, options: RevocationOptions) => restore(environment, who, options));
 };

@@ -180,7 +180,7 @@ const renew = async (
 
 const withDirectory = (command: Command): Command =>
   command
-    .option('--dir <dir>', `the directory that init made (default: "${defaultDirectory}")`)
+    .option('--dir <dir>', `the cluster directory that init created (default: "${defaultDirectory}")`)
     .option('--json', 'print JSON');
 
 export const addCertCommands = (program: Command, environment: CommandEnvironment): void => {
@@ -189,27 +189,30 @@ export const addCertCommands = (program: Command, environment: CommandEnvironmen
     .description("issue an agent's certificate and profile; list and renew certificates")
     .usage('[options] <name> | list | renew')
     .argument('<name>', 'the agent: one segment of a key, such as web1.example.com')
-    .option('--dir <dir>', 'the directory that init made', defaultDirectory)
-    .option('--force-reissue', 'replace its present certificate')
+    .option('--dir <dir>', 'the cluster directory that init created', defaultDirectory)
+    .option('--force-reissue', 'replace the existing certificate')
     .option('--json', 'print JSON')
     .action((name: string, options: IssueOptions) => issue(environment, name, options));
   withDirectory(cert.command('issue'))
-    .description('the same as cert <name>, also for an agent whose name is a command')
+    .description('same as cert <name>, but also works for an agent named like a subcommand')
     .argument('<name>')
-    .option('--force-reissue', 'replace its present certificate')
+    .option('--force-reissue', 'replace the existing certificate')
     .action((name: string, _: unknown, command: Command) => issue(environment, name, optionsOf(command)));
   withDirectory(cert.command('list'))
-    .description('print certificates and revocation lists; what ends first comes first')
-    .argument(
-      '[path...]',
-      'folders, certificates or server.yaml files (default: the directory of the cluster)',
-    )
+    .description('list certificates and revocation lists, earliest expiry first')
+    .argument('[path...]', 'folders, certificates or server.yaml files (default: the cluster directory)')
     .action((paths: string[], _: unknown, command: Command) => list(environment, paths, optionsOf(command)));
   withDirectory(cert.command('renew'))
-    .description('renew certificates of servers and agents, authorities and revocation lists')
-    .argument('[what...]', 'servers, agents, or files such as ca/servers.pem (default: all that ends soon)')
-    .option('--san <name...>', 'further names or addresses, such as that of a load balancer')
-    .option('--new-key', 'make new private keys (default: keep them, so that only certificates are copied)')
+    .description('renew server and agent certificates, CAs and revocation lists')
+    .argument(
+      '[what...]',
+      'servers, agents, or files such as ca/servers.pem (default: everything that expires soon)',
+    )
+    .option('--san <name...>', "additional names or addresses, such as a load balancer's")
+    .option(
+      '--new-key',
+      'generate new private keys (default: keep the keys, so only certificates need copying)',
+    )
     .action((subjects: string[], _: unknown, command: Command) =>
       renew(environment, subjects, optionsOf(command)),
     );

@@ -8,15 +8,15 @@ import type { AddOptions, UserOptions } from './users.ts';
 
 const userCommand = (user: Command, name: string): Command =>
   clientCommand(user, name)
-    .argument('<name>', 'the person, such as alice')
-    .option('--dir <dir>', 'the directory that init made', defaultDirectory);
+    .argument('<name>', 'the user name, such as alice')
+    .option('--dir <dir>', 'the cluster directory that init created', defaultDirectory);
 
 export const addUserCommands = (program: Command, environment: CommandEnvironment): void => {
   const user = program.command('user').description('add and remove administrators and viewers');
   userCommand(user, 'add')
-    .description('give a person a role, and write a profile of one file for that person')
+    .description('give a user a role, and write a single-file profile for that user')
     .addOption(
-      new Option('--role <role>', 'admin may do everything, viewer may only read')
+      new Option('--role <role>', 'admin has full access, viewer has read-only access')
         .choices(roles)
         .makeOptionMandatory(),
     )
@@ -25,7 +25,7 @@ export const addUserCommands = (program: Command, environment: CommandEnvironmen
       (await import('./users.ts')).addUser(environment, name, options),
     );
   userCommand(user, 'remove')
-    .description("take a person's role away, and revoke that person's certificates")
+    .description("remove a user's role, and revoke the user's certificates")
     .action(async (name: string, options: UserOptions) =>
       (await import('./users.ts')).removeUser(environment, name, options),
     );

@@ -136,47 +136,41 @@ const dev = async (environment: CommandEnvironment, options: DevOptions): Promis
 
 export const withPlan = (command: Command): Command =>
   command
-    .option('--servers <n>', `how many servers (default: ${defaultServers})`)
+    .option('--servers <n>', `number of servers (default: ${defaultServers})`)
     .option(
       '--host <name...>',
-      'names or addresses of the servers: one for each, or one for all (default: 127.0.0.1)',
+      'host names or addresses: one per server, or one for all (default: 127.0.0.1)',
     )
-    .option('--san <name...>', "further names for the servers' certificates, such as a load balancer's")
+    .option('--san <name...>', "additional names for the server certificates, such as a load balancer's")
     .option(
       '--port <n>',
-      "the first server's port for agents; the next servers count up; ports for servers are 10 higher, for operators 20",
+      'client port of the first server; each further server adds 1; peer ports are 10 higher, admin ports 20',
       '7421',
     );
 
 export const addClusterCommands = (program: Command, environment: CommandEnvironment): void => {
   withPlan(program.command('init'))
-    .description('make a cluster: certificates, configurations, a profile')
+    .description("create a cluster's certificates, server configurations and admin profile")
     .argument('<dir>')
     .option(
       '--puppet-ca <file>',
-      "nodes get in with their certificates of Puppet's CA: its ca_crt.pem, or the ca.pem of any agent",
+      "accept node certificates from this Puppet CA: its ca_crt.pem, or any agent's ca.pem",
     )
-    .option(
-      '--puppet-crl <file>',
-      "the revocation list of Puppet's CA (default: the ca_crl.pem beside its ca_crt.pem)",
-    )
+    .option('--puppet-crl <file>', "the Puppet CA's revocation list (default: ca_crl.pem next to ca_crt.pem)")
     .option('--json', 'print JSON')
     .action((directory: string, options: InitCommandOptions) => init(environment, directory, options));
   program
     .command('server')
     .description('run one server in the foreground; SIGTERM stops it cleanly')
-    .option('--config <file>', 'its server.yaml')
-    .option('--data-in <dir>', 'where a relative data directory begins (default: beside server.yaml)')
-    .option(
-      '--join',
-      'for a server that was added to a running cluster: get the data from the others (like join: true)',
-    )
-    .option('--print-settings', 'print all settings with their defaults and meaning')
+    .option('--config <file>', 'path to server.yaml')
+    .option('--data-in <dir>', 'base for a relative data directory (default: the directory of server.yaml)')
+    .option('--join', 'join a running cluster and fetch the data from its servers (same as join: true)')
+    .option('--print-settings', 'print all settings with their defaults and descriptions')
     .option('--json', 'print the settings as JSON')
     .action((options: ServerOptions) => server(environment, options));
   withPlan(program.command('dev'))
-    .description('run a whole cluster on this machine; it is made the first time')
-    .option('--dir <dir>', 'the directory of the cluster', defaultDirectory)
+    .description('run a development cluster on this machine, creating it on first use')
+    .option('--dir <dir>', 'the cluster directory', defaultDirectory)
     .option('--nodes <n>', `also run 2 to ${demoNodesMax} demo nodes, and print a plan to try on them`)
     .action((options: DevOptions) => dev(environment, options));
 };

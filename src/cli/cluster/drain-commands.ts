@@ -144,20 +144,18 @@ const rebalance = async (environment: CommandEnvironment, options: GraceOptions)
 };
 
 const graceHelp =
-  'the time over which agents move, such as 10s or 5m, at most 1h (default: 5 s, and 10 ms for each agent)';
+  'the period over which to move agents, such as 10s or 5m, at most 1h (default: 5 s, and 10 ms for each agent)';
 
 export const addDrainCommands = (program: Command, environment: CommandEnvironment): void => {
   clientCommand(program, 'drain')
-    .description(
-      'move all agents and the leadership away from a server, until it is restarted or --end is given',
-    )
+    .description('move all agents and the leadership off a server, until it restarts or you use --end')
     .argument('<who>', 'the server: its id or its name')
     .option('--grace <duration>', graceHelp)
     .option('--wait', 'wait until all agents have left')
-    .option('--end', 'end the drain: the server takes agents again')
+    .option('--end', 'end the drain, so that the server accepts agents again')
     .action((who: string, options: DrainOptions) => drain(environment, who, options));
   clientCommand(program, 'rebalance')
-    .description('move agents from servers that have many to those that have few')
+    .description('spread agents evenly over the servers')
     .option('--grace <duration>', graceHelp)
     .action((options: GraceOptions) => rebalance(environment, options));
 };

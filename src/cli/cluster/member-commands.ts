@@ -378,40 +378,40 @@ const whoHelp = 'the server: its id or its name';
 
 const withPlace = (command: Command): Command =>
   command
-    .option(
-      '--dir <dir>',
-      'the directory that init made, with ca/servers.key (default: where the profile is)',
-    )
+    .option('--dir <dir>', "the cluster directory, with ca/servers.key (default: the profile's directory)")
     .option('--host <name>', 'the name or address of the new server')
-    .option('--port <n>', 'its port for agents; the one for servers is 10 higher, for operators 20')
+    .option('--port <n>', 'its client port; the peer port is 10 higher, the admin port 20')
     .option(
       '--peers <address>',
-      'instead of --dir, if you make the files yourself: host:port for the other servers',
+      'peer address as host:port, if you create the files yourself instead of using --dir',
     )
-    .option('--agents <url>', 'instead of --dir, if you make the files yourself: wss://host:port for agents');
+    .option(
+      '--agents <url>',
+      'client URL as wss://host:port, if you create the files yourself instead of using --dir',
+    );
 
 const withWait = (command: Command): Command =>
-  command.option('--no-wait', 'do not wait until the change is carried out');
+  command.option('--no-wait', 'do not wait for the change to complete');
 
 export const addMemberCommands = (program: Command, environment: CommandEnvironment): void => {
-  const member = program.command('member').description('see and change which servers are in the cluster');
+  const member = program.command('member').description("list, add, remove and replace the cluster's servers");
   clientCommand(member, 'list')
-    .description('print the servers and their standing in the cluster')
+    .description('list the servers and their membership status')
     .action((options: ClientOptions) => list(environment, options));
   withPlace(clientCommand(member, 'add'))
-    .description('add a server as a learner, and make its directory')
+    .description('add a server as a learner, and create its directory')
     .argument('<name>', 'the name of the new server, which is the CN of its certificate for other servers')
     .action((name: string, options: PlaceOptions) => add(environment, name, options));
   withWait(clientCommand(member, 'promote'))
-    .description('make a learner a voter, as soon as it has caught up')
+    .description('promote a learner to a voter once it has caught up')
     .argument('<who>', whoHelp)
     .action((who: string, options: ChangeOptions) => promote(environment, who, options));
   withWait(clientCommand(member, 'remove'))
-    .description('take a server out of the cluster')
+    .description('remove a server from the cluster')
     .argument('<who>', whoHelp)
     .action((who: string, options: ChangeOptions) => remove(environment, who, options));
   withWait(withPlace(clientCommand(member, 'replace')))
-    .description('replace a lost server with a new one, which has an empty disk')
+    .description('replace a lost server with a new, empty one')
     .argument('<who>', 'the lost server: its id or its name')
     .argument('[name]', 'the name of the new server (default: the same)')
     .action((who: string, name: string | undefined, options: PlaceOptions & ChangeOptions) =>

@@ -293,9 +293,9 @@ const newKey = async (
 export const addSnapshotCommands = (program: Command, environment: CommandEnvironment): void => {
   const snapshot = program
     .command('snapshot')
-    .description('save the whole state, and make a new cluster from it');
+    .description('back up the store, or restore it into a new cluster');
   clientCommand(snapshot, 'save', 'part')
-    .description('save all keys and values of the running cluster, as of one revision, in a file')
+    .description('save a consistent snapshot of the running cluster to a file')
     .argument('<file>')
     .option('--force', 'replace the file if it exists')
     .option(
@@ -313,32 +313,32 @@ export const addSnapshotCommands = (program: Command, environment: CommandEnviro
     .description('check every byte of a snapshot, without a cluster')
     .argument('<file>')
     .option('--json', 'print JSON')
-    .option('--key <file>', 'the secret key of an encrypted snapshot: check that it opens the file, too')
+    .option('--key <file>', 'also check that this secret key decrypts the snapshot')
     .action((file: string, options: OfflineOptions) => verify(environment, file, options));
   withPlan(snapshot.command('restore'))
-    .description('make a new cluster, with a new identity, from a snapshot')
+    .description('create a cluster with a new identity from a snapshot')
     .argument('<file>')
     .argument('<dir>', 'the directory of the new cluster, as for init')
     .option('--json', 'print JSON')
     .option('--key <file>', 'the secret key of an encrypted snapshot')
     .option(
       '--authorities <dir>',
-      'the directory of the old cluster: keep its authorities, so that agents keep their certificates',
+      "reuse the CAs in the old cluster's directory, so that agent certificates stay valid",
     )
     .option(
       '--file-policies',
-      'leave out the policies and revocations of the snapshot, and use the policy.yaml in <dir>',
+      "use the policy.yaml in <dir> instead of the snapshot's policies and revocations",
     )
     .option(
       '--keep-running',
-      'let runs of plans and schedules go on: only if nothing has happened since the snapshot',
+      'keep plan runs and schedules active; safe only if nothing has happened since the snapshot',
     )
     .action((file: string, directory: string, options: RestoreOptions) =>
       restore(environment, file, directory, options),
     );
   snapshot
     .command('new-key')
-    .description('make a key for encrypted snapshots')
+    .description('generate a key for encrypted snapshots')
     .argument('<file>', 'for the secret key')
     .option('--json', 'print JSON')
     .action((file: string, options: OfflineOptions) => newKey(environment, file, options));

@@ -48,7 +48,7 @@ export const timeoutHelp = {
 
 /** How all commands choose nodes. */
 export const nodesHelp =
-  'names, patterns such as "web*", words such as role=web or "group=web and not web1", or @FILE';
+  'names, patterns such as "web*", selectors such as role=web or "group=web and not web1", or @FILE';
 
 /** Makes a command that talks to the cluster, with the common options. */
 export const clientCommand = (

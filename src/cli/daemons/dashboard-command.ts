@@ -35,13 +35,13 @@ const dashboard = async (
 export const addDashboardCommand = (program: Command, environment: CommandEnvironment): void => {
   program
     .command('dashboard')
-    .description('serve a page on this machine that says what is wrong now, and open it in a browser')
+    .description('serve the dashboard on this machine, and open it in a browser')
     .option(
       '--profile <file>',
       `the client's profile (default: $${profileVariable}, else .futurestore/admin.yaml)`,
     )
     .option('--token-file <file>', 'a file with a token (JWT), instead of the one in the profile')
-    .option('--port <n>', 'the port on 127.0.0.1 (default: 7470, or another one if that is taken)')
+    .option('--port <n>', 'the port on 127.0.0.1 (default: 7470, or a free port if that is in use)')
     .option('--no-open', 'only print the link')
     .action((options: DashboardCommandOptions) => dashboard(environment, options));
 };

@@ -50,16 +50,16 @@ const runBridge = async (environment: CommandEnvironment, options: PuppetDbComma
 export const addPuppetDbCommand = (program: Command, environment: CommandEnvironment): void => {
   program
     .command('puppetdb')
-    .description('let plans include nodes without a relay: PuppetDB tells how their runs went')
-    .requiredOption('--url <url>', 'where PuppetDB is, such as https://puppetdb.example.com:8081')
-    .option('--ca <file>', "the authority of PuppetDB's certificate (default: those that Node.js knows)")
-    .option('--certificate <file>', 'the certificate that PuppetDB asks for')
-    .option('--key <file>', 'its private key')
+    .description('include nodes without a relay in plans, using their reports in PuppetDB')
+    .requiredOption('--url <url>', "PuppetDB's URL, such as https://puppetdb.example.com:8081")
+    .option('--ca <file>', "the CA of PuppetDB's certificate (default: the CAs that Node.js trusts)")
+    .option('--certificate <file>', 'the client certificate for PuppetDB')
+    .option('--key <file>', "the certificate's private key")
     .option('--nodes <pattern>', 'only these nodes, such as "web*.example.com"', '*')
-    .option('--interval <duration>', 'how often to look for reports while an order waits', '10s')
+    .option('--interval <duration>', 'how often to poll for reports while an order is pending', '10s')
     .option(
       '--profile <file>',
-      `its identity at the servers (default: $${profileVariable}, else .futurestore/admin.yaml)`,
+      `the relay's profile (default: $${profileVariable}, else .futurestore/admin.yaml)`,
     )
     .addHelpText('after', help)
     .action((options: PuppetDbCommandOptions) => runBridge(environment, options));

@@ -103,18 +103,18 @@ const runRelay = async (environment: CommandEnvironment, options: RelayCommandOp
 export const addRelayCommand = (program: Command, environment: CommandEnvironment): void => {
   program
     .command('relay')
-    .description("serve this machine's programs over a Unix socket, with one connection to the servers")
+    .description("run the node's relay, which serves local programs over a Unix socket")
     .option(
       '--profile <file>',
-      `its identity at the servers (default: $${profileVariable}, else .futurestore/admin.yaml)`,
+      `the relay's profile (default: $${profileVariable}, else .futurestore/admin.yaml)`,
     )
-    .option('--socket <path>', 'where programs connect (default: see below)')
-    .option('--read-only-socket <path>', 'a second socket, for requests that change nothing (default: none)')
+    .option('--socket <path>', 'the socket for local programs (default: see below)')
+    .option('--read-only-socket <path>', 'a second socket, for read-only requests (default: none)')
     .option('--group <name>', "the group whose members may connect (default: this process's group)")
     .option('--state <dir>', 'the directory for queued writes and cached values (default: see below)')
     .option(
       '--session-grace <duration>',
-      'how long futures tied to it survive while it is away: 1s to 24h',
+      "how long its session's futures survive while the relay is offline: 1s to 24h",
       '10m',
     )
     .option('--log-level <level>', logLevels.join(', '), 'info')

@@ -432,9 +432,9 @@ const patternHelp = 'a key in which * stands for one segment, and ** at the end 
 
 export const addReadCommands = (program: Command, environment: CommandEnvironment): void => {
   clientCommand(program, 'get')
-    .description('print the present value of a key, or of several')
+    .description('print the current value of one or more keys')
     .argument('<key...>')
-    .option('--stale', 'what one server knows, perhaps from the past: also without a majority of the servers')
+    .option('--stale', 'read from one server; works without a quorum, but the value may be outdated')
     .addHelpText(
       'after',
       '\nOne key: its bare value is printed. Several: a line "KEY<tab>value" for each that has one, as with await.\nThe exit code tells of the first key without a value.',
@@ -443,13 +443,13 @@ export const addReadCommands = (program: Command, environment: CommandEnvironmen
   clientCommand(program, 'await', 'endless')
     .description('wait until the keys have values, and print them')
     .argument('<key...>', 'keys; or with --at-least one pattern, such as "nodes/*/out/url"')
-    .option('--at-least <n>', 'this many of the keys are enough, or of those that match the pattern')
-    .option('--any', 'one of the keys is enough; fails when all of them are rejected')
+    .option('--at-least <n>', "wait for only this many of the keys, or of the pattern's matches")
+    .option('--any', 'wait for any one key; fail if all are rejected')
     .option('--fail-fast', 'with --any: fail as soon as one key is rejected')
-    .option('--blocking', 'settle nothing until it ends, so that those who wait for each other are found')
+    .option('--blocking', 'declare that you settle no keys while waiting, so that deadlocks can be detected')
     .option(
       '--owes <key>',
-      'as --blocking, for a key that you settle only afterwards; can be repeated',
+      'like --blocking, for a key that you settle after the wait; can be repeated',
       collect,
     )
     .addHelpText(
@@ -458,18 +458,18 @@ export const addReadCommands = (program: Command, environment: CommandEnvironmen
     )
     .action((keys: string[], options: AwaitOptions) => awaitKeys(environment, keys, options));
   clientCommand(program, 'list')
-    .description('print the keys that match')
+    .description('list the keys that match a pattern')
     .argument('<pattern>', patternHelp)
-    .option('--values', 'with their values, except sensitive ones')
+    .option('--values', 'include values, except sensitive ones')
     .option('--limit <n>', 'print at most this many (default: all)')
     .action((pattern: string, options: ListOptions) => list(environment, pattern, options));
   clientCommand(program, 'watch', 'start')
-    .description('print the matching keys, and then each change of them, until interrupted')
+    .description('print the matching keys and then each change, until interrupted')
     .argument('<pattern...>', patternHelp)
-    .option('--from-now', 'print only changes, not the present state')
+    .option('--from-now', 'print only changes, not the current state')
     .addHelpText('after', '\nA line is "revision<tab>key<tab>state<tab>value"; with --json an object.')
     .action((patterns: string[], options: WatchOptions) => watch(environment, patterns, options));
   clientCommand(program, 'status')
-    .description('print the servers of the cluster: which one leads, and how far each has come')
+    .description("show the servers, the leader and each server's replication progress")
     .action((options: ClientOptions) => status(environment, options));
 };

@@ -194,25 +194,22 @@ const claim = async (environment: CommandEnvironment, key: string, options: Clai
 };
 
 const writeCommand = (program: Command, name: string): Command =>
-  clientCommand(program, name).option(
-    '--if-revision <n>',
-    'only if the last change of the key has this revision',
-  );
+  clientCommand(program, name).option('--if-revision <n>', "only if the key's last change has this revision");
 
 const settleCommand = (program: Command, name: string): Command =>
   writeCommand(program, name)
-    .option('--ttl <duration>', 'how long it stays fresh (default: no limit)')
-    .option('--supersede', 'replace a fresh value, too');
+    .option('--ttl <duration>', 'how long the value stays fresh (default: no limit)')
+    .option('--supersede', 'replace the value even if it is still fresh');
 
 export const addWriteCommands = (program: Command, environment: CommandEnvironment): void => {
   writeCommand(program, 'declare')
     .description('announce that a key will get a value')
     .argument('<key>')
-    .option('--deadline <duration>', 'reject it if it has no value by then')
-    .option('--renew', 'open the next generation if the present one is settled')
+    .option('--deadline <duration>', 'reject the future if it has no value after this duration')
+    .option('--renew', 'start a new generation if the current one is settled')
     .action((key: string, options: DeclareOptions) => declare(environment, key, options));
   settleCommand(program, 'resolve')
-    .description('give a key its value')
+    .description('set the value of a key')
     .argument('<key>')
     .argument('<value>', 'the value, or - to read it from standard input, byte for byte')
     // A value may begin with a dash, as a PEM file does.
@@ -221,27 +218,27 @@ export const addWriteCommands = (program: Command, environment: CommandEnvironme
     .option('--sensitive', 'never show the value in logs, listings or error messages')
     .option(
       '--sealed-for <readers>',
-      'only these nodes can read it, and no server: web1,web2 or role=web; can be repeated',
+      'encrypt the value so that only these nodes can read it, not the servers: web1,web2 or role=web; can be repeated',
       collect,
     )
-    .option('--content-type <type>', 'what the value is (default: text/plain; charset=utf-8)')
+    .option('--content-type <type>', "the value's media type (default: text/plain; charset=utf-8)")
     .action((key: string, value: string, options: ResolveOptions) =>
       resolve(environment, key, value, options),
     );
   settleCommand(program, 'reject')
-    .description('tell those who wait for a key that it will get no value')
+    .description('reject a key, so that waiting clients learn that it will get no value')
     .argument('<key>')
-    .requiredOption('--message <text>', 'why')
-    .option('--code <code>', 'for programs: capital letters, digits and _ (default: REJECTED)')
+    .requiredOption('--message <text>', 'the reason')
+    .option('--code <code>', 'an error code for programs: capital letters, digits and _ (default: REJECTED)')
     .action((key: string, options: RejectOptions) => reject(environment, key, options));
   clientCommand(program, 'claim')
-    .description('choose one of several: the first one that claims the key wins')
+    .description('elect one of several clients: the first to claim the key wins')
     .argument('<key>')
     .option(
       '--as <name>',
       'the name under which to claim it (default: the name of the identity in the profile)',
     )
-    .option('--ttl <duration>', 'how long the claim holds unless it is repeated (default: no limit)')
+    .option('--ttl <duration>', 'how long the claim lasts unless it is renewed (default: no limit)')
     .addHelpText(
       'after',
       '\nPrints the name of the winner. The exit code is 0 for the winner, also if it claims again, and 7 for the others.',

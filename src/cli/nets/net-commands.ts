@@ -42,7 +42,7 @@ const fileCommand = (parent: Command, name: string): Command =>
   parent
     .command(name)
     .argument('<file>', 'a net as PNML, from ePNK, ProM, WoPeD, PIPE, TAPAAL and others')
-    .option('--net <id>', 'which net, where the file has several');
+    .option('--net <id>', 'the net to use, if the file has several');
 
 /** What is wrong with a net is wrong usage, and the message names its file. */
 const fromFile = async <Result>(file: string, make: () => Result): Promise<Result> => {
@@ -168,21 +168,24 @@ const formatOption = (): Option => {
 };
 
 export const addNetCommands = (program: Command, environment: CommandEnvironment): void => {
-  const net = program.command('net').description('check, play and convert Petri nets in PNML files');
+  const net = program.command('net').description('check, simulate and convert Petri nets in PNML files');
   fileCommand(net, 'check')
     .description(
-      'is the net bounded and sound, and can it get stuck: exit code 0 good, 3 trouble, 4 undecided',
+      'check a net for boundedness, soundness and deadlocks: exit code 0 ok, 3 problem found, 4 undecided',
     )
-    .option('--time <duration>', 'end after this time, with what is proven by then', '30s')
-    .option('--memory <size>', 'for the markings that have been seen', '1GiB')
+    .option('--time <duration>', 'stop after this duration, and report what is proven so far', '30s')
+    .option('--memory <size>', 'the memory limit for visited markings', '1GiB')
     .option('--json', 'print JSON')
     .action((file: string, options: CheckOptions) => check(environment, file, options));
   fileCommand(net, 'simulate')
-    .description('play the token game: choose what fires, step by step')
-    .option('--random <steps>', 'take so many steps by chance instead')
-    .option('--seed <number>', 'take the same chances again')
-    .option('--trace <transitions>', 'fire these instead, by id or name, as net check --json prints them')
-    .option('--browser', 'play with a drawing, on a page that this machine serves to itself')
+    .description('simulate a net step by step, choosing which transition fires')
+    .option('--random <steps>', 'fire this many random transitions instead')
+    .option('--seed <number>', 'the random seed, to repeat a simulation')
+    .option(
+      '--trace <transitions>',
+      'fire these transitions instead, by id or name, as net check --json prints them',
+    )
+    .option('--browser', 'simulate in a browser, on a page served locally')
     .option('--no-open', 'with --browser: only print the link')
     .action((file: string, options: SimulateOptions) => simulate(environment, file, options));
   fileCommand(net, 'convert')

@@ -20,7 +20,7 @@ export const addCompletionCommands = (
 ): void => {
   program
     .command('completion')
-    .description('print a script with which a shell completes commands and options')
+    .description('print a shell completion script')
     .addArgument(new Argument('<shell>', 'your shell').choices(shells))
     .addHelpText('after', installing)
     .action(async (shell: (typeof shells)[number]) => {

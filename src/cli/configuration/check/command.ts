@@ -68,9 +68,9 @@ const checkConfig = async (
 export const addCheckConfigCommand = (program: Command, environment: CommandEnvironment): void => {
   program
     .command('check-config')
-    .description('check a file that Futurestore reads, and print what counts')
+    .description('validate a file that Futurestore reads, and print the effective values')
     .argument('<file>', 'server.yaml, a profile, policies, a certificate, a key, a token, a snapshot, …')
-    .addOption(new Option('--kind <kind>', 'what the file is, if it is not recognised').choices(fileKinds))
+    .addOption(new Option('--kind <kind>', "the file's type, if it is not detected").choices(fileKinds))
     .option('--json', 'print JSON')
     .action((file: string, options: CheckOptions) => checkConfig(environment, file, options));
 };
