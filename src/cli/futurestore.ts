@@ -56,6 +56,9 @@ const workingDirectory = (): string => {
 /** Undefined until a command uses it. */
 let standardError: NodeJS.WriteStream | undefined;
 
+/** The client library takes longer to load than all of a plain `get`. */
+const connections = () => import('./command/connections.ts');
+
 const environment: CommandEnvironment = {
   // Each is opened when it is first used.
   get stdout() {
@@ -72,25 +75,11 @@ const environment: CommandEnvironment = {
   workingDirectory: workingDirectory(),
   now: () => Date.now(),
   pause: (ms) => pause(ms),
-  connect: async (profileFile, tokenFile) => {
-    const { connectWithProfile } = await import('../client/index.ts');
-    const { rememberedServers } = await import('./command/servers-directory.ts');
-    return connectWithProfile(profileFile, {
-      name: 'futurestore',
-      ...rememberedServers(),
-      ...(tokenFile && { tokenFile }),
-    });
-  },
+  connect: async (profileFile, tokenFile) => (await connections()).connect(profileFile, tokenFile),
+  relayOf: async (profileFile) => (await connections()).relayOfProfile(profileFile),
+  connectToRelay: async (socket) => (await connections()).connectToRelay(socket),
   onHangup: (listener) => {
     hangupListener = listener;
-  },
-  relayOf: async (profileFile) => {
-    const { relayOfProfile } = await import('./command/relay-of-profile.ts');
-    return relayOfProfile(profileFile);
-  },
-  connectToRelay: async (socket) => {
-    const { RelayClient } = await import('./command/relay-client.ts');
-    return new RelayClient(socket);
   },
   interruption,
 };

@@ -15,9 +15,10 @@ interface CommandModule {
 /** Only the module of the command that runs is loaded. A new command also needs a line in command/overview.ts. */
 export const commandModules: readonly CommandModule[] = [
   {
-    names: ['init', 'server', 'dev'],
+    names: ['init', 'dev'],
     load: async () => (await import('./cluster/cluster-commands.ts')).addClusterCommands,
   },
+  { names: ['server'], load: async () => (await import('./daemons/server-command.ts')).addServerCommand },
   { names: ['cert'], load: async () => (await import('./access/cert-commands.ts')).addCertCommands },
   {
     names: ['member', 'transfer-leader'],

@@ -21,6 +21,6 @@ describe('roles', () => {
     const before = parse(text) as PolicyDocument;
     const after = withRole(before, alice, 'viewer');
     expect(after.bindings.slice(2).map(({ policies }) => policies)).toEqual([['agent'], ['viewer']]);
-    expect(parse(await fileWithRole(text, before, alice, 'viewer'))).toEqual(after);
+    expect(parse(fileWithRole(text, before, alice, 'viewer'))).toEqual(after);
   });
 });

@@ -1,5 +1,9 @@
 /** The commands acl apply, recover, get, check, test, diff, revoke, revocations and restore. */
 import type { Command } from 'commander';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { isAbsolute, resolve } from 'node:path';
+import { stringify } from 'yaml';
+import { FuturestoreError } from '../../protocol/index.ts';
 import type { AccessState, Revocation } from '../../protocol/index.ts';
 import {
   PolicyError,
@@ -32,6 +36,16 @@ import {
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
 import { Table, visible } from '../command/output.ts';
+import {
+  parsedPolicies,
+  policyProblem,
+  readPolicyDocument,
+  readServerConfiguration,
+} from '../daemons/server-files.ts';
+import { askServer } from './recovery-requests.ts';
+import { upgradedFile, upgradedPolicies } from './acl-upgrade.ts';
+import { readExpectations } from './expectations-file.ts';
+import { forgetCertificates } from './revoked-certificates.ts';
 
 interface PolicySource extends ClientOptions {
   /** A policy file instead of the cluster's policies. */
@@ -56,17 +70,15 @@ const compiled = async (document: PolicyDocument, what: string): Promise<Policie
   }
 };
 
-const readFile = async (file: string): Promise<PolicyDocument> => {
-  const { policyProblem, readPolicyDocument } = await import('../daemons/server-files.ts');
+const readFile = (file: string): PolicyDocument => {
   const document = readPolicyDocument(file);
   const problems = bindingNameProblems(document);
   if (problems.length > 0) throw policyProblem(new PolicyError(problems), file);
   return document;
 };
 
-const compiledFile = async (file: string): Promise<Policies> => {
-  const { policyProblem } = await import('../daemons/server-files.ts');
-  const document = await readFile(file);
+const compiledFile = (file: string): Policies => {
+  const document = readFile(file);
   try {
     return compilePolicies(document);
   } catch (error) {
@@ -76,13 +88,11 @@ const compiledFile = async (file: string): Promise<Policies> => {
 };
 
 /** For the whole cluster: a relative path in it would mean something else on each server. */
-const readFileToApply = async (file: string): Promise<PolicyDocument> => {
-  const path = await import('node:path');
-  const { parsedPolicies } = await import('../daemons/server-files.ts');
-  const document = await readFile(file);
+const readFileToApply = (file: string): PolicyDocument => {
+  const document = readFile(file);
   for (const [name, { tls }] of Object.entries(parsedPolicies(file).realms)) {
-    if (tls?.crl === undefined || path.isAbsolute(tls.crl)) continue;
-    throw await failure(
+    if (tls?.crl === undefined || isAbsolute(tls.crl)) continue;
+    throw new FuturestoreError(
       'CONFIGURATION_INVALID',
       `${file}: realms.${name}.tls.crl is ${tls.crl}: write its absolute path, which must be the same on all servers`,
     );
@@ -128,8 +138,8 @@ const changesTo = async (state: AccessState, after: PolicyDocument): Promise<rea
 
 const diff = async (environment: CommandEnvironment, file: string, options: ClientOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const after = await readFile(file);
-  await compiledFile(file);
+  const after = readFile(file);
+  compiledFile(file);
   await withClient(environment, options, async (client) => {
     const state = await client.access({ timeoutMs });
     const changes = await changesTo(state, after);
@@ -148,8 +158,8 @@ const apply = async (environment: CommandEnvironment, file: string, options: App
   const timeoutMs = await timeoutOf(options);
   const asked =
     options.ifRevision === undefined ? undefined : wholeNumber('--if-revision', options.ifRevision, 0);
-  const after = await readFileToApply(file);
-  await compiledFile(file);
+  const after = readFileToApply(file);
+  compiledFile(file);
   await withClient(environment, options, async (client) => {
     const state = await client.access({ timeoutMs });
     const changes = await changesTo(state, after);
@@ -194,10 +204,7 @@ interface RecoverOptions {
 }
 
 const recover = async (environment: CommandEnvironment, options: RecoverOptions): Promise<void> => {
-  const path = await import('node:path');
-  const { readServerConfiguration } = await import('../daemons/server-files.ts');
-  const { askServer } = await import('./recovery-requests.ts');
-  const configuration = readServerConfiguration(path.resolve(environment.workingDirectory, options.config));
+  const configuration = readServerConfiguration(resolve(environment.workingDirectory, options.config));
   const { changes, revision } = await askServer(
     configuration,
     options.check === true ? 'compare' : 'recover',
@@ -220,7 +227,6 @@ const recover = async (environment: CommandEnvironment, options: RecoverOptions)
 };
 
 const upgrade = async (environment: CommandEnvironment, options: PolicySource): Promise<void> => {
-  const { upgradedFile, upgradedPolicies } = await import('./acl-upgrade.ts');
   const report = async (about: object, changes: readonly PolicyChange[], done: string): Promise<void> => {
     const unchanged = changes.length === 0;
     if (options.json === true) {
@@ -234,11 +240,9 @@ const upgrade = async (environment: CommandEnvironment, options: PolicySource): 
   };
   const { policy: file } = options;
   if (file !== undefined) {
-    const { readFileSync, writeFileSync } = await import('node:fs');
-    const { parsedPolicies } = await import('../daemons/server-files.ts');
     const before = parsedPolicies(file);
     const changes = policyChanges(before, upgradedPolicies(before));
-    if (changes.length > 0) writeFileSync(file, await upgradedFile(readFileSync(file, 'utf8'), before));
+    if (changes.length > 0) writeFileSync(file, upgradedFile(readFileSync(file, 'utf8'), before));
     await report(
       { file },
       changes,
@@ -270,7 +274,6 @@ const get = async (environment: CommandEnvironment, options: ClientOptions): Pro
       await writeJson(environment, { revision: state.revision, document });
       return;
     }
-    const { stringify } = await import('yaml');
     environment.stdout.write(`# revision ${state.revision}\n${stringify(document)}`);
   });
 };
@@ -325,7 +328,6 @@ const check = async (
 };
 
 const test = async (environment: CommandEnvironment, file: string, options: PolicySource): Promise<void> => {
-  const { readExpectations } = await import('./expectations-file.ts');
   const expectations = readExpectations(file);
   const policies = await policiesFor(environment, options);
   let results;
@@ -477,7 +479,6 @@ const revoke = async (
     options,
     async (client, timeoutMs) => {
       const answer = await client.revoke(revocation, { ...until, timeoutMs });
-      const { forgetCertificates } = await import('./revoked-certificates.ts');
       warnOfOtherRealm(environment, revocation, await forgetCertificates(client, revocation, timeoutMs));
       return answer;
     },

@@ -3,6 +3,7 @@
  * first release's do not let it tell that a run is under way, what it waits for, how it has carried out an order, or which
  * certificate it has.
  */
+import { isScalar, isSeq, parseDocument } from 'yaml';
 import type { PolicyDocument, RuleDocument } from '../../protocol/scopes/index.ts';
 
 /** What a node writes beside `run`. */
@@ -51,8 +52,7 @@ export const upgradedPolicies = (document: PolicyDocument): PolicyDocument => ({
 });
 
 /** Changes the text of a policy file. Comments stay. */
-export const upgradedFile = async (text: string, document: PolicyDocument): Promise<string> => {
-  const { isScalar, isSeq, parseDocument } = await import('yaml');
+export const upgradedFile = (text: string, document: PolicyDocument): string => {
   const file = parseDocument(text);
   for (const [name, rules] of Object.entries(document.policies))
     for (const [index, rule] of rules.entries()) {

@@ -10,6 +10,11 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { roughly, Table, visible } from '../command/output.ts';
 import { defaultDirectory } from '../command/profile-places.ts';
+import { issueAgentCertificate } from '../cluster/cluster-directory.ts';
+import { leafDays } from '../../lib/issuing/index.ts';
+import { findCredentials } from './certificate-inventory.ts';
+import { validityState } from '../../lib/certificates/index.ts';
+import { renewCredentials } from './certificate-renewal.ts';
 
 interface IssueOptions {
   readonly dir: string;
@@ -18,8 +23,6 @@ interface IssueOptions {
 }
 
 const issue = async (environment: CommandEnvironment, name: string, options: IssueOptions): Promise<void> => {
-  const { issueAgentCertificate } = await import('../cluster/cluster-directory.ts');
-  const { leafDays } = await import('../../lib/issuing/index.ts');
   const issued = await issueAgentCertificate({
     directory: resolve(environment.workingDirectory, options.dir),
     name,
@@ -84,8 +87,6 @@ const list = async (
   paths: readonly string[],
   options: DirectoryOptions,
 ): Promise<void> => {
-  const { findCredentials } = await import('./certificate-inventory.ts');
-  const { validityState } = await import('../../lib/certificates/index.ts');
   const directory = resolve(environment.workingDirectory, options.dir);
   const places = paths.map((path) => resolve(environment.workingDirectory, path));
   const { found, problems } = await findCredentials(places.length === 0 ? [directory] : places);
@@ -141,7 +142,6 @@ const renew = async (
   subjects: readonly string[],
   options: RenewOptions,
 ): Promise<void> => {
-  const { renewCredentials } = await import('./certificate-renewal.ts');
   const hosts = (options.san ?? []).map(checkedAlternativeName);
   if (subjects.length === 0 && (hosts.length > 0 || options.newKey === true))
     throw new UsageError('name the servers or agents whose certificates are to change');

@@ -1,4 +1,5 @@
 /** The two roles that people usually have, as changes of a policy document. */
+import { isSeq, parseDocument } from 'yaml';
 import type {
   BindingDocument,
   PolicyDocument,
@@ -63,13 +64,12 @@ export const withRole = (
 };
 
 /** The same change in the text of a policy file, whose content is `before`. Comments stay. */
-export const fileWithRole = async (
+export const fileWithRole = (
   text: string,
   before: PolicyDocument,
   user: Principal,
   role: Role | undefined,
-): Promise<string> => {
-  const { isSeq, parseDocument } = await import('yaml');
+): string => {
   const file = parseDocument(text);
   if (role !== undefined && before.policies[role] === undefined)
     file.setIn(

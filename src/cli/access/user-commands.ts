@@ -5,6 +5,7 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { defaultDirectory } from '../command/profile-places.ts';
 import { roles } from './roles.ts';
 import type { AddOptions, UserOptions } from './users.ts';
+import { addUser, removeUser } from './users.ts';
 
 const userCommand = (user: Command, name: string): Command =>
   clientCommand(user, name)
@@ -21,12 +22,8 @@ export const addUserCommands = (program: Command, environment: CommandEnvironmen
         .makeOptionMandatory(),
     )
     .option('--out <file>', 'where to write the profile (default: NAME.yaml)')
-    .action(async (name: string, options: AddOptions) =>
-      (await import('./users.ts')).addUser(environment, name, options),
-    );
+    .action((name: string, options: AddOptions) => addUser(environment, name, options));
   userCommand(user, 'remove')
     .description("remove a user's role, and revoke the user's certificates")
-    .action(async (name: string, options: UserOptions) =>
-      (await import('./users.ts')).removeUser(environment, name, options),
-    );
+    .action((name: string, options: UserOptions) => removeUser(environment, name, options));
 };

@@ -97,7 +97,7 @@ const changeRole = async (
   const written = parsedPolicies(file);
   const text =
     user.realm in written.realms
-      ? await fileWithRole(await readFile(file, 'utf8'), written, user, role)
+      ? fileWithRole(await readFile(file, 'utf8'), written, user, role)
       : undefined;
   await client.applyPolicies(Buffer.from(canonicalJson(withRole(before, user, role))), {
     ifRevision: state.revision,

@@ -1,4 +1,4 @@
-/** The commands init, server and dev. Each loads its heavy imports only when it runs. */
+/** The commands init and dev. */
 import { isIP } from 'node:net';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -7,6 +7,10 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { defaultDirectory } from '../command/profile-places.ts';
 import { checkedAlternativeName } from '../access/cert-commands.ts';
+import { basePortMax, initCluster, serversMax } from './cluster-directory.ts';
+import { authorityDays, leafDaysMax, leafDaysMin } from '../../lib/issuing/index.ts';
+import { readPuppetCa } from './puppet-ca.ts';
+import { runDevelopmentCluster } from './dev.ts';
 
 export interface PlanOptions {
   readonly servers?: string;
@@ -17,12 +21,7 @@ export interface PlanOptions {
 
 const defaultServers = 3;
 
-export const plannedCluster = async (
-  environment: CommandEnvironment,
-  directory: string,
-  options: PlanOptions,
-) => {
-  const { basePortMax, serversMax } = await import('./cluster-directory.ts');
+export const plannedCluster = (environment: CommandEnvironment, directory: string, options: PlanOptions) => {
   const servers =
     options.servers === undefined ? defaultServers : wholeNumber('--servers', options.servers, 1, serversMax);
   const hosts = (options.host ?? []).map(checkedHost);
@@ -59,16 +58,13 @@ const init = async (
   directory: string,
   options: InitCommandOptions,
 ): Promise<void> => {
-  const { initCluster } = await import('./cluster-directory.ts');
-  const { authorityDays, leafDaysMax, leafDaysMin } = await import('../../lib/issuing/index.ts');
-  const { readPuppetCa } = await import('./puppet-ca.ts');
   const absolute = (file: string): string => resolve(environment.workingDirectory, file);
   if (options.puppetCrl !== undefined && options.puppetCa === undefined)
     throw new UsageError('--puppet-crl is the list of a CA: name the CA, too, with --puppet-ca FILE');
   const puppetCa =
     options.puppetCa &&
     readPuppetCa(absolute(options.puppetCa), options.puppetCrl && absolute(options.puppetCrl));
-  const planned = await plannedCluster(environment, directory, options);
+  const planned = plannedCluster(environment, directory, options);
   const made = await initCluster({ ...planned, ...(puppetCa && { puppetCa }) });
   if (options.json === true) {
     await writeJson(environment, made);
@@ -88,35 +84,6 @@ const init = async (
   );
 };
 
-interface ServerOptions {
-  readonly config?: string;
-  readonly dataIn?: string;
-  readonly printSettings?: true;
-  readonly join?: true;
-  readonly json?: true;
-}
-
-const server = async (environment: CommandEnvironment, options: ServerOptions): Promise<void> => {
-  if (options.printSettings === true) {
-    const { settingsAsData, settingsAsText } = await import('../configuration/server-configuration.ts');
-    if (options.json === true) await writeJson(environment, settingsAsData());
-    else environment.stdout.write(settingsAsText());
-    return;
-  }
-  if (options.config === undefined)
-    throw new UsageError('give the server its configuration with --config FILE (futurestore init makes one)');
-  const { PrestartedThreads } = await import('../daemons/prestarted-threads.ts');
-  const threads = new PrestartedThreads();
-  const { serve } = await import('../daemons/serve.ts');
-  await serve(resolve(environment.workingDirectory, options.config), environment.interruption(), {
-    join: options.join === true,
-    dataIn: options.dataIn === undefined ? undefined : resolve(environment.workingDirectory, options.dataIn),
-    onHangup: (listener) => environment.onHangup(listener),
-    notifySocket: environment.variables['NOTIFY_SOCKET'],
-    threads,
-  });
-};
-
 /** Each demo node is a relay process, and runs Puppet at the same time as the others. */
 const demoNodesMax = 20;
 
@@ -126,8 +93,7 @@ interface DevOptions extends PlanOptions {
 }
 
 const dev = async (environment: CommandEnvironment, options: DevOptions): Promise<void> => {
-  const planned = await plannedCluster(environment, options.dir, options);
-  const { runDevelopmentCluster } = await import('./dev.ts');
+  const planned = plannedCluster(environment, options.dir, options);
   await runDevelopmentCluster(environment, planned, {
     countChosen: options.servers !== undefined,
     ...(options.nodes !== undefined && { nodes: wholeNumber('--nodes', options.nodes, 2, demoNodesMax) }),
@@ -159,15 +125,6 @@ export const addClusterCommands = (program: Command, environment: CommandEnviron
     .option('--puppet-crl <file>', "the Puppet CA's revocation list (default: ca_crl.pem next to ca_crt.pem)")
     .option('--json', 'print JSON')
     .action((directory: string, options: InitCommandOptions) => init(environment, directory, options));
-  program
-    .command('server')
-    .description('run one server in the foreground; SIGTERM stops it cleanly')
-    .option('--config <file>', 'path to server.yaml')
-    .option('--data-in <dir>', 'base for a relative data directory (default: the directory of server.yaml)')
-    .option('--join', 'join a running cluster and fetch the data from its servers (same as join: true)')
-    .option('--print-settings', 'print all settings with their defaults and descriptions')
-    .option('--json', 'print the settings as JSON')
-    .action((options: ServerOptions) => server(environment, options));
   withPlan(program.command('dev'))
     .description('run a development cluster on this machine, creating it on first use')
     .option('--dir <dir>', 'the cluster directory', defaultDirectory)

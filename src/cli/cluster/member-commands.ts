@@ -20,6 +20,12 @@ import type { Progress } from '../command/progress.ts';
 import { withProgress } from '../command/progress.ts';
 import { locateProfile } from '../command/profile-location.ts';
 import { addressesOnSite, hasAddressesOfSite, isPuppetSite, serversInHiera } from './puppet-site.ts';
+import { basePortMax } from './cluster-directory.ts';
+import { checkedHost } from './cluster-commands.ts';
+import { joinServer } from './member-join.ts';
+import { removeAdminEndpoint } from './server-directory.ts';
+import { uselessDirectoryOf } from './cluster-files.ts';
+import { replacedBefore } from './interrupted-replace.ts';
 
 const list = async (environment: CommandEnvironment, options: ClientOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
@@ -46,11 +52,9 @@ interface ChangeOptions extends ClientOptions {
   readonly wait: boolean;
 }
 
-const placeOf = async (environment: CommandEnvironment, options: PlaceOptions): Promise<Place> => {
+const placeOf = (environment: CommandEnvironment, options: PlaceOptions): Place => {
   const { peers, agents, dir, host, port } = options;
   if (peers === undefined && agents === undefined) {
-    const { basePortMax } = await import('./cluster-directory.ts');
-    const { checkedHost } = await import('./cluster-commands.ts');
     return {
       kind: 'directory',
       // init puts the administrator's profile into the cluster's directory.
@@ -114,8 +118,7 @@ const writeInstructions = (environment: CommandEnvironment, { instructions }: Jo
 
 const add = async (environment: CommandEnvironment, name: string, options: PlaceOptions): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
-  const place = await placeOf(environment, options);
-  const { joinServer } = await import('./member-join.ts');
+  const place = placeOf(environment, options);
   await withClientOf(environment, options, place, async (client) => {
     const present = await client.members({ timeoutMs });
     const request = { name, place, replaced: undefined, list: present, timeoutMs };
@@ -246,7 +249,7 @@ const remove = async (
         (current) => standingIn(current, target.id),
       );
     }
-    const unused = await uselessPart(dirname(profile), target.id);
+    const unused = uselessPart(dirname(profile), target.id);
     const left = options.wait ? await leaveEndpoint(profile, target, present) : '';
     const others = present.members.filter(({ id, wanted }) => id !== target.id && wanted !== 'removed');
     const hiera = isSite ? `\nPuppet manages this cluster. Write in Hiera:\n${serversInHiera(others)}` : '';
@@ -268,7 +271,6 @@ const leaveEndpoint = async (
 ): Promise<string> => {
   // A server that replaces this one may have the same address. Then the endpoint stays.
   if (list.members.some((other) => other.id !== id && other.agentsUrl === agentsUrl)) return '';
-  const { removeAdminEndpoint } = await import('./server-directory.ts');
   try {
     await removeAdminEndpoint(profile, agentsUrl);
     return '';
@@ -279,8 +281,7 @@ const leaveEndpoint = async (
 };
 
 /** The end of the line that reports a server's departure: which directory the user can remove. '' if there is none. */
-const uselessPart = async (directory: string, member: number): Promise<string> => {
-  const { uselessDirectoryOf } = await import('./cluster-files.ts');
+const uselessPart = (directory: string, member: number): string => {
   const path = uselessDirectoryOf(directory, member);
   return path === undefined ? '' : `: ${path} is no longer used, remove it`;
 };
@@ -309,9 +310,7 @@ const replace = async (
   options: PlaceOptions & ChangeOptions,
 ): Promise<void> => {
   const deadline = new Deadline(environment, await timeoutOf(options));
-  const place = await placeOf(environment, options);
-  const { joinServer } = await import('./member-join.ts');
-  const { replacedBefore } = await import('./interrupted-replace.ts');
+  const place = placeOf(environment, options);
   await withClientOf(environment, options, place, async (client) => {
     const present = await client.members(deadline.left);
     const begun =
@@ -329,7 +328,7 @@ const replace = async (
     const where = await placeOnSite(environment, client, options, request);
     const joined = await joinServer(environment, client, { ...request, place: where });
     if (options.json !== true) {
-      const unused = where.kind === 'directory' ? await uselessPart(where.directory, target.id) : '';
+      const unused = where.kind === 'directory' ? uselessPart(where.directory, target.id) : '';
       writeReplaced(environment, target, joined, unused);
     }
     if (options.wait) {

@@ -15,6 +15,9 @@ import { amountOfBytes, visible } from '../command/output.ts';
 import type { Progress } from '../command/progress.ts';
 import { percent, withProgress } from '../command/progress.ts';
 import type { RestoredCluster } from './restore-cluster.ts';
+import { SnapshotFileWriter, verifySnapshotFile } from '../../store/index.ts';
+import { restoreCluster } from './restore-cluster.ts';
+import { makeKey, publicKeysOf, secretKeysIn } from './snapshot-keys.ts';
 
 interface SaveOptions extends ClientOptions {
   readonly force?: true;
@@ -95,7 +98,6 @@ const trySaving = async (
   reading: Reading,
   progress: Progress,
 ): Promise<Attempt> => {
-  const { SnapshotFileWriter } = await import('../../store/index.ts');
   let bytes = 0;
   let writer: Awaited<ReturnType<typeof SnapshotFileWriter.create>> | undefined;
   try {
@@ -122,10 +124,7 @@ const save = async (environment: CommandEnvironment, name: string, options: Save
   const file = resolve(environment.workingDirectory, name);
   if (existsSync(file) && options.force !== true)
     throw new UsageError(`${file} already exists: choose another name, or replace it with --force`);
-  const publicKeys =
-    options.toKey === undefined
-      ? []
-      : await (await import('./snapshot-keys.ts')).publicKeysOf(environment, options.toKey);
+  const publicKeys = options.toKey === undefined ? [] : await publicKeysOf(environment, options.toKey);
   await withClient(environment, options, async (client) => {
     const summary = await untilInterrupted(environment, (signal) =>
       saveTo(environment, client, file, publicKeys, { timeoutMs, signal }),
@@ -143,15 +142,13 @@ interface OfflineOptions {
 const secretKeysOf = async (
   environment: CommandEnvironment,
   { key }: OfflineOptions,
-): Promise<readonly string[] | undefined> =>
-  key === undefined ? undefined : (await import('./snapshot-keys.ts')).secretKeysIn(environment, key);
+): Promise<readonly string[] | undefined> => (key === undefined ? undefined : secretKeysIn(environment, key));
 
 const verify = async (
   environment: CommandEnvironment,
   name: string,
   options: OfflineOptions,
 ): Promise<void> => {
-  const { verifySnapshotFile } = await import('../../store/index.ts');
   const file = resolve(environment.workingDirectory, name);
   const secretKeys = await secretKeysOf(environment, options);
   const summary = await withProgress(environment, (progress) => {
@@ -227,10 +224,9 @@ const restore = async (
   directory: string,
   options: RestoreOptions,
 ): Promise<void> => {
-  const { restoreCluster } = await import('./restore-cluster.ts');
   const file = resolve(environment.workingDirectory, name);
   const plan = {
-    ...(await plannedCluster(environment, directory, options)),
+    ...plannedCluster(environment, directory, options),
     ...(options.authorities !== undefined && {
       authoritiesOf: resolve(environment.workingDirectory, options.authorities),
     }),
@@ -270,7 +266,6 @@ const newKey = async (
   name: string,
   options: OfflineOptions,
 ): Promise<void> => {
-  const { makeKey } = await import('./snapshot-keys.ts');
   const file = resolve(environment.workingDirectory, name);
   const { publicKey, text } = await makeKey(environment.now());
   try {

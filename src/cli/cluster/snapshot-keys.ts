@@ -1,11 +1,10 @@
 /** The keys of encrypted snapshots, in the files of `age-keygen`: a key in each line, and comments after #. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { Decrypter, Encrypter, generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { decodeTextFile } from '../../lib/text/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
-
-const loadAge = () => import('age-encryption');
 
 const secretKeyStart = 'AGE-SECRET-KEY-';
 
@@ -31,8 +30,7 @@ const readKeys = async (environment: CommandEnvironment, name: string): Promise<
     .filter((line) => line !== '' && !line.startsWith('#'));
 };
 
-const publicKeyOf = async (secretKey: string): Promise<string | undefined> => {
-  const { identityToRecipient } = await loadAge();
+const publicKeyOf = (secretKey: string): Promise<string | undefined> => {
   return identityToRecipient(secretKey).catch(() => undefined);
 };
 
@@ -66,7 +64,6 @@ export const publicKeysProblem = async (
   keys: readonly string[],
   source: string,
 ): Promise<string | undefined> => {
-  const { Encrypter } = await loadAge();
   const encrypter = new Encrypter();
   for (const [at, key] of keys.entries()) {
     try {
@@ -84,7 +81,6 @@ export const secretKeysIn = async (
   environment: CommandEnvironment,
   name: string,
 ): Promise<readonly string[]> => {
-  const { Decrypter } = await loadAge();
   const decrypter = new Decrypter();
   const keys = await readKeys(environment, name);
   for (const [at, key] of keys.entries()) {
@@ -104,7 +100,6 @@ export const secretKeysIn = async (
 export const makeKey = async (
   nowMs: number,
 ): Promise<{ readonly publicKey: string; readonly text: string }> => {
-  const { generateX25519Identity, identityToRecipient } = await loadAge();
   const secretKey = await generateX25519Identity();
   const publicKey = await identityToRecipient(secretKey);
   const created = new Date(nowMs).toISOString();

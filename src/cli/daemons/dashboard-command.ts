@@ -4,6 +4,9 @@ import { wholeNumber } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { locateProfile } from '../command/profile-location.ts';
 import { profileVariable } from '../command/profile-places.ts';
+import { openDashboard } from '../../dashboard/index.ts';
+import { serveUntilInterrupted } from '../command/served-page.ts';
+import { rememberedServers } from '../command/servers-directory.ts';
 
 interface DashboardCommandOptions {
   readonly profile?: string;
@@ -18,9 +21,6 @@ const dashboard = async (
 ): Promise<void> => {
   const profile = locateProfile(options.profile, environment);
   const port = options.port === undefined ? undefined : wholeNumber('--port', options.port, 1, 65_535);
-  const { openDashboard } = await import('../../dashboard/index.ts');
-  const { serveUntilInterrupted } = await import('../command/served-page.ts');
-  const { rememberedServers } = await import('../command/servers-directory.ts');
   const opened = await openDashboard({
     profile,
     ...rememberedServers(),

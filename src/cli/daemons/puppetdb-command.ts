@@ -1,10 +1,11 @@
-/** The command puppetdb: its options. The bridge itself is loaded only when it runs. */
+/** The command puppetdb. */
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { durationOption } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { locateProfile } from '../command/profile-location.ts';
 import { profileVariable } from '../command/profile-places.ts';
+import { servePuppetDb } from './serve-puppetdb.ts';
 
 interface PuppetDbCommandOptions {
   readonly url: string;
@@ -28,7 +29,6 @@ nodes.`;
 const runBridge = async (environment: CommandEnvironment, options: PuppetDbCommandOptions): Promise<void> => {
   const { url, ca, certificate, key, nodes } = options;
   const intervalMs = await durationOption('--interval', options.interval);
-  const { servePuppetDb } = await import('./serve-puppetdb.ts');
   const absolute = (file: string): string => resolve(environment.workingDirectory, file);
   await servePuppetDb(
     {

@@ -1,4 +1,4 @@
-/** The command relay: its options and default paths. The relay itself is loaded only when it runs. */
+/** The command relay: its options and default paths. */
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import process from 'node:process';
@@ -8,6 +8,8 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
 import { locateProfile } from '../command/profile-location.ts';
 import { profileVariable, socketVariable } from '../command/profile-places.ts';
+import { staySmall } from './relay-memory.ts';
+import { runChosenVersion } from './relay-update/versions.ts';
 
 interface RelayCommandOptions {
   readonly profile?: string;
@@ -77,13 +79,12 @@ const runRelay = async (environment: CommandEnvironment, options: RelayCommandOp
   const socket = options.socket ?? join(defaultDirectory(environment, runtime), 'relay.sock');
   const sessionGraceMs = await durationOption('--session-grace', options.sessionGrace);
   const stateDirectory = absolute(options.state ?? defaultDirectory(environment, kept));
-  const { runChosenVersion } = await import('./relay-update/versions.ts');
   if (await runChosenVersion(stateDirectory))
     throw new EndedWith(
       Object.values(exitCodes).find((code) => code === process.exitCode) ?? exitCodes.other,
     );
-  const { staySmall } = await import('./relay-memory.ts');
   staySmall();
+  // Loaded only now: it may not be the chosen version, and V8's settings must be in place first.
   const { serveRelay } = await import('./serve-relay.ts');
   await serveRelay(
     {

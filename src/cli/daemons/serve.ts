@@ -1,5 +1,7 @@
 /** Runs one server process: reads its files, starts this member of the cluster and the orchestrator, and stops them. */
+import { extname } from 'node:path';
 import process from 'node:process';
+import { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
 import type { Supervisor } from '../../orchestration/orchestrator/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -11,7 +13,7 @@ import { recoveryActions } from '../access/recovery-requests.ts';
 import { CertificateReload } from './certificate-reload.ts';
 import { formatHostAndPort } from '../configuration/scalars.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
-import { PrestartedThreads } from './prestarted-threads.ts';
+import type { ThreadStart } from './gateway-thread.ts';
 import { leaveMarks, refuseIfDataIsMissing } from './data-marks.ts';
 import { letHelperThreadsYield } from './helper-threads.ts';
 import { createLogger, removedText } from './logger.ts';
@@ -77,9 +79,10 @@ export interface ServeOptions {
   readonly onHangup?: (listener: () => void) => void;
   /** The value of NOTIFY_SOCKET, if systemd waits until the server is ready. */
   readonly notifySocket?: string | undefined;
-  /** From a caller that has started them before it loaded this module. */
-  readonly threads?: PrestartedThreads;
 }
+
+const startGatewayThread = (start: ThreadStart): Worker =>
+  new Worker(new URL(`./gateway-thread${extname(import.meta.url)}`, import.meta.url), { workerData: start });
 
 const whenAborted = (signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => {
@@ -98,7 +101,7 @@ const whenAborted = (signal: AbortSignal): Promise<void> =>
 export const serve = async (
   file: string,
   interruption: AbortSignal,
-  { join = false, dataIn, onHangup, notifySocket, threads = new PrestartedThreads() }: ServeOptions = {},
+  { join = false, dataIn, onHangup, notifySocket }: ServeOptions = {},
 ): Promise<void> => {
   letHeapGrow();
   keepObjectsYoung();
@@ -151,14 +154,13 @@ export const serve = async (
       backupAtMs: () => backups?.newestAtMs,
       adminActions: recoveryActions(configuration, policyFile),
       credentials: () => warnings.credentials,
-      startGatewayThread: (gateway) => threads.start({ gateway, log: logOptionsOf(configuration) }),
+      startGatewayThread: (gateway) => startGatewayThread({ gateway, log: logOptionsOf(configuration) }),
       onData: () => leaveMarks(configuration),
       onLoaded: (keys) => allIsLoaded().then(() => collectGarbageOfLoading(keys)),
       onRemoved: () => removal.abort(),
       onFatal,
     });
     member = running;
-    threads.endUnused();
     warnings.watch(running);
     policyFile.watch(running);
     running.addGauge({

@@ -9,6 +9,19 @@ import { durationOption, wholeNumber, writeJson } from '../command/command-optio
 import type { CommandEnvironment } from '../command/environment.ts';
 import { parseSize } from '../../protocol/index.ts';
 import { badOption, EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
+import {
+  check as checkNet,
+  incidenceOfNet,
+  NetError,
+  readPnml,
+  toDot,
+  toSvg,
+  writePnml,
+} from '../../orchestration/nets/index.ts';
+import { isInTrouble, reportJson, reportText, undecidedOf } from './net-report.ts';
+import { NetSimulation } from './net-simulation.ts';
+import { openNetGame } from '../../dashboard/index.ts';
+import { serveUntilInterrupted } from '../command/served-page.ts';
 
 interface FileOptions {
   readonly net?: string;
@@ -31,7 +44,7 @@ interface SimulateOptions extends FileOptions {
 /** The state space is made of arrays, each of which has to be one piece. */
 const memoryMax = 32 * 2 ** 30;
 
-const memoryOption = async (text: string): Promise<number> => {
+const memoryOption = (text: string): number => {
   const bytes = parseSize(text);
   if (bytes === undefined || bytes < 2 ** 20 || bytes > memoryMax)
     throw badOption('--memory', text, 'no size from 1MiB to 32GiB, such as 512MiB or 1GiB');
@@ -45,8 +58,7 @@ const fileCommand = (parent: Command, name: string): Command =>
     .option('--net <id>', 'the net to use, if the file has several');
 
 /** What is wrong with a net is wrong usage, and the message names its file. */
-const fromFile = async <Result>(file: string, make: () => Result): Promise<Result> => {
-  const { NetError } = await import('../../orchestration/nets/index.ts');
+const fromFile = <Result>(file: string, make: () => Result): Result => {
   try {
     return make();
   } catch (error) {
@@ -60,7 +72,6 @@ export const readNet = async (
   file: string,
   { net }: FileOptions,
 ): Promise<Net> => {
-  const { readPnml } = await import('../../orchestration/nets/index.ts');
   const bytes = await readFile(resolve(environment.workingDirectory, file)).catch(
     (error: NodeJS.ErrnoException) => {
       throw new UsageError(
@@ -73,13 +84,11 @@ export const readNet = async (
 
 const check = async (environment: CommandEnvironment, file: string, options: CheckOptions): Promise<void> => {
   const timeMs = await durationOption('--time', options.time);
-  const memoryBytes = await memoryOption(options.memory);
+  const memoryBytes = memoryOption(options.memory);
   const startMs = environment.now();
   const net = await readNet(environment, file, options);
-  const nets = await import('../../orchestration/nets/index.ts');
-  const { isInTrouble, reportJson, reportText, undecidedOf } = await import('./net-report.ts');
-  const incidence = await fromFile(file, () => nets.incidenceOfNet(net));
-  const findings = nets.check(incidence, {
+  const incidence = fromFile(file, () => incidenceOfNet(net));
+  const findings = checkNet(incidence, {
     memoryBytes,
     timeUsed: () => (environment.now() - startMs) / timeMs,
   });
@@ -111,12 +120,10 @@ const simulate = async (
     seed: seed === undefined ? environment.now() % 10_000 : wholeNumber('--seed', seed, 0),
     ...(trace !== undefined && { trace }),
   };
-  const { NetError } = await import('../../orchestration/nets/index.ts');
   try {
     if (browser === true)
       await playInBrowser(environment, { ...game, net, file, chanceOf: chanceFrom }, open);
     else {
-      const { NetSimulation } = await import('./net-simulation.ts');
       const random = chanceFrom(game.seed);
       await new NetSimulation(net, environment).run({
         ...game,
@@ -135,8 +142,6 @@ const playInBrowser = async (
   game: NetGameOptions,
   open: boolean,
 ): Promise<void> => {
-  const { openNetGame } = await import('../../dashboard/index.ts');
-  const { serveUntilInterrupted } = await import('../command/served-page.ts');
   const server = await openNetGame(game);
   await serveUntilInterrupted(environment, server, { name: 'the game', open });
 };
@@ -151,7 +156,6 @@ const convert = async (
   const format = formats.find((one) => one === to.toLowerCase());
   if (format === undefined) throw badOption('--to', to, `none of ${formats.join(', ')}`);
   const net = await readNet(environment, file, options);
-  const { toDot, toSvg, writePnml } = await import('../../orchestration/nets/index.ts');
   const write = { pnml: writePnml, dot: toDot, svg: toSvg }[format];
   if (format === 'pnml' && net.transitions.some(({ priority }) => priority !== undefined))
     environment.stderr.write(

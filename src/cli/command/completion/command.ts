@@ -3,6 +3,8 @@ import type { Command } from 'commander';
 import { Argument } from 'commander';
 import type { CommandEnvironment } from '../environment.ts';
 import { outlineOf } from './outline.ts';
+import { completionScripts } from './scripts.ts';
+import { completion } from './words.ts';
 
 const shells = ['bash', 'zsh', 'fish'] as const;
 
@@ -23,15 +25,13 @@ export const addCompletionCommands = (
     .description('print a shell completion script')
     .addArgument(new Argument('<shell>', 'your shell').choices(shells))
     .addHelpText('after', installing)
-    .action(async (shell: (typeof shells)[number]) => {
-      const { completionScripts } = await import('./scripts.ts');
+    .action((shell: (typeof shells)[number]) => {
       environment.stdout.write(completionScripts[shell]);
     });
   program
     .command('complete-words', { hidden: true })
     .argument('[words...]')
     .action(async (line: readonly string[]) => {
-      const { completion } = await import('./words.ts');
       environment.stdout.write(completion(outlineOf(await wholeProgram()), line));
     });
   // The build calls it. What it prints is read instead of this program when a shell asks.

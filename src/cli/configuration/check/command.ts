@@ -7,37 +7,47 @@ import type { CommandEnvironment } from '../../command/environment.ts';
 import { Table, visible } from '../../command/output.ts';
 import { fileKinds } from './findings.ts';
 import type { FileKind, FileToCheck, Findings } from './findings.ts';
+import { recognise } from './file-kinds.ts';
+import { checkProfile, checkServer } from './settings-check.ts';
+import { checkExpectations, checkPolicy } from './policy-check.ts';
+import {
+  checkCertificate,
+  checkKeySet,
+  checkPrivateKey,
+  checkRevocationList,
+  checkToken,
+} from './credentials-check.ts';
+import { checkNet, checkSnapshot } from './data-check.ts';
 
 interface CheckOptions {
   readonly kind?: FileKind;
   readonly json?: true;
 }
 
-/** The readers are loaded only for the kinds that need them. */
 const check = async (kind: FileKind, asked: FileToCheck): Promise<Findings> => {
   switch (kind) {
     case 'server':
-      return (await import('./settings-check.ts')).checkServer(asked);
+      return checkServer(asked);
     case 'profile':
-      return (await import('./settings-check.ts')).checkProfile(asked);
+      return checkProfile(asked);
     case 'policy':
-      return (await import('./policy-check.ts')).checkPolicy(asked);
+      return checkPolicy(asked);
     case 'expectations':
-      return (await import('./policy-check.ts')).checkExpectations(asked);
+      return checkExpectations(asked);
     case 'certificate':
-      return (await import('./credentials-check.ts')).checkCertificate(asked);
+      return checkCertificate(asked);
     case 'private-key':
-      return (await import('./credentials-check.ts')).checkPrivateKey(asked);
+      return checkPrivateKey(asked);
     case 'revocation-list':
-      return (await import('./credentials-check.ts')).checkRevocationList(asked);
+      return checkRevocationList(asked);
     case 'token':
-      return (await import('./credentials-check.ts')).checkToken(asked);
+      return checkToken(asked);
     case 'key-set':
-      return (await import('./credentials-check.ts')).checkKeySet(asked);
+      return checkKeySet(asked);
     case 'net':
-      return (await import('./data-check.ts')).checkNet(asked);
+      return checkNet(asked);
     case 'snapshot':
-      return (await import('./data-check.ts')).checkSnapshot(asked);
+      return checkSnapshot(asked);
     default:
       return kind satisfies never;
   }
@@ -48,7 +58,6 @@ const checkConfig = async (
   name: string,
   options: CheckOptions,
 ): Promise<void> => {
-  const { recognise } = await import('./file-kinds.ts');
   const file = resolve(environment.workingDirectory, name);
   const kind = options.kind ?? recognise(file);
   const { what, tables, warnings, data } = await check(kind, { file, nowMs: environment.now() });
