@@ -1,15 +1,16 @@
 /**
- * The protocol: the messages that agents and servers exchange, as plain data, and their two encodings.
+ * The protocol: the messages between agents and servers, as plain data and in their two encodings.
  *
- * Owns the generated messages, the two codecs, the limits, and the registry of errors. The codecs make every check that
- * needs no knowledge of the state. May call scopes, for the grammar of keys and patterns.
+ * Owns the generated messages, the two codecs, the limits and the error registry. The codecs perform all stateless
+ * validation. May call scopes, for the syntax of keys and patterns.
  *
- * Promises:
- * - What a decoder returns is within the limits, and shares no memory with the received bytes.
+ * Guarantees:
+ * - Decoded data is within the limits, and shares no memory with the received bytes.
  * - A decoder throws only FuturestoreError.
- * - An encoder refuses a value that it cannot encode exactly.
+ * - An encoder refuses any value that it cannot encode exactly.
  *
- * What is marked as internal is in no declaration for users of the library, who do not have the types of protobufjs.
+ * Exports marked as internal are omitted from the published declarations, because library users do not have the
+ * protobufjs types.
  */
 /** @internal */
 export { revocationFromMessage, revocationToMessage } from './access-messages.ts';
