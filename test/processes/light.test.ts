@@ -83,11 +83,13 @@ describe('a relay at rest, after orders and thousands of requests', () => {
     await expect.poll(() => relay.memory().own).toBeLessThan(nodeVersion === 20 ? 15 : 23);
   });
 
-  test.runIf(nodeVersion === 20)('takes less than 64 MB with all of its program', async () => {
+  test('takes less than 64 MB with all of its program', async ({ skip }) => {
+    skip(nodeVersion !== 20, 'this limit is for Node.js 20');
     await expect.poll(() => relay.memory().resident).toBeLessThan(64);
   });
 
-  test.runIf(nodeVersion >= 26)('takes less than 60 MB with the Node.js of the packages', async () => {
+  test('takes less than 60 MB with the Node.js of the packages', async ({ skip }) => {
+    skip(nodeVersion < 26, 'this limit is for Node.js 26 and later');
     await expect.poll(() => relay.memory().resident).toBeLessThan(60);
     expect(relay.errors).toBe('');
   });

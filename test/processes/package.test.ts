@@ -8,6 +8,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test, type TestContext } from 'vitest';
 import { ProcessCluster } from '../support/process-cluster.ts';
+import { isLong, onlyInLongRuns } from '../support/length.ts';
 
 const execute = promisify(execFile);
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-package-'));
@@ -50,7 +51,12 @@ const npm = async ({ skip }: TestContext, cwd: string, ...args: string[]): Promi
   // Of the npm that runs these tests: what it was asked for is not for this one.
   const environment = Object.entries(process.env).filter(([name]) => !/^npm_(?!config_)/i.test(name));
   try {
-    await execute('npm', args, { cwd, env: Object.fromEntries(environment), maxBuffer: 64 * 1024 * 1024 });
+    // What `npm install` has just put into the cache is new enough.
+    await execute('npm', args, {
+      cwd,
+      env: { ...Object.fromEntries(environment), npm_config_prefer_offline: 'true' },
+      maxBuffer: 64 * 1024 * 1024,
+    });
   } catch (error) {
     const { stderr = '' } = error as { readonly stderr?: string };
     if (unreachable.test(stderr)) skip(`npm reaches no registry: ${stderr.split('\n')[0] ?? ''}`);
@@ -64,6 +70,7 @@ test.for(['from git', 'packed in a fresh clone'])(
   { timeout: 1_200_000 },
   async (how, context) => {
     context.skip(!existsSync('.git'), 'this is no clone: there is nothing that could be installed from git');
+    context.skip(how === 'from git' && !isLong, onlyInLongRuns);
     let source = `git+file://${clone}`;
     if (how !== 'from git') {
       await npm(context, clone, 'pack');

@@ -101,7 +101,7 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
       await machine.ask('rm -rf /var/lib/puppet/ssl /var/cache/puppet /etc/puppet/puppet.conf');
       machine.write(
         '/etc/puppet/puppet.conf',
-        `[main]\nserver = puppet\ncertname = ${name}\n[agent]\nenvironment = site\n`,
+        `[main]\nserver = puppet\ncertname = ${name}\nkeylength = 2048\n[agent]\nenvironment = site\n`,
       );
     }
     on('sql1.site').write('/etc/puppet/csr_attributes.yaml', 'extension_requests: { pp_role: db }\n');

@@ -3,6 +3,7 @@ import process from 'node:process';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { TransientMap } from '../../src/lib/collections/index.ts';
+import { shortOrLong } from '../support/length.ts';
 
 const key = fc.integer({ min: 0, max: 40 });
 const step = fc.oneof(
@@ -33,7 +34,7 @@ test('has what a normal map has, in the same order', () => {
       expect([...map.keys()]).toEqual([...model.keys()]);
       expect([...map.values()]).toEqual([...model.values()]);
     }),
-    { seed: 1, numRuns: 200 },
+    { seed: 1, numRuns: shortOrLong(50, 2000) },
   );
 });
 
