@@ -121,19 +121,39 @@ describe('docs/guides/plans.md', () => {
     const shown = [...page.matchAll(/^([\w.]+) +(?:apply|ask:) .* {2}/gm)].map(([, name]) => name);
     expect(compiled.ok ? compiled.plan.steps.map(({ name }) => name) : compiled.problems).toEqual(shown);
   });
+});
 
-  test('describes every word of a step, and no other', () => {
-    const steps = page.slice(page.indexOf('### What a step does'), page.indexOf('## Targets'));
-    const described = [...steps.matchAll(/^\| (`[^|]*`) \|/gm)].flatMap(([, cell = '']) =>
-      [...cell.matchAll(/`(\w+)/g)].map(([, word = '']) => word),
+describe('docs/reference/plans.md', () => {
+  const path = join(root, 'docs', 'reference', 'plans.md');
+  const page = readFileSync(path, 'utf8');
+  const [actions = '', keywords = ''] = ['Actions', 'Step keywords'].map(
+    (heading) => page.split(/^#+ /m).find((section) => section.startsWith(`${heading}\n`)) ?? '',
+  );
+  const kinds = Object.entries<readonly string[]>(stepKeywords);
+  const kindsWith = (keyword: string): string[] =>
+    kinds.filter(([, known]) => known.includes(keyword)).map(([kind]) => kind);
+
+  const allowedIn = (keyword: string): string => {
+    const allowed = kindsWith(keyword);
+    if (allowed.length === kinds.length) return 'all steps';
+    const onNodes = kindsWith('targets');
+    const isOnAll = onNodes.every((kind) => allowed.includes(kind));
+    const named = allowed.filter((kind) => !isOnAll || !onNodes.includes(kind));
+    return [...(isOnAll ? ['node steps'] : []), ...named.map((kind) => `\`${kind}\``)].join(', ');
+  };
+
+  test('describes every action and every keyword of a step, and no other', () => {
+    expect(settingsIn(actions).sort()).toEqual(Object.keys(stepKeywords).sort());
+    const described = new Set([...settingsIn(actions), ...settingsIn(keywords)]);
+    expect(described).toEqual(new Set(Object.values(stepKeywords).flat()));
+  });
+
+  test('lists the steps that allow each keyword (vitest --update rewrites the column)', async () => {
+    const generated = keywords.replaceAll(
+      /^\| `(\w+)` \|[^|]*\|/gm,
+      (_, keyword: string) => `| \`${keyword}\` | ${allowedIn(keyword)} |`,
     );
-    // It is told with what the step does.
-    const words = new Set(
-      Object.values(stepKeywords)
-        .flat()
-        .filter((word) => word !== 'parameters'),
-    );
-    expect([...new Set(described)].sort()).toEqual([...words].sort());
+    await expect(page.replace(keywords, () => generated)).toMatchFileSnapshot(path);
   });
 });
 
