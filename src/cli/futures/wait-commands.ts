@@ -40,7 +40,7 @@ export const addWaitCommands = (program: Command, environment: CommandEnvironmen
     .option('--nodes <node>', `only what these wait for: ${nodesHelp}; can be repeated`, collect)
     .addHelpText(
       'after',
-      '\nGrouped by what is missing, the most urgent cause first. docs/waits.md explains each cause.',
+      '\nGrouped by what is missing, the most urgent cause first. docs/guides/waits.md explains each cause.',
     )
     .action((pattern: string | undefined, options: WaitsOptions) =>
       waits(environment, pattern ?? '**', options),
