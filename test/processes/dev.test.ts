@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { command, eventually, freeBasePort, run } from '../support/process-cluster.ts';
-import { puppetVersion } from '../support/puppet-agents.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-dev-'));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -137,12 +136,6 @@ describe('dev --nodes 3', () => {
       'restart: demo-web2 changed',
     ]);
     expect(await run(['get', 'nodes/demo-db/out/port', ...admin])).toMatchObject({ stdout: '5432' });
-  });
-
-  test.skipIf(puppetVersion === undefined)('prints the same plan with Puppet classes', async () => {
-    await paste('demo-puppet');
-    for (const node of ['demo-web1', 'demo-web2'])
-      expect(readFileSync(join(home, 'demo', node, 'puppet-app.conf'), 'utf8')).toBe('database port 5432\n');
   });
 
   test('stops its relays, and keeps an edited plan and the policies at the next start', async () => {

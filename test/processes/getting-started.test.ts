@@ -140,7 +140,10 @@ beforeAll(async () => {
   expect(readFileSync('package.json', 'utf8')).toMatch(/"start": ".* dist\/cli\/futurestore\.js dev"/);
   const dev = startExample.line.replace('npm start --', 'npx futurestore dev');
   cluster = start(`${dev} --port ${await freeBasePort()}`);
-  await eventually('npm start is ready', async () => cluster.child.exitCode !== null || cluster.printed.includes('Ctrl-C'));
+  await eventually(
+    'npm start is ready',
+    async () => cluster.child.exitCode !== null || cluster.printed.includes('Ctrl-C'),
+  );
 });
 
 afterAll(async () => {
