@@ -129,6 +129,8 @@ describe('docs/reference/plans.md', () => {
   const [actions = '', keywords = ''] = ['Actions', 'Step keywords'].map(
     (heading) => page.split(/^#+ /m).find((section) => section.startsWith(`${heading}\n`)) ?? '',
   );
+  const namesIn = (table: string): string[] =>
+    [...table.matchAll(/^\| `(\w+)` \|/gm)].map(([, name = '']) => name);
   const kinds = Object.entries<readonly string[]>(stepKeywords);
   const kindsWith = (keyword: string): string[] =>
     kinds.filter(([, known]) => known.includes(keyword)).map(([kind]) => kind);
@@ -143,8 +145,8 @@ describe('docs/reference/plans.md', () => {
   };
 
   test('describes every action and every keyword of a step, and no other', () => {
-    expect(settingsIn(actions).sort()).toEqual(Object.keys(stepKeywords).sort());
-    const described = new Set([...settingsIn(actions), ...settingsIn(keywords)]);
+    expect(namesIn(actions).sort()).toEqual(Object.keys(stepKeywords).sort());
+    const described = new Set([...namesIn(actions), ...namesIn(keywords)]);
     expect(described).toEqual(new Set(Object.values(stepKeywords).flat()));
   });
 

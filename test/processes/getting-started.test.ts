@@ -108,9 +108,10 @@ const runBlock = async (block: string): Promise<void> => {
     expect(started.child.exitCode, example.line).toBe(next?.line === 'echo $?' ? Number(next.output) : 0);
   }
   for (const [started, { line }] of background) {
-    if (line.endsWith('Ctrl-C')) started.child.kill('SIGINT');
+    const isEndless = line.endsWith('Ctrl-C');
+    if (isEndless) expect(started.child.kill('SIGINT'), `${line} is still running`).toBe(true);
     await started.exited;
-    expect(started.child.exitCode, `${line}\n${started.printed}`).toBe(0);
+    if (!isEndless) expect(started.child.exitCode, `${line}\n${started.printed}`).toBe(0);
   }
 };
 
