@@ -6,7 +6,14 @@ import { describe, expect, test } from 'vitest';
 const source = join(dirname(fileURLToPath(import.meta.url)), '..', 'src');
 
 const lib = ['lib/admission', 'lib/certificates', 'lib/collections', 'lib/issuing', 'lib/text'];
-const protocol = [...lib, 'protocol', 'protocol/schemas', 'protocol/scopes', 'protocol/waiting'];
+const protocol = [
+  ...lib,
+  'protocol',
+  'protocol/keys',
+  'protocol/schemas',
+  'protocol/scopes',
+  'protocol/waiting',
+];
 
 /** Which rooms each room may import. */
 const mayImport: Record<string, readonly string[]> = {
@@ -18,7 +25,8 @@ const mayImport: Record<string, readonly string[]> = {
   protocol: ['protocol/scopes'],
   'protocol/scopes': [],
   'protocol/schemas': ['protocol', 'protocol/scopes'],
-  'protocol/waiting': ['protocol', 'protocol/schemas', 'protocol/scopes'],
+  'protocol/keys': [],
+  'protocol/waiting': ['protocol', 'protocol/keys', 'protocol/schemas', 'protocol/scopes'],
   'store/raft': [],
   'store/state': protocol,
   'store/feed': [...protocol, 'store/state'],
@@ -107,6 +115,7 @@ const mayImport: Record<string, readonly string[]> = {
 const pureRooms: Record<string, readonly string[]> = {
   'store/raft': [],
   'protocol/scopes': [],
+  'protocol/keys': [],
   'protocol/schemas': ['valibot'],
   'protocol/waiting': ['valibot'],
   'store/state': ['node:assert/strict', 'node:crypto', 'protobufjs/minimal.js'],

@@ -1,9 +1,9 @@
 /** Takes revoked certificates out of the store, so that nobody seals values for them any more. */
 import { X509Certificate } from 'node:crypto';
-import { certificateKey } from '../../client/sealed/index.ts';
 import { listAll } from '../../orchestration/operations/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';
 import type { Future, Revocation } from '../../protocol/index.ts';
+import { certificateKey } from '../../protocol/keys/index.ts';
 import { parsePrincipal, parseSerial } from '../../protocol/scopes/index.ts';
 import type { Principal } from '../../protocol/scopes/index.ts';
 import type { VerbClient } from '../command/environment.ts';

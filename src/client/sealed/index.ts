@@ -14,6 +14,5 @@
 export { certificatesIn, hasSigned, namesIn } from './certificates.ts';
 export type { Trust } from './certificates.ts';
 export { decrypt, encrypt, isFor } from './envelopes.ts';
-export { certificateKey } from './readers.ts';
 export { Seals } from './seals.ts';
 export type { Resolve, SealCredentials, SealedResult, SealPort } from './seals.ts';

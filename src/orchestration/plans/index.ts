@@ -25,7 +25,32 @@ export { planView } from './engine/view.ts';
 export { workLeftOf, type WorkLeft } from './engine/work-left.ts';
 export { sentence as outcomeText } from './engine/words.ts';
 export { factLengthMax, isFactPublishable, publishedFacts, structuredFactLengthMax } from './facts.ts';
-export * from './keys.ts';
+export {
+  allTasks,
+  approvalKey,
+  groupKey,
+  nodeCardKey,
+  nodeClassesKey,
+  orderKey,
+  orderResultKey,
+  ordersOfRunPattern,
+  outputPartKey,
+  outputPartOf,
+  packagePartKey,
+  planResultKey,
+  planRunKey,
+  planRunsPattern,
+  puppetDbAnswerKey,
+  puppetDbQueryKey,
+  resultKeyOfRun,
+  runPartOf,
+  scheduleKey,
+  schedulesPattern,
+  stateKeyOfSchedule,
+  taskAskedBy,
+  taskQuestionKey,
+} from '../../protocol/keys/index.ts';
+export type { RunPart, WantedOutput } from '../../protocol/keys/index.ts';
 export { compilePlan, type CompiledPlan, type PlanContext } from './language/compile.ts';
 export { nodesAsNamed, selectGroup, selectNodes } from './language/nodes.ts';
 export type { FurtherFacts, KnownNode, SelectedNodes, Wanted } from './language/nodes.ts';

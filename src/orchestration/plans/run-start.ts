@@ -1,6 +1,6 @@
 /** The write that starts a run. Operations and the orchestrator's schedules both use it. */
 import { resolveTo, type Operation } from '../../protocol/index.ts';
-import { planRunKey } from './keys.ts';
+import { planRunKey } from '../../protocol/keys/index.ts';
 import type { PlanRun } from './plan.ts';
 import { writePlanRun } from './records/plans.ts';
 import { recordContentType } from './records/orders.ts';

@@ -1,8 +1,8 @@
 /**
  * Waiting records, in which agents report what they are waiting for, and turns, the distributed semaphores.
  *
- * Owns the stored formats and the keys of records, verdicts and turns. The client writes records and requests turns;
- * orchestration detects deadlocks and grants turns. May call protocol and scopes.
+ * Owns their stored formats; the keys are in protocol/keys. The client writes records and requests turns;
+ * orchestration detects deadlocks and grants turns. May call protocol, keys, schemas and scopes.
  *
  * Guarantees:
  * - An invalid record is refused as a whole, with the reason. Unknown fields are ignored.
@@ -10,6 +10,21 @@
  * - Every change to a turn is one conditional write, built here. It fails if the state that it was based on has
  *   changed.
  */
+export {
+  turnAtWorkKey,
+  turnGrantedKey,
+  turnKey,
+  turnPartOf,
+  turnPartsPattern,
+  turnPatterns,
+  turnPlanKey,
+  turnWhyKey,
+  turnsGrantedPattern,
+  verdictKey,
+  waitingRecordKey,
+  waitingRecordsPattern,
+} from '../keys/index.ts';
+export type { TurnPart } from '../keys/index.ts';
 export * from './record.ts';
 export {
   readWaitingRecord,

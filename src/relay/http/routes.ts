@@ -6,7 +6,7 @@ import { claimKey } from '../../client/index.ts';
 import type { ProcessId } from '../../orchestration/processes/index.ts';
 import type { ClusterStatus, Future, Operation, OperationResult } from '../../protocol/index.ts';
 import { FuturestoreError, limits } from '../../protocol/index.ts';
-import { verdictKey } from '../../protocol/waiting/index.ts';
+import { verdictKey } from '../../protocol/keys/index.ts';
 import type { Follower } from '../follower.ts';
 import type { Host } from '../host.ts';
 import type { Lifelines } from '../lifelines.ts';

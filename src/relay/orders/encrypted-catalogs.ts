@@ -5,9 +5,10 @@
 import { createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import type { GeneralJWE } from 'jose';
 import { decrypt, isFor } from '../../client/sealed/index.ts';
-import { packagePartKey, sentBytesMax } from '../../orchestration/plans/index.ts';
+import { sentBytesMax } from '../../orchestration/plans/index.ts';
 import type { CatalogKey, OrderResult, StoredPackage } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
+import { packagePartKey } from '../../protocol/keys/index.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import type { Packed } from './order-check.ts';
 import { fetchPackage, prepare } from './packages.ts';

@@ -2,11 +2,12 @@
 import { existsSync } from 'node:fs';
 import { resolveOperation } from '../../client/index.ts';
 import type { SubscriptionEvent } from '../../client/index.ts';
-import { recordContentType, taskAskedBy, writeTaskAnswer } from '../../orchestration/plans/index.ts';
+import { recordContentType, writeTaskAnswer } from '../../orchestration/plans/index.ts';
 import type { TaskAnswer } from '../../orchestration/plans/index.ts';
 import { answerAboutTask, TaskLibrary } from '../../orchestration/work/index.ts';
 import type { TaskPlaces } from '../../orchestration/work/index.ts';
 import type { Operation } from '../../protocol/index.ts';
+import { taskAskedBy } from '../../protocol/keys/index.ts';
 import { PuppetConnection } from './puppet-connection.ts';
 import { PuppetServer } from './puppet-server.ts';
 import type { ModuleFile } from './puppet-server.ts';

@@ -7,6 +7,14 @@ import { settingNames, workKinds } from '../../orchestration/plans/index.ts';
 import type { NodeCard } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
+import {
+  nodePartOf,
+  nodeRunKey,
+  orderKey,
+  orderPartOf,
+  orderResultKey,
+  ordersOfNodePattern,
+} from '../../protocol/keys/index.ts';
 import { Bell, until } from '../bell.ts';
 import type { Connected } from '../uplink.ts';
 import { NodeCatalogs } from './encrypted-catalogs.ts';
@@ -23,9 +31,19 @@ import { Results } from './results.ts';
 import { SeenOrders } from './seen-orders.ts';
 import { Updates } from './updates.ts';
 
-const outcomeKey = /^nodes\/[^/]+\/(?:run|orders\/.+\/result)$/;
 const retryMs = 5_000;
 const tidyUpMs = 3_600_000;
+
+const isOutcomeKey = (key: string): boolean =>
+  nodePartOf(key)?.kind === 'last_run' || orderPartOf(key)?.kind === 'order_result';
+
+/** The pattern that a policy needs for the key. */
+const ruleFor = (key: string): string => {
+  const order = orderPartOf(key);
+  if (order?.kind === 'order_result') return orderResultKey(orderKey(order.node, '*', '*'));
+  const own = nodePartOf(key);
+  return own?.kind === 'run' ? nodeRunKey(own.node, '*') : key;
+};
 
 export class Orders {
   readonly #relay: OrderParts;
@@ -97,7 +115,7 @@ export class Orders {
 
   /** Called for each committed write of this relay. The outcome of a Puppet run or of an order means that facts may have changed. */
   written({ kind, key }: Operation): void {
-    if (kind === 'resolve' && outcomeKey.test(key)) this.#facts.refresh(this.#stopping.signal);
+    if (kind === 'resolve' && isOutcomeKey(key)) this.#facts.refresh(this.#stopping.signal);
   }
 
   /** Also a node that gets no more orders forgets what the last ones have printed. */
@@ -158,7 +176,7 @@ export class Orders {
       } catch (error) {
         if (signal.aborted) return;
         if (error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED')
-          this.#wasDenied(`nodes/${this.#relay.node()}/orders/**`);
+          this.#wasDenied(ordersOfNodePattern(this.#relay.node()));
         else this.#relay.logger.warn({ err: error }, 'orders: something has failed, and is tried again');
       }
       await this.#relay.host.sleep(retryMs, signal).catch(() => undefined);
@@ -167,7 +185,7 @@ export class Orders {
 
   /** Each rule that is missing in the policies is named once. */
   #wasDenied(key: string): void {
-    const rule = key.replace(/\/orders\/.*\/result$/, '/orders/*/*/result').replace(/\/runs\/.*$/, '/runs/*');
+    const rule = ruleFor(key);
     if (this.#denied.has(rule)) return;
     this.#denied.add(rule);
     this.#relay.logger.warn(
@@ -200,7 +218,7 @@ export class Orders {
     const { signal } = this.#stopping;
     const { principal } = await this.#connected();
     this.#relay.seen.clear();
-    const orders = `nodes/${nodeOf(principal)}/orders/**`;
+    const orders = ordersOfNodePattern(nodeOf(principal));
     for await (const event of this.#relay.uplink.client.subscribe(orders, { signal })) {
       if (this.#relay.outputs.take(event) || this.#questions.take(event)) continue;
       this.#relay.seen.take(event);

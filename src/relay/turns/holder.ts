@@ -10,7 +10,8 @@ import {
 } from '../../client/index.ts';
 import type { TurnStore } from '../../client/index.ts';
 import type { LocalProcesses } from '../../orchestration/processes/index.ts';
-import { holderLost, turnGrantedKey, turnStep } from '../../protocol/waiting/index.ts';
+import { turnGrantedKey } from '../../protocol/keys/index.ts';
+import { holderLost, turnStep } from '../../protocol/waiting/index.ts';
 import type {
   IsRunning,
   TurnEnding,

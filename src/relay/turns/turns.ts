@@ -9,16 +9,8 @@ import { LocalProcesses } from '../../orchestration/processes/index.ts';
 import type { ProcessId } from '../../orchestration/processes/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
-import {
-  grantOf,
-  holderOf,
-  readTurnRequest,
-  turnAtWorkKey,
-  turnGrantedKey,
-  turnKey,
-  turnPartOf,
-  turnStatus,
-} from '../../protocol/waiting/index.ts';
+import { turnAtWorkKey, turnGrantedKey, turnKey, turnPartOf } from '../../protocol/keys/index.ts';
+import { grantOf, holderOf, readTurnRequest, turnStatus } from '../../protocol/waiting/index.ts';
 import type {
   NodeTurn,
   TurnEnding,

@@ -1,6 +1,6 @@
 /** What is the same for a plan as long as it runs, and whether it can run at all. */
+import { approvalKey, orderKey } from '../../../protocol/keys/index.ts';
 import { isSegment, keyProblem } from '../../../protocol/scopes/index.ts';
-import { approvalKey, orderKey } from '../keys.ts';
 import type { Plan, PlanRun, Step } from '../plan.ts';
 import { impliedNeedsOf } from './needs.ts';
 import { needsOf, type Need } from './rules.ts';

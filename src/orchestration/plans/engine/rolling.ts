@@ -5,7 +5,7 @@
  * A member in doubt gets a probe: an order with the step's check, or one that changes nothing. Only the results of probes decide that a
  * member is down, so every server and every viewer comes to the same conclusion, and a step that has ended stays ended.
  */
-import { orderKey } from '../keys.ts';
+import { orderKey } from '../../../protocol/keys/index.ts';
 import { isOk, isTakenBack, type Work } from '../order.ts';
 import { isSigned, type Step } from '../plan.ts';
 import { patchTask } from '../tasks.ts';

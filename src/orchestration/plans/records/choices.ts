@@ -1,5 +1,6 @@
 /** What nodes are chosen by, beside their cards. All of it is stored as JSON. */
 import type { Future } from '../../../protocol/index.ts';
+import { groupOfKey, nodeOfKey } from '../../../protocol/keys/index.ts';
 import { list, object, optional, text } from '../../../protocol/schemas/index.ts';
 import type { Read } from '../../../protocol/schemas/index.ts';
 import type { KnownNode } from '../language/nodes.ts';
@@ -40,32 +41,33 @@ const readClasses = (value: Uint8Array): Read<readonly string[]> =>
 
 type Stored = Pick<Future, 'key' | 'value'>;
 
-/** By the second part of the key, which is the name of a node or a group. What this version can't read is left out. */
+/** By the name of a node or a group. What this version can't read is left out. */
 const byName = <T>(
   futures: readonly Stored[],
+  nameOf: (key: string) => string | undefined,
   read: (value: Uint8Array) => Read<T>,
 ): ReadonlyMap<string, T> =>
   new Map(
     futures.flatMap(({ key, value }) => {
       const record = value && read(value);
-      return record?.ok === true ? [[key.split('/')[1] ?? '', record.value] as const] : [];
+      return record?.ok === true ? [[nameOf(key) ?? '', record.value] as const] : [];
     }),
   );
 
 /** What all groups have, from their futures. */
 export const groupsIn = (futures: readonly Stored[]): ReadonlyMap<string, readonly string[]> =>
-  new Map([...byName(futures, readGroup)].map(([name, { nodes }]) => [name, nodes]));
+  new Map([...byName(futures, groupOfKey, readGroup)].map(([name, { nodes }]) => [name, nodes]));
 
 /** The classes of all nodes, from their futures. */
 export const classesIn = (futures: readonly Stored[]): ReadonlyMap<string, readonly string[]> =>
-  byName(futures, readClasses);
+  byName(futures, nodeOfKey, readClasses);
 
 /** All nodes, from the futures of their cards. Those that are gone have one that has expired. One that this version can't read counts as none. */
 export const nodesIn = (cards: readonly (Stored & Pick<Future, 'state'>)[]): readonly KnownNode[] =>
   cards
     .filter(({ state }) => state !== 'expired')
     .map(({ key, value }) => {
-      const name = key.split('/')[1] ?? '';
+      const name = nodeOfKey(key) ?? '';
       const card = value && readNodeCard(value);
       return card?.ok === true ? { name, card: card.value } : { name };
     });
