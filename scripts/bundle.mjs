@@ -13,7 +13,7 @@ import { thirdPartyFiles } from './third-party.mjs';
 const source = join(root, 'src');
 
 /** What programs import. */
-const library = ['client/index', 'orchestration/nets/index'];
+const library = ['client/index', 'orchestration/index', 'orchestration/nets/index'];
 /** What is started by its path: the command, threads, and the process that carries out an order. */
 const scripts = [
   'cli/futurestore',

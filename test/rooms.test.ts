@@ -70,6 +70,7 @@ const mayImport: Record<string, readonly string[]> = {
     'orchestration/waits',
     'orchestration/work',
   ],
+  orchestration: [...protocol, 'client', 'orchestration/operations', 'orchestration/plans'],
   relay: [
     ...protocol,
     'client',

@@ -2,7 +2,7 @@
 import { FuturestoreError } from '../../protocol/index.ts';
 
 /** Each reason with its error code, which decides the command's exit code. Both are public. */
-const codes = {
+export const refusalCodes = {
   invalid_request: 'INVALID_ARGUMENT',
   invalid_plan: 'INVALID_ARGUMENT',
   unfit_nodes: 'INVALID_ARGUMENT',
@@ -18,13 +18,13 @@ const codes = {
   unreadable: 'NO_VALUE',
 } as const;
 
-export type RefusalReason = keyof typeof codes;
+export type RefusalReason = keyof typeof refusalCodes;
 
 export class OrchestrationError extends FuturestoreError {
   readonly reason: RefusalReason;
 
   constructor(reason: RefusalReason, message: string) {
-    super(codes[reason], message);
+    super(refusalCodes[reason], message);
     this.name = 'OrchestrationError';
     this.reason = reason;
   }
