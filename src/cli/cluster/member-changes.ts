@@ -30,9 +30,6 @@ export const memberCalled = ({ members }: MemberList, who: string): Member => {
   );
 };
 
-/** Looks at the shape, not the class, so that the registry of errors need not be loaded. */
-export { hasErrorCode };
-
 /** The time limit of one command, over all its requests. */
 export class Deadline {
   readonly #environment: CommandEnvironment;

@@ -1,6 +1,7 @@
 /** The commands member list, add, promote, remove and replace, and transfer-leader. */
 import { dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
+import { hasErrorCode } from '../../protocol/index.ts';
 import type { Member, MemberList } from '../../protocol/index.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import {
@@ -13,7 +14,7 @@ import {
 } from '../command/command-options.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
-import { Deadline, hasErrorCode, memberCalled, titleOf, waitForMembers } from './member-changes.ts';
+import { Deadline, memberCalled, titleOf, waitForMembers } from './member-changes.ts';
 import type { Joined, JoinRequest, Place } from './member-join.ts';
 import { writeMembers } from '../command/output.ts';
 import type { Progress } from '../command/progress.ts';

@@ -1,7 +1,7 @@
 /** The commands get, await, list, watch and status. */
 import type { Command } from 'commander';
 import { printableJson } from '../../lib/text/index.ts';
-import { timerMsMax } from '../../protocol/index.ts';
+import { hasErrorCode, timerMsMax } from '../../protocol/index.ts';
 import type { ClusterStatus, Future } from '../../protocol/index.ts';
 import { blockingOf, type Blocking, type BlockingOptions } from './await-blocking.ts';
 import type { ClientOptions } from '../command/command-options.ts';
@@ -19,7 +19,6 @@ import {
 } from '../command/command-options.ts';
 import type { VerbClient, CommandEnvironment, SubscriptionEvent } from '../command/environment.ts';
 import { rejectionText, UsageError } from '../command/exit-codes.ts';
-import { hasErrorCode } from '../cluster/member-changes.ts';
 import {
   futureAsJson,
   futureHeadings,

@@ -2,7 +2,13 @@
 import type { Command } from 'commander';
 import { withoutUnprintable } from '../../lib/text/index.ts';
 import type { Net } from '../../orchestration/nets/index.ts';
-import { checkPlan, findRun, loadRun, preparePlan } from '../../orchestration/operations/index.ts';
+import {
+  checkPlan,
+  checkReport,
+  findRun,
+  loadRun,
+  preparePlan,
+} from '../../orchestration/operations/index.ts';
 import type { OfflineContext, OperationContext } from '../../orchestration/operations/index.ts';
 import { arrangedNet, jsonText, netOfRun, planNet, toStoredPlan } from '../../orchestration/plans/index.ts';
 import type { Plan } from '../../orchestration/plans/index.ts';
@@ -16,7 +22,7 @@ import { hasProfile } from '../command/profile-location.ts';
 import { readNet } from '../nets/net-commands.ts';
 import { valuesOfCatalogs } from './graph-catalogs.ts';
 import type { CatalogOptions } from './graph-catalogs.ts';
-import { endWith, findingsJson, writeFindings } from './graph-check.ts';
+import { endWith, writeFindings } from './graph-check.ts';
 import { writePlan } from './plan-outline.ts';
 import { withOperations, withoutCluster } from './with-operations.ts';
 
@@ -57,7 +63,7 @@ const check = async (
       valuesOfCatalogs(environment, compiled, options),
     );
     if (options.json === true) {
-      const text = jsonText({ ...toStoredPlan(plan), check: findingsJson(findings) });
+      const text = jsonText({ ...toStoredPlan(plan), check: checkReport(findings) });
       environment.stdout.write(`${withoutUnprintable(text)}\n`);
     } else {
       writePlan(environment.stdout, plan);

@@ -1,5 +1,5 @@
-/** The findings of `plan check`, as text, as JSON and as an exit code. */
-import { checkTimeMsMax } from '../../orchestration/operations/index.ts';
+/** The findings of `plan check`, as text and as an exit code. */
+import { checkReport, checkTimeMsMax } from '../../orchestration/operations/index.ts';
 import type { PlanFindings } from '../../orchestration/operations/index.ts';
 import { someOf } from '../../orchestration/plans/index.ts';
 import type { AwaitedKey } from '../../orchestration/plans/index.ts';
@@ -20,14 +20,6 @@ const checkedText = ({ known, all }: PlanFindings['catalogs']): string => {
   const checked = known === 0 ? 'only the order' : `the order of its steps, and ${known} of ${all} catalogs`;
   return `\nChecked: ${checked}. --catalogs or --modulepath gives the ${known === 0 ? '' : 'other '}catalogs.`;
 };
-
-const problemsOf = ({ keys, heldUp }: PlanFindings): readonly string[] => [
-  ...keys.problems,
-  ...heldUp.map(
-    (step) =>
-      `step ${step} can wait for a turn that a failed node keeps, until that node is repaired or released, or the plan times out`,
-  ),
-];
 
 const soundText = ({ soundness, catalogs, unchecked, heldUp }: PlanFindings): string => {
   const { isSound, neverRun, trouble, ifFails } = soundness;
@@ -79,7 +71,7 @@ export const writeFindings = async (output: OutputStream, findings: PlanFindings
       `\nWhen the window of a run has closed, only these still begin: ${afterWindow.join(', ')}\n`,
     );
   writeKeys(output, keys.awaited, someOf);
-  writeList(output, 'To look at:', problemsOf(findings));
+  writeList(output, 'To look at:', checkReport(findings).problems);
   // Without any catalog, everything about values would be unknown.
   if (keys.awaited.length > 0 || keys.problems.length > 0) writeList(output, 'Not known:', keys.unknown);
   writeList(output, 'Not checked:', [
@@ -91,22 +83,6 @@ export const writeFindings = async (output: OutputStream, findings: PlanFindings
     ),
   ]);
   writeList(output, 'Not known without a cluster:', notAsked);
-};
-
-export const findingsJson = (findings: PlanFindings): Record<string, unknown> => {
-  const { soundness, catalogs, keys, afterWindow, notAsked } = findings;
-  return {
-    sound: soundness.isSound ?? null,
-    catalogs,
-    trouble: soundness.trouble === undefined ? null : { isShortest: true, ...soundness.trouble },
-    neverRun: soundness.neverRun,
-    ifFails: soundness.ifFails,
-    unchecked: soundness.unchecked,
-    afterWindow,
-    keys: keys.awaited,
-    problems: problemsOf(findings),
-    unknown: [...keys.unknown, ...findings.unchecked, ...notAsked],
-  };
 };
 
 /** Ends the command with the exit codes of `net check` if the plan is not sound. */

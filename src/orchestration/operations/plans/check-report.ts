@@ -3,7 +3,9 @@ import type { AwaitedKey, PlanSoundness } from '../../plans/index.ts';
 import type { PlanFindings } from './check.ts';
 
 export interface CheckReport
-  extends Pick<PlanSoundness, 'neverRun' | 'ifFails'>, Pick<PlanFindings, 'catalogs' | 'afterWindow'> {
+  extends
+    Pick<PlanSoundness, 'neverRun' | 'ifFails' | 'unchecked'>,
+    Pick<PlanFindings, 'catalogs' | 'afterWindow'> {
   /** Null: time or memory ran out first. */
   readonly sound: boolean | null;
   /** The shortest way in which the plan gets stuck. */
@@ -26,6 +28,7 @@ export const checkReport = (findings: PlanFindings): CheckReport => {
     trouble: soundness.trouble === undefined ? null : { isShortest: true, ...soundness.trouble },
     neverRun: soundness.neverRun,
     ifFails: soundness.ifFails,
+    unchecked: soundness.unchecked,
     afterWindow,
     keys: keys.awaited,
     problems: [...keys.problems, ...keptTurns],
