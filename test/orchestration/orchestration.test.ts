@@ -46,7 +46,7 @@ async function* subscribe(
       for (const future of patterns.flatMap((pattern) => cluster.matching(pattern))) {
         if (seen.has(future)) continue;
         seen.add(future);
-        yield { kind: 'future', key: future.key, revision: future.revision, future } as SubscriptionEvent;
+        yield { kind: 'future', key: future.key, revision: future.revision, future };
       }
       if (isFirst) yield { kind: 'caught_up' } as SubscriptionEvent;
       await new Promise(setImmediate);
