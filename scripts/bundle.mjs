@@ -22,7 +22,6 @@ const scripts = [
   'cli/daemons/touching-thread',
   'cli/daemons/upkeep-thread',
   'relay/orders/runner',
-  'store/gateway/identity/revocation-list-thread',
 ];
 
 /**

@@ -8,8 +8,8 @@ export const hex = (text: string): Buffer => Buffer.from(text, 'hex');
 export const element = (tag: number, ...parts: readonly (Buffer | string)[]): Buffer => {
   const content = Buffer.concat(parts.map((part) => Buffer.from(part)));
   const { length } = content;
-  const size =
-    length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
+  const digits = [24, 16, 8, 0].filter((bits) => length >> bits > 0).map((bits) => (length >> bits) & 0xff);
+  const size = length < 0x80 ? [length] : [0x80 + digits.length, ...digits];
   return Buffer.concat([Buffer.from([tag, ...size]), content]);
 };
 

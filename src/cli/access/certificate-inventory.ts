@@ -1,10 +1,9 @@
 /** Finds the certificates and revocation lists in folders and files, for `cert list`. */
-import 'reflect-metadata';
 import type { Dirent } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, extname, join, resolve } from 'node:path';
-import * as x509 from '@peculiar/x509';
 import { parseAllDocuments, visit } from 'yaml';
+import { alternativeNamesOf } from '../../lib/issuing/index.ts';
 import { decodeTextFile } from '../../lib/text/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { CredentialFacts, PemCredential } from '../../lib/certificates/index.ts';
@@ -29,11 +28,6 @@ export interface InventoryResult {
   /** Damaged certificates and lists, for people. */
   readonly problems: readonly string[];
 }
-
-const alternativeNames = (pem: string): string[] =>
-  new x509.X509Certificate(pem)
-    .getExtension(x509.SubjectAlternativeNameExtension)
-    ?.names.items.map(({ value }) => value) ?? [];
 
 class Inventory {
   readonly #found = new Map<string, Omit<FoundCredential, 'files'> & { readonly files: string[] }>();
@@ -88,7 +82,7 @@ class Inventory {
     }
     const key = pem.replaceAll(/\s/g, '');
     const known = this.#found.get(key);
-    const names = kind === 'certificate' ? alternativeNames(pem) : [];
+    const names = kind === 'certificate' ? alternativeNamesOf(pem) : [];
     if (known === undefined) this.#found.set(key, { ...facts, names, files: [file] });
     else if (!known.files.includes(file)) known.files.push(file);
   }

@@ -7,14 +7,8 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { certificatesIn, validityState } from '../../lib/certificates/index.ts';
-import {
-  hasSigned,
-  parseRevocationList,
-  renewAuthority,
-  renewLeaf,
-  renewRevocationList,
-} from '../../lib/issuing/index.ts';
+import { certificateFacts, isIssuedBy, RevocationList, validityState } from '../../lib/certificates/index.ts';
+import { renewAuthority, renewLeaf, renewRevocationList } from '../../lib/issuing/index.ts';
 import type { Credentials, Renewal } from '../../lib/issuing/index.ts';
 import { administratorName } from '../cluster/cluster-directory.ts';
 import {
@@ -75,11 +69,6 @@ const credentialsOf = async ({ file, keyFile }: OwnAuthority): Promise<Credentia
   throw refuse(`the authority's private key is not here (${keyFile}): run this where the key is kept`);
 };
 
-const isIssuedBy = (leaf: X509Certificate, { certificate }: OwnAuthority): boolean => {
-  const authority = new X509Certificate(certificate);
-  return leaf.checkIssued(authority) && leaf.verify(authority.publicKey);
-};
-
 /** The certificates in a server's directory: `init` names them server.pem and peer.pem. */
 interface ServerFiles {
   readonly files: readonly string[];
@@ -117,7 +106,7 @@ const filesOfReplacedServers = async (directory: string): Promise<string[]> => {
 
 const commonNameIn = async (file: string): Promise<string | undefined> => {
   try {
-    return certificatesIn(await readFile(file, 'utf8'))[0]?.name;
+    return certificateFacts(await readFile(file, 'utf8')).name;
   } catch {
     return undefined;
   }
@@ -177,16 +166,16 @@ const ownParts = async (file: string, own: readonly OwnAuthority[]): Promise<Par
   const pem = certificatePattern.exec(text)?.[0];
   if (pem !== undefined) {
     const certificate = new X509Certificate(pem);
-    const authority = own.find((one) => isIssuedBy(certificate, one));
+    const authority = own.find((one) => isIssuedBy(certificate, new X509Certificate(one.certificate)));
     return authority === undefined
       ? []
       : [{ file, pem, kind: certificate.ca ? 'authority' : 'certificate', authority }];
   }
   const parts: Part[] = [];
   for (const [list] of text.matchAll(listPattern)) {
-    const parsed = parseRevocationList(list);
+    const parsed = new RevocationList(list);
     for (const authority of own) {
-      if (await hasSigned(authority.certificate, parsed))
+      if (parsed.isSignedBy(new X509Certificate(authority.certificate)) === true)
         parts.push({ file, pem: list, kind: 'revocation list', authority });
     }
   }
@@ -210,7 +199,7 @@ const renewPart = async (part: Part, request: RenewalRequest): Promise<RenewedFi
         file,
         key: undefined,
         kind,
-        untilMs: parseRevocationList(list).nextUpdate?.getTime() ?? nowMs,
+        untilMs: new RevocationList(list).untilMs ?? nowMs,
       };
     }
     case 'authority': {
@@ -232,7 +221,7 @@ const renewPart = async (part: Part, request: RenewalRequest): Promise<RenewedFi
   }
 };
 
-const endOf = (certificate: string): number => Date.parse(new X509Certificate(certificate).validTo);
+const endOf = (certificate: string): number => certificateFacts(certificate).untilMs;
 
 /** Agents' profiles have the servers' authority as agents/NAME.ca, and the agents' authority at the end of agents/NAME.pem. */
 const renewCopies = async (directory: string, old: string, renewed: string): Promise<void> => {

@@ -1,9 +1,9 @@
 /** Adds and removes people: a certificate in a profile of one file, and a role in the policies. */
-import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { stringify } from 'yaml';
+import { hasKeyOf } from '../../lib/certificates/index.ts';
 import { loadProfile } from '../../client/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { canonicalJson, type PolicyDocument, type Principal } from '../../protocol/scopes/index.ts';
@@ -54,13 +54,8 @@ const siteOf = (environment: CommandEnvironment, name: string, options: UserOpti
 };
 
 const realmOf = ({ realms }: PolicyDocument, authority: string): string => {
-  const { publicKey } = new X509Certificate(authority);
   const found = Object.entries(realms).find(
-    ([, { tls }]) =>
-      tls?.identity === 'cn' &&
-      tls.issuer
-        .match(/-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g)
-        ?.some((pem) => new X509Certificate(pem).publicKey.equals(publicKey)),
+    ([, { tls }]) => tls?.identity === 'cn' && hasKeyOf(tls.issuer, authority),
   );
   if (found !== undefined) return found[0];
   throw new FuturestoreError(

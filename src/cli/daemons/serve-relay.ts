@@ -12,7 +12,7 @@ import {
   readOrderSettings,
   startRelay,
 } from '../../relay/index.ts';
-import { certificatesIn } from '../../lib/certificates/index.ts';
+import { certificateBlocks, certificateFacts } from '../../lib/certificates/index.ts';
 import { CertificateWatch, certificateWatchMs } from './certificate-watch.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
 import { clientLogger, createLogger } from './logger.ts';
@@ -50,7 +50,7 @@ const watchCertificates = (profile: string, logger: Logger): CertificateWatch =>
         { use: 'servers_ca', title: "the servers' authority", text: ca },
       ];
     },
-    factsIn: certificatesIn,
+    factsIn: (text) => certificateBlocks(text).map(certificateFacts),
     logger,
     now: () => Date.now(),
   });

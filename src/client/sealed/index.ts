@@ -11,7 +11,7 @@
  * - A sealed value can be decrypted only under its original key and generation.
  * - Sealing the same value for the same readers starts no new generation.
  */
-export { certificatesIn, hasSigned, namesIn } from './certificates.ts';
+export { namesIn } from './certificates.ts';
 export type { Trust } from './certificates.ts';
 export { decrypt, encrypt, isFor } from './envelopes.ts';
 export { Seals } from './seals.ts';

@@ -2,8 +2,10 @@
  * The parts of a certificate that Node.js does not show. Only for certificates that it has parsed. The library for certificates
  * takes 2 ms for each, nearly as long as a TLS handshake.
  */
-import { derElementAt, derElementsIn, derTags, objectIdentifierIn } from './der.ts';
+import { derElementAt, derElementsIn, derTags, firstIn, objectIdentifierIn } from './der.ts';
 import type { DerElement } from './der.ts';
+import { signatureAlgorithmIn } from './signatures.ts';
+import type { SignatureAlgorithm } from './signatures.ts';
 
 export interface CertificateExtension {
   readonly oid: string;
@@ -13,20 +15,13 @@ export interface CertificateExtension {
 }
 
 export interface CertificateParts {
-  /** As DER, as they also stand in revocation lists. */
-  readonly serial: Buffer;
-  readonly issuer: Buffer;
+  /** As DER. */
+  readonly subject: Buffer;
   /** Without its algorithm. */
   readonly publicKey: Buffer;
-  /** The OID of the signature's algorithm. */
-  readonly signature: string;
-  /** The OID of the hash, if the algorithm's parameters name one, as those of RSA-PSS do. */
-  readonly signatureHash: string | undefined;
+  readonly signature: SignatureAlgorithm;
   readonly extensions: readonly CertificateExtension[];
 }
-
-/** RFC 5280, 4.1, and RFC 4055, 3.1. */
-const optionalParts = { version: 0xa0, extensions: 0xa3, hash: 0xa0 } as const;
 
 const extensionIn = (raw: Buffer, extension: DerElement): CertificateExtension => {
   const parts = [...derElementsIn(raw, extension)];
@@ -40,37 +35,31 @@ const extensionIn = (raw: Buffer, extension: DerElement): CertificateExtension =
   };
 };
 
-const firstIn = (raw: Buffer, { content }: DerElement): DerElement => derElementAt(raw, content);
+/** `field`: the optional field of a certificate or revocation list that wraps them. */
+export const extensionsIn = (raw: Buffer, field: DerElement | undefined): readonly CertificateExtension[] =>
+  field === undefined
+    ? []
+    : Array.from(derElementsIn(raw, firstIn(raw, field)), (one) => extensionIn(raw, one));
 
-const hashIn = (raw: Buffer, parameters: DerElement | undefined): string | undefined => {
-  if (parameters?.tag !== derTags.sequence) return undefined;
-  const [hash] = derElementsIn(raw, parameters);
-  if (hash?.tag !== optionalParts.hash) return undefined;
-  return objectIdentifierIn(raw, firstIn(raw, firstIn(raw, hash)));
-};
-
-/** Throws for the loose forms that OpenSSL also takes, in which a part could be overlooked. */
+/** RFC 5280, 4.1. Throws for the loose forms that OpenSSL also takes, in which a part could be overlooked. */
 export const certificateParts = (raw: Buffer): CertificateParts => {
   const parts = [...derElementsIn(raw, firstIn(raw, derElementAt(raw, 0)))];
-  const [serial, algorithm, issuer, _dates, _subject, keyInfo] = parts.filter(
-    ({ tag }) => tag !== optionalParts.version,
+  // Without the optional version.
+  const [_serial, algorithm, _issuer, _dates, subject, keyInfo] = parts.filter(
+    ({ tag }) => tag !== derTags.explicit0,
   );
-  const [signature, parameters] = algorithm === undefined ? [] : derElementsIn(raw, algorithm);
   const [, key] = keyInfo === undefined ? [] : derElementsIn(raw, keyInfo);
-  if (serial === undefined || signature === undefined || issuer === undefined || key === undefined)
+  if (algorithm === undefined || subject === undefined || key === undefined)
     throw new TypeError('this is no certificate');
-  const extensions = parts.find(({ tag }) => tag === optionalParts.extensions);
   return {
-    serial: raw.subarray(serial.begin, serial.end),
-    issuer: raw.subarray(issuer.begin, issuer.end),
+    subject: raw.subarray(subject.begin, subject.end),
     // The first byte counts unused bits.
     publicKey: raw.subarray(key.content + 1, key.end),
-    signature: objectIdentifierIn(raw, signature),
-    signatureHash: hashIn(raw, parameters),
-    extensions:
-      extensions === undefined
-        ? []
-        : Array.from(derElementsIn(raw, firstIn(raw, extensions)), (one) => extensionIn(raw, one)),
+    signature: signatureAlgorithmIn(raw, algorithm),
+    extensions: extensionsIn(
+      raw,
+      parts.find(({ tag }) => tag === derTags.explicit3),
+    ),
   };
 };
 

@@ -1,11 +1,9 @@
 /** What is asked of the certificate of any client, both by servers and by producers who seal a value for it. */
 import type { X509Certificate } from 'node:crypto';
 import type { CertificateExtension, CertificateParts } from './certificate-parts.ts';
-import { derElementAt, derElementsIn, objectIdentifierIn } from './der.ts';
+import { derElementAt, derElementsIn, derTags, objectIdentifierIn } from './der.ts';
 import type { DerElement } from './der.ts';
-
-/** Clocks differ: a list or certificate that was signed just now may seem to be from the future. */
-export const skewMs = 5 * 60_000;
+import { rsaPss } from './signatures.ts';
 
 const clientAuthentication = '1.3.6.1.5.5.7.3.2';
 const anyUsage = '2.5.29.37.0';
@@ -27,26 +25,7 @@ const heeded: ReadonlySet<string> = new Set([
   extendedUsages,
 ]);
 
-/** With SHA-1 and older hashes, somebody could make another certificate with the same signature. */
-const soundSignatures: ReadonlySet<string> = new Set([
-  // RSA and ECDSA, each with SHA-256, SHA-384 and SHA-512.
-  '1.2.840.113549.1.1.11',
-  '1.2.840.113549.1.1.12',
-  '1.2.840.113549.1.1.13',
-  '1.2.840.10045.4.3.2',
-  '1.2.840.10045.4.3.3',
-  '1.2.840.10045.4.3.4',
-  // Ed25519 and Ed448.
-  '1.3.101.112',
-  '1.3.101.113',
-]);
-const rsaPss = '1.2.840.113549.1.1.10';
-/** SHA-256, SHA-384 and SHA-512. */
-const soundHashes: ReadonlySet<string | undefined> = new Set([
-  '2.16.840.1.101.3.4.2.1',
-  '2.16.840.1.101.3.4.2.2',
-  '2.16.840.1.101.3.4.2.3',
-]);
+/** With SHA-1 and older hashes, an attacker could make another certificate with the same signature. */
 const weakSignatures: Readonly<Record<string, string>> = {
   '1.2.840.113549.1.1.4': 'RSA and MD5',
   '1.2.840.113549.1.1.5': 'RSA and SHA-1',
@@ -59,10 +38,10 @@ const keyBytesMin = 32;
 
 const strengthProblem = (
   leaf: X509Certificate,
-  { signature, signatureHash, publicKey }: CertificateParts,
+  { signature: { oid, hash }, publicKey }: CertificateParts,
 ): string | undefined => {
-  if (!(signature === rsaPss ? soundHashes.has(signatureHash) : soundSignatures.has(signature))) {
-    const what = weakSignatures[signature] ?? `the unknown algorithm ${signature}`;
+  if (hash === undefined || hash === 'sha1') {
+    const what = weakSignatures[oid] ?? `the unknown algorithm ${oid}`;
     return `is signed with ${what}: have it issued with SHA-256`;
   }
   // Asked about the point at infinity, a key of one byte, Node.js 20 ends the process.
@@ -119,8 +98,6 @@ export const clientCertificateProblem = (
   parts: CertificateParts,
 ): string | undefined => strengthProblem(leaf, parts) ?? usageProblem(leaf, parts.extensions);
 
-/** Among the kinds of alternative names. */
-const dnsNameTag = 0x82;
 const dnsNameInPiecesTag = 0xa2;
 
 /** Throws if the alternative names cannot be read. */
@@ -131,6 +108,6 @@ export const dnsNamesIn = (extensions: readonly CertificateExtension[]): readonl
       itemsIn(extension).flatMap(({ tag, content, end }) => {
         // DER forbids it, but OpenSSL reads it. So it must not be overlooked.
         if (tag === dnsNameInPiecesTag) throw new TypeError('a DNS name comes in pieces');
-        return tag === dnsNameTag ? extension.value.toString('latin1', content, end) : [];
+        return tag === derTags.dnsName ? extension.value.toString('latin1', content, end) : [];
       }),
     );

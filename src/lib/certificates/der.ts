@@ -10,12 +10,18 @@ export interface DerElement {
 export const derTags = {
   boolean: 0x01,
   integer: 0x02,
+  bits: 0x03,
   octets: 0x04,
   objectIdentifier: 0x06,
+  teletexString: 0x14,
   utcTime: 0x17,
   generalizedTime: 0x18,
   bmpString: 0x1e,
   sequence: 0x30,
+  /** Among general names. */
+  dnsName: 0x82,
+  explicit0: 0xa0,
+  explicit3: 0xa3,
 } as const;
 
 /** Throws if the bytes end too early, or if the element does not say its length or has a tag of several bytes. */
@@ -40,6 +46,23 @@ export function* derElementsIn(bytes: Buffer, { content, end }: DerElement): Gen
     at = element.end;
   }
 }
+
+/** Throws if the element is empty. */
+export const firstIn = (bytes: Buffer, { content, end }: DerElement): DerElement => {
+  const first = derElementAt(bytes, content);
+  if (first.end > end) throw new RangeError('an element is longer than the one around it');
+  return first;
+};
+
+/** In milliseconds since 1970. UTCTime has two digits for the year, from 1950 to 2049. Throws if it is no time in UTC. */
+export const timeIn = (bytes: Buffer, { tag, content, end }: DerElement): number => {
+  const text = bytes.toString('latin1', content, end);
+  const century = tag === derTags.generalizedTime ? '' : text < '50' ? '20' : '19';
+  const [, ...parts] = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(?:\.\d+)?Z$/.exec(century + text) ?? [];
+  const ms = Date.parse(`${parts.slice(0, 3).join('-')}T${parts.slice(3).join(':')}Z`);
+  if (Number.isNaN(ms)) throw new TypeError('a time cannot be read');
+  return ms;
+};
 
 /** The time to read one grows with the square of its length. Real ones have at most some dozen bytes. */
 const objectIdentifierBytesMax = 256;

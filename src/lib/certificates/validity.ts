@@ -1,10 +1,19 @@
-/** When a certificate or a revocation list is due for renewal. */
+/** When a certificate or a revocation list is valid, and when it is due for renewal. */
+import type { X509Certificate } from 'node:crypto';
 
 /** In milliseconds since 1970. */
 export interface Validity {
   readonly fromMs: number;
   readonly untilMs: number;
 }
+
+/** Clocks differ: a list or certificate that was signed just now may seem to be from the future. */
+export const skewMs = 5 * 60_000;
+
+export const validityOf = ({ validFrom, validTo }: X509Certificate): Validity => ({
+  fromMs: Date.parse(validFrom),
+  untilMs: Date.parse(validTo),
+});
 
 const dayMs = 24 * 3600 * 1000;
 const noticeMsMax = 30 * dayMs;

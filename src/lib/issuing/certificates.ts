@@ -164,8 +164,14 @@ const authorityKeyIdentifier = '2.5.29.35';
 const extensionsWithout = (certificate: x509.X509Certificate, types: readonly string[]): x509.Extension[] =>
   certificate.extensions.filter(({ type }) => !types.includes(type));
 
+/** The subject's alternative names of every type. `certificate`: PEM. */
+export const alternativeNamesOf = (certificate: string): string[] =>
+  new x509.X509Certificate(certificate)
+    .getExtension(x509.SubjectAlternativeNameExtension)
+    ?.names.items.map(({ value }) => value) ?? [];
+
 /** The old names, and behind them those that are new. */
-const alternativeNamesOf = (old: x509.X509Certificate, hosts: readonly string[]): x509.Extension[] => {
+const withAlternativeNames = (old: x509.X509Certificate, hosts: readonly string[]): x509.Extension[] => {
   const extension = old.getExtension(x509.SubjectAlternativeNameExtension);
   const names = extension?.names.toJSON() ?? [];
   const added = hosts
@@ -197,7 +203,7 @@ export const renewLeaf = async (
     backdated: usages.includes(x509.ExtendedKeyUsage.serverAuth),
     extensions: [
       ...extensionsWithout(before, [subjectAlternativeName, subjectKeyIdentifier, authorityKeyIdentifier]),
-      ...alternativeNamesOf(before, hosts),
+      ...withAlternativeNames(before, hosts),
       await x509.SubjectKeyIdentifierExtension.create(publicKey),
     ],
   };

@@ -4,6 +4,7 @@
  * This is the only module that uses `@peculiar/x509`, which is large. Servers, relays and client commands must not load it.
  */
 export {
+  alternativeNamesOf,
   authorityDays,
   commonNameLengthMax,
   createAuthority,
@@ -16,5 +17,5 @@ export {
   type LeafOptions,
   type Renewal,
 } from './certificates.ts';
-export { hasSigned, parseRevocationList, renewRevocationList } from './revocation-lists.ts';
+export { renewRevocationList } from './revocation-lists.ts';
 export type { Credentials } from './signer.ts';

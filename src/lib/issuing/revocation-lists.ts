@@ -1,6 +1,5 @@
-/** Reads and renews certificate revocation lists, as an authority's owner does. Servers read lists in the room gateway. */
+/** Renews certificate revocation lists, as an authority's owner does. */
 import 'reflect-metadata';
-import { webcrypto } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
 import { validSignerOf } from './signer.ts';
 import type { Credentials } from './signer.ts';
@@ -10,9 +9,6 @@ const parseOptions = { berOptions: { maxNodes: 100_000 } };
 const crlNumber = '2.5.29.20';
 const defaultDays = 30;
 const dayMs = 24 * 3600 * 1000;
-
-/** Throws if the text is no list. */
-export const parseRevocationList = (pem: string): x509.X509Crl => new x509.X509Crl(pem, parseOptions);
 
 /** The number of a list grows with each one. Its value is an INTEGER in DER. */
 const nextNumber = (extension: x509.Extension): x509.Extension => {
@@ -31,7 +27,7 @@ export const renewRevocationList = async (
   nowMs: number,
 ): Promise<string> => {
   const signer = await validSignerOf(authority, nowMs);
-  const before = parseRevocationList(old);
+  const before = new x509.X509Crl(old, parseOptions);
   const fromMs = before.thisUpdate.getTime();
   const lengthMs = (before.nextUpdate?.getTime() ?? fromMs + defaultDays * dayMs) - fromMs;
   const list = await x509.X509CrlGenerator.create({
@@ -45,14 +41,4 @@ export const renewRevocationList = async (
     extensions: before.extensions.map((one) => (one.type === crlNumber ? nextNumber(one) : one)),
   });
   return `${x509.PemConverter.encode(list.rawData, 'X509 CRL')}\n`;
-};
-
-/** Whether the authority (PEM) has signed the list. */
-export const hasSigned = async (certificate: string, list: x509.X509Crl): Promise<boolean> => {
-  try {
-    return await list.verify({ publicKey: new x509.X509Certificate(certificate) }, webcrypto);
-  } catch {
-    // The key is of another kind than the signature.
-    return false;
-  }
 };

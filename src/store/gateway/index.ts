@@ -26,7 +26,7 @@ export { checkRealms } from './identity/identity.ts';
 export type { Identity } from './identity/identity.ts';
 export { parsePolicyFile } from './access/policy-file.ts';
 export { policyTrialProblem } from './access/policy-trial.ts';
-export { gatewayLimits, revocationListThread } from './settings.ts';
+export { gatewayLimits } from './settings.ts';
 export { fileReader, lookEveryMs } from './watched-files.ts';
 export type { FileReader } from './watched-files.ts';
 export { createGatewayThreads, defaultGatewayThreads } from './workers/gateway-threads.ts';

@@ -2,11 +2,10 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { dirname, resolve } from 'node:path';
 import { loadProfile, shownProxy, relayOfProfile } from '../../../client/index.ts';
-import { certificatesIn, hasSigned } from '../../../client/sealed/index.ts';
 import { parseYaml } from '../../../lib/text/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
 import { readFactNames, readOrderSettings } from '../../../relay/index.ts';
-import { certificateFacts } from '../../../lib/certificates/index.ts';
+import { certificateFacts, certificatesIn, issuersOf } from '../../../lib/certificates/index.ts';
 import { settingsInForce } from '../settings-in-force.ts';
 import {
   readPolicyDocument,
@@ -31,8 +30,7 @@ const isIssuedBy = (cert: string, ca: string): boolean => {
   const [own, trusted] = [certificatesIn(cert), certificatesIn(ca)];
   const chain = new Set(own.slice(0, 1));
   // The loop also visits what it adds.
-  for (const link of chain)
-    for (const issuer of [...own, ...trusted]) if (hasSigned(issuer, link)) chain.add(issuer);
+  for (const link of chain) for (const issuer of issuersOf(link, [...own, ...trusted])) chain.add(issuer);
   const reached = new Set([...chain].map(({ fingerprint256 }) => fingerprint256));
   return trusted.some((one) => one.subject === one.issuer && reached.has(one.fingerprint256));
 };

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { readPem, type PemKind } from '../../src/lib/certificates/index.ts';
+import { readPem, type PemKind } from '../../../src/lib/certificates/index.ts';
 
 const body = `${'MIIB'.repeat(16)}\n${'abcd'.repeat(5)}AA==`;
 const certificate = `-----BEGIN CERTIFICATE-----\n${body}\n-----END CERTIFICATE-----\n`;

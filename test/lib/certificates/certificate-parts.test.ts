@@ -3,14 +3,10 @@ import { X509Certificate } from 'node:crypto';
 import { fc, test } from '@fast-check/vitest';
 import * as x509 from '@peculiar/x509';
 import { describe, expect } from 'vitest';
-import {
-  certificateParts,
-  derElementAt,
-  derElementsIn,
-  objectIdentifierIn,
-} from '../../src/lib/certificates/index.ts';
-import { certificateProblem, extensionIn } from '../../src/client/sealed/certificates.ts';
-import { issue, makeAuthority, puppetExtension } from '../store/gateway/certificates.ts';
+import { certificateParts } from '../../../src/lib/certificates/index.ts';
+import { derElementAt, derElementsIn, objectIdentifierIn } from '../../../src/lib/certificates/der.ts';
+import { certificateProblem, extensionIn } from '../../../src/client/sealed/certificates.ts';
+import { issue, makeAuthority, puppetExtension } from '../../store/gateway/certificates.ts';
 
 const authority = await makeAuthority('CN=CA');
 
@@ -43,10 +39,7 @@ describe('the parts of a certificate', () => {
           value: Buffer.from(value),
         })),
       );
-      expect(parts.issuer).toEqual(Buffer.from(byLibrary.issuerName.toArrayBuffer()));
-      expect(Number.parseInt(parts.serial.toString('hex', 2), 16)).toBe(
-        Number.parseInt(byLibrary.serialNumber, 16),
-      );
+      expect(parts.subject).toEqual(Buffer.from(byLibrary.subjectName.toArrayBuffer()));
     },
   );
 
