@@ -20,7 +20,7 @@ const mayImport: Record<string, readonly string[]> = {
   'lib/admission': [],
   'lib/certificates': ['lib/text'],
   'lib/collections': [],
-  'lib/issuing': [],
+  'lib/issuing': ['lib/certificates'],
   'lib/text': [],
   protocol: ['protocol/scopes'],
   'protocol/scopes': [],

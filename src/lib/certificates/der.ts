@@ -37,6 +37,14 @@ export const derElementAt = (bytes: Buffer, begin: number): DerElement => {
   return { tag, begin, content, end };
 };
 
+export const derElement = (tag: number, parts: readonly Buffer[]): Buffer => {
+  const content = Buffer.concat(parts);
+  const { length } = content;
+  const digits = [24, 16, 8, 0].filter((bits) => length >> bits > 0).map((bits) => (length >> bits) & 0xff);
+  const size = length < 0x80 ? [length] : [0x80 + digits.length, ...digits];
+  return Buffer.concat([Buffer.of(tag, ...size), content]);
+};
+
 /** The elements inside this one, in order. */
 export function* derElementsIn(bytes: Buffer, { content, end }: DerElement): Generator<DerElement, void> {
   for (let at = content; at < end;) {

@@ -78,6 +78,10 @@ const mended = (label: string, content: string): string => {
     throw new Error(
       `is damaged: its ${label.toLowerCase()} has characters that are not base64: copy it again`,
     );
+  return pemBlock(label, base64);
+};
+
+export const pemBlock = (label: string, base64: string): string => {
   const lines = base64.match(new RegExp(`.{1,${lineLength}}`, 'g')) ?? [];
   return `-----BEGIN ${label}-----\n${lines.join('\n')}\n-----END ${label}-----\n`;
 };

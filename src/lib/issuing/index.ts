@@ -1,5 +1,5 @@
 /**
- * Creates certificate authorities, and issues and renews certificates and revocation lists. PEM in, PEM out; no files.
+ * Creates certificate authorities, and issues and renews certificates and revocation lists. PEM in, PEM out; no files. May call `lib/certificates`.
  *
  * This is the only module that uses `@peculiar/x509`, which is large. Servers, relays and client commands must not load it.
  */

@@ -1,23 +1,23 @@
 /** Renews certificate revocation lists, as an authority's owner does. */
 import 'reflect-metadata';
+import { createPrivateKey } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
+import { RevocationList } from '../certificates/index.ts';
 import { validSignerOf } from './signer.ts';
 import type { Credentials } from './signer.ts';
 
-/** Enough for about 20,000 certificates, as at a server. */
-const parseOptions = { berOptions: { maxNodes: 100_000 } };
 const crlNumber = '2.5.29.20';
 const defaultDays = 30;
 const dayMs = 24 * 3600 * 1000;
 
 /** The number of a list grows with each one. Its value is an INTEGER in DER. */
-const nextNumber = (extension: x509.Extension): x509.Extension => {
-  const digits = Buffer.from(extension.value).subarray(2).toString('hex');
+const nextNumber = (value: Buffer): Buffer => {
+  const digits = value.subarray(2).toString('hex');
   const next = (BigInt(`0x0${digits}`) + 1n).toString(16);
   // The first bit is the sign.
   const bytes = Buffer.from(next.length % 2 === 0 ? `00${next}` : `0${next}`, 'hex');
   const least = bytes[0] === 0 && (bytes[1] ?? 0x80) < 0x80 ? bytes.subarray(1) : bytes;
-  return new x509.Extension(crlNumber, extension.critical, Buffer.from([0x02, least.length, ...least]));
+  return Buffer.from([0x02, least.length, ...least]);
 };
 
 /** The same list from now on, for as long as the old one. `nowMs`: milliseconds since 1970. Throws like `validSignerOf`. */
@@ -27,18 +27,19 @@ export const renewRevocationList = async (
   nowMs: number,
 ): Promise<string> => {
   const signer = await validSignerOf(authority, nowMs);
-  const before = new x509.X509Crl(old, parseOptions);
-  const fromMs = before.thisUpdate.getTime();
-  const lengthMs = (before.nextUpdate?.getTime() ?? fromMs + defaultDays * dayMs) - fromMs;
+  const before = new RevocationList(old);
+  const lengthMs = before.untilMs === undefined ? defaultDays * dayMs : before.untilMs - before.fromMs;
+  const extensions = before.extensions.map(
+    ({ oid, critical, value }) => new x509.Extension(oid, critical, oid === crlNumber ? nextNumber(value) : value),
+  );
   const list = await x509.X509CrlGenerator.create({
     issuer: signer.name,
     thisUpdate: new Date(nowMs),
     nextUpdate: new Date(nowMs + lengthMs),
     signingAlgorithm: signer.algorithm,
     signingKey: signer.key,
-    // The library copies the extensions of its own entries, reasons among them.
-    entries: [...before.entries] as x509.X509CrlEntryParams[],
-    extensions: before.extensions.map((one) => (one.type === crlNumber ? nextNumber(one) : one)),
+    extensions,
   });
-  return `${x509.PemConverter.encode(list.rawData, 'X509 CRL')}\n`;
+  // The library would lose the entries of a list without a next update, and is slow for a long one.
+  return new RevocationList(list.toString('base64')).withEntriesOf(before, createPrivateKey(authority.privateKey));
 };

@@ -7,9 +7,10 @@ import { join } from 'node:path';
 import { fc, test } from '@fast-check/vitest';
 import { afterAll, describe, expect } from 'vitest';
 import { certificateProblem } from '../../../src/client/sealed/certificates.ts';
+import { renewRevocationList } from '../../../src/lib/issuing/index.ts';
 import { Realms } from '../../../src/store/gateway/identity/identity.ts';
 import { extensions, makePki, nowMs, serials } from './pki.ts';
-import type { Hash, KeyType, Pki, PkiShape } from './pki.ts';
+import type { Hash, KeyType, ListShape, Pki, PkiShape } from './pki.ts';
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 if (!hasOpenssl) console.warn('openssl is not installed: the comparison with it is skipped');
@@ -326,6 +327,23 @@ describe.skipIf(!hasOpenssl)('like openssl verify, servers and producers', () =>
     ['signed with an unknown algorithm', { hash: 'sha224' }],
   ] as const)('refuse a leaf that is revoked in a list that is %s', async (_, list) => {
     expect(await verdictsOn({ list: { ...list, revoked: [serials.leaf] } })).not.toContain(ok);
+  });
+
+  const many = Array.from({ length: 20_000 }, (_, at) => (0x100000 + at).toString(16));
+
+  test.each<[string, KeyType, ListShape]>([
+    ['without entries', 'p384', {}],
+    ['without a next update', 'rsa', { until: null, revoked: [serials.leaf] }],
+    ['of version 1', 'ed25519', { version1: true, revoked: [serials.leaf] }],
+    ['with 20,000 entries', 'p256', { revoked: [...many, serials.leaf] }],
+  ])('find the same entries in a list %s after it is renewed', async (_, key, stale) => {
+    const shape = { intermediate: { key }, list: { ...over, ...stale }, trusted: 'intermediate', rootList: { missing: true } } as const;
+    const old = makePki(shape);
+    const authority = { certificate: old.intermediate, privateKey: old.intermediateKey };
+    const pki = { ...old, lists: await renewRevocationList(authority, old.lists, nowMs - 1000) };
+    const expected = stale.revoked === undefined ? /^accepted$/ : /(certificate|was) revoked/;
+    expect(byOpenssl(pki, shape)).toMatch(expected);
+    expect(await byServer(pki)).toMatch(expected);
   });
 
   const rarely = <T>(usual: T, unusual: T): fc.Arbitrary<T> =>

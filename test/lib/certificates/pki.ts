@@ -131,6 +131,7 @@ export interface Pki {
   /** PEM. */
   readonly leaf: string;
   readonly intermediate: string;
+  readonly intermediateKey: string;
   readonly trusted: string;
   readonly lists: string;
 }
@@ -224,6 +225,7 @@ export const makePki = (shape: PkiShape): Pki => {
     name: node.name,
     leaf: certificate(node, signer, { serial: serials.leaf, extensions: ofNode }, shape.leaf),
     intermediate,
+    intermediateKey: signer.keys.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
     trusted: [
       shape.trusted === 'root' ? '' : intermediate,
       shape.renewed === undefined
