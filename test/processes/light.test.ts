@@ -31,6 +31,15 @@ const filesLoaded = async (
   return threads;
 };
 
+/** The largest package. Only commands that issue or list certificates need it. */
+const hasX509Library = (url: string | URL): boolean =>
+  readFileSync(new URL(url), 'utf8').includes('Cannot get schema for');
+
+test('the X.509 library is in one file', () => {
+  const chunks = new URL('../../dist/chunks/', import.meta.url);
+  expect(readdirSync(chunks).filter((file) => hasX509Library(new URL(file, chunks)))).toHaveLength(1);
+});
+
 test('a server loads few files', async () => {
   const threads = await filesLoaded('server', async (directory) => {
     await cluster.signal(1, 'SIGTERM');
@@ -45,8 +54,7 @@ test('a server loads few files', async () => {
   const gateway = threads.find((urls) => urls.some((url) => url.endsWith('/gateway-thread.js')));
   // The profile comes with the parser for YAML.
   expect(gateway?.filter((url) => /\/chunks\/(client|profile)-[\w-]{8}\.js$/.test(url))).toEqual([]);
-  // The library for certificates is the largest file, and only for revocation lists.
-  expect(loaded.filter((url) => url.includes('/x509'))).toEqual([]);
+  expect(loaded.filter(hasX509Library)).toEqual([]);
 });
 
 test('get loads few files', async () => {
@@ -58,6 +66,7 @@ test('get loads few files', async () => {
     expect(got).toMatchObject({ code: 0, stdout: 'value' });
   });
   expect(threads.flat().length).toBeLessThanOrEqual(12);
+  expect(threads.flat().filter(hasX509Library)).toEqual([]);
 });
 
 test('no file imports a module of Node.js, which takes longer than asking for it', () => {

@@ -24,7 +24,7 @@ interface ListFile {
   readonly wallMs: number;
 }
 
-/** Some ten thousand certificates. */
+/** About 85,000 entries of a Puppet CA. */
 const charactersMax = 4 * 1024 * 1024;
 /** A few milliseconds of work, after which the server gets to answer requests. */
 const serialsPerSlice = 4096;
