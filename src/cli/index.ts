@@ -14,4 +14,3 @@
  */
 export type { CommandClient, CommandEnvironment } from './command/environment.ts';
 export { run } from './program.ts';
-export { detachTurns, haltWork } from './cluster/restored-work.ts';

@@ -4,7 +4,7 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { withRole } from '../../src/cli/access/roles.ts';
+import { withRole } from '../../src/protocol/scopes/index.ts';
 import { policyText } from '../../src/cli/cluster/yaml-text.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
 import { readPolicyDocument } from '../../src/cli/daemons/server-files.ts';

@@ -7,7 +7,10 @@ export const hex = (text: string): Buffer => Buffer.from(text, 'hex');
 
 /** An element of DER. */
 export const element = (tag: number, ...parts: readonly (Buffer | string)[]): Buffer =>
-  derElement(tag, parts.map((part) => Buffer.from(part)));
+  derElement(
+    tag,
+    parts.map((part) => Buffer.from(part)),
+  );
 
 export const sequence = (...parts: readonly Buffer[]): Buffer => element(0x30, ...parts);
 

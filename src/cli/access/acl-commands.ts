@@ -14,6 +14,7 @@ import {
   parsePrincipal,
   parseSerial,
   policyChanges,
+  upgradedPolicies,
 } from '../../protocol/scopes/index.ts';
 import type {
   Decision,
@@ -43,7 +44,7 @@ import {
   readServerConfiguration,
 } from '../daemons/server-files.ts';
 import { askServer } from './recovery-requests.ts';
-import { upgradedFile, upgradedPolicies } from './acl-upgrade.ts';
+import { upgradedFile } from './policy-file-edits.ts';
 import { readExpectations } from './expectations-file.ts';
 import { forgetCertificates } from './revoked-certificates.ts';
 

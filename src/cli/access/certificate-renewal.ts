@@ -10,7 +10,7 @@ import { FuturestoreError } from '../../protocol/index.ts';
 import { certificateFacts, isIssuedBy, RevocationList, validityState } from '../../lib/certificates/index.ts';
 import { renewAuthority, renewLeaf, renewRevocationList } from '../../lib/issuing/index.ts';
 import type { Credentials, Renewal } from '../../lib/issuing/index.ts';
-import { administratorName } from '../cluster/cluster-directory.ts';
+import { administratorName } from '../../protocol/scopes/index.ts';
 import {
   readClusterFile,
   serverDirectoryOf,

@@ -3,7 +3,7 @@ import { Option, type Command } from 'commander';
 import { clientCommand } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { defaultDirectory } from '../command/profile-places.ts';
-import { roles } from './roles.ts';
+import { roles } from '../../protocol/scopes/index.ts';
 import type { AddOptions, UserOptions } from './users.ts';
 import { addUser, removeUser } from './users.ts';
 

@@ -3,12 +3,20 @@ import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { stringify } from 'yaml';
+import {
+  administratorName,
+  canonicalJson,
+  hasRole,
+  type PolicyDocument,
+  type Principal,
+  type Role,
+  withRole,
+} from '../../protocol/scopes/index.ts';
 import { hasKeyOf } from '../../lib/certificates/index.ts';
 import { loadProfile } from '../../client/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { canonicalJson, type PolicyDocument, type Principal } from '../../protocol/scopes/index.ts';
 import { issueLeaf, type Credentials } from '../../lib/issuing/index.ts';
-import { administratorName, checkName, isInitialized, readAuthority } from '../cluster/cluster-directory.ts';
+import { checkName, isInitialized, readAuthority } from '../cluster/cluster-directory.ts';
 import { adminProfileOf, writePrivate } from '../cluster/cluster-files.ts';
 import { timeoutOf, withClient, writeJson, type ClientOptions } from '../command/command-options.ts';
 import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
@@ -18,7 +26,7 @@ import { locateProfile } from '../command/profile-location.ts';
 import { machineProfile, profileVariable } from '../command/profile-places.ts';
 import { parsedPolicies, readPolicyDocument } from '../daemons/server-files.ts';
 import { puppetCertificate } from './puppet-certificate.ts';
-import { fileWithRole, hasRole, withRole, type Role } from './roles.ts';
+import { fileWithRole } from './policy-file-edits.ts';
 
 export interface UserOptions extends ClientOptions {
   readonly dir: string;

@@ -5,8 +5,8 @@ import { readdir } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import { parse } from 'yaml';
+import { administratorName, keyProblem } from '../../protocol/scopes/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
-import { keyProblem } from '../../protocol/scopes/index.ts';
 import { formatHostAndPort } from '../configuration/scalars.ts';
 import { commonNameLengthMax, createAuthority, issueLeaf } from '../../lib/issuing/index.ts';
 import type { Credentials } from '../../lib/issuing/index.ts';
@@ -66,9 +66,6 @@ const presentParts = async (directory: string): Promise<string[]> => {
   const names = await readdir(directory);
   return names.filter((name) => /^(ca|admin\.(yaml|pem|key)|policy\.yaml|agents|server-[0-9]+)$/.test(name));
 };
-
-/** Matches the subject of an authority that `init` made for agents, with the first eight digits of the cluster's id. */
-export const agentsAuthorityPattern = /^CN=Futurestore ([0-9a-f]{8}) agents CA$/;
 
 /** Whether `init` has been completed in the directory. */
 export const isInitialized = (directory: string): boolean => existsSync(adminProfileOf(directory));
@@ -180,9 +177,6 @@ const writeAdmin = async (
     }),
   );
 };
-
-/** The principal to which policy.yaml gives all rights. */
-export const administratorName = 'admin';
 
 export interface CertificateRequest {
   readonly directory: string;

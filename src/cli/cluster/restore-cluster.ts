@@ -12,9 +12,9 @@ import { initCluster, readEndpoints } from './cluster-directory.ts';
 import { adminProfileOf, serverDirectoryOf, serverIdsIn } from './cluster-files.ts';
 import { findSettings } from './taken-settings.ts';
 import { leaveMark } from '../daemons/data-marks.ts';
-import { admitAdministrator } from './restored-access.ts';
-import type { AdmittedAdministrator, NewCluster } from './restored-access.ts';
-import { detachTurns, haltWork, type HaltedWork } from './restored-work.ts';
+import { admitAdministrator } from '../../store/gateway/access/restored-access.ts';
+import type { AdmittedAdministrator, NewCluster } from '../../store/gateway/access/restored-access.ts';
+import { detachTurns, haltWork, type HaltedWork } from '../../orchestration/orchestrator/index.ts';
 
 export interface RestoredCluster extends InitializedCluster, Restored, HaltedWork {
   /** How the new administrator gets in; undefined if the snapshot's policies and revocations are left out. */

@@ -6,7 +6,15 @@ import { sign } from 'node:crypto';
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { certificateParts, extensionsIn } from './certificate-parts.ts';
 import type { CertificateExtension } from './certificate-parts.ts';
-import { derElement, derElementAt, derElementsIn, derTags, firstIn, objectIdentifierIn, timeIn } from './der.ts';
+import {
+  derElement,
+  derElementAt,
+  derElementsIn,
+  derTags,
+  firstIn,
+  objectIdentifierIn,
+  timeIn,
+} from './der.ts';
 import type { DerElement } from './der.ts';
 import { pemBlock } from './pem-files.ts';
 import { isValidSignature, signatureAlgorithmIn } from './signatures.ts';
@@ -129,13 +137,19 @@ export class RevocationList {
   /** This list, which must have no entries, with the entries of `other` byte for byte. Signed again, as PEM. */
   withEntriesOf(other: RevocationList, privateKey: KeyObject): string {
     const partsOf = (bytes: Buffer): Buffer[] =>
-      Array.from(derElementsIn(bytes, derElementAt(bytes, 0)), ({ begin, end }) => bytes.subarray(begin, end));
-    const entries = other.#entries === undefined ? [] : [other.#bytes.subarray(other.#entries.begin, other.#entries.end)];
+      Array.from(derElementsIn(bytes, derElementAt(bytes, 0)), ({ begin, end }) =>
+        bytes.subarray(begin, end),
+      );
+    const entries =
+      other.#entries === undefined ? [] : [other.#bytes.subarray(other.#entries.begin, other.#entries.end)];
     const fields = partsOf(this.#signed);
     // Before the extensions, if there are any.
     const at = fields.at(-1)?.[0] === derTags.explicit0 ? -1 : fields.length;
     const signed = derElement(derTags.sequence, fields.toSpliced(at, 0, ...entries));
-    const signature = derElement(derTags.bits, [Buffer.of(0), sign(this.#algorithm.hash, signed, privateKey)]);
+    const signature = derElement(derTags.bits, [
+      Buffer.of(0),
+      sign(this.#algorithm.hash, signed, privateKey),
+    ]);
     const list = derElement(derTags.sequence, partsOf(this.#bytes).with(0, signed).with(2, signature));
     return pemBlock('X509 CRL', list.toString('base64'));
   }

@@ -30,7 +30,8 @@ export const renewRevocationList = async (
   const before = new RevocationList(old);
   const lengthMs = before.untilMs === undefined ? defaultDays * dayMs : before.untilMs - before.fromMs;
   const extensions = before.extensions.map(
-    ({ oid, critical, value }) => new x509.Extension(oid, critical, oid === crlNumber ? nextNumber(value) : value),
+    ({ oid, critical, value }) =>
+      new x509.Extension(oid, critical, oid === crlNumber ? nextNumber(value) : value),
   );
   const list = await x509.X509CrlGenerator.create({
     issuer: signer.name,
@@ -41,5 +42,8 @@ export const renewRevocationList = async (
     extensions,
   });
   // The library would lose the entries of a list without a next update, and is slow for a long one.
-  return new RevocationList(list.toString('base64')).withEntriesOf(before, createPrivateKey(authority.privateKey));
+  return new RevocationList(list.toString('base64')).withEntriesOf(
+    before,
+    createPrivateKey(authority.privateKey),
+  );
 };

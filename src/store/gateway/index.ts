@@ -26,6 +26,8 @@ export { checkRealms } from './identity/identity.ts';
 export type { Identity } from './identity/identity.ts';
 export { parsePolicyFile } from './access/policy-file.ts';
 export { policyTrialProblem } from './access/policy-trial.ts';
+export { admitAdministrator } from './access/restored-access.ts';
+export type { AdmittedAdministrator, NewCluster } from './access/restored-access.ts';
 export { gatewayLimits } from './settings.ts';
 export { fileReader, lookEveryMs } from './watched-files.ts';
 export type { FileReader } from './watched-files.ts';

@@ -337,7 +337,12 @@ describe.skipIf(!hasOpenssl)('like openssl verify, servers and producers', () =>
     ['of version 1', 'ed25519', { version1: true, revoked: [serials.leaf] }],
     ['with 20,000 entries', 'p256', { revoked: [...many, serials.leaf] }],
   ])('find the same entries in a list %s after it is renewed', async (_, key, stale) => {
-    const shape = { intermediate: { key }, list: { ...over, ...stale }, trusted: 'intermediate', rootList: { missing: true } } as const;
+    const shape = {
+      intermediate: { key },
+      list: { ...over, ...stale },
+      trusted: 'intermediate',
+      rootList: { missing: true },
+    } as const;
     const old = makePki(shape);
     const authority = { certificate: old.intermediate, privateKey: old.intermediateKey };
     const pki = { ...old, lists: await renewRevocationList(authority, old.lists, nowMs - 1000) };

@@ -15,7 +15,7 @@ export interface PinnedAuthority extends Authority {
 }
 
 /** A realm has a root and a few intermediates. Each of them is tried for every new connection. */
-const authoritiesMax = 32;
+export const authoritiesMax = 32;
 
 const invalid = (realm: string, problem: string, cause?: unknown): FuturestoreError =>
   new FuturestoreError('CONFIGURATION_INVALID', `realm ${realm}: ${problem}`, { cause });

@@ -16,8 +16,8 @@ import {
   writeOrderResult,
   writePlanResult,
   writeScheduleState,
-} from '../../orchestration/plans/index.ts';
-import { dueAt, knownSchedule, type KnownSchedule } from '../../orchestration/schedules/index.ts';
+} from '../plans/index.ts';
+import { dueAt, knownSchedule, type KnownSchedule } from '../schedules/index.ts';
 import { resolveTo, type Future, type Operation } from '../../protocol/index.ts';
 import {
   detachRestored,
@@ -27,7 +27,15 @@ import {
   turnPartOf,
   turnPlanKey,
 } from '../../protocol/waiting/index.ts';
-import type { RestoredFutures } from '../../store/index.ts';
+
+/** The state of a snapshot while it is restored. The store provides it, and `cli` connects the two. */
+interface RestoredFutures {
+  /** Cluster time as of the snapshot. */
+  readonly timeMs: number;
+  readonly get: (key: string) => Future | undefined;
+  readonly list: (pattern: string) => readonly Future[];
+  readonly write: (operation: Operation) => void;
+}
 
 export interface HaltedWork {
   readonly cancelledRuns: readonly { readonly plan: string; readonly run: string }[];

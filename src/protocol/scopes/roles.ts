@@ -1,17 +1,15 @@
 /** The two roles that people usually have, as changes of a policy document. */
-import { isSeq, parseDocument } from 'yaml';
-import type {
-  BindingDocument,
-  PolicyDocument,
-  Principal,
-  RuleDocument,
-} from '../../protocol/scopes/index.ts';
+import type { BindingDocument, PolicyDocument, RuleDocument } from './document.ts';
+import type { Principal } from './scope.ts';
+
+/** The principal to which the policies of a new cluster give all rights. */
+export const administratorName = 'admin';
 
 export const roles = ['admin', 'viewer'] as const;
 export type Role = (typeof roles)[number];
 
 /** Used where the document has no policy with the role's name. The Puppet module's template has the same rules. */
-const rulesOf: Readonly<Record<Role, readonly RuleDocument[]>> = {
+export const roleRules: Readonly<Record<Role, readonly RuleDocument[]>> = {
   admin: [
     { allow: ['*'], on: '**' },
     {
@@ -36,11 +34,11 @@ const rulesOf: Readonly<Record<Role, readonly RuleDocument[]>> = {
 
 const isRole = (policy: string): boolean => roles.some((role) => role === policy);
 
-const isOf = ({ realm, principal }: BindingDocument, user: Principal): boolean =>
+export const isBindingOf = ({ realm, principal }: BindingDocument, user: Principal): boolean =>
   realm === user.realm && principal === user.name;
 
 export const hasRole = ({ bindings }: PolicyDocument, user: Principal): boolean =>
-  bindings.some((binding) => isOf(binding, user) && binding.policies.some(isRole));
+  bindings.some((binding) => isBindingOf(binding, user) && binding.policies.some(isRole));
 
 /** Gives the user this role instead of any other, or no role. The user's other policies stay. */
 export const withRole = (
@@ -50,7 +48,7 @@ export const withRole = (
 ): PolicyDocument => {
   const bindings = document.bindings
     .map((binding) =>
-      isOf(binding, user)
+      isBindingOf(binding, user)
         ? { ...binding, policies: binding.policies.filter((policy) => !isRole(policy)) }
         : binding,
     )
@@ -58,30 +56,7 @@ export const withRole = (
   if (role === undefined) return { ...document, bindings };
   return {
     ...document,
-    policies: { ...document.policies, [role]: document.policies[role] ?? rulesOf[role] },
+    policies: { ...document.policies, [role]: document.policies[role] ?? roleRules[role] },
     bindings: [...bindings, { realm: user.realm, principal: user.name, policies: [role] }],
   };
-};
-
-/** The same change in the text of a policy file, whose content is `before`. Comments stay. */
-export const fileWithRole = (
-  text: string,
-  before: PolicyDocument,
-  user: Principal,
-  role: Role | undefined,
-): string => {
-  const file = parseDocument(text);
-  if (role !== undefined && before.policies[role] === undefined)
-    file.setIn(
-      ['policies', role],
-      rulesOf[role].map((rule) => file.createNode(rule, { flow: true })),
-    );
-  const bindings = file.get('bindings', true);
-  if (!isSeq(bindings)) throw new Error('the bindings of the policy file are not a plain list');
-  const others = bindings.items.filter(
-    (_, index) => !before.bindings.slice(index, index + 1).some((binding) => isOf(binding, user)),
-  );
-  const own = withRole(before, user, role).bindings.filter((binding) => isOf(binding, user));
-  bindings.items = [...others, ...own.map((binding) => file.createNode(binding, { flow: true }))];
-  return file.toString({ lineWidth: 0 });
 };

@@ -3,8 +3,7 @@
  * first release's do not let it tell that a run is under way, what it waits for, how it has carried out an order, or which
  * certificate it has.
  */
-import { isScalar, isSeq, parseDocument } from 'yaml';
-import type { PolicyDocument, RuleDocument } from '../../protocol/scopes/index.ts';
+import type { PolicyDocument, RuleDocument } from './document.ts';
 
 /** What a node writes beside `run`. */
 const besideRun = [
@@ -24,7 +23,7 @@ const runPattern = /^(nodes\/\$\{[^}/]+\})\/run$/;
 const ownPattern = /^nodes\/\$\{[^}/]+\}\/\*\*$/;
 
 /** The patterns that are missing in a rule. */
-const missingIn = ({ allow = [], on = [] }: RuleDocument): readonly string[] => {
+export const missingPatterns = ({ allow = [], on = [] }: RuleDocument): readonly string[] => {
   const patterns = typeof on === 'string' ? [on] : on;
   if (!allow.includes('resolve')) {
     const isOfNodes = patterns.includes(values) && patterns.some((pattern) => ownPattern.test(pattern));
@@ -44,24 +43,9 @@ export const upgradedPolicies = (document: PolicyDocument): PolicyDocument => ({
     Object.entries(document.policies).map(([name, rules]) => [
       name,
       rules.map((rule) => {
-        const missing = missingIn(rule);
+        const missing = missingPatterns(rule);
         return missing.length === 0 ? rule : { ...rule, on: [rule.on ?? []].flat().concat(missing) };
       }),
     ]),
   ),
 });
-
-/** Changes the text of a policy file. Comments stay. */
-export const upgradedFile = (text: string, document: PolicyDocument): string => {
-  const file = parseDocument(text);
-  for (const [name, rules] of Object.entries(document.policies))
-    for (const [index, rule] of rules.entries()) {
-      const missing = missingIn(rule);
-      if (missing.length === 0) continue;
-      const path = ['policies', name, index, 'on'];
-      const on = file.getIn(path, true);
-      if (isScalar(on)) file.setIn(path, [on.value, ...missing]);
-      else if (isSeq(on)) for (const pattern of missing) on.add(file.createNode(pattern));
-    }
-  return file.toString({ lineWidth: 0 });
-};

@@ -4,18 +4,19 @@
  * certificate, even the administrator's.
  */
 import { X509Certificate } from 'node:crypto';
-import { FuturestoreError, limits } from '../../protocol/index.ts';
+import { certificatesIn, hasKeyOf, serialOf, validityOf } from '../../../lib/certificates/index.ts';
+import { FuturestoreError, limits } from '../../../protocol/index.ts';
 import {
+  administratorName,
   canonicalJson,
   compilePolicies,
-  parseSerial,
   Revocations,
   type ClusterVerb,
   type PolicyDocument,
   type RealmDocument,
   type Revocation,
-} from '../../protocol/scopes/index.ts';
-import { administratorName, agentsAuthorityPattern } from './cluster-directory.ts';
+} from '../../../protocol/scopes/index.ts';
+import { authoritiesMax } from '../identity/authorities.ts';
 
 export interface SnapshotAccess {
   /** Undefined if no policies were applied: then the new cluster uses its policy file. */
@@ -50,29 +51,22 @@ const verbsNeeded: readonly ClusterVerb[] = ['cluster.status', 'acl.get', 'acl.c
 /** The name of the agents' realm in the policy.yaml that init writes. */
 const realmOfPolicyFile = 'agents';
 
-/** The gateway's limit for one realm. */
-const authoritiesMax = 32;
-const certificatePattern = /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----/g;
+/** Matches the subject of an authority that `init` made for agents, with the first eight digits of the cluster's id. */
+const agentsAuthorityPattern = /^CN=Futurestore ([0-9a-f]{8}) agents CA$/;
 
-const authoritiesOf = ({ tls }: RealmDocument): readonly string[] =>
-  tls?.issuer.match(certificatePattern) ?? [];
+const authoritiesOf = ({ tls }: RealmDocument): readonly X509Certificate[] =>
+  certificatesIn(tls?.issuer ?? '');
 
 /**
  * The clusters for which the realm's authorities were made, by the first eight digits of their ids. Only Futurestore's
  * own authorities tell.
  */
 const ownAuthorities = (realm: RealmDocument): readonly string[] =>
-  authoritiesOf(realm).flatMap(
-    (pem) => agentsAuthorityPattern.exec(new X509Certificate(pem).subject)?.[1] ?? [],
-  );
+  authoritiesOf(realm).flatMap(({ subject }) => agentsAuthorityPattern.exec(subject)?.[1] ?? []);
 
 /** The realm that already accepts this authority: a restore can keep the authorities of the old cluster. */
-const realmOfAuthority = (document: PolicyDocument, authority: string): string | undefined => {
-  const { publicKey } = new X509Certificate(authority);
-  return Object.entries(document.realms).find(([, realm]) =>
-    authoritiesOf(realm).some((pem) => new X509Certificate(pem).publicKey.equals(publicKey)),
-  )?.[0];
-};
+const realmOfAuthority = (document: PolicyDocument, authority: string): string | undefined =>
+  Object.entries(document.realms).find(([, { tls }]) => hasKeyOf(tls?.issuer ?? '', authority))?.[0];
 
 /** The realm that accepts the old cluster's own authority; else the only realm with any authority of Futurestore's. */
 const formerRealm = (document: PolicyDocument, oldClusterId: string): string | undefined => {
@@ -121,11 +115,8 @@ const isRevoked = (
   realm: string,
   { administrator }: NewCluster,
 ): boolean => {
-  const { serialNumber, validFrom } = new X509Certificate(administrator);
-  const certificate = {
-    serial: parseSerial(serialNumber) ?? serialNumber,
-    issuedAtMs: Date.parse(validFrom),
-  };
+  const leaf = new X509Certificate(administrator);
+  const certificate = { serial: serialOf(leaf), issuedAtMs: validityOf(leaf).fromMs };
   const credential = { realm, name: administratorName, certificate };
   return new Revocations(revocations).find(credential) !== undefined;
 };
