@@ -1,7 +1,7 @@
 /** The findings of `plan check`, as text and as an exit code. */
 import { checkReport, checkTimeMsMax } from '../../orchestration/operations/index.ts';
 import type { PlanFindings } from '../../orchestration/operations/index.ts';
-import { someOf } from '../../orchestration/plans/index.ts';
+import { someOf, uncheckedText } from '../../orchestration/plans/index.ts';
 import type { AwaitedKey } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
@@ -77,10 +77,7 @@ export const writeFindings = async (output: OutputStream, findings: PlanFindings
   writeList(output, 'Not checked:', [
     // Otherwise the verdict says already that catalogs are missing.
     ...(catalogs.known === catalogs.all ? unchecked : []),
-    ...soundness.unchecked.map(
-      ({ keyword, steps, aspect }) =>
-        `${keyword} in ${steps.length === 1 ? 'step' : 'steps'} ${someOf(steps)}: ${aspect}`,
-    ),
+    ...soundness.unchecked.map(uncheckedText),
   ]);
   writeList(output, 'Not known without a cluster:', notAsked);
 };

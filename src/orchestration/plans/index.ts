@@ -83,7 +83,7 @@ export { planNet } from './drawing/plan-net.ts';
 export type { PlanNet } from './drawing/net-builder.ts';
 export { readCatalog } from './check/catalog-values.ts';
 export type { CatalogValues, ReadCatalog } from './check/catalog-values.ts';
-export { soundnessOfPlan } from './check/soundness.ts';
+export { soundnessOfPlan, uncheckedText } from './check/soundness.ts';
 export type { PlanSoundness } from './check/soundness.ts';
 export { heldUpByKeptTurns } from './check/turns.ts';
 export type { KnownValues } from './check/values.ts';

@@ -47,7 +47,7 @@ describe('a group', () => {
 
     cluster.futures.delete('nodes/db1/relay');
     expect((await asked(cluster, 'group', 'show', 'shop')).stdout).toBe(
-      'WORDS     NODES\nrole=web  web1, web2\ndb1       none: there is no node db1: known are web1, web2\n',
+      'WORDS     NODES\nrole=web  web1, web2\ndb1       none: there is no node db1: known names are web1, web2\n',
     );
     const { stdout } = await asked(cluster, 'group', 'show', 'old', '--json');
     expect(JSON.parse(stdout)).toMatchObject({ group: 'old', nodes: ['web1'] });
@@ -75,9 +75,9 @@ describe('a group', () => {
 
   test.each([
     ['no nodes', ['shop'], 'empty the group with --allow-empty'],
-    ['itself, also if it may be empty', ['shop', '--allow-empty', 'group=shop'], 'a part of itself'],
+    ['itself, also if it may be empty', ['shop', '--allow-empty', 'group=shop'], 'cannot contain itself'],
     ['a typing error', ['shop', 'role=wep'], 'no node has role=wep: did you mean web?'],
-    ['itself', ['shop', 'group=shop'], "the group shop, which has shop: a group can't be a part of itself"],
+    ['itself', ['shop', 'group=shop'], 'the group shop, which contains shop: a group cannot contain itself'],
     [
       'a file within another word',
       ['shop', 'web1 or @a'],
@@ -108,7 +108,7 @@ describe('a file with nodes', () => {
   });
 
   test.each([
-    ['# nobody\n', 'nodes.txt names no nodes: write one on each line'],
+    ['# nobody\n', 'nodes.txt lists no nodes: write one per line'],
     ['web1\nwbe2\n', 'there is no node wbe2: did you mean web2?'],
     [new Uint8Array([0x77, 0xe4, 0x0a]), 'nodes.txt is not UTF-8 text (see line 1)'],
   ])('with a mistake says which one', async (content, problem) => {
@@ -131,7 +131,7 @@ describe('a file with nodes', () => {
     const { code, stderr } = await asked(site(), 'run', '@nodes.txt');
     expect([code, stderr]).toEqual([
       2,
-      expect.stringContaining('write a comma, and, or or between the names'),
+      expect.stringContaining('separate the names with a comma, "and" or "or"'),
     ]);
   });
 

@@ -131,7 +131,7 @@ test('run says which nodes have no relay, so that nothing triggers their agents'
 
 describe('what can not be done is refused before anything begins', () => {
   test.each([
-    ['no nodes', ['run'], /no nodes are named/],
+    ['no nodes', ['run'], /no nodes were given/],
     ['an unknown node', ['run', 'wbe1'], /there is no node wbe1.*web1/],
     [
       'a relay that does not take it',

@@ -203,7 +203,7 @@ describe('a plan that can not run is refused before anything begins', () => {
     [
       'a node without a relay that takes orders',
       ['simple.yaml'],
-      /^simple\.yaml:6: step web: web3 would not do it/,
+      /^simple\.yaml:6: step web: web3 would refuse this step/,
     ],
   ])('%s', async (_what, line, message) => {
     const cluster = new FakeCluster({ ...nodes, web3: cardOf({ takes: ['restart'] }) });

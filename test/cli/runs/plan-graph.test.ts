@@ -150,7 +150,7 @@ If a step fails:
     expect(stdout.slice(stdout.indexOf('The plan can'))).toMatchInlineSnapshot(`
       "The plan can get stuck:
         db1 in step database waits at File[/etc/app] for nodes/web1/out/key, which web1 in step web publishes
-        web1 in step web begins only after step database
+        web1 in step web starts only after step database
 
       KEY                 PUBLISHED BY      AWAITED BY
       nodes/web1/out/key  web1 in step web  db1 in step database
@@ -236,7 +236,9 @@ If a step fails:
   test('does not call a plan sound if it does not know all that its classes wait for', async () => {
     const checked = await verdictOn('{ name: up, command: a, targets: db1, check: cluster::healthy }');
     expect(checked).not.toContain('Sound: ');
-    expect(checked).toContain('Not checked:\n  what the check of step up waits for\n');
+    expect(checked).toContain(
+      'Not checked:\n  command in step up: futures that the program waits for or publishes\n  check in step up: futures that the check waits for\n',
+    );
     const key = { __ptype: 'Deferred', name: 'sprintf', arguments: ['shared/%s', 'a'] };
     const content = { __ptype: 'Deferred', name: 'futurestore::await', arguments: [key] };
     const resources = [{ type: 'File', title: '/etc/app', parameters: { content } }];
@@ -244,7 +246,7 @@ If a step fails:
     writeFileSync(join(directory.path, 'deferred', 'db1.json'), JSON.stringify({ name: 'db1', resources }));
     const deferred = await verdictOn('{ name: up, apply: a, targets: db1 }', '--catalogs', 'deferred');
     expect(deferred).not.toContain('Sound: ');
-    expect(deferred).toContain('Not checked:\n  the keys that step up works out only when it runs\n');
+    expect(deferred).toContain('Not checked:\n  the keys that step up computes at run time\n');
   });
 
   test.each([
@@ -266,7 +268,7 @@ If a step fails:
     const cluster = new FakeCluster(nodes);
     cluster.resolve('nodes/db1/out/ulr', new Uint8Array(1));
     const { stdout } = await plan(cluster, 'check', 'release.yaml', '--catalogs', 'catalogs');
-    expect(stdout).toMatch(/nodes\/db1\/out\/ulr +admin \(there already\)/);
+    expect(stdout).toMatch(/nodes\/db1\/out\/ulr +admin \(already published\)/);
     expect(stdout).not.toContain('which nothing in the plan publishes');
   });
 });
@@ -289,7 +291,7 @@ cat ${join(directory.path, 'compiled.json')}
       'steps:\n  - { name: db, apply: db, targets: [db1, web1] }\n',
     );
     const { stdout } = await plan(new FakeCluster(nodes), ...line);
-    expect(stdout).toContain('shared/key is published by several: db1 in step db, web1 in step db');
+    expect(stdout).toContain('shared/key is published by several nodes: db1 in step db, web1 in step db');
     const failed = await plan(new FakeCluster(nodes), 'check', 'release.yaml', '--modulepath', 'modules');
     expect(failed.stderr).toContain('the catalog of web2 does not compile: Evaluation Error: no class shop');
   } finally {
@@ -368,7 +370,7 @@ test('plan check knows from earlier runs who makes a key and who needs it', asyn
   const outcome = { outcome: 'changed', used: [{ key: url, generation: 1 }] };
   cluster.resolve('nodes/web2/runs/7', Buffer.from(JSON.stringify(outcome)), { producer: 'agents:web2' });
   const { stdout } = await plan(cluster, 'check', 'release.yaml');
-  expect(stdout).toMatch(/nodes\/db1\/out\/url +db1 \(there already\) +web2 in its last run\n/);
+  expect(stdout).toMatch(/nodes\/db1\/out\/url +db1 \(already published\) +web2 in its last run\n/);
 });
 
 test('a plan graph that somebody has arranged stays so when a step is added', async () => {

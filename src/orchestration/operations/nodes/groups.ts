@@ -53,7 +53,7 @@ export const setGroup = async (
   // The group gets the file's present content.
   const given = selectors.flatMap((word) => (word.startsWith('@') ? source.nodeList(word.slice(1)) : [word]));
   if (given.length === 0 && !allowEmpty)
-    throw invalid('no nodes are named: name at least one, or empty the group with --allow-empty');
+    throw invalid('no nodes were given: name at least one, or empty the group with --allow-empty');
   const words = given.length === 0 ? [noNodes] : given;
   const known = await knownNodes(client, timeoutMs);
   // With the new selectors, so that a cycle is found.

@@ -1,4 +1,5 @@
 /** The findings of a check as plain JSON data: what `plan check --json` prints, and what programs get. */
+import { uncheckedText } from '../../plans/index.ts';
 import type { AwaitedKey, PlanSoundness } from '../../plans/index.ts';
 import type { PlanFindings } from './check.ts';
 
@@ -22,6 +23,7 @@ export const checkReport = (findings: PlanFindings): CheckReport => {
     (step) =>
       `step ${step} can wait for a turn that a failed node keeps, until that node is repaired or released, or the plan times out`,
   );
+  const hiddenWaits = soundness.unchecked.filter(({ hidesWaits }) => hidesWaits).map(uncheckedText);
   return {
     sound: soundness.isSound ?? null,
     catalogs,
@@ -32,6 +34,6 @@ export const checkReport = (findings: PlanFindings): CheckReport => {
     afterWindow,
     keys: keys.awaited,
     problems: [...keys.problems, ...keptTurns],
-    unknown: [...keys.unknown, ...findings.unchecked, ...notAsked],
+    unknown: [...keys.unknown, ...findings.unchecked, ...hiddenWaits, ...notAsked],
   };
 };

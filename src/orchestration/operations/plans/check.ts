@@ -114,12 +114,9 @@ const findingsOf = async (
 };
 
 const uncheckedOf = ({ steps }: Plan, catalogs: KnownCatalogs): readonly string[] =>
-  steps.flatMap(({ name, check }) => [
-    ...([...(catalogs.get(name)?.values() ?? [])].some(({ unknown }) => unknown.length > 0)
-      ? [`the keys that step ${name} works out only when it runs`]
-      : []),
-    ...(check?.work.kind === 'apply' ? [`what the check of step ${name} waits for`] : []),
-  ]);
+  steps
+    .filter(({ name }) => [...(catalogs.get(name)?.values() ?? [])].some(({ unknown }) => unknown.length > 0))
+    .map(({ name }) => `the keys that step ${name} computes at run time`);
 
 /** What only a cluster knows. */
 const notAskedOf = ({ steps }: Plan): readonly string[] => {

@@ -5,6 +5,7 @@ import { earlierOf, failsPlan, limitsOf, withTurnAsLimit } from '../engine/rules
 import type { StepState } from '../engine/run-state.ts';
 import { uncheckedKeywords, type UncheckedKeyword } from './coverage.ts';
 import { foldedPlan } from './fold.ts';
+import { someOf } from './key-report.ts';
 import { Play, type Event, type Moment, type Part } from './play.ts';
 import { search, type SearchOptions } from './search.ts';
 import { stuckStory, targetText } from './stuck.ts';
@@ -29,6 +30,9 @@ export interface PlanSoundness {
   /** Some targets stand for others that are alike: how many. */
   readonly others: ReadonlyMap<string, number>;
 }
+
+export const uncheckedText = ({ keyword, steps, aspect }: UncheckedKeyword): string =>
+  `${keyword} in ${steps.length === 1 ? 'step' : 'steps'} ${someOf(steps)}: ${aspect}`;
 
 /** The part of the time in which failures are tried, before the search begins. */
 const tryShare = 0.2;
@@ -90,7 +94,7 @@ const eventTexts = (event: Event, steps: ReadonlySet<string>): readonly string[]
     starts: 'starts',
     publishes: event.kind === 'publishes' ? `publishes ${event.key}` : '',
     ends: event.kind === 'ends' ? (event.end === 'failed' ? 'fails' : `is ${event.end}`) : '',
-    lacks: 'fails for want of a value',
+    lacks: 'fails because a value is missing',
   } as const;
   return parts
     .filter(({ step }) => steps.has(step.name))
@@ -166,7 +170,7 @@ const tryFailures = (play: Play, steps: readonly Step[], isTimeOver: () => boole
 
 const endText: Readonly<Record<End, readonly [one: string, several: string]>> = {
   ok: ['runs', 'run'],
-  failed: ['fails, too', 'fail, too'],
+  failed: ['also fails', 'also fail'],
   skipped: ['is skipped', 'are skipped'],
   'left out': ['is left out', 'are left out'],
 };

@@ -63,7 +63,7 @@ export const compilePlan = (
     writePlanRun({ plan, noop: false, skip: [] });
   } catch (error) {
     if (!(error instanceof FuturestoreError)) throw error;
-    const message = `the plan can not be stored: ${error.message}`;
+    const message = `the plan cannot be stored: ${error.message}`;
     return { ok: false, problems: [{ file, message }], wanted };
   }
   return { ok: true, plan, warnings, secrets };

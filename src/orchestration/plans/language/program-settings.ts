@@ -22,7 +22,9 @@ const variablesOf = (part: Part | undefined): Readonly<Record<string, string>> =
   Object.fromEntries(
     (part?.fields() ?? []).flatMap(([name, field]) => {
       if (!isVariableName(name))
-        field.problem('the name of a variable has letters, digits and _, and no digit first');
+        field.problem(
+          'a variable name must contain only letters, digits and _, and must not start with a digit',
+        );
       const value = field.data(true) ?? null;
       return value === null ? [] : [[name, typeof value === 'string' ? value : jsonText(value)]];
     }),
