@@ -13,12 +13,12 @@ const impliedBy = (
 ): Needs => {
   const targets = goesOnAlone(step) ? step.targets : [];
   const implied = new Map<string, 'ok' | 'ended'>();
-  /** The steps through which a need is implied, without those that have all of `targets`. */
+  /** The steps through which a need is implied, without those that all of `targets` pass on their own. */
   const chains = new Map<string, readonly Step[]>();
   for (const before of [...earlier.values()].toReversed()) {
     if (implied.get(before.name) !== 'ok' && needs.get(before.name) !== 'ok') continue;
     const inherited = chains.get(before.name) ?? [];
-    const chain = hasAll(before, targets) ? inherited : [...inherited, before];
+    const chain = goesOnAlone(before) && hasAll(before, targets) ? inherited : [...inherited, before];
     for (const { step: name, ok } of needsOf(before)) {
       const other = earlier.get(name);
       if (other === undefined || implied.get(name) === 'ok') continue;

@@ -47,6 +47,8 @@ export interface StepState {
   readonly asks?: string;
   /** The step does not take part in this run: the operator said so, or its condition does not hold. That is no failure. */
   readonly isLeftOut: boolean;
+  /** Its condition is still open. Until then later steps ignore its outcomes, which a resumed run has from the start. */
+  readonly mayBeLeftOut?: boolean;
   /** What this step needs. A step that needs one that is left out needs these instead, so that there is no gap. */
   readonly needs: readonly EarlierStep[];
 }
@@ -94,7 +96,7 @@ const stepStateOf = (
     step.work.kind === 'approve'
       ? { targets: noTargets, hasQueue: false, ...answerTo(facts, step, step.work.text, gates.of()) }
       : workOf(facts, prepared, gates, (name) => earlier.get(name));
-  return { step, needs, isLeftOut: false, ...own };
+  return { step, needs, isLeftOut: false, mayBeLeftOut: part.kind === 'unknown', ...own };
 };
 
 const earlierSteps = (
@@ -123,7 +125,7 @@ const partOf = ({ when }: Step, earlier: ReadonlyMap<string, StepState>): Part =
   let part: Part = { kind: 'in' };
   for (const condition of when) {
     const asked = condition.steps.flatMap((name) => earlier.get(name) ?? []);
-    const open = asked.find(({ outcome }) => outcome === undefined);
+    const open = asked.find(({ outcome, mayBeLeftOut }) => outcome === undefined || mayBeLeftOut);
     if (open !== undefined) part = { kind: 'unknown', step: open.step.name };
     else if (!holds(asked.map((state) => voiceOf(condition, state.step, endOf(state)))))
       return { kind: 'out', condition };
@@ -173,7 +175,10 @@ class Gates {
       const target = node === undefined ? undefined : need.state.targets.get(node);
       let gate = whole;
       if (node !== undefined && target !== undefined)
-        gate = target.outcome === undefined ? ofTarget : gateAfterTarget(need, node, target.outcome, target);
+        gate =
+          target.outcome === undefined || need.state.mayBeLeftOut === true
+            ? ofTarget
+            : gateAfterTarget(need, node, target.outcome, target);
       // What can never be is said before what may still come.
       if (gate.kind === 'closed') return gate;
       if (found.kind === 'open') found = gate;
@@ -183,8 +188,8 @@ class Gates {
 }
 
 const gateAfterStep = (need: EarlierStep): Gate => {
-  const { step, outcome, reason = '' } = need.state;
-  if (outcome === undefined) return waitsFor(words.waitsForStep(step.name));
+  const { step, outcome, reason = '', mayBeLeftOut = false } = need.state;
+  if (outcome === undefined || mayBeLeftOut) return waitsFor(words.waitsForStep(step.name));
   if (isMetBy(need, outcome)) return open;
   // What was skipped says already who has failed.
   return {

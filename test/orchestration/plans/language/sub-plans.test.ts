@@ -251,6 +251,22 @@ describe('a plan', () => {
     expect(trace(resumed, 'install@a failed')).toEqual(['install@a', '']);
   });
 
+  test('does not pass a step that is done while its condition is open again', () => {
+    const main = [step('one', 'a'), step('two', 'b', 'when: one.ok'), step('three', 'b', 'require: two')];
+    const resumed = { ...runOf(filesWith({ main })), resumes: { run: 'r0', done: { two: ['b'] } } };
+    expect(trace(resumed, 'one@a changed')).toEqual(['one@a', 'three@b']);
+  });
+
+  test('does not forget the failure of a node after a step with wait_for_all', () => {
+    const main = [
+      step('one', 'a, b', 'max_failures: 1'),
+      step('two', 'a, b', 'wait_for_all: true'),
+      step('three', 'a, b'),
+    ];
+    const ends = ['one@a failed', 'one@b changed', 'two@a changed', 'two@b changed'] as const;
+    expect(trace(runOf(filesWith({ main })), ...ends).slice(3)).toEqual(['', 'three@b']);
+  });
+
   test('cannot ask about a sub-plan that has nothing to do', () => {
     const main = ['name: sub, plan: sub', step('next', 'a', 'when: sub.ok')];
     const result = compiled(filesWith({ main, sub: ['name: hook, command: $hook, targets: a'] }));

@@ -144,7 +144,7 @@ export const interpret = (
       hasFailed: isBad(end),
       gate: (node, anyEnd) => {
         const own = node !== undefined && nodes.has(node) ? nodes.get(node) : end;
-        return own && (anyEnd || !isBad(own));
+        return takesPart && own && (anyEnd || !isBad(own));
       },
     };
   };
