@@ -1,18 +1,9 @@
 // Generates code from proto/ into src/protocol/generated/ (never edited, never committed):
-//   messages.js        protobuf's binary form of the agents' messages, by protobufjs
-//   store-messages.js  the same with those of the log and of the servers, which no client needs
-//   json-fields.js     the fields of the agents' messages, which json-mapping.ts reads and writes as JSON
+//   messages.js     the binary form of all messages, by protobufjs
+//   json-fields.js  the fields of the agents' messages, which json-mapping.ts reads and writes as JSON
 // It does nothing unless a .proto file is newer than these.
 import { execFileSync } from 'node:child_process';
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -21,7 +12,7 @@ import { root } from './files.mjs';
 
 const protoDirectory = join(root, 'proto');
 const generated = join(root, 'src', 'protocol', 'generated');
-const names = ['messages', 'store-messages', 'json-fields'].flatMap((name) => [`${name}.js`, `${name}.d.ts`]);
+const names = ['messages', 'json-fields'].flatMap((name) => [`${name}.js`, `${name}.d.ts`]);
 
 const sources = readdirSync(protoDirectory)
   .filter((name) => name.endsWith('.proto'))
@@ -60,21 +51,7 @@ function generateMessages() {
     stdio: 'inherit',
   });
   renameSync(temporary.replace(/\.js$/, '.d.ts'), join(generated, 'messages.d.ts'));
-  const code = readFileSync(temporary, 'utf8');
-  const [beginning = -1, log = -1, end = -1] = [
-    'export const futurestore',
-    '    futurestore.log = ',
-    '    return futurestore;',
-  ].map((text) => code.indexOf(text));
-  if (!(beginning > 0 && log > beginning && end > log))
-    throw new Error('the code of protobufjs looks different: the messages of the store are not found in it');
-  write('messages.js', code.slice(0, log) + code.slice(end));
-  const imported = "import { futurestore } from './messages.js';\n";
-  write(
-    'store-messages.js',
-    `${code.slice(0, beginning)}${imported}${code.slice(log, end)}export { futurestore };\n`,
-  );
-  write('store-messages.d.ts', "export { futurestore } from './messages.js';\n");
+  renameSync(temporary, join(generated, 'messages.js'));
 }
 
 function generateJsonFields() {

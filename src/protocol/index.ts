@@ -25,7 +25,7 @@ export * from './futures.ts';
 export * from './request-kinds.ts';
 export * from './packed-records.ts';
 /** @internal */
-export { messages } from './store-messages.ts';
+export { messages } from './messages.ts';
 /** @internal */
 export { readOperation, writeFuture, writeOperation, writeWriteResult } from './plain-messages.ts';
 /** @internal */

@@ -81,7 +81,7 @@ export interface StartMemberOptions extends Pick<
   /** Starts a thread that passes these data to `runGatewayThread`, a function of the gateway. */
   readonly startGatewayThread: (data: GatewayThreadData) => Worker;
   /** Called when the data are loaded, before the first agent can connect. */
-  readonly onLoaded?: (keys: number) => Promise<void>;
+  readonly onLoaded?: (keys: number) => void;
 }
 
 /** Most elections take one or two election timeouts. After this many, agents are sent to another server. */
@@ -148,7 +148,7 @@ class MemberParts {
     const gateway = await this.#makeGateway(server);
     this.#gateway = gateway;
     // Meanwhile the gateway's threads get ready.
-    await this.#options.onLoaded?.(server.status().keys);
+    this.#options.onLoaded?.(server.status().keys);
     await gateway.listen();
     await this.#startAdmin(server);
     return {

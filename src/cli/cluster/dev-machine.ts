@@ -5,6 +5,7 @@ import { createServer } from 'node:net';
 import { extname } from 'node:path';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
+import { openDashboard } from '../../dashboard/index.ts';
 import type { HostAndPort } from '../configuration/scalars.ts';
 
 export interface DaemonProcess {
@@ -83,9 +84,10 @@ const lastLine = (file: string): string | undefined =>
     .split('\n')
     .findLast((line) => line.trim() !== '');
 
-const openDashboard = async (profile: string, advice: string): Promise<OpenedDashboard> => {
-  const dashboard = await import('../../dashboard/index.ts');
-  return dashboard.openDashboard({ profile, advice });
+export const thisMachine: Machine = {
+  launch,
+  isFree,
+  pause,
+  openDashboard: (profile, advice) => openDashboard({ profile, advice }),
+  lastLine,
 };
-
-export const thisMachine: Machine = { launch, isFree, pause, openDashboard, lastLine };

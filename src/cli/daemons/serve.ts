@@ -106,7 +106,7 @@ export const serve = async (
   letHeapGrow();
   keepObjectsYoung();
   letHelperThreadsYield();
-  const allIsLoaded = keepStoredBytes();
+  keepStoredBytes();
   const configuration = readServerConfiguration(file, dataIn);
   const files = readServerFiles(configuration, Date.now());
   const logger = createLogger(logOptionsOf(configuration));
@@ -156,7 +156,7 @@ export const serve = async (
       credentials: () => warnings.credentials,
       startGatewayThread: (gateway) => startGatewayThread({ gateway, log: logOptionsOf(configuration) }),
       onData: () => leaveMarks(configuration),
-      onLoaded: (keys) => allIsLoaded().then(() => collectGarbageOfLoading(keys)),
+      onLoaded: collectGarbageOfLoading,
       onRemoved: () => removal.abort(),
       onFatal,
     });

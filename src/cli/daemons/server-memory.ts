@@ -3,7 +3,6 @@ import process from 'node:process';
 import { setFlagsFromString } from 'node:v8';
 import { takeMemoryFrom } from '../../protocol/index.ts';
 import { collectGarbage } from './collect-garbage.ts';
-import { TouchedMemory } from './touched-memory.ts';
 
 /**
  * Environment variables for malloc, which save about 10 KiB for each agent. glibc reads them only when a process
@@ -72,11 +71,8 @@ const storedBytes = (): number | undefined => {
  * futures, this halved the rate of writes. V8 does not count shared buffers, but then it also does not notice their
  * garbage. So this function watches their total size. When it has grown enough, it allocates one large normal buffer:
  * V8 counts that and starts a collection. Nobody touches the buffer, so it takes no real memory.
- *
- * Returns a function that gives up what was prepared for more data. Call it when all data are loaded.
  */
-export const keepStoredBytes = (): (() => Promise<void>) => {
-  const touched = new TouchedMemory();
+export const keepStoredBytes = (): void => {
   /** Since the last look. */
   let newBytes = 0;
   /** Only while there is enough to look at: an idle server is not woken up. */
@@ -87,7 +83,7 @@ export const keepStoredBytes = (): (() => Promise<void>) => {
   takeMemoryFrom((bytes) => {
     newBytes += bytes;
     if (newBytes >= lookedAtBytesMin) lookSoon();
-    return touched.take(bytes);
+    return new SharedArrayBuffer(bytes);
   });
   /** The smallest size since the last collection, which frees memory little by little. */
   let leastBytes = Infinity;
@@ -109,5 +105,4 @@ export const keepStoredBytes = (): (() => Promise<void>) => {
     leastBytes = bytes;
     void new ArrayBuffer(noticedBytes);
   };
-  return () => touched.rest();
 };
