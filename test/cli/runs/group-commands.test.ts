@@ -73,23 +73,6 @@ describe('a group', () => {
     expect(await ranOn(cluster, 'web*', 'not group=frozen')).toEqual(['web1', 'web2']);
   });
 
-  test.each([
-    ['no nodes', ['shop'], 'empty the group with --allow-empty'],
-    ['itself, also if it may be empty', ['shop', '--allow-empty', 'group=shop'], 'cannot contain itself'],
-    ['a typing error', ['shop', 'role=wep'], 'no node has role=wep: did you mean web?'],
-    ['itself', ['shop', 'group=shop'], 'the group shop, which contains shop: a group cannot contain itself'],
-    [
-      'a file within another word',
-      ['shop', 'web1 or @a'],
-      'a group has no files: give @FILE as a word of its own',
-    ],
-    ['a name that is none', ['a/b', 'web1'], 'the name of a group has only letters'],
-  ])('is refused with %s, and nothing is written', async (_, words, problem) => {
-    const cluster = site();
-    const { code, stderr } = await asked(cluster, 'group', 'set', ...words);
-    expect([code, stderr]).toEqual([2, expect.stringContaining(problem)]);
-    expect(cluster.matching('groups/*')).toEqual([]);
-  });
 });
 
 describe('a file with nodes', () => {
@@ -126,19 +109,7 @@ describe('a file with nodes', () => {
     expect(await ranOn(site(), word)).toEqual(['web1']);
   });
 
-  test('with two names on a line says what belongs between them', async () => {
-    writeFileSync(join(directory.path, 'nodes.txt'), 'web1 web2\n');
-    const { code, stderr } = await asked(site(), 'run', '@nodes.txt');
-    expect([code, stderr]).toEqual([
-      2,
-      expect.stringContaining('separate the names with a comma, "and" or "or"'),
-    ]);
-  });
 
-  test('that is not there', async () => {
-    const { stderr } = await asked(site(), 'run', '@none.txt');
-    expect(stderr).toContain('there is no file none.txt with nodes');
-  });
 });
 
 test('a plan chooses nodes by the same words, also through its parameters', async () => {

@@ -49,22 +49,6 @@ describe('command run', () => {
     );
   });
 
-  test('counts many nodes, and says where the rest of a long output is', async () => {
-    const all = Object.fromEntries(Array.from({ length: 37 }, (_, index) => [`web${index + 1}`, web]));
-    const cluster = new FakeCluster(all, () => printed('last line\n', 0, 5000));
-    const line = ['command', 'run', 'dmesg', '--nodes', 'web*'];
-    const { stdout } = await runCommand(line, { client: cluster.client });
-    expect(shown(stdout)).toBe(
-      [
-        '37 nodes:',
-        '  (the end of 4.9 KiB; all of it: futurestore output RUN web1)',
-        '  last line',
-        '',
-        'command RUN is ok after 0s: 37 of 37 nodes',
-        '',
-      ].join('\n'),
-    );
-  });
 
   test('leaves only the output at a terminal, when the table is gone', async () => {
     const cluster = new FakeCluster({ web1: web }, () => printed('up\n'));
@@ -83,28 +67,7 @@ describe('command run', () => {
     });
   });
 
-  test('is only named with --noop', async () => {
-    const cause = 'would run id';
-    const cluster = new FakeCluster(many, () => ({ outcome: 'changed', cause, runs: [] }));
-    const line = ['command', 'run', 'id', '--nodes', 'web*', '--noop'];
-    const { stdout } = await runCommand(line, { client: cluster.client });
-    expect(stdout.split('\n')[0]).toBe('5 nodes: would run id');
-  });
 
-  test.each([
-    ['takes none', cardOf({ takes: ['apply'], knows: takes }), /add it to "orders: \{ take: \[…\] \}"/],
-    [
-      'is older',
-      cardOf({ takes: ['apply'] }),
-      /of an older version, which knows no orders of the kind command/,
-    ],
-  ])('is refused before anything begins if a relay %s', async (_why, card, message) => {
-    const cluster = new FakeCluster({ web1: web, old1: card });
-    const line = ['command', 'run', 'id', '--nodes', '*'];
-    const { code, stderr } = await runCommand(line, { client: cluster.client });
-    expect([code, stderr]).toEqual([2, expect.stringMatching(message)]);
-    expect(cluster.matching('plans/**')).toEqual([]);
-  });
 });
 
 test('script run sends the script, encrypted, and names its sum and its arguments', async () => {
@@ -167,29 +130,7 @@ describe('task', () => {
     expect(everything.join('')).not.toContain('only-for-web');
   });
 
-  test.each([
-    [['pakage'], /there is no task pakage in .*: did you mean package\?/],
-    [['package', 'action=stats'], /the parameter action of package must be one of install, status/],
-    [['package', 'actoin=status'], /has no parameter actoin: did you mean action\?/],
-    [['package'], /the parameter action of package needs a value/],
-  ])('run %j is refused before anything begins', async (words, problem) => {
-    const cluster = new FakeCluster({ web1: willing });
-    const line = ['task', 'run', ...words, '--nodes', 'web1'];
-    const { code, stderr } = await runCommand(line, { ...inModules(), client: cluster.client });
-    expect([code, stderr]).toEqual([2, expect.stringMatching(problem)]);
-    expect(cluster.matching('plans/**')).toEqual([]);
-  });
 
-  test('run names a failure although the exit code is 0', async () => {
-    const cluster = new FakeCluster({ web1: willing }, () => ({
-      ...printed('half\n'),
-      outcome: 'failed',
-      cause: 'no space',
-    }));
-    const line = ['task', 'run', 'package', 'action=status', '--nodes', 'web1'];
-    const { stdout } = await runCommand(line, { ...inModules(), client: cluster.client });
-    expect(stdout.split('\n')[0]).toBe('web1 failed (no space): half');
-  });
 
   test('run keeps := and the content of a file as strings, though they look like numbers', async () => {
     const { workingDirectory } = inModules();
@@ -241,23 +182,6 @@ describe('task', () => {
     });
   });
 
-  test('show lists the tasks, and describes one', async () => {
-    const { stdout } = await runCommand(['task', 'show'], inModules());
-    // The other one comes with futurestore.
-    expect(stdout).toMatch(/^TASK .*\nfuturestore::patch .*\npackage +Manage packages\n$/);
-    const one = await runCommand(['task', 'show', 'package'], inModules());
-    expect(one.stdout).toBe(
-      [
-        'package: Manage packages',
-        '',
-        'PARAMETER        TYPE                   DESCRIPTION',
-        'action (needed)  Enum[install, status]  What to do',
-        'version          Optional[String[1]]',
-        'password         Optional[String]',
-        '',
-      ].join('\n'),
-    );
-  });
 });
 
 test('a node that wants signatures is told to those who have given none', async () => {

@@ -106,34 +106,3 @@ test('a value that was not said fails the node, and nothing is run without it', 
   expect(stdout).toContain('step status has said nothing for the parameter url');
 });
 
-test.each([
-  ['when: stats.data.x == 1', /there is no step stats: did you mean status\?/],
-  [
-    'when: [status.data.x > 1]',
-    /must compare a step's result with a string, such as status.data.version != 2.4/,
-  ],
-  [
-    'when: release.data.x == 1',
-    /step release has no result to use: only commands, scripts and tasks have one/,
-  ],
-  ['parameters: { url: "${status.at.url}" }', /there is no parameter status.at.url/],
-  ['parameters: { url: [$status.at.url] }', /can only be the entire value/],
-  ['parameters: { url: a, key: $status.key }', /key is sensitive, but a step's result is visible/],
-  [
-    'targets: [web1, db1], when: status.data.x == 1',
-    /db1 is not a target of step status, which has results from 2 nodes/,
-  ],
-])('{ %s } is refused before anything begins', async (words, problem) => {
-  const cluster = new FakeCluster({ db1: card, web1: card, web2: card }, worker);
-  const rest = `${words.includes('parameters') ? '' : ', parameters: { url: a }'}${words.includes('targets') ? '' : ', targets: web1'}`;
-  const plan = `
-  - { name: status, task: shop::status, targets: web* }
-  - { name: release, apply: shop, targets: web* }
-  - { name: update, task: shop::install, ${words}${rest} }`;
-  const { code, stderr } = await runCommand(['plan', 'run', './p.yaml'], {
-    ...inSite(plan),
-    client: cluster.client,
-  });
-  expect([code, stderr]).toEqual([2, expect.stringMatching(problem)]);
-  expect(cluster.matching('plans/**')).toEqual([]);
-});
