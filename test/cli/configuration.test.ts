@@ -116,8 +116,6 @@ describe('server.yaml', () => {
     });
   });
 
-
-
   test('lists the origins of web pages that may connect', () => {
     const origins = ['https://console.example', 'http://localhost:8080', 'https://[::1]:8443'];
     const agents = { ...validSettings().agents, origins };
@@ -175,8 +173,6 @@ describe('server.yaml', () => {
       expect(parse(settings).heartbeatIntervalMs).toBe(expected);
     }
   });
-
-
 
   test('at most 64 origins are accepted', () => {
     const origins = Array.from({ length: 65 }, () => 'https://a');

@@ -72,7 +72,6 @@ describe('a group', () => {
       );
     expect(await ranOn(cluster, 'web*', 'not group=frozen')).toEqual(['web1', 'web2']);
   });
-
 });
 
 describe('a file with nodes', () => {
@@ -108,8 +107,6 @@ describe('a file with nodes', () => {
     writeFileSync(join(directory.path, name), 'web1\n');
     expect(await ranOn(site(), word)).toEqual(['web1']);
   });
-
-
 });
 
 test('a plan chooses nodes by the same words, also through its parameters', async () => {

@@ -8,12 +8,7 @@ import {
   readPlanRun,
   WholeFloat,
 } from '../../../src/orchestration/plans/index.ts';
-import type {
-  NodeCard,
-  Order,
-  SignedText,
-  SignedWork,
-} from '../../../src/orchestration/plans/index.ts';
+import type { NodeCard, Order, SignedText, SignedWork } from '../../../src/orchestration/plans/index.ts';
 import { makeOperatorKey } from '../../../src/orchestration/work/index.ts';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
 import { future, runCommand, temporaryDirectory } from '../support/command.ts';
@@ -47,7 +42,6 @@ describe('run', () => {
     ]);
   });
 
-
   test('prints commands that work in another directory, too', async () => {
     const cluster = new FakeCluster({ web1: web }, () => ({ outcome: 'failed', cause: 'a', runs: [] }));
     const line = ['run', 'web1', '--profile', 'profile.yaml'];
@@ -67,8 +61,6 @@ test('run keeps 4.0 a Float, and says which text Puppet takes for true', async (
     'futurestore: debug is the text false, which Puppet takes for true: for a Boolean write debug:=false\n',
   );
 });
-
-
 
 test('reboot restarts one machine after the other, up to one that does not come back, and rerun does, too', async () => {
   const card = cardOf({ takes: ['reboot'] });
@@ -123,7 +115,6 @@ test('rerun shows what it will do and who has written it, and asks if a person i
   expect(await rerun()).toEqual([0, shown]);
   expect(cluster.matching('plans/*/runs/*')).toHaveLength(3);
 });
-
 
 test.each([
   [
@@ -190,7 +181,6 @@ test('cancel with the name of a plan cancels nothing, and says which command doe
   const mistyped = await runCommand(['cancel', 'web2', 'role=db'], { client: cluster.client });
   expect(mistyped.stderr).toMatch(/^futurestore: there is no node web2/);
 });
-
 
 describe('a signed catalog', () => {
   const directory = temporaryDirectory();

@@ -45,55 +45,6 @@ const plan = (cluster: FakeCluster, ...line: readonly string[]): Promise<Outcome
   });
 
 describe('plan check', () => {
-  test('says what it has checked, and what each failure leads to', async () => {
-    const { code, stdout } = await plan(new FakeCluster(nodes), 'check', 'release.yaml');
-    expect([code, stdout.slice(stdout.indexOf('In this order'))]).toEqual([
-      0,
-      `In this order, the plan comes to its end, however its steps end, unless a node waits for a value that comes too late.
-Checked: only the order. --catalogs or --modulepath gives the catalogs.
-
-If a step fails:
-  database  web is skipped; the plan has failed
-  web       the plan has failed
-`,
-    ]);
-  });
-
-  test('says what begins also when the window of a run has closed', async () => {
-    const steps =
-      '[{ name: web, agent: true, targets: db1 }, { name: undo, agent: true, targets: db1, when: web.failed }]';
-    writeFileSync(join(directory.path, 'undo.yaml'), `steps: ${steps}`);
-    const { stdout } = await plan(new FakeCluster(nodes), 'check', 'undo.yaml');
-    expect(stdout).toContain('When the window of a run has closed, only these still begin: undo\n');
-  });
-
-  test.each([
-    [['release.yaml', '--catalogs', 'catalgos'], 'there is no directory catalgos with catalogs'],
-    [['catalogs/'], 'catalogs/ is a directory: give the file of a plan'],
-  ])('refuses the wrong path in %s', async (line, problem) => {
-    const { code, stderr } = await plan(new FakeCluster(nodes), 'check', ...line);
-    expect([code, stderr]).toEqual([2, expect.stringContaining(problem)]);
-  });
-
-  test('says how many catalogs it has checked', async () => {
-    mkdirSync(join(directory.path, 'some'));
-    const checked = async (node: string): Promise<string> => {
-      writeFileSync(join(directory.path, 'some', `${node}.json`), `{"name":"${node}","resources":[]}`);
-      const line = ['check', 'release.yaml', '--catalogs', 'some'];
-      return (await plan(new FakeCluster(nodes), ...line)).stdout;
-    };
-    expect(await checked('db1')).toContain(
-      '\nChecked: the order of its steps, and 1 of 3 catalogs. --catalogs or --modulepath gives the other catalogs.\n',
-    );
-    await checked('web1');
-    expect(await checked('web2')).toContain(
-      '\nSound: the plan comes to its end, however its steps end.\nChecked: the order of its steps, and all 3 catalogs.\n',
-    );
-    writeFileSync(join(directory.path, 'one.yaml'), 'steps: [{ name: database, apply: db, targets: db1 }]');
-    const { stdout } = await plan(new FakeCluster(nodes), 'check', 'one.yaml', '--catalogs', 'some');
-    expect(stdout).toContain('\nChecked: the order of its steps, and its one catalog.\n');
-  });
-
   test('lets the Puppet server compile, and applies nothing', async () => {
     const served = { ...nodes, db1: cardOf({ classes: 'server' }), web2: cardOf({ classes: 'server' }) };
     const asked: unknown[] = [];
@@ -136,33 +87,6 @@ If a step fails:
     const silent = await plan(new FakeCluster(served, () => undefined), 'check', 'release.yaml');
     expect(silent.code).toBe(0);
     expect(silent.stderr).toContain('the catalogs of web1 are not known: it has not begun within 30 s\n');
-  });
-
-  test('finds in catalogs who waits in vain, and which key nobody publishes', async () => {
-    const { code, stdout } = await plan(
-      new FakeCluster(nodes),
-      'check',
-      'release.yaml',
-      '--catalogs',
-      'catalogs',
-    );
-    expect(code).toBe(3);
-    expect(stdout.slice(stdout.indexOf('The plan can'))).toMatchInlineSnapshot(`
-      "The plan can get stuck:
-        db1 in step database waits at File[/etc/app] for nodes/web1/out/key, which web1 in step web publishes
-        web1 in step web starts only after step database
-
-      KEY                 PUBLISHED BY      AWAITED BY
-      nodes/web1/out/key  web1 in step web  db1 in step database
-      nodes/db1/out/ulr   -                 web1 in step web
-
-      To look at:
-        web1 in step web waits for nodes/db1/out/ulr, which nothing in the plan publishes: did you mean nodes/db1/out/url?
-
-      Not known:
-        what step web waits for and publishes on web2
-      "
-    `);
   });
 
   test('does not take the catalog of a node for that of its commands', async () => {

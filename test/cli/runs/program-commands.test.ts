@@ -49,7 +49,6 @@ describe('command run', () => {
     );
   });
 
-
   test('leaves only the output at a terminal, when the table is gone', async () => {
     const cluster = new FakeCluster({ web1: web }, () => printed('up\n'));
     const line = ['command', 'run', 'uptime', '--nodes', 'web1'];
@@ -66,8 +65,6 @@ describe('command run', () => {
       steps: [{ targets: [{ node: 'web1', output: { text: 'up\n', bytes: 3 }, exitCode: 0 }] }],
     });
   });
-
-
 });
 
 test('script run sends the script, encrypted, and names its sum and its arguments', async () => {
@@ -130,8 +127,6 @@ describe('task', () => {
     expect(everything.join('')).not.toContain('only-for-web');
   });
 
-
-
   test('run keeps := and the content of a file as strings, though they look like numbers', async () => {
     const { workingDirectory } = inModules();
     writeFileSync(join(workingDirectory, 'modules/package/tasks/bare.sh'), '');
@@ -181,7 +176,6 @@ describe('task', () => {
       problem: 'no answer within 30s: web1 is away, or its Puppet server is busy; try again',
     });
   });
-
 });
 
 test('a node that wants signatures is told to those who have given none', async () => {

@@ -105,4 +105,3 @@ test('a value that was not said fails the node, and nothing is run without it', 
   expect([code, ordersIn(cluster, 'update')]).toEqual([3, []]);
   expect(stdout).toContain('step status has said nothing for the parameter url');
 });
-

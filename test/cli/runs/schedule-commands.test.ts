@@ -80,7 +80,6 @@ describe('schedule add', () => {
     expect(Object.keys(kept?.files ?? {})).toEqual(['release', 'rollback']);
   });
 
-
   test('does not replace a schedule by mistake', async () => {
     const cluster = new FakeCluster(nodes);
     await schedule(cluster, nightly);
@@ -89,7 +88,6 @@ describe('schedule add', () => {
     expect((await schedule(cluster, [...nightly, '--noop', '--replace'])).code).toBe(0);
     expect(stored(cluster)).toMatchObject({ noop: true });
   });
-
 });
 
 describe('the other commands', () => {

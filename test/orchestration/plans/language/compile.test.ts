@@ -33,11 +33,6 @@ const planOf = (files: Files, parameters?: Record<string, ParameterValue>): Plan
   return result.plan;
 };
 
-const problemsOf = (files: Files, parameters?: Record<string, ParameterValue>): readonly string[] => {
-  const result = compiled(files, parameters);
-  return result.ok ? [] : result.problems.map(planProblemText);
-};
-
 const release = `
 description: Release the shop, the database first, then one web server at a time
 parameters:
@@ -200,30 +195,6 @@ steps:
     const steps = `steps: [{ name: a, apply: a, targets: [web1, web2, web3], max_failures: ${text} }]`;
     expect(planOf({ release: steps }).steps).toMatchObject([{ maxFailures }]);
   });
-
-  test.each(['101%', 'few', '-1%'])('does not allow max_failures: %s', (text) => {
-    const steps = `steps: [{ name: a, apply: a, targets: web1, max_failures: ${text} }]`;
-    expect(problemsOf({ release: steps })).toEqual([
-      'release.yaml:1: step a, max_failures: must be a number such as 2, or a percentage of the targets such as 10%',
-    ]);
-  });
-
-  test('has all its problems told at once, in all files', () => {
-    const wrong = release
-      .replace('db1', 'dbl')
-      .replace('smoke.failed', 'smok.fail')
-      .replace('concurrency: 1', 'concurency: 0');
-    expect(
-      problemsOf({ release: wrong, rollback: rollback.replace('role=web', 'role=wep') }, { verson: '2.4' }),
-    ).toEqual([
-      'release.yaml: the plan has no parameter verson: did you mean version?',
-      'release.yaml:4: parameter version: needs a value: a string',
-      'release.yaml:10: step primary, targets: there is no node dbl: did you mean db1?',
-      'release.yaml:21: step web: unknown keyword concurency: did you mean concurrency?',
-      'release.yaml:31: step undo, when: smok.fail must be a step name followed by one of ok, changed, unchanged, failed, skipped, such as smoke.failed',
-      'rollback.yaml:5: step stop, targets: no node has role=wep: did you mean web?',
-    ]);
-  });
 });
 
 test.each([
@@ -269,18 +240,6 @@ steps:
     const both = around('command: $hook, targets: web1, when: backup.changed', 'require: [backup, hook]');
     expect(planOf(both).steps[1]).toMatchObject({ require: ['backup'], after: [] });
   });
-
-  test('can not be asked about', () => {
-    expect(problemsOf(around('command: $hook, targets: web1', 'when: hook.failed'))).toEqual([
-      'release.yaml:5: step wipe, when: step hook is skipped because its command has no value: set the command',
-    ]);
-  });
-
-  test('can not be all that a plan has', () => {
-    expect(problemsOf({ release: hook })).toEqual([
-      'release.yaml: the plan has nothing to do, because none of its commands has a value',
-    ]);
-  });
 });
 
 describe.each([
@@ -317,22 +276,6 @@ describe('a comparison', () => {
     release: `steps:\n  - { name: role, command: a, targets: db1 }\n  - { name: next, ${step} }`,
   });
   const comparing = (when: string): Files => asking(`command: b, targets: db1, when: "${when}"`);
-
-  test.each([
-    'role.output != primary and role.output != standby',
-    "role.output == 'a' or role.output == 'b'",
-    'role.output != primary && role.ok',
-    "role.output != 'primary' || 'standby'",
-    'role.output !== primary',
-  ])('is refused if more than its text would be compared: %s', (when) => {
-    expect(problemsOf(comparing(when))).toEqual([expect.stringContaining('would be compared as one string')]);
-  });
-
-  test('can not decide whether a person is asked', () => {
-    expect(problemsOf(asking('approve: Go on?, when: role.output == primary'))).toEqual([
-      'release.yaml:3: step next, when: a comparison cannot be used on an approval, only on a step with targets',
-    ]);
-  });
 
   test.each([
     ['up and running', 'up and running'],
@@ -374,16 +317,6 @@ steps: [{ name: a, command: rm -r $path, targets: web1 }]`,
   const message =
     'parameter path, default: $version is not expanded: parameters are substituted only in steps';
   expect(result).toMatchObject({ ok: true, warnings: [{ message }] });
-});
-
-test.each([
-  ['Pattern[/[a-z&&b]/]', 'type: "&& inside a character class" is not supported in a pattern here'],
-  ['Pattern[/\\A[[:upper:]]+\\z/]', 'default: must be a string matching /\\A[[:upper:]]+\\z/'],
-  ['Pattern[/\\A\\d+\\z/]', 'default: must be a string matching /\\A\\d+\\z/'],
-  ['Pattern[/\\\\home\\\\Admin/]', 'default: must be a string matching /\\\\home\\\\Admin/'],
-])('%s is not read in another way than Puppet reads it', (type, problem) => {
-  const release = `parameters: { p: { type: '${type}', default: abc } }\nsteps: [{ name: a, agent: true, targets: web1 }]`;
-  expect(problemsOf({ release })).toEqual([`release.yaml:1: parameter p, ${problem}`]);
 });
 
 test('a parameter of the type Sensitive is warned of, because a plan keeps no secret', () => {

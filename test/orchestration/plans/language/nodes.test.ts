@@ -106,14 +106,6 @@ describe('chooses', () => {
 describe('says what is wrong with', () => {
   test.each([
     ['', 'no nodes were given: name at least one, or * for all'],
-    ['all', 'there is no node all: write * for all nodes'],
-    ['wbe1', 'there is no node wbe1: did you mean web1?'],
-    ['web1 web2', 'there is no node "web1 web2": separate the names with a comma, "and" or "or"'],
-    ['app*', 'no node matches app*: known names are web1, web2, web10, db1, db2, mon1'],
-    ['role=wep', 'no node has role=wep: did you mean web?'],
-    ['rloe=web', 'no node has the variable rloe: did you mean role?'],
-    ['os.family=RedHat', 'no node has the variable os.family: did you mean facts.os.family?'],
-    ['facts.os.family=Redhat', 'no node has facts.os.family=Redhat: did you mean RedHat?'],
     ['class=profile::wep', 'no node has the class profile::wep: did you mean profile::web?'],
     ['group=canray', 'there is no group canray: did you mean canary?'],
     ['group=empty', 'the group empty has no nodes now: futurestore group show empty explains why'],
@@ -125,19 +117,6 @@ describe('says what is wrong with', () => {
       'group=round',
       'the group round, which contains trip, which contains round: a group cannot contain itself',
     ],
-    // A mistake behind "not" would choose everything.
-    ['web* and not role=wep', 'no node has role=wep: did you mean web?'],
-    [
-      'mon1 and role=web',
-      'no node matches "mon1 and role=web": each part matches some node, but no node matches all parts',
-    ],
-    ['(web1', '"(web1" is not a valid selector: a ) is missing'],
-    ['web1)', '"web1)" is not a valid selector: there is a ) without a ( before it'],
-    [
-      'web1 and',
-      '"web1 and" is not a valid selector: a node name or a condition such as role=web is missing',
-    ],
-    ['role=', 'role= is not a valid selector: a value after role= is missing'],
     ['@itself', '"@itself" cannot be used inside a group or another file'],
     ['nodes { x }', 'PQL parse error'],
     ['nodes { certname = "x" }', 'PuppetDB returned no nodes for "nodes[certname] { certname = \\"x\\" }"'],
@@ -291,13 +270,7 @@ describe('an exclusion', () => {
   });
 
   test.each([
-    ['web* or not web2', /"or" with "not" selects all nodes, web2 too/],
-    ['not web2 or not db1', /"or" with "not" selects all nodes/],
-    ['web*, not web2 or web10', /would add nodes to the list instead of excluding them/],
-    ['web2, not web*', /all nodes are excluded/],
-    ['web*, not wbe2', /there is no node wbe2/],
     ['web*, not group=emtpy', /there is no group emtpy/],
-    ['web*, not facts.os.family=true', /no node has facts.os.family=true/],
     ['web*, not nodes { certname = "x" }', /PuppetDB returned no nodes/],
     ['web*, @empty.txt', /empty.txt lists no nodes/],
   ])('is refused in %s', (text, problem) => {

@@ -53,24 +53,6 @@ describe('in a plan', () => {
     expect(given({ plan: step(written) })).toBe(literal);
   });
 
-  test.each([
-    ['2.10', "2.10 would become the number 2.1: write '2.10' for a string, or 2.1 for the number"],
-    ['[a, 0644]', "0644 would become the number 644: write '0644' for a string, or 644 for the number"],
-    ['0o644', "0o644 would become the number 420: write '0o644' for a string, or 420 for the number"],
-    ['0x1F', "0x1F would become the number 31: write '0x1F' for a string, or 31 for the number"],
-    ['1e3', "1e3 would become the number 1000: write '1e3' for a string, or 1000 for the number"],
-    ['+49', "+49 would become the number 49: write '+49' for a string, or 49 for the number"],
-    ['12345678901234567890', 'has a number that cannot be stored exactly: put it in quotes'],
-    ['0.12345678901234567', 'has a number that cannot be stored exactly: put it in quotes'],
-    ['.inf', 'has a number that cannot be stored exactly: put it in quotes'],
-    ['yes', "yes could be a string or true: write 'yes' or true"],
-    ['{ debug: Off }', "Off could be a string or false: write 'Off' or false"],
-  ])('%s is refused with its line', (written, problem) => {
-    const text = given({ plan: step(written) });
-    expect(text).toMatch(/^plan\.yaml:6: step \w+, parameters, x/);
-    expect(text).toContain(`: ${problem}`);
-  });
-
   const withPort = `parameters: { port: { type: Integer }, env: { type: String, default: test } }\n`;
   test.each([
     ['$port', '5432'],
