@@ -4,7 +4,8 @@
 module WithKeptIndex
   # Ruby calls this for each file that it loads.
   def load_iseq(path)
-    return compile('') if Thread.current[:only_register]
+    file = Thread.current[:only_register]
+    return compile('') if file && File.identical?(file, path)
 
     super if defined?(super)
   end
@@ -17,7 +18,7 @@ if defined?(RubyVM) && RUBY_VERSION.start_with?('3.1.')
     return super unless file.end_with?('.rb') && File.absolute_path?(file) && File.file?(file)
 
     begin
-      Thread.current[:only_register] = true
+      Thread.current[:only_register] = file
       require file
     ensure
       Thread.current[:only_register] = nil
