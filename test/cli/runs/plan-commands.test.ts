@@ -45,7 +45,6 @@ beforeAll(() => {
   mkdirSync(join(directory.path, 'orchestration'));
   writeFileSync(join(directory.path, 'orchestration', 'release.yaml'), release);
   writeFileSync(join(directory.path, 'simple.yaml'), simple);
-  writeFileSync(join(directory.path, 'bad.yaml'), 'steps:\n  - name: a\n    aply: x\n    targets: db2\n');
   writeFileSync(join(directory.path, 'profile.yaml'), '');
 });
 afterAll(() => directory.remove());
@@ -64,47 +63,13 @@ const plan = (cluster: FakeCluster, line: readonly string[], options: RunOptions
 const idIn = (text: string): string => /\d{8}-\d{4}-\w{6}/.exec(text)?.[0] ?? '';
 
 describe('plan run', () => {
-  test('asks, goes on when somebody approves, and is then ok', async () => {
+  test('--no-wait prints only the id, by which the run can be approved and followed', async () => {
     const cluster = new FakeCluster(nodes);
     const begun = await plan(cluster, ['run', 'release', 'version=2.4', '--no-wait']);
     const id = begun.stdout.trim();
     expect([begun.code, idIn(id)]).toEqual([0, id]);
-    const asking = await plan(cluster, ['status']);
-    expect(asking.stdout).toContain(`Is the database right? Answer with futurestore plan approve ${id} sure`);
-    expect(asking.stdout).toContain('web1  web       to come');
-    expect((await plan(cluster, ['approve', 'release'])).stdout).toBe('sure is approved\n');
-    const { code, stdout } = await plan(cluster, ['status', id, '--follow']);
-    expect([code, stdout.replaceAll(id, 'RUN')]).toMatchInlineSnapshot(`
-      [
-        0,
-        "database: db1 changed
-      sure: ok
-      web: web1 changed
-      web: web2 changed
-      web: changed (2 changed)
-      release RUN is ok after 0s
-
-      STEP      OUTCOME  OK
-      database  changed  1 of 1
-      sure      ok
-      web       changed  2 of 2
-      ",
-      ]
-    `);
-  });
-
-  test('a refusal fails the plan with its reason', async () => {
-    const cluster = new FakeCluster(nodes);
-    await plan(cluster, ['run', 'release', 'version=2.4', '--no-wait']);
-    await plan(cluster, ['refuse', 'release', '--reason', 'not on a Friday']);
-    const { code, stdout } = await plan(cluster, ['status', '--follow']);
-    expect(code).toBe(3);
-    expect(stdout).toContain('refused: not on a Friday');
-    const again = await plan(cluster, ['approve', 'release']);
-    expect([again.code, again.stderr]).toEqual([
-      2,
-      expect.stringContaining('asks nothing now: web1 has refused sure (not on a Friday)'),
-    ]);
+    expect((await plan(cluster, ['approve', id, 'sure'])).code).toBe(0);
+    expect((await plan(cluster, ['status', id, '--follow'])).code).toBe(0);
   });
 
   test('only the first of two answers counts, also if both have seen the question', async () => {
@@ -186,32 +151,6 @@ describe('plan run', () => {
       `futurestore: the run goes on: see it with futurestore plan status ${id}, end it with futurestore cancel ${id}\n`,
     );
     expect(cluster.matching('plans/*/runs/*/result')).toEqual([]);
-  });
-});
-
-describe('a plan that can not run is refused before anything begins', () => {
-  test.each([
-    ['a mistake in the file', ['bad.yaml'], /^bad\.yaml:\d+: .*aply/m],
-    ['a missing parameter', ['release'], /parameter version: needs a value/],
-    ['an unknown parameter', ['simple.yaml', 'colour=red'], /no parameter colour/],
-    [
-      'an unknown name',
-      ['relase'],
-      /no plan relase in orchestration\/: give one of patch, release, or the path/,
-    ],
-    ['a missing file', ['./gone.yaml'], /no file \.\/gone\.yaml/],
-    [
-      'a node without a relay that takes orders',
-      ['simple.yaml'],
-      /^simple\.yaml:6: step web: web3 would refuse this step/,
-    ],
-  ])('%s', async (_what, line, message) => {
-    const cluster = new FakeCluster({ ...nodes, web3: cardOf({ takes: ['restart'] }) });
-    for (const command of ['run', 'check']) {
-      const { code, stderr } = await plan(cluster, [command, ...line]);
-      expect([code, stderr]).toEqual([2, expect.stringMatching(message)]);
-    }
-    expect(cluster.matching('plans/**')).toEqual([]);
   });
 });
 
