@@ -533,9 +533,9 @@ const withCredential = (command: Command): Command =>
     );
 
 const backdatingHelp = `
-The time of issue is the beginning of a certificate's validity (notBefore). Some authorities backdate it: Puppet's does by a
-day. For these, give --issued-before a time that is earlier by as much, or revoke with --serial. Otherwise the certificates
-that they issue next are revoked, too.`;
+A certificate's issue time is the start of its validity (notBefore). Some CAs backdate it; Puppet's does so by a day.
+For such a CA, move --issued-before back by the same amount, or revoke with --serial. Otherwise the certificates that
+it issues next are revoked too.`;
 
 const withPolicy = (command: Command): Command =>
   command.option('--policy <file>', "use this policy file instead of the cluster's policies");

@@ -300,7 +300,7 @@ export const addSnapshotCommands = (program: Command, environment: CommandEnviro
     )
     .addHelpText(
       'after',
-      '\nThe file contains all values, also sensitive ones: encrypt it, or protect it like the data itself.',
+      '\nThe file contains all values, including sensitive ones: encrypt it, or protect it like the data itself.',
     )
     .action((file: string, options: SaveOptions) => save(environment, file, options));
   snapshot

@@ -32,7 +32,7 @@ interface RequestOptions {
   readonly signal?: AbortSignal;
 }
 
-export interface CommandListPage {
+interface CommandListPage {
   readonly futures: readonly Future[];
   readonly next: string | undefined;
 }

@@ -18,13 +18,11 @@ interface PuppetDbCommandOptions {
 }
 
 const help = `
-What it is for:
-  Plans can also have steps for nodes with a plain Puppet agent and no relay. Nothing triggers such an agent: a step ends
-  with the first run that the agent begins by itself, and PuppetDB tells how that went. Only orders to run the agent are
-  taken, without tags and without noop.
+Purpose:
+  Lets plans include nodes that have a Puppet agent but no relay. Nothing triggers such an agent: a step finishes with
+  the agent's next run, whose result comes from PuppetDB. Only orders to run the agent are accepted, without tags or noop.
 
-It runs until SIGTERM or SIGINT, and goes on with open orders when it is started again. One process is enough for all
-nodes.`;
+The process runs until SIGTERM or SIGINT, and resumes pending orders after a restart. One process serves all nodes.`;
 
 const runBridge = async (environment: CommandEnvironment, options: PuppetDbCommandOptions): Promise<void> => {
   const { url, ca, certificate, key, nodes } = options;

@@ -24,29 +24,29 @@ interface RelayCommandOptions {
 const logLevels = ['trace', 'debug', 'info', 'warn', 'error'] as const;
 
 const help = `
-What it is for:
-  One relay runs on each machine, and holds its one connection to the servers. Local programs use it through a Unix
+Purpose:
+  One relay runs on each machine and holds its only connection to the servers. Local programs use it through a Unix
   socket, with HTTP and JSON: curl --unix-socket SOCKET http://relay/v1/status. Futurestore's own commands use it if
   ${socketVariable} is set, or if the profile has "relay: SOCKET". GET /v1/openapi.yaml describes the interface,
   GET /metrics is for Prometheus.
 
-Who may use it:
-  Every user who may open the socket (mode 0660, see --group), with all rights that the profile has at the servers.
+Access:
+  Any user who can open the socket (mode 0660, see --group) has all the permissions of the relay's profile.
   The read-only socket serves only get, await, available, list, watch, prefetch, status and metrics.
 
-While no server can be reached:
-  Fresh values that were read before are given from the cache. Writes are queued on disk, and sent in order, each once,
-  when a server is back. With "wait":"queued" the answer comes at once, with "wait":"committed" it waits.
+While no server is reachable:
+  Fresh values that were read before are served from the cache. Writes are queued on disk, and sent in order, each once,
+  when a server is back. With "wait":"queued" a request returns immediately; with "wait":"committed" it waits.
 
 Files:
-  --state holds queued writes, sensitive values among them (files of mode 0600 in a directory of mode 0700), and cached
+  --state holds queued writes, including sensitive values (files of mode 0600 in a directory of mode 0700), and cached
   values that are not sensitive. Its default is $STATE_DIRECTORY, else /var/lib/futurestore-relay for root, else
   $XDG_STATE_HOME/futurestore-relay or ~/.local/state/futurestore-relay. The socket's default is relay.sock in
   $RUNTIME_DIRECTORY, else /run/futurestore-relay for root, else $XDG_RUNTIME_DIR/futurestore-relay.
 
 Signals:
   SIGTERM and SIGINT stop it. Queued writes stay on disk. Its session at the servers lasts for --session-grace, so
-  futures that were declared through it survive a restart. Under systemd (Type=notify) it tells when it is ready.`;
+  futures that were declared through it survive a restart. Under systemd (Type=notify) it reports when it is ready.`;
 
 /** The directory from systemd, else the system's one for root, else the user's own. */
 const defaultDirectory = (

@@ -436,7 +436,7 @@ export const addReadCommands = (program: Command, environment: CommandEnvironmen
     .option('--stale', 'read from one server; works without a quorum, but the value may be outdated')
     .addHelpText(
       'after',
-      '\nOne key: its bare value is printed. Several: a line "KEY<tab>value" for each that has one, as with await.\nThe exit code tells of the first key without a value.',
+      '\nFor one key, prints only its value. For several, prints "KEY<tab>value" for each key that has a value, as await does.\nThe exit code is that of the first key without a value.',
     )
     .action((keys: string[], options: GetOptions) => get(environment, keys, options));
   clientCommand(program, 'await', 'endless')
@@ -453,7 +453,7 @@ export const addReadCommands = (program: Command, environment: CommandEnvironmen
     )
     .addHelpText(
       'after',
-      '\nOne key: its bare value is printed. Several: a line "KEY<tab>value" for each. There a value of several lines\nis escaped (\\n), and one that is not UTF-8 is printed as (base64 ...). --json gives each value exactly.\nWith --at-least, all that have values when the number is reached are printed in this way.',
+      '\nFor one key, prints only its value. For several, prints "KEY<tab>value" for each; newlines in a value are\nescaped (\\n), and a value that is not UTF-8 is printed as (base64 ...). --json prints exact values.\nWith --at-least, prints every key that has a value when the number is reached.',
     )
     .action((keys: string[], options: AwaitOptions) => awaitKeys(environment, keys, options));
   clientCommand(program, 'list')

@@ -34,10 +34,10 @@ const waits = async (
 
 export const addWaitCommands = (program: Command, environment: CommandEnvironment): void => {
   clientCommand(program, 'waits')
-    .description('print who waits for which keys in the whole cluster, and why these have no value')
+    .description('show which clients wait for which keys, and why the keys have no value')
     .argument('[pattern]', 'only waits for keys that match (default: all keys)')
-    .option('--stuck', 'only waits that can never end by themselves')
-    .option('--nodes <node>', `only what these wait for: ${nodesHelp}; can be repeated`, collect)
+    .option('--stuck', 'only waits that cannot finish without intervention')
+    .option('--nodes <node>', `only the waits of these nodes: ${nodesHelp}; can be repeated`, collect)
     .addHelpText(
       'after',
       '\nGrouped by what is missing, the most urgent cause first. docs/guides/waits.md explains each cause.',

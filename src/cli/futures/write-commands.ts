@@ -214,7 +214,7 @@ export const addWriteCommands = (program: Command, environment: CommandEnvironme
     .argument('<value>', 'the value, or - to read it from standard input, byte for byte')
     // A value may begin with a dash, as a PEM file does.
     .allowUnknownOption()
-    .addHelpText('after', '\nA value that is also an option, such as --json, goes behind --.')
+    .addHelpText('after', '\nA value that is also an option, such as --json, goes after --.')
     .option('--sensitive', 'never show the value in logs, listings or error messages')
     .option(
       '--sealed-for <readers>',
@@ -241,7 +241,7 @@ export const addWriteCommands = (program: Command, environment: CommandEnvironme
     .option('--ttl <duration>', 'how long the claim lasts unless it is renewed (default: no limit)')
     .addHelpText(
       'after',
-      '\nPrints the name of the winner. The exit code is 0 for the winner, also if it claims again, and 7 for the others.',
+      "\nPrints the winner's name. The exit code is 0 for the winner, even if it claims again, and 7 for the others.",
     )
     .action((key: string, options: ClaimOptions) => claim(environment, key, options));
   writeCommand(program, 'delete')

@@ -92,9 +92,9 @@ const runText = ({ runs: [run] }: CardedState, nowMs: number): string => {
 
 export const addNodeCommands = (program: Command, environment: CommandEnvironment): void => {
   clientCommand(program, 'nodes')
-    .description('print which nodes are connected, what they do, and how their last runs went')
+    .description('list nodes with their connection status, current work and last run')
     .argument('[nodes...]', `only these: ${nodesHelp}`)
-    .option('--forget', 'delete what is known of these nodes, because they are gone for good')
-    .addHelpText('after', '\nThose in trouble come first. docs/guides/waits.md explains the table.')
+    .option('--forget', 'delete the records of these decommissioned nodes')
+    .addHelpText('after', '\nNodes with problems are listed first. docs/guides/waits.md explains the table.')
     .action((wanted: readonly string[], options: NodesOptions) => nodes(environment, wanted, options));
 };

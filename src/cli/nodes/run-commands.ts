@@ -61,7 +61,7 @@ const writeRuns = (
 
 export const addRunCommands = (program: Command, environment: CommandEnvironment): void => {
   clientCommand(program, 'runs')
-    .description('print the runs of nodes, and which nodes work with values that have been replaced since')
+    .description('list node runs, and the nodes that use outdated values')
     .argument('[node...]', `only the runs of these: ${nodesHelp}`)
     .action((specs: string[], options: ClientOptions) => runs(environment, specs, options));
 };

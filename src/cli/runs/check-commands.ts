@@ -25,6 +25,7 @@ import type { CatalogOptions } from './graph-catalogs.ts';
 import { endWith, writeFindings } from './graph-check.ts';
 import { writePlan } from './plan-outline.ts';
 import { withOperations, withoutCluster } from './with-operations.ts';
+import { toDot, toSvg, writePnml } from '../../orchestration/nets/index.ts';
 
 interface PlanFileOptions extends ClientOptions {
   readonly offline?: true;
@@ -88,7 +89,6 @@ const writeGraph = async (
   options: GraphOptions,
 ): Promise<void> => {
   if (options.json === true) return writeJson(environment, net);
-  const { toDot, toSvg, writePnml } = await import('../../orchestration/nets/index.ts');
   if (options.pnml !== true) {
     environment.stdout.write((options.dot === true ? toDot : toSvg)(net));
     return;
@@ -119,33 +119,33 @@ const graph = async (
   });
 };
 
-export const runHelp = 'the id of a run, or the name of a plan for its newest run';
+export const runHelp = 'a run id, or a plan name for its latest run';
 export const planHelp = 'a file, or the name of a plan in orchestration/';
 
 const planFileCommand = (parent: Command, name: string, file: string): Command =>
   clientCommand(parent, name)
     .argument(file, planHelp)
     .argument('[parameter...]', 'the parameters of the plan, as name=value')
-    .option('--offline', 'do not ask the cluster about nodes and values');
+    .option('--offline', 'do not query the cluster for nodes and values');
 
 export const addCheckCommands = (plan: Command, environment: CommandEnvironment): void => {
   planFileCommand(plan, 'check', '<file>')
-    .description('say what a plan would do, or what is wrong with it, without beginning anything')
+    .description('validate a plan and show what it would do, without running it')
     .option(
       '--catalogs <dir>',
-      'compiled catalogs, as STEP/NODE.json or NODE.json: who publishes which value',
+      'compiled catalogs (STEP/NODE.json or NODE.json) that show which node publishes which value',
     )
-    .option('--modulepath <dirs>', 'let the Puppet of this machine compile them, with the modules from here')
-    .option('--no-compile', 'do not ask the Puppet server of the nodes for them')
+    .option('--modulepath <dirs>', 'compile the catalogs with the local Puppet and these modules')
+    .option('--no-compile', 'do not request catalogs from the Puppet server')
     .action((text: string, words: string[], options: CheckOptions) =>
       check(environment, text, words, options),
     );
   planFileCommand(plan, 'graph', '[file]')
-    .description('draw the plan as a Petri net, or how a run stands in it')
+    .description('draw a plan, or the state of a run, as a Petri net')
     .option('--run <run>', `${runHelp}: its marking`)
     .option('--svg', 'a drawing (the default)')
     .option('--pnml', 'for ePNK, ProM, WoPeD and net check')
-    .option('--like <file>', 'with --pnml: leave the nodes where they are in this earlier file')
+    .option('--like <file>', 'with --pnml: keep the layout of this earlier file')
     .option('--dot', 'for Graphviz')
     .action((text: string | undefined, words: string[], options: GraphOptions) =>
       graph(environment, text, words, options),

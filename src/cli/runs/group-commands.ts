@@ -76,22 +76,22 @@ const remove = async (
 };
 
 export const addGroupCommands = (program: Command, environment: CommandEnvironment): void => {
-  const group = program.command('group').description('give a name to a selection of nodes');
+  const group = program.command('group').description('manage named groups of nodes');
   clientCommand(group, 'set')
-    .description('say which nodes a group has. They are chosen anew whenever somebody writes group=NAME')
+    .description('define a group; its selectors are evaluated each time group=NAME is used')
     .argument('<name>')
     .argument('[node...]', nodesHelp)
-    .option('--allow-empty', 'accept selectors that match no node now, or none at all')
+    .option('--allow-empty', 'accept selectors that match no node, or an empty list of selectors')
     .action((name: string, specs: string[], options: SetOptions) => set(environment, name, specs, options));
   clientCommand(group, 'show')
-    .description('print the words of a group, and the nodes that it has now')
+    .description("print a group's selectors and current members")
     .argument('<name>')
     .action((name: string, options: ClientOptions) => show(environment, name, options));
   clientCommand(group, 'list')
-    .description('print all groups')
+    .description('list all groups')
     .action((options: ClientOptions) => list(environment, options));
   clientCommand(group, 'delete')
-    .description('forget a group. Its nodes stay as they are')
+    .description('delete a group; its nodes are not affected')
     .argument('<name>')
     .action((name: string, options: ClientOptions) => remove(environment, name, options));
 };

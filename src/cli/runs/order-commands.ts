@@ -328,62 +328,57 @@ const nodeCommand = (program: Command, name: string): Command =>
 /** What all commands have that ask nodes for something. */
 export const withNodeOptions = (command: Command): Command =>
   command
-    .option(
-      '--outdated <key>',
-      'only nodes that work with an old value of this key; can be repeated',
-      collect,
-    )
+    .option('--outdated <key>', 'only nodes that use an outdated value of this key; can be repeated', collect)
     .option('--concurrency <n>', 'how many nodes work at the same time (default: all)')
-    .option('--begin-within <duration>', 'how long a node may be away before it begins (default: 10m)')
-    .option('--no-wait', 'only begin, and print the id of the run');
+    .option('--begin-within <duration>', 'how long to wait for an offline node to start (default: 10m)')
+    .option('--no-wait', 'start the run, print its id and exit');
 
 export const addOrderCommands = (program: Command, environment: CommandEnvironment): void => {
   nodeCommand(program, 'run')
-    .description('apply classes on nodes, or run their Puppet agents, and follow it: exit codes as plan run')
-    .option('--class <class...>', 'apply this class, and then its parameters as name=text or name:=JSON')
+    .description(
+      'run the Puppet agent or apply classes on nodes, and follow the run; exit codes as for plan run',
+    )
+    .option('--class <class...>', 'apply this class; its parameters follow as name=text or name:=JSON')
     .option('--agent', 'run the Puppet agent (default)')
-    .option('--tags <tags>', 'with --agent: only these tags, with commas between')
-    .option('--environment <name>', "with --agent or --class: another one of Puppet's environments")
-    .option('--catalog <file...>', 'apply these compiled catalogs, one after the other')
-    .option('--key <file>', 'with --catalog: your private key. The relays know NAME.key as NAME')
-    .option('--noop', 'only say what would change')
+    .option('--tags <tags>', 'with --agent: only these comma-separated tags')
+    .option('--environment <name>', 'with --agent or --class: the Puppet environment to use')
+    .option('--catalog <file...>', 'apply these compiled catalogs in order')
+    .option('--key <file>', 'with --catalog: your private key; relays identify NAME.key as NAME')
+    .option('--noop', 'only report what would change')
     .addHelpText(
       'after',
       '\nName the nodes first: futurestore run web1 web2 --class profile::shop version=2.4 workers:=4',
     )
     .action((specs: string[], options: RunOptions) => run(environment, specs, options));
   nodeCommand(program, 'rerun')
-    .description('let nodes do again what they have done last. It is shown first')
-    .option('--yes', 'do not ask')
+    .description("repeat each node's most recent work, after showing it")
+    .option('--yes', 'do not ask for confirmation')
     .action((specs: string[], options: RerunOptions) => rerun(environment, specs, options));
   nodeCommand(program, 'restart')
-    .description('restart the relays of nodes, or a service')
-    .option('--service <name>', 'this service')
-    .option('--noop', 'only say what would be restarted')
+    .description('restart a service or the relay on nodes')
+    .option('--service <name>', 'restart this service instead of the relay')
+    .option('--noop', 'only report what would be restarted')
     .action((specs: string[], options: RestartOptions) => restart(environment, specs, options));
   nodeCommand(program, 'reboot')
-    .description('restart machines, one after the other, and wait until each is back')
-    .option('--if-required', 'only those where updates need it')
-    .option('--back-within <duration>', 'how long a machine may be away (default: 10m)')
-    .option('--message <text>', 'for those who are logged in there')
-    .option('--noop', 'only say which machines would restart')
+    .description('reboot nodes one at a time, and wait until each is back')
+    .option('--if-required', 'only nodes whose updates require a reboot')
+    .option('--back-within <duration>', 'how long a node may take to come back (default: 10m)')
+    .option('--message <text>', 'a message for logged-in users')
+    .option('--noop', 'only report which nodes would reboot')
     .addHelpText(
       'after',
-      '\nUnless --concurrency says more, one machine is away at a time. After one that does not come back, no other one restarts.',
+      '\nNodes reboot one at a time, unless --concurrency allows more. If a node does not come back, no more nodes reboot.',
     )
     .action((specs: string[], options: RebootOptions) => reboot(environment, specs, options));
   nodeCommand(program, 'update')
-    .description('let the relays of nodes run the version of this command')
-    .requiredOption('--key <file>', 'your private key. The relays know NAME.key as NAME')
-    .option('--noop', 'only say which version would run')
-    .addHelpText(
-      'after',
-      '\nEach relay restarts itself, and takes its old version again if the new one does not come up.',
-    )
+    .description('update relays to the version of this command')
+    .requiredOption('--key <file>', 'your private key; relays identify NAME.key as NAME')
+    .option('--noop', 'only report which version would run')
+    .addHelpText('after', '\nEach relay restarts itself, and rolls back if the new version fails to start.')
     .action((specs: string[], options: UpdateOptions) => update(environment, specs, options));
   clientCommand(program, 'cancel')
-    .description('end runs of plans, or what single nodes are asked to do')
+    .description('cancel plan runs, or the orders of individual nodes')
     .argument('<run-or-node...>', `ids of runs, or nodes: ${nodesHelp}`)
-    .option('--reason <text>', 'why, for those who look at it later')
+    .option('--reason <text>', 'the reason, recorded with the run')
     .action((specs: string[], options: CancelOptions) => cancel(environment, specs, options));
 };

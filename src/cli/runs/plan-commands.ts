@@ -170,62 +170,62 @@ const answer = async (
 
 const beginning = (command: Command): Command =>
   command
-    .option('--window <duration>', 'let no other node begin after this time, such as 2h')
-    .option('--no-wait', 'only begin, and print the id of the run');
+    .option('--window <duration>', 'start no more nodes after this duration, such as 2h')
+    .option('--no-wait', 'start the run, print its id and exit');
 
 export const addPlanCommands = (program: Command, environment: CommandEnvironment): void => {
   const plan = program
     .command('plan')
-    .description('run plans: catalogs over many nodes, in order, with decisions');
+    .description('check, run and manage plans: ordered steps across many nodes');
   beginning(clientCommand(plan, 'run', 'request'))
     .description(
-      'run a plan and follow it until it ends: exit code 0 ok, 3 failed, 4 timed out, 10 cancelled',
+      'run a plan and follow it until it finishes: exit code 0 ok, 3 failed, 4 timed out, 10 cancelled',
     )
     .argument('<file>', planHelp)
     .argument('[parameter...]', 'the parameters of the plan, as name=value')
-    .option('--noop', 'only say what would change')
-    .option('--from <step>', 'leave out all steps before this one')
-    .option('--skip <step>', 'leave out this step; can be repeated', collect)
+    .option('--noop', 'only report what would change')
+    .option('--from <step>', 'skip all steps before this one')
+    .option('--skip <step>', 'skip this step; can be repeated', collect)
     .action((text: string, words: string[], options: RunOptions) =>
       runPlan(environment, text, words, options),
     );
   addCheckCommands(plan, environment);
   plan
     .command('show')
-    .description('print the file of a plan, or the names of all plans that are here')
-    .argument('[name]', 'such as patch, which comes with futurestore')
+    .description("print a plan's file, or list the available plans")
+    .argument('[name]', 'a plan name, such as the built-in patch')
     .action((name: string | undefined) => writePlanFiles(environment, name));
   clientCommand(plan, 'list')
-    .description('print the runs of plans, the newest first')
+    .description('list plan runs, newest first')
     .argument('[plan]', 'only the runs of this plan')
     .action((name: string | undefined, options: ClientOptions) => list(environment, name, options));
   clientCommand(plan, 'status')
-    .description('print how a run stands, or how it has ended')
-    .argument('[run]', `${runHelp} (default: the newest run)`)
-    .option('--follow', 'go on until it ends, with the exit code of plan run')
+    .description('print the status or result of a run')
+    .argument('[run]', `${runHelp} (default: the latest run)`)
+    .option('--follow', 'follow the run until it finishes; exit codes as for plan run')
     .action((text: string | undefined, options: StatusOptions) => status(environment, text, options));
   clientCommand(plan, 'cancel')
-    .description('end a run at once, also where nodes are away or wait')
+    .description('cancel a run immediately, even on nodes that are offline or waiting')
     .argument('<run>', runHelp)
-    .option('--reason <text>', 'why, for those who look at it later')
+    .option('--reason <text>', 'the reason, recorded with the run')
     .action((text: string, options: CancelOptions) => cancel(environment, text, options));
   beginning(clientCommand(plan, 'resume', 'request'))
-    .description('run a plan again from where a run has ended: what was ok is not repeated')
+    .description('resume a run where it stopped, skipping work that succeeded')
     .argument('<run>', runHelp)
-    .option('--yes', 'do not ask, also if somebody else has begun the run')
+    .option('--yes', 'do not ask for confirmation, even if another user started the run')
     .action((text: string, options: ResumeOptions) => resume(environment, text, options));
   clientCommand(plan, 'approve')
-    .description('let a run go on that asks a person')
+    .description('approve a step that is waiting for approval')
     .argument('<run>', runHelp)
-    .argument('[step]', 'needed if several steps ask')
+    .argument('[step]', 'required if several steps are waiting for approval')
     .action((text: string, step: string | undefined, options: ClientOptions) =>
       answer(environment, 'approve', [text, step], options),
     );
   clientCommand(plan, 'refuse')
-    .description('answer no to a run that asks a person: the step fails')
+    .description('refuse a step that is waiting for approval, so that it fails')
     .argument('<run>', runHelp)
-    .argument('[step]', 'needed if several steps ask')
-    .option('--reason <text>', 'why, for those who look at it later')
+    .argument('[step]', 'required if several steps are waiting for approval')
+    .option('--reason <text>', 'the reason, recorded with the run')
     .action((text: string, step: string | undefined, options: RefuseOptions) =>
       answer(environment, 'refuse', [text, step], options),
     );

@@ -199,36 +199,36 @@ const programCommand = (group: Command): Command =>
   withNodeOptions(clientCommand(group, 'run', 'work'))
     .requiredOption('--nodes <node>', `${nodesHelp}; can be repeated`, collect)
     .option('--follow', 'show each line as soon as it is printed (default on a terminal)')
-    .option('--no-follow', 'show what was printed at the end, with equal outputs together')
-    .option('--key <file>', 'sign the order with your private key. The relays know NAME.key as NAME')
-    .option('--run-as <user>', "run it as this user of the node (default: the relay's, mostly root)")
-    .option('--noop', 'only say what would be run');
+    .option('--no-follow', 'show the output at the end, grouping identical outputs')
+    .option('--key <file>', 'sign the order with your private key; relays identify NAME.key as NAME')
+    .option('--run-as <user>', "run as this user on the node (default: the relay's user, usually root)")
+    .option('--noop', 'only report what would be run');
 
 const withVariables = (command: Command): Command =>
   command.option('--env-var <name=value>', 'set an environment variable; can be repeated', collect);
 
 export const addProgramCommands = (program: Command, environment: CommandEnvironment): void => {
   withVariables(programCommand(program.command('command').description('run commands on nodes')))
-    .description('run a command on nodes, and print what it prints: exit codes as plan run')
-    .argument('<command>', "a line for the nodes' /bin/sh: put it in quotation marks")
+    .description('run a command on nodes and print its output; exit codes as for plan run')
+    .argument('<command>', 'a command line for /bin/sh on the nodes, in quotes')
     .action((command: string, options: ProgramOptions) => runCommand(environment, command, options));
-  withVariables(programCommand(program.command('script').description('run scripts of this machine on nodes')))
-    .description('run a script of this machine on nodes, and print what it prints: exit codes as plan run')
+  withVariables(programCommand(program.command('script').description('run local scripts on nodes')))
+    .description('run a local script on nodes and print its output; exit codes as for plan run')
     .argument('<file>', 'the script')
-    .argument('[argument...]', 'for the script. Those that begin with a dash stand behind --')
+    .argument('[argument...]', 'arguments for the script; put those that start with a dash after --')
     .action((file: string, given: string[], options: ProgramOptions, command: Command) =>
       runScript(environment, file, given, options, argumentsBehindNodes(command)),
     );
   const task = program
     .command('task')
-    .description("run tasks of Puppet modules on nodes, and show this machine's");
+    .description('run tasks from Puppet modules on nodes, or list the available tasks');
   const modulepath = (command: Command): Command =>
     command.option(
       '--modulepath <dirs>',
-      "where the modules are (default: the Bolt project's, and modules/ here or else this machine's Puppet's)",
+      "the module path (default: the Bolt project's, then ./modules or else the local Puppet's)",
     );
   modulepath(programCommand(task))
-    .description('run a task on nodes, and print what it prints: exit codes as plan run')
+    .description('run a task on nodes and print its output; exit codes as for plan run')
     .argument('<task>', 'such as package, or service::linux')
     .argument(
       '[parameter...]',
@@ -240,13 +240,13 @@ export const addProgramCommands = (program: Command, environment: CommandEnviron
   modulepath(clientCommand(task, 'show'))
     .description('list the tasks, or describe one with its parameters')
     .argument('[task]', 'such as package')
-    .option('--node <node>', 'the tasks that this node has, also from its Puppet server')
+    .option('--node <node>', 'show the tasks available on this node, including those from its Puppet server')
     .action((name: string | undefined, options: ShowTaskOptions) => showTask(environment, name, options));
   clientCommand(program, 'output')
-    .description('print all that nodes have printed in a run. They keep it for three days')
-    .argument('<run>', 'the id of a run, or the name of a plan for its newest run')
+    .description('print the full output of a run, which nodes keep for three days')
+    .argument('<run>', 'a run id, or a plan name for its latest run')
     .argument('[node...]', nodesHelp)
-    .option('--follow', 'wait until running orders have finished, also if they print nothing for a while')
+    .option('--follow', 'wait until running orders finish, even if they print nothing for a while')
     .action((text: string, specs: string[], options: ShowOutputOptions) =>
       showOutput(environment, text, specs, options),
     );

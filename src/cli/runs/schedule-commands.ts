@@ -247,46 +247,44 @@ const remove = async (
 const nameHelp = 'the name of the schedule';
 
 export const addScheduleCommands = (program: Command, environment: CommandEnvironment): void => {
-  const schedule = program
-    .command('schedule')
-    .description('begin plans at a time, or again and again, whichever servers are there');
+  const schedule = program.command('schedule').description('run plans at a set time, once or repeatedly');
   clientCommand(schedule, 'add')
-    .description('let a plan begin by itself')
+    .description('schedule a plan')
     .argument('<name>', 'a name for the schedule')
     .argument('<file>', planHelp)
     .argument('[parameter...]', 'the parameters of the plan, as name=value')
     .option('--at <time>', "once, such as '2026-12-24 03:00'")
-    .option('--every <calendar>', "again and again, as in a crontab: '0 3 * * sun' is each Sunday at 3:00")
-    .option('--zone <zone>', 'the time zone, such as Europe/Berlin (default: that of this machine)')
-    .option('--window <duration>', 'let no other node begin later than this after that time, such as 2h')
-    .option('--noop', 'only say what would change')
-    .option('--replace', 'take the place of a schedule with this name')
+    .option('--every <calendar>', "repeatedly, in crontab syntax: '0 3 * * sun' is each Sunday at 3:00")
+    .option('--zone <zone>', "the time zone, such as Europe/Berlin (default: this machine's)")
+    .option('--window <duration>', 'start no more nodes this long after the scheduled time, such as 2h')
+    .option('--noop', 'only report what would change')
+    .option('--replace', 'replace an existing schedule with this name')
     .action((name: string, text: string, words: string[], options: AddOptions) =>
       add(environment, [name, text, words], options),
     );
   clientCommand(schedule, 'list')
-    .description('print all schedules, with the next and the last run of each')
+    .description('list all schedules with their next and last runs')
     .action((options: ClientOptions) => list(environment, options));
   clientCommand(schedule, 'show')
     .description('print what a schedule does and when')
     .argument('<name>', nameHelp)
     .action((name: string, options: ClientOptions) => show(environment, name, options));
   clientCommand(schedule, 'run', 'request')
-    .description('begin its plan now, with your own rights; its times stay as they are')
+    .description("run the schedule's plan now, with your permissions; the schedule is unchanged")
     .argument('<name>', nameHelp)
-    .option('--no-wait', 'only begin, and print the id of the run')
-    .option('--yes', 'do not ask, also if somebody else has written the schedule')
+    .option('--no-wait', 'start the run, print its id and exit')
+    .option('--yes', 'do not ask for confirmation, even if another user created the schedule')
     .action((name: string, options: RunOptions) => runNow(environment, name, options));
   clientCommand(schedule, 'pause')
-    .description('let it begin nothing for a while: what comes due meanwhile is left out')
+    .description('pause a schedule; runs that fall due are skipped')
     .argument('<name>', nameHelp)
     .action((name: string, options: ClientOptions) => pause(environment, name, true, options));
   clientCommand(schedule, 'resume')
-    .description('let it begin its plan again, from the next time on')
+    .description('resume a paused schedule from its next due time')
     .argument('<name>', nameHelp)
     .action((name: string, options: ClientOptions) => pause(environment, name, false, options));
   clientCommand(schedule, 'remove')
-    .description('let a schedule begin nothing any more')
+    .description('remove a schedule')
     .argument('<name>', nameHelp)
     .action((name: string, options: ClientOptions) => remove(environment, name, options));
 };

@@ -17,6 +17,7 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { badOption, EndedWith, UsageError } from '../command/exit-codes.ts';
 import { roughly, Table, visible } from '../command/output.ts';
 import { withOperations } from '../runs/with-operations.ts';
+import { workInTurn } from './work-in-turn.ts';
 
 interface TurnOptions extends ClientOptions {
   readonly atMost: string;
@@ -52,8 +53,6 @@ const turn = async (
     relayPatienceMs: await durationOption('--relay-patience', options.relayPatience),
     ...(await optionalDuration('timeoutMs', '--timeout', options.timeout)),
   };
-  // Loaded here, so that `turns` starts quickly.
-  const { workInTurn } = await import('./work-in-turn.ts');
   await withVerbs(environment, options, async (client) => {
     const result = await workInTurn(environment, client, asked);
     if (options.json === true) await writeJson(environment, { turn: name, ...result });
@@ -112,32 +111,30 @@ const writeTurns = ({ stdout }: CommandEnvironment, entries: readonly TurnEntry[
 
 export const addTurnCommands = (program: Command, environment: CommandEnvironment): void => {
   clientCommand(program, 'turn', 'endless')
-    .description(
-      'run a command when it is the turn of this node, so that not all nodes of a cluster do the same at once',
-    )
+    .description("wait for this node's turn, then run a command; limits how many nodes run it at once")
     .argument('<name>', 'the name of the turn, the same on all nodes of the cluster')
-    .argument('<command...>', 'the command and its arguments, behind --')
-    .option('--at-most <n>', 'how many nodes may have the turn at a time', '1')
+    .argument('<command...>', 'the command and its arguments, after --')
+    .option('--at-most <n>', 'how many nodes may hold the turn at once', '1')
     .option(
       '--until <command>',
-      'for the shell: it succeeds when the next node may go on (default: as soon as the command succeeds)',
+      'a shell command that must succeed before the turn is released (default: release when the command succeeds)',
     )
-    .option('--within <duration>', 'how long --until may take to succeed. It is tried every 2 s', '10m')
+    .option('--within <duration>', 'time limit for --until, which is retried every 2 s', '10m')
     .option('--reboot', 'the command reboots the machine: hold the turn until it is back')
     .option('--if-kept', 'do nothing unless the node has kept this turn, such as across a reboot')
     .option('--relay-patience <duration>', 'how long to wait for a relay that does not answer', '60s')
     .addHelpText(
       'after',
-      '\nIf the command or the check fails, the node keeps its turn, and the others wait. docs/guides/turns.md says what to do then.',
+      '\nIf the command or the check fails, the node keeps its turn, and the others wait. docs/guides/turns.md explains how to recover.',
     )
     .action((name: string, command: readonly string[], options: TurnOptions) =>
       turn(environment, name, command, options),
     );
   clientCommand(program, 'turns')
-    .description('print which nodes have their turn or wait for it, and why')
+    .description('show which nodes hold a turn or wait for one, and why')
     .argument('[name]', 'only this turn')
-    .option('--release <node>', 'take the turn from this node, so that the others go on')
-    .option('--reason <text>', 'why, for everybody to see')
-    .option('--force', 'also if the node is at work in its turn')
+    .option('--release <node>', "release this node's turn, so that other nodes can continue")
+    .option('--reason <text>', 'the reason, visible to all users')
+    .option('--force', 'release the turn even if the node is still working')
     .action((name: string | undefined, options: TurnsOptions) => turns(environment, name, options));
 };
