@@ -90,7 +90,7 @@ export const extensions = {
   onlyLeaves: extension(oid('551d1c'), sequence(hex('8101ff')), true),
 };
 
-export interface CertificateShape {
+interface CertificateShape {
   readonly name?: string;
   readonly key?: KeyType;
   readonly hash?: Hash;
