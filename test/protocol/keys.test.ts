@@ -1,3 +1,4 @@
+import { readdirSync, readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import * as keys from '../../src/protocol/keys/index.ts';
@@ -148,5 +149,60 @@ describe('the key of a question', () => {
         },
       ),
     );
+  });
+});
+
+test('a pattern for all nodes is narrowed to one, and no other pattern is', () => {
+  expect(keys.withNode(keys.runsPattern, '$&')).toBe('nodes/$&/runs/*');
+  expect(keys.withNode(keys.runRecordsPattern, 'web1')).toBe(keys.runRecordsPattern);
+  expect(keys.withNode('nodes/**', 'web1')).toBe('nodes/**');
+});
+
+describe('outside of protocol/keys', () => {
+  const source = new URL('../../src/', import.meta.url);
+
+  /** Taking a path apart, or writing out the start or the end of a record's key. */
+  const handMade =
+    /\.(?:split|indexOf|lastIndexOf)\('\/'|['`^(](?:nodes|plans|schedules|groups)\\?\/|['}]\/(?:result|state|verdict|granted|at_work)['`]/g;
+
+  const countIn = (code: string): number =>
+    code.replaceAll(/\/\*\*\s[^]*?\*\/|^\s*\/\/.*/gm, '').match(handMade)?.length ?? 0;
+
+  /** These are not about the keys of records. Anything that is belongs into protocol/keys. */
+  const exceptions = {
+    // Policies, as operators read them.
+    'cli/cluster/dev-nodes.ts': 1,
+    // The dashboard's own keys.
+    'dashboard/server/history/records.ts': 1,
+    // Any key, whatever it is for.
+    'dashboard/server/incidents/texts.ts': 1,
+    'orchestration/operations/reads.ts': 1,
+    'orchestration/operations/waits/wait-facts.ts': 1,
+    'orchestration/waits/nearest-key.ts': 2,
+    // Paths of files, and names in the relay's state directory.
+    'orchestration/plans/check/catalog-order.ts': 2,
+    'orchestration/work/task-library.ts': 1,
+    'relay/orders/puppet-server.ts': 1,
+    'relay/promises.ts': 1,
+  };
+
+  test('no code builds or parses the key of a record', () => {
+    const counts = readdirSync(source, { recursive: true, encoding: 'utf8' })
+      .filter((file) =>
+        /^(cli|client|dashboard\/server|orchestration|protocol\/waiting|relay)\/.*\.ts$/.test(file),
+      )
+      .map((file) => [file, countIn(readFileSync(new URL(file, source), 'utf8'))] as const)
+      .filter(([, count]) => count > 0);
+    expect(Object.fromEntries(counts)).toEqual(exceptions);
+  });
+
+  test.each([
+    "const [, node] = key.split('/');",
+    "key.slice(key.lastIndexOf('/') + 1)",
+    "client.list('nodes/*/runs/*')",
+    '/^plans\\/[^/]+$/.test(key)',
+    "key.endsWith('/result')",
+  ])('%s would be noticed', (code) => {
+    expect(countIn(code)).toBe(1);
   });
 });

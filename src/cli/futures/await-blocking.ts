@@ -1,4 +1,5 @@
 /** `futurestore await --blocking`: the cluster learns what a script settles only after its await. */
+import { isBookkeepingKey, nodeKeysPattern } from '../../protocol/keys/index.ts';
 import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
 import { failure, warningTo } from '../command/command-options.ts';
 
@@ -39,14 +40,13 @@ const announced = async (client: VerbClient): Promise<readonly string[]> => {
   const keys: string[] = [];
   let after: string | undefined;
   do {
-    const page = await client.list(`nodes/${name}/**`, {
+    const page = await client.list(nodeKeysPattern(name), {
       timeoutMs,
       limit: 1000,
       ...(after !== undefined && { after }),
     });
     for (const { key, state, producer } of page.futures)
-      if (state === 'pending' && producer === principal && !/^nodes\/[^/]+\/(waiting|runs|relay)\//.test(key))
-        keys.push(key);
+      if (state === 'pending' && producer === principal && !isBookkeepingKey(key)) keys.push(key);
     after = page.next;
   } while (after !== undefined);
   return keys;

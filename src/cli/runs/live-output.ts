@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { FollowedRun } from '../../orchestration/operations/index.ts';
 import { printedLine } from '../../orchestration/outputs/index.ts';
 import type { OutputReader } from '../../orchestration/outputs/index.ts';
+import { nodeOfKey } from '../../protocol/keys/index.ts';
 import { amountOfBytes, visible } from '../command/output.ts';
 
 /** What is done sooner is shown as a whole at the end, with equal outputs together. */
@@ -62,7 +63,7 @@ export class LiveOutput {
 
   async #read(order: string): Promise<void> {
     const { signal } = this.#stopped;
-    const node = visible(order.split('/')[1] ?? '');
+    const node = visible(nodeOfKey(order) ?? '');
     const goesOn = (): boolean => this.#run.atWork.some((one) => one.order === order);
     for await (const { leftOut, lines, isLast } of this.#reader.lines(order, goesOn, signal)) {
       if (leftOut > 0) this.#print([`${node}: (${amountOfBytes(leftOut)} are left out)`]);

@@ -4,6 +4,7 @@ import { isTransient, readNodeTurn, takeTurn, turnRetryMs, whyQueued } from '../
 import type { TurnPort } from '../../client/index.ts';
 import { LocalProcesses, ownPidNamespace } from '../../orchestration/processes/index.ts';
 import { FuturestoreError, limits } from '../../protocol/index.ts';
+import { turnPartOf } from '../../protocol/keys/index.ts';
 import { turnStatus } from '../../protocol/waiting/index.ts';
 import type { TurnRequest } from '../../protocol/waiting/index.ts';
 import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
@@ -135,7 +136,7 @@ const throughRelay = (context: TurnContext): TurnAccess => {
               return !needsCheck;
             },
           };
-        if (answer.awaited?.endsWith('/at_work') === true) context.onBusy();
+        if (turnPartOf(answer.awaited ?? '')?.kind === 'at_work') context.onBusy();
         else if (waitMs > 0) context.onWhy(answer.why ?? '');
       }
     },

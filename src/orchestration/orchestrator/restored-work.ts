@@ -5,14 +5,8 @@
 import {
   cancelledResult,
   decide,
-  orderResultKey,
-  ordersOfRunPattern,
-  planRunsPattern,
   readRunFacts,
   recordContentType,
-  resultKeyOfRun,
-  schedulesPattern,
-  stateKeyOfSchedule,
   writeOrderResult,
   writePlanResult,
   writeScheduleState,
@@ -20,13 +14,20 @@ import {
 import { dueAt, knownSchedule, type KnownSchedule } from '../schedules/index.ts';
 import { resolveTo, type Future, type Operation } from '../../protocol/index.ts';
 import {
-  detachRestored,
+  orderResultKey,
+  ordersOfRunPattern,
+  planPartOf,
+  planRunsPattern,
+  resultKeyOfRun,
+  schedulesPattern,
+  stateKeyOfSchedule,
   turnAtWorkKey,
   turnGrantedKey,
   turnKey,
   turnPartOf,
   turnPlanKey,
-} from '../../protocol/waiting/index.ts';
+} from '../../protocol/keys/index.ts';
+import { detachRestored } from '../../protocol/waiting/index.ts';
 
 /** The state of a snapshot while it is restored. The store provides it, and `cli` connects the two. */
 interface RestoredFutures {
@@ -67,7 +68,7 @@ export const detachTurns = ({ list, get, write }: RestoredFutures): void => {
 const cancelRun = (futures: RestoredFutures, run: Future): HaltedWork['cancelledRuns'] => {
   const resultKey = resultKeyOfRun(run.key);
   if ((futures.get(resultKey)?.state ?? 'pending') !== 'pending') return [];
-  const orders = ordersOfRunPattern(run.key.slice(run.key.lastIndexOf('/') + 1));
+  const orders = ordersOfRunPattern(planPartOf(run.key)?.run ?? '');
   const all = [run, ...futures.list(`${run.key}/**`), ...futures.list(orders)];
   const facts = readRunFacts(new Map(all.map((future) => [future.key, future])));
   if (facts === undefined) return [];

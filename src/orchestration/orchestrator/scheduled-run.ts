@@ -2,13 +2,12 @@
 import { createHash } from 'node:crypto';
 import { resolveTo } from '../../protocol/index.ts';
 import type { Future, Operation } from '../../protocol/index.ts';
+import { planPartOf, planResultKey, resultKeyOfRun } from '../../protocol/keys/index.ts';
 import {
   isUnchanged,
-  planResultKey,
   readPlanResult,
   readPlanRun,
   recordContentType,
-  resultKeyOfRun,
   resumedRun,
   runIdAt,
   startRunWrite,
@@ -77,7 +76,7 @@ export const wasFinished = (
     if (!run.ok || !ids.has(run.value.resumes?.run ?? '')) continue;
     const ended = readPlanResult(results.find((one) => one.key === resultKeyOfRun(key))?.value ?? noBytes);
     if (ended.ok && ended.value.outcome === 'ok') return true;
-    ids.add(key.split('/').at(-1) ?? '');
+    ids.add(planPartOf(key)?.run ?? '');
   }
   return false;
 };

@@ -9,6 +9,10 @@ export const nodeOfKey = (key: string): string | undefined => {
   return root === 'nodes' ? node : undefined;
 };
 
+/** Narrows a pattern for all nodes to one node. Other patterns stay as they are. */
+export const withNode = (pattern: string, node: string): string =>
+  pattern.replace(/^nodes\/\*(?=\/)/, () => `nodes/${node}`);
+
 /** What the relay of a node says about itself. */
 export const nodeCardKey = (node: string): string => `nodes/${node}/relay`;
 
@@ -48,6 +52,11 @@ export const nodePartOf = (key: string): NodePart | undefined => {
   if (folder === 'run') return { kind: 'last_run', node };
   return folder === 'classes' ? { kind: 'classes', node } : undefined;
 };
+
+const bookkeeping = /^nodes\/[^/]+\/(?:waiting|runs|relay)\//;
+
+/** Keys that a node declares to report on itself, and not as values for others. */
+export const isBookkeepingKey = (key: string): boolean => bookkeeping.test(key);
 
 const waitOrTurn = /^nodes\/[^/]+\/(?:waiting|turns)\/./;
 

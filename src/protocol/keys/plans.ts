@@ -44,11 +44,17 @@ export const runPartOf = (key: string): RunPart | undefined =>
 /** Matches all schedules, and nothing else. Only operators may write them. */
 export const schedulesPattern = 'schedules/*';
 
+/** Matches all schedules with their states. */
+export const scheduleRecordsPattern = 'schedules/**';
+
 /** Says which plan begins when. */
 export const scheduleKey = (name: string): string => `schedules/${name}`;
 
 /** What has become of the schedule, from its key. */
 export const stateKeyOfSchedule = (schedule: string): string => `${schedule}/state`;
+
+/** Without a match for any of these, a cluster has no node, plan run or schedule. */
+export const recordTreePatterns: readonly string[] = ['nodes/**', 'plans/**', scheduleRecordsPattern];
 
 export interface SchedulePart {
   readonly kind: 'schedule' | 'state';

@@ -1,4 +1,5 @@
 /** The leader's metrics about nodes, plans, schedules, turns and waits. A scrape reports the last survey, and starts the next one if it is due. */
+import { recordTreePatterns } from '../../../protocol/keys/index.ts';
 import type { RunningMember } from '../../../store/index.ts';
 import type { JobThreads } from './job-threads.ts';
 import type { PortClient } from './port-client.ts';
@@ -53,7 +54,7 @@ const byName = [
 
 /** Then no thread is needed. */
 const isEmpty = async (client: PortClient): Promise<boolean> => {
-  for (const pattern of ['nodes/**', 'plans/**', 'schedules/**']) {
+  for (const pattern of recordTreePatterns) {
     const { futures, next } = await client.list(pattern, { limit: 1 });
     if (futures.length > 0 || next !== undefined) return false;
   }

@@ -12,17 +12,19 @@ import {
   waitingRecords,
 } from '../../../orchestration/operations/index.ts';
 import type { DatedRecord, StoreReader } from '../../../orchestration/operations/index.ts';
-import {
-  planResultKey,
-  readPlanResult,
-  schedulesPattern,
-  stateKeyOfSchedule,
-} from '../../../orchestration/plans/index.ts';
+import { readPlanResult } from '../../../orchestration/plans/index.ts';
 import { knownSchedule } from '../../../orchestration/schedules/index.ts';
 import { hasTurn, nodeRun, toneOf, turnsIn } from '../../../orchestration/waits/index.ts';
 import type { NodeState } from '../../../orchestration/waits/index.ts';
 import type { Future } from '../../../protocol/index.ts';
-import { turnsGrantedPattern } from '../../../protocol/waiting/index.ts';
+import {
+  nodeRunKey,
+  planResultKey,
+  schedulePartOf,
+  schedulesPattern,
+  stateKeyOfSchedule,
+  turnsGrantedPattern,
+} from '../../../protocol/keys/index.ts';
 import { requestTimeoutMs as timeoutMs } from './port-client.ts';
 
 /** Times are in seconds, as Prometheus wants them. */
@@ -51,7 +53,7 @@ const failedNodes = async (client: StoreReader, nodes: readonly NodeState[]): Pr
   let failed = 0;
   await inParallel(nodes, async ({ node, runs }) => {
     const last = runs.find(({ isGoingOn }) => !isGoingOn);
-    const future = last && (await client.get(`nodes/${node}/runs/${last.id}`, { timeoutMs }));
+    const future = last && (await client.get(nodeRunKey(node, last.id), { timeoutMs }));
     if (future !== undefined && toneOf(nodeRun(future, undefined).status) === 'bad') failed += 1;
   });
   return failed;
@@ -92,7 +94,7 @@ const failedSchedules = async (client: StoreReader, nowMs: number): Promise<Surv
     const result = run && (await client.get(planResultKey(run.plan, run.id), { timeoutMs }));
     // A schedule that cannot be read never starts.
     const atMs = known === undefined ? nowMs : (leftOut?.atMs ?? failedAtMs(result));
-    if (atMs !== undefined) failed.push([key.split('/')[1] ?? '', atMs / 1000]);
+    if (atMs !== undefined) failed.push([schedulePartOf(key)?.name ?? '', atMs / 1000]);
   }
   return highest(failed);
 };

@@ -8,28 +8,24 @@ import {
   statesOf,
   type StoreReader,
 } from '../../../orchestration/operations/index.ts';
+import { nodeRun, TurnLines, type RunOutcome } from '../../../orchestration/waits/index.ts';
 import {
   connectionsPattern,
-  nodeRun,
+  nodeCardKey,
+  nodeOfKey,
+  nodePartOf,
+  ordersOfNodePattern,
+  runPartOf,
+  runRecordsPattern,
   runsPattern,
-  TurnLines,
-  type RunOutcome,
-} from '../../../orchestration/waits/index.ts';
-import {
-  namedKeys,
-  readWaitingRecord,
   turnPartOf,
   turnPartsPattern,
   turnPatterns,
   waitingRecordsPattern,
-} from '../../../protocol/waiting/index.ts';
-import {
-  nodeCardKey,
-  readNodeCard,
-  RunRecords,
-  runPartOf,
-  type FurtherFacts,
-} from '../../../orchestration/plans/index.ts';
+  withNode,
+} from '../../../protocol/keys/index.ts';
+import { namedKeys, readWaitingRecord } from '../../../protocol/waiting/index.ts';
+import { readNodeCard, RunRecords, type FurtherFacts } from '../../../orchestration/plans/index.ts';
 import type {
   CardFact,
   Facts,
@@ -44,10 +40,11 @@ import type {
 import {
   clusterNameKey,
   clusterNameLengthMax,
-  historyFactOf,
-  incidentsPattern,
   type HistoryFact,
+  historyFactOf,
+  historyPartOf,
   type IncidentRecord,
+  incidentsPattern,
   type Note,
 } from '../history/records.ts';
 import type { HistoryFacts } from '../history/recorder.ts';
@@ -152,7 +149,7 @@ export class ClusterFacts implements Facts {
       read: (future: Future) => Fact | undefined,
       put: (key: string, fact: Fact | undefined) => void,
     ): FollowedKeys<Fact> => {
-      const own = pattern.replace('nodes/*', `nodes/${name}`);
+      const own = withNode(pattern, name);
       const patterns = own === pattern ? [pattern] : [pattern, own];
       return new FollowedKeys({ client, patterns, read, put, changed, signal });
     };
@@ -162,8 +159,11 @@ export class ClusterFacts implements Facts {
         'waiting runs',
         follow(waitingRecordsPattern, recordOf, (key, record) => this.#putRecord(key, record)),
       ],
-      ['plans', follow('plans/*/runs/**', planPartOf, (key, future) => this.#putPlanPart(key, future))],
-      ['orders', follow('nodes/*/orders/**', planPartOf, (key, future) => this.#putPlanPart(key, future))],
+      ['plans', follow(runRecordsPattern, planPartOf, (key, future) => this.#putPlanPart(key, future))],
+      [
+        'orders',
+        follow(ordersOfNodePattern('*'), planPartOf, (key, future) => this.#putPlanPart(key, future)),
+      ],
       ['relays', follow(nodeCardKey('*'), cardOf, (key, card) => this.#putCard(key, card))],
     ]);
     this.#followedIncidents = new FollowedKeys({
@@ -280,7 +280,9 @@ export class ClusterFacts implements Facts {
   }
 
   #putRun(key: string, fact: RunFact | undefined): void {
-    const [, node = '', , id = ''] = key.split('/');
+    const part = nodePartOf(key);
+    if (part?.kind !== 'run') return;
+    const { node, run: id } = part;
     // A new map, so that what follows from the old one can be kept for all other nodes.
     const runs = new Map(this.#runs.get(node));
     put(runs, id, fact);
@@ -289,7 +291,7 @@ export class ClusterFacts implements Facts {
   }
 
   #putCard(key: string, card: CardFact | undefined): void {
-    put(this.#cards, key.split('/')[1] ?? '', card);
+    put(this.#cards, nodeOfKey(key) ?? '', card);
     this.#nodes = { ...this.#nodes };
   }
 
@@ -311,9 +313,10 @@ export class ClusterFacts implements Facts {
   }
 
   #putHistory(key: string, fact: HistoryFact | undefined): void {
-    const [, id = '', notes, name = ''] = key.split('/');
-    if (notes === undefined)
-      put(this.#incidentRecords, id, fact?.kind === 'record' ? fact.record : undefined);
+    const part = historyPartOf(key);
+    if (part === undefined) return;
+    const { id, name } = part;
+    if (name === undefined) put(this.#incidentRecords, id, fact?.kind === 'record' ? fact.record : undefined);
     else {
       const said = new Map(this.#notes.get(id));
       put(said, name, fact?.kind === 'note' ? fact.note : undefined);
@@ -424,11 +427,11 @@ export class ClusterFacts implements Facts {
     const isSame =
       futures.length === before.size &&
       futures.every(({ key, revision, producerGoneSinceMs }) => {
-        const known = before.get(nodeOfKey(key));
+        const known = before.get(nodeOfKey(key) ?? '');
         return known?.revision === revision && known.producerGoneSinceMs === producerGoneSinceMs;
       });
     if (isSame) return;
-    const connections = new Map(futures.map((future) => [nodeOfKey(future.key), future]));
+    const connections = new Map(futures.map((future) => [nodeOfKey(future.key) ?? '', future]));
     this.#nodes = { ...this.#nodes, connections };
   }
 
@@ -477,8 +480,6 @@ export class ClusterFacts implements Facts {
 
 const timeoutMs = 10_000;
 const wholeCluster = 'the cluster';
-
-const nodeOfKey = (key: string): string => key.split('/')[1] ?? '';
 
 const put = <Fact>(facts: Map<string, Fact>, key: string, fact: Fact | undefined): void => {
   if (fact === undefined) facts.delete(key);

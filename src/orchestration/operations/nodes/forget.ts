@@ -1,8 +1,8 @@
 /** Deletes the records of nodes that are gone for good. The values that they have published stay. */
 import { deleteOperation } from '../../../client/index.ts';
 import { visible } from '../../../lib/text/index.ts';
+import { isOwnRecord, nodeKeysPattern } from '../../../protocol/keys/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
-import { isOwnRecord } from '../../waits/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { listAll } from '../reads.ts';
@@ -24,7 +24,7 @@ export const forgetNodes = async (context: OperationContext, nodes: readonly str
       `${connected.map(visible).join(', ')} would come back at once: stop the relay there first`,
     );
   for (const node of nodes)
-    for (const { key } of await listAll(client, `nodes/${node}/**`, { timeoutMs }))
+    for (const { key } of await listAll(client, nodeKeysPattern(node), { timeoutMs }))
       // One by one, because a relay accepts no batches.
       if (isOwnRecord(key)) await client.batch([deleteOperation(key)], { timeoutMs });
 };

@@ -1,5 +1,6 @@
 /** The runs of nodes as the store has them, and which nodes work with values that have been replaced since. */
 import type { Future } from '../../../protocol/index.ts';
+import { nodeOfKey, nodeRunKey } from '../../../protocol/keys/index.ts';
 import { nodeRun } from '../../waits/index.ts';
 import type { NodeRun, StoredRecord } from '../../waits/index.ts';
 import type { StoreClient } from '../context.ts';
@@ -26,7 +27,7 @@ export const lastEnded = (runs: readonly NodeRun[]): readonly NodeRun[] => {
 
 /** The key of the run that waits. */
 export const runOf = ({ key, record }: StoredRecord): string =>
-  `nodes/${key.split('/')[1] ?? ''}/runs/${record.run ?? ''}`;
+  nodeRunKey(nodeOfKey(key) ?? '', record.run ?? '');
 
 /** Those that go on first, then the newest ones. */
 const byTime = (a: NodeRun, b: NodeRun): number =>
@@ -50,9 +51,9 @@ export const readRuns = async (
   const wanted = nodes && new Set(nodes);
   const patterns = wanted === undefined || wanted.size > singlyMax ? ['*'] : [...wanted];
   const found = await Promise.all(
-    patterns.map((node) => listAll(client, `nodes/${node}/runs/*`, { timeoutMs, values: true })),
+    patterns.map((node) => listAll(client, nodeRunKey(node, '*'), { timeoutMs, values: true })),
   );
-  const futures = found.flat().filter(({ key }) => wanted?.has(key.split('/')[1] ?? '') !== false);
+  const futures = found.flat().filter(({ key }) => wanted?.has(nodeOfKey(key) ?? '') !== false);
   return futures.length === 0 ? [] : runsIn(futures, await waitingRecords(client, timeoutMs));
 };
 

@@ -1,15 +1,16 @@
 /** How nodes stand, from what the store has about them. */
 import type { Future } from '../../../protocol/index.ts';
 import {
+  connectionKey,
   nodeCardKey,
+  nodeOfKey,
   ordersOfRunPattern,
   planRunKey,
-  readNodeCard,
-  readRunFacts,
-  workLeftOf,
-} from '../../plans/index.ts';
+  runsPattern,
+} from '../../../protocol/keys/index.ts';
+import { readNodeCard, readRunFacts, workLeftOf } from '../../plans/index.ts';
 import type { NodeCard } from '../../plans/index.ts';
-import { connectionKey, nodeState, runsPattern } from '../../waits/index.ts';
+import { nodeState } from '../../waits/index.ts';
 import type { Heard, KnownNodes, NodeRun, NodeState, StoredRecord } from '../../waits/index.ts';
 import type { StoreReader } from '../context.ts';
 import { listAll } from '../reads.ts';
@@ -27,7 +28,7 @@ export interface NodeStatesOptions {
   readonly outcomes?: boolean;
 }
 
-const nodeOf = (key: string): string => key.split('/')[1] ?? '';
+const nodeOf = (key: string): string => nodeOfKey(key) ?? '';
 
 const byNode = (runs: readonly NodeRun[]): ReadonlyMap<string, readonly NodeRun[]> => {
   const nodes = new Map<string, NodeRun[]>();
@@ -110,7 +111,7 @@ export const nodesBehind = (keys: readonly string[], records: readonly StoredRec
   );
   for (const key of [...keys, ...patterns, ...records.flatMap(keysOfRecord)])
     // Anybody can publish what belongs to no node.
-    names.add(key.startsWith('nodes/') ? nodeOf(key) : '*');
+    names.add(nodeOfKey(key) ?? '*');
   return names.has('*') || names.size > namedMax ? ['*'] : [...names];
 };
 

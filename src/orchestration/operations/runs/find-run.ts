@@ -1,6 +1,13 @@
 /** Finds runs by what people type: an id, or the name of a plan for its newest run. */
 import type { Future } from '../../../protocol/index.ts';
-import { isRunId, planResultKey, planRunKey, planRunsPattern } from '../../plans/index.ts';
+import {
+  planPartOf,
+  planResultKey,
+  planRunKey,
+  planRunsPattern,
+  resultKeyOfRun,
+} from '../../../protocol/keys/index.ts';
+import { isRunId } from '../../plans/index.ts';
 import type { OperationContext, StoreReader } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { listAll } from '../reads.ts';
@@ -13,7 +20,7 @@ export interface KnownRun extends RunAddress {
 }
 
 const addressOf = (key: string): RunAddress => {
-  const [, plan = '', , run = ''] = key.split('/');
+  const { plan = '', run = '' } = planPartOf(key) ?? {};
   return { plan, run };
 };
 
@@ -26,7 +33,7 @@ export const listRuns = async (
   const pattern = plan === '*' ? planRunsPattern : planRunKey(plan, '*');
   const [runs, results] = await Promise.all([
     listAll(client, pattern, options),
-    listAll(client, `${pattern}/result`, options),
+    listAll(client, resultKeyOfRun(pattern), options),
   ]);
   const ended = new Map(
     results.filter(({ state }) => state !== 'pending').map((future) => [future.key, future]),

@@ -1,16 +1,18 @@
 /** One run of a plan, as the store has it at this moment. A subscription keeps it up to date. */
-import type { SubscriptionEvent } from '../context.ts';
-import { FuturestoreError } from '../../../protocol/index.ts';
-import type { Future } from '../../../protocol/index.ts';
-import { readWaitingRecord, turnPatterns } from '../../../protocol/waiting/index.ts';
 import {
+  nodeOfKey,
   ordersOfRunPattern,
   planResultKey,
   planRunKey,
-  planView,
-  readRunFacts,
   runPartOf,
-} from '../../plans/index.ts';
+  turnPatterns,
+  waitingRecordsPattern,
+} from '../../../protocol/keys/index.ts';
+import type { SubscriptionEvent } from '../context.ts';
+import { FuturestoreError } from '../../../protocol/index.ts';
+import type { Future } from '../../../protocol/index.ts';
+import { readWaitingRecord } from '../../../protocol/waiting/index.ts';
+import { planView, readRunFacts } from '../../plans/index.ts';
 import type { PlanView, RunFacts } from '../../plans/index.ts';
 import { placeText, TurnLines } from '../../waits/index.ts';
 import type { StoreClient } from '../context.ts';
@@ -20,8 +22,6 @@ export interface RunAddress {
   readonly plan: string;
   readonly run: string;
 }
-
-const waitingPattern = 'nodes/*/waiting/*';
 
 /** All keys that say something about the run. */
 export const patternsOfRun = ({ plan, run }: RunAddress): readonly string[] => [
@@ -105,7 +105,7 @@ export class FollowedRun {
     return new Map(
       [...this.#waiting.byKey].flatMap(([key, future]) => {
         const text = waitText(future);
-        return text === undefined ? [] : [[key.split('/')[1] ?? '', text] as const];
+        return text === undefined ? [] : [[nodeOfKey(key) ?? '', text] as const];
       }),
     );
   }
@@ -118,7 +118,7 @@ export class FollowedRun {
     };
     await Promise.all([
       ...patternsOfRun(this.address).map((pattern) => read(this.#futures, pattern)),
-      read(this.#waiting, waitingPattern),
+      read(this.#waiting, waitingRecordsPattern),
     ]);
     const takesTurns = this.facts?.run.plan.steps.some(({ turn }) => turn !== undefined) === true;
     for (const pattern of takesTurns ? turnPatterns() : [])
@@ -132,7 +132,7 @@ export class FollowedRun {
     const over = new AbortController();
     const explained = AbortSignal.any([signal, over.signal]);
     const waits = Promise.all([
-      this.#explain([waitingPattern], (event) => this.#waiting.take(event), explained),
+      this.#explain([waitingRecordsPattern], (event) => this.#waiting.take(event), explained),
       this.#explain(turnPatterns(), (event) => this.#takeTurn(event), explained),
     ]);
     try {

@@ -1,4 +1,5 @@
 /** Why keys have no value, for the errors of get and await. */
+import { nodeOfKey, waitingRecordKey } from '../../../protocol/keys/index.ts';
 import { nameOf, storyOf, storyText, urgencyOf } from '../../waits/index.ts';
 import type { StoredRecord } from '../../waits/index.ts';
 import type { StoreClient } from '../context.ts';
@@ -50,12 +51,12 @@ const recordsBehind = async (
     const futures = await statesOf(client, next, timeoutMs);
     const found = new Set<string>();
     for (const [key, future] of futures) {
-      const [root, node = ''] = key.split('/');
-      const name = future === undefined ? node : nameOf(future.producer);
+      const name = future === undefined ? nodeOfKey(key) : nameOf(future.producer);
+      if (name === undefined) continue;
       if (future?.state === 'pending' && !names.has(name)) found.add(name);
-      if (future !== undefined || root === 'nodes') names.add(name);
+      names.add(name);
     }
-    const patterns = [...found].map((name) => `nodes/${name}/waiting/*`);
+    const patterns = [...found].map((name) => waitingRecordKey(name, '*'));
     const theirs = await waitingRecords(client, timeoutMs, patterns);
     records.push(...theirs);
     next = theirs.flatMap(keysOfRecord);

@@ -1,4 +1,5 @@
 /** Which runs wait in vain, and why: in the words of the command waits. */
+import { nodeRunKey } from '../../../protocol/keys/index.ts';
 import type { NodeRun } from '../../waits/index.ts';
 import type { StoreClient } from '../context.ts';
 import { runOf } from '../nodes/node-runs.ts';
@@ -13,7 +14,7 @@ export const whyInVain = async (
   { timeoutMs, nowMs }: { readonly timeoutMs: number; readonly nowMs: number },
 ): Promise<ReadonlyMap<NodeRun, string>> => {
   const waiting = new Map(
-    runs.filter(({ status }) => status === 'waiting').map((run) => [`nodes/${run.node}/runs/${run.id}`, run]),
+    runs.filter(({ status }) => status === 'waiting').map((run) => [nodeRunKey(run.node, run.id), run]),
   );
   if (waiting.size === 0) return new Map();
   // Those of other nodes tell why a value doesn't come.
