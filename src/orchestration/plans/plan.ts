@@ -1,5 +1,6 @@
 /** A plan that is ready to run: sub-plans, parameters and targets are filled in. It is stored as JSON with each run. */
-import { isProgramWork, type OrderResult, type Outcome, type RebootWork, type Work } from './order.ts';
+import { type OrderResult, type Outcome } from './order.ts';
+import { isProgramWork, type RebootWork, type Work } from './work.ts';
 
 export interface Plan {
   readonly name: string;

@@ -5,11 +5,11 @@
 import type { Read } from '../../protocol/schemas/index.ts';
 import { aliasesIn } from './language/type-syntax.ts';
 import { typeInScope, type ParameterType, type TypeScope } from './language/types.ts';
-import type { TaskProgram, TaskWork } from './order.ts';
 import { jsonText, type ParameterValue } from './parameter-values.ts';
 import { readJson, written } from './records/json.ts';
 import { readTaskJson } from './records/task-json.ts';
 import { taskAnswer, taskMetadata } from './records/tasks.ts';
+import type { TaskProgram, TaskWork } from './work.ts';
 
 export interface TaskParameter {
   readonly type: ParameterType;

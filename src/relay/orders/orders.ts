@@ -3,23 +3,15 @@
  * `nodes/NODE/orders/RUN/ORDER`, and whoever settles its result first decides how it has ended.
  */
 import { setMaxListeners } from 'node:events';
-import { settingNames, workKinds } from '../../orchestration/plans/index.ts';
-import type { NodeCard } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
-import {
-  nodePartOf,
-  nodeRunKey,
-  orderKey,
-  orderPartOf,
-  orderResultKey,
-  ordersOfNodePattern,
-} from '../../protocol/keys/index.ts';
-import { Bell, until } from '../bell.ts';
-import type { Connected } from '../uplink.ts';
+import { ordersOfNodePattern } from '../../protocol/keys/index.ts';
+import { Bell } from '../bell.ts';
 import { NodeCatalogs } from './encrypted-catalogs.ts';
-import { keepCard, keepCertificate, keepConnection, nodeOf } from './node-card.ts';
+import { missingRuleLog } from './missing-rules.ts';
+import { nodeOf } from './node-card.ts';
 import { NodeFacts } from './node-facts.ts';
+import { NodeReporter } from './node-reporter.ts';
 import { modulePath, NodeTasks, TaskQuestions } from './node-tasks.ts';
 import { OrderDirectories } from './order-directories.ts';
 import { OrderIntake } from './order-intake.ts';
@@ -30,30 +22,18 @@ import { PuppetConfiguration } from './puppet-settings.ts';
 import { Results } from './results.ts';
 import { SeenOrders } from './seen-orders.ts';
 import { Updates } from './updates.ts';
+import { VersionTrial } from './version-trial.ts';
 
 const retryMs = 5_000;
 const tidyUpMs = 3_600_000;
-
-const isOutcomeKey = (key: string): boolean =>
-  nodePartOf(key)?.kind === 'last_run' || orderPartOf(key)?.kind === 'order_result';
-
-/** The pattern that a policy needs for the key. */
-const ruleFor = (key: string): string => {
-  const order = orderPartOf(key);
-  if (order?.kind === 'order_result') return orderResultKey(orderKey(order.node, '*', '*'));
-  const own = nodePartOf(key);
-  return own?.kind === 'run' ? nodeRunKey(own.node, '*') : key;
-};
 
 export class Orders {
   readonly #relay: OrderParts;
   readonly #stopping = new AbortController();
   readonly #questions: TaskQuestions;
-  readonly #facts: NodeFacts;
-  readonly #denied = new Set<string>();
+  readonly #reporter: NodeReporter;
+  readonly #wasDenied: (key: string) => void;
   #running: Promise<unknown> = Promise.resolve();
-  /** The running version has proved itself. Said once: an update that is being prepared must not be cleared away. */
-  #proved: Promise<void> | undefined;
 
   constructor(options: OrdersOptions) {
     const { host, state, queue, uplink } = options;
@@ -62,6 +42,8 @@ export class Orders {
     setMaxListeners(0, stopping);
     const write = (operation: Operation): Promise<unknown> => queue.reply(operation, stopping);
     const strangers = options.strangers();
+    const trial = new VersionTrial(options, stopping);
+    this.#wasDenied = missingRuleLog(options.logger);
     this.#relay = {
       ...options,
       strangers,
@@ -77,17 +59,17 @@ export class Orders {
         uplink,
         stopping,
         timers: host,
-        onDenied: (key) => this.#wasDenied(key),
+        onDenied: this.#wasDenied,
       }),
       outputs: new Outputs(state.directory, write, host),
       updates: new Updates(options),
       catalogs: new NodeCatalogs(options),
       puppet: options.puppet ?? new PuppetConfiguration(options.settings?.puppet ?? ''),
       node: () => nodeOf(uplink.identity?.principal ?? ''),
-      connected: () => this.#connected(),
+      connected: () => trial.connected(),
     };
     this.#questions = new TaskQuestions({ write, tasks: () => this.#tasks(), signal: stopping });
-    this.#facts = new NodeFacts(options);
+    this.#reporter = new NodeReporter(this.#relay, new NodeFacts(options));
     if (strangers !== undefined && options.settings !== undefined)
       options.logger.error(
         { problem: strangers },
@@ -96,68 +78,28 @@ export class Orders {
   }
 
   async start(): Promise<void> {
-    const { host, uplink } = this.#relay;
-    const { signal } = this.#stopping;
     await this.#relay.records.load();
-    await this.#facts.load(signal);
+    await this.#reporter.load();
     const intake = new OrderIntake(this.#relay);
     this.#running = Promise.all([
-      this.#again(() => this.#tellCard()),
-      this.#again(() => this.#tellCertificate()),
-      this.#again(() =>
-        keepConnection(uplink, (declare) => this.#relay.results.write(declare), signal, { timers: host }),
-      ),
+      this.#again(() => this.#reporter.keepCard()),
+      this.#again(() => this.#reporter.keepCertificate()),
+      this.#again(() => this.#reporter.keepConnection()),
       this.#again(() => this.#follow()),
       this.#again(() => intake.work()),
       this.#relay.strangers === undefined && this.#again(() => this.#tidyUp()),
     ]);
   }
 
-  /** Called for each committed write of this relay. The outcome of a Puppet run or of an order means that facts may have changed. */
-  written({ kind, key }: Operation): void {
-    if (kind === 'resolve' && isOutcomeKey(key)) this.#facts.refresh(this.#stopping.signal);
+  /** Called for each committed write of this relay. */
+  written(operation: Operation): void {
+    this.#reporter.written(operation);
   }
 
   /** Also a node that gets no more orders forgets what the last ones have printed. */
   async #tidyUp(): Promise<void> {
     this.#relay.outputs.removeOld();
     await this.#relay.host.sleep(tidyUpMs, this.#stopping.signal);
-  }
-
-  async #tellCard(): Promise<void> {
-    const { uplink, version } = this.#relay;
-    const { signal } = this.#stopping;
-    await this.#server();
-    const { take = [], signed, classes } = this.#relay.settings ?? {};
-    const getsPackages = ['apply', 'script', 'task'].some((kind) => take.some((one) => one === kind));
-    const catalogKey = getsPackages ? await this.#relay.catalogs.publicKey(signal) : undefined;
-    const about = {
-      version,
-      takes: take,
-      knows: [...workKinds, ...settingNames],
-      ...(take.includes('task') && { runsOwnPatch: true as const }),
-      ...(signed !== undefined && { signed }),
-      ...(take.includes('apply') && classes === 'server' && { classes }),
-      start: this.#relay.start,
-      sessionGraceMs: this.#relay.sessionGraceMs,
-      ...(catalogKey !== undefined && { catalogKey }),
-    };
-    const facts = this.#facts;
-    const card = (): Omit<NodeCard, 'variables'> => ({ ...about, ...facts.onCard });
-    const write = (operation: Operation): ReturnType<Results['write']> =>
-      this.#relay.results.write(operation);
-    await keepCard(uplink, write, card, signal, { news: [facts.changed], timers: this.#relay.host });
-  }
-
-  async #tellCertificate(): Promise<void> {
-    const { uplink, certificate } = this.#relay;
-    await keepCertificate(
-      uplink,
-      (operation) => this.#relay.results.write(operation),
-      certificate,
-      this.#stopping.signal,
-      this.#relay.host,
-    );
   }
 
   /** What is being carried out goes on without this process. */
@@ -183,40 +125,9 @@ export class Orders {
     }
   }
 
-  /** Each rule that is missing in the policies is named once. */
-  #wasDenied(key: string): void {
-    const rule = ruleFor(key);
-    if (this.#denied.has(rule)) return;
-    this.#denied.add(rule);
-    this.#relay.logger.warn(
-      { key: rule },
-      'the policies do not let this relay use a key that it needs: `futurestore acl upgrade` adds the rule',
-    );
-  }
-
-  /** Done when this version is there to stay. Whoever waits for this can't be replaced by the version before it. */
-  async #connected(): Promise<Connected> {
-    await (this.#proved ??= this.#prove());
-    return this.#server();
-  }
-
-  #server(): Promise<Connected> {
-    const { uplink } = this.#relay;
-    return until([uplink.changed], () => uplink.connected, this.#stopping.signal);
-  }
-
-  /** One connection proves little: a new version can still die of what it hears first. */
-  async #prove(): Promise<void> {
-    const { versions } = this.#relay;
-    await this.#server();
-    await this.#relay.host.sleep(versions.trialMs, this.#stopping.signal);
-    await this.#server();
-    versions.keep();
-  }
-
   async #follow(): Promise<void> {
     const { signal } = this.#stopping;
-    const { principal } = await this.#connected();
+    const { principal } = await this.#relay.connected();
     this.#relay.seen.clear();
     const orders = ordersOfNodePattern(nodeOf(principal));
     for await (const event of this.#relay.uplink.client.subscribe(orders, { signal })) {

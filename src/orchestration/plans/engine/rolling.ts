@@ -6,9 +6,10 @@
  * member is down, so every server and every viewer comes to the same conclusion, and a step that has ended stays ended.
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
-import { isOk, isTakenBack, type Work } from '../order.ts';
+import { isOk, isTakenBack } from '../order.ts';
 import { isSigned, type Step } from '../plan.ts';
 import { patchTask } from '../tasks.ts';
+import { type Work } from '../work.ts';
 import type { StateFacts } from './facts.ts';
 import { concurrencyOf } from './rules.ts';
 import type { TargetState } from './target-state.ts';

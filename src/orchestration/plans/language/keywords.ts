@@ -1,5 +1,5 @@
 /** The keywords of the plan language. `check/coverage.ts` must list each of them. */
-import { settingNames } from '../order.ts';
+import { settingNames } from '../work.ts';
 
 export const planKeywords = ['description', 'parameters', 'timeout', 'steps'] as const;
 

@@ -1,6 +1,6 @@
 /** Chooses nodes as people think of them: by name, by what is known of them, or by a name that was given to several. */
 import { factValues, isFactKnown } from '../facts.ts';
-import type { NodeCard } from '../order.ts';
+import type { NodeCard } from '../node-card.ts';
 import { advice, knownNames, listed, shown } from './problems.ts';
 import { isExclusion, parseItems } from './selection.ts';
 import type { Item, Selection } from './selection.ts';

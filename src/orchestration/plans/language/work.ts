@@ -1,11 +1,11 @@
 /** What a step does on each of its targets. */
 import { defaultBackWithinMs } from '../default-limits.ts';
 import { isClassName, isClassParameter, isEnvironment, isServiceName, isTag } from '../names.ts';
-import type { ClassSection, ProgramSettings, RebootWork, ScriptWork, Work } from '../order.ts';
 import type { GivenValue } from '../plan.ts';
 import { jsonText, WholeFloat } from '../parameter-values.ts';
 import { taskValues, type TaskValues } from '../task-values.ts';
 import { patchTask, taskWorkOf, type KnownTask } from '../tasks.ts';
+import type { ClassSection, ProgramSettings, RebootWork, ScriptWork, Work } from '../work.ts';
 import { Interpolated, isMap, SaidValue } from './parts.ts';
 import type { Part } from './parts.ts';
 import { shown } from './problems.ts';

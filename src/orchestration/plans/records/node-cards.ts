@@ -9,8 +9,8 @@ import {
   text,
 } from '../../../protocol/schemas/index.ts';
 import type { Read, Schema } from '../../../protocol/schemas/index.ts';
-import { workKinds } from '../order.ts';
-import type { NodeCard } from '../order.ts';
+import type { NodeCard } from '../node-card.ts';
+import { workKinds } from '../work.ts';
 import { fromZero, readJson, written } from './json.ts';
 
 const names = optional(list(text));

@@ -17,8 +17,8 @@ import {
 } from '../../../protocol/schemas/index.ts';
 import type { Problem, Read, Schema } from '../../../protocol/schemas/index.ts';
 import { outcomes } from '../order.ts';
-import type { RebootWork } from '../order.ts';
 import type { PlanResult, PlanRun, Step } from '../plan.ts';
+import type { RebootWork } from '../work.ts';
 import { fromStoredPlan, toStoredPlan } from './conditions.ts';
 import { enclosed, enclosedIn, isKnownToFirstServers } from './first-servers.ts';
 import { fromOne, fromZero, readJson, written } from './json.ts';

@@ -11,8 +11,8 @@ import {
   text,
 } from '../../../protocol/schemas/index.ts';
 import type { Read } from '../../../protocol/schemas/index.ts';
-import type { PackageFacts, ProgramWork, Sent, SignedWork, StoredPackage } from '../order.ts';
 import { jsonText } from '../parameter-values.ts';
+import type { PackageFacts, ProgramWork, Sent, SignedWork, StoredPackage } from '../work.ts';
 import { fromZero, readJson } from './json.ts';
 import { packageFields, storedPackage, taskParameters, work } from './work.ts';
 

@@ -9,7 +9,7 @@ import {
   text,
   yesOrNo,
 } from '../../../protocol/schemas/index.ts';
-import { taskInputs } from '../order.ts';
+import { taskInputs } from '../work.ts';
 import { exactData } from './json.ts';
 
 const strings = optional(list(text));

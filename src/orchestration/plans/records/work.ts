@@ -25,8 +25,8 @@ import {
   isUserName,
   isVariableName,
 } from '../names.ts';
-import { taskInputs } from '../order.ts';
-import type { CatalogSection, ClassSection, Work } from '../order.ts';
+import { taskInputs } from '../work.ts';
+import type { CatalogSection, ClassSection, Work } from '../work.ts';
 import { data, exactData, fromOne } from './json.ts';
 
 /** A dictionary whose names follow a rule. `problem` gets the first wrong name, in quotes. */
