@@ -12,8 +12,8 @@ import { initCluster, readEndpoints } from './cluster-directory.ts';
 import { adminProfileOf, serverDirectoryOf, serverIdsIn } from './cluster-files.ts';
 import { findSettings } from './taken-settings.ts';
 import { leaveMark } from '../daemons/data-marks.ts';
-import { admitAdministrator } from '../../store/gateway/access/restored-access.ts';
-import type { AdmittedAdministrator, NewCluster } from '../../store/gateway/access/restored-access.ts';
+import { admitAdministrator } from '../../store/gateway/index.ts';
+import type { AdmittedAdministrator, NewCluster } from '../../store/gateway/index.ts';
 import { detachTurns, haltWork, type HaltedWork } from '../../orchestration/orchestrator/index.ts';
 
 export interface RestoredCluster extends InitializedCluster, Restored, HaltedWork {

@@ -6,7 +6,7 @@
  * come from a `PlanSource`, and warnings go to `notify`. May call the client, plans, schedules, waits, outputs and work.
  *
  * Guarantees:
- * - Every run is written by `launchRun`, which refuses it if a node cannot do its work.
+ * - Every run that an operation starts is written by `launchRun`, which refuses it if a node cannot do its work.
  * - Signed work is never resumed or repeated.
  * - A refusal is an `OrchestrationError` with a `reason`. Errors of the store are passed on unchanged.
  */

@@ -27,7 +27,7 @@ export interface Item {
 }
 
 /** A plan that runs as one step of another one. */
-export interface Group {
+interface Group {
   /** Each stands after those that it needs. */
   readonly items: readonly Item[];
   readonly noop: boolean;

@@ -1,5 +1,4 @@
 /** The compiler, the stored form and the engine together must do what a naive interpreter of nested plans does. */
-import process from 'node:process';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -11,12 +10,12 @@ import {
   writePlanRun,
   type PlanRun,
 } from '../../../../src/orchestration/plans/index.ts';
+import { shortOrLong } from '../../../support/length.ts';
 import { ModelRun } from '../engine/support/model.ts';
 import { doneAfter, interpret, type End, type Item } from './support/nested-interpreter.ts';
 import { filesOf, nodeNames, runnablePlans } from './support/nested-plans.ts';
 
-/** PLANS=100000 compares as many. */
-const numRuns = Number(process.env['PLANS'] ?? 150);
+const numRuns = shortOrLong(150, 3000);
 
 const compiled = (files: Readonly<Record<string, string>>): ReturnType<typeof compilePlan> =>
   compilePlan(

@@ -12,7 +12,7 @@ interface Common {
 }
 
 /** Without targets, it is an approval. */
-export interface Action extends Common {
+interface Action extends Common {
   readonly kind: 'action';
   readonly targets: readonly string[];
   readonly maxFailures?: number;
@@ -20,7 +20,7 @@ export interface Action extends Common {
   readonly repeatOnResume: boolean;
 }
 
-export interface SubPlan extends Common {
+interface SubPlan extends Common {
   readonly kind: 'plan';
   readonly items: readonly Item[];
 }
@@ -43,7 +43,7 @@ export interface History {
   readonly skip: readonly string[];
 }
 
-export interface StepStatus {
+interface StepStatus {
   readonly action: Action;
   /** Undefined while the step is in progress. */
   readonly end: End | 'omitted' | undefined;

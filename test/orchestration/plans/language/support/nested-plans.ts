@@ -27,7 +27,7 @@ const action = fc
   }));
 
 /** References are numbers until all items are known, so that a counterexample shrinks well. */
-export const nestedPlans = (depth: number): fc.Arbitrary<readonly Item[]> => {
+const nestedPlans = (depth: number): fc.Arbitrary<readonly Item[]> => {
   const subPlan = (): fc.Arbitrary<{ kind: 'plan'; items: readonly Item[] }> =>
     nestedPlans(depth - 1).map((items) => ({ kind: 'plan', items }));
   const draft = fc.record({
