@@ -232,7 +232,7 @@ test('a mistake in a plan is an error with a line for each problem', async () =>
   expect(error).toBeInstanceOf(FuturestoreError);
   expect(error).toMatchObject({
     code: 'INVALID_ARGUMENT',
-    problems: [expect.stringMatching(/^broken\.yaml:1: .*aply/), expect.stringContaining('it does nothing')],
+    problems: [expect.stringMatching(/^broken\.yaml:1: .*aply/), expect.stringContaining('has no action')],
   });
 });
 

@@ -44,6 +44,8 @@ export const readRevocationLists = async ({
 }: ListFile): Promise<RevocationLists> => {
   if (text.length > charactersMax)
     throw new Error(`${source} has ${text.length} characters, at most ${charactersMax} are read`);
+  // Lets sockets send what was just written: a revoked connection with unsent data is cut without a reason.
+  await setImmediate();
   const lists = new Map<string, VerifiedList>();
   for (const list of parsed(text, source)) {
     const named = authorities.filter(({ certificate }) => list.namesIssuer(certificate));
