@@ -8,7 +8,6 @@
  * server can tell.
  */
 import { readFileSync } from 'node:fs';
-import { ownBootId } from '../orchestration/processes/index.ts';
 
 export interface MachineClock {
   /** Changes with each boot. */
@@ -42,7 +41,7 @@ const uptimeStepMs = 10;
 const driftMax = 1 / 500;
 
 export const linuxClock = (): MachineClock => {
-  const bootId = ownBootId();
+  const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
   let read: number | undefined;
   const forget = (): void => {
     read = undefined;

@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import { drawPlan, run } from './index.ts';
-import { shortOrLong } from '../support/length.ts';
 
 const traceOf = async (
   seed: number,
@@ -11,7 +10,7 @@ const traceOf = async (
 };
 
 describe('simulated runs', () => {
-  test.each(shortOrLong([2, 11], [2, 7, 11]))(
+  test.each([2, 7, 11])(
     'seed %i is the same run each time, to the byte of its trace',
     async (seed) => {
       const [first, second] = [await traceOf(seed), await traceOf(seed)];
@@ -38,9 +37,9 @@ describe('simulated runs', () => {
     );
   });
 
-  // A few: `npm run simulate` runs many more.
+  // A few: `npm run simulate` runs hundreds.
   test('keep every promise under faults, and serve everyone once these are over', async () => {
-    for (let seed = 1; seed <= shortOrLong(1, 5); seed += 1) {
+    for (let seed = 1; seed <= 5; seed += 1) {
       const { failure } = await run(drawPlan(seed));
       expect(failure, `seed ${seed}`).toBeUndefined();
     }

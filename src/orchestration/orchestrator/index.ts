@@ -15,4 +15,3 @@
  */
 export { startOrchestrator, type Orchestrator, type OrchestratorOptions } from './orchestrator.ts';
 export { superviseOrchestrator, type Supervisor } from './supervisor.ts';
-export { detachTurns, haltWork, type HaltedWork } from './restored-work.ts';

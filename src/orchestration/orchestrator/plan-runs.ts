@@ -1,5 +1,4 @@
 /** Follows the runs of all plans, and lets each of them go on. */
-import { nodeOfKey } from '../../protocol/keys/index.ts';
 import {
   approvalKey,
   nodeCardKey,
@@ -279,7 +278,7 @@ export class PlanRuns implements Work {
     const [operation, ...rest] = operations;
     if (operation === undefined) return done();
     const next = (): void => this.#endForNodes(rest, done);
-    const node = nodeOfKey(operation.key) ?? '';
+    const [, node = ''] = operation.key.split('/');
     this.#options.client.producerOf(nodeCardKey(node), (producer) => {
       if (producer === undefined) next();
       else this.#write(producer, [operation], next);

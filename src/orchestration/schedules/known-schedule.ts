@@ -1,4 +1,3 @@
-import { schedulePartOf } from '../../protocol/keys/index.ts';
 import {
   readSchedule,
   readScheduleState,
@@ -30,7 +29,7 @@ export const readKnownSchedule = (future: Future, stateFuture: Future | undefine
   return {
     ok: true,
     value: {
-      name: schedulePartOf(future.key)?.name ?? '',
+      name: future.key.split('/')[1] ?? '',
       principal: future.producer,
       schedule: schedule.value,
       state: state?.value ?? { sinceMs: future.changedAtMs, isPaused: false },

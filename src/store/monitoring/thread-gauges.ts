@@ -21,19 +21,19 @@ export class ThreadGauges {
   constructor(registry: Registry) {
     this.#silent = new Gauge({
       name: 'futurestore_gateway_thread_silent_seconds',
-      help: 'How long each gateway thread has been unresponsive',
+      help: 'For how long a gateway thread has not answered the main thread',
       labelNames: ['thread'],
       registers: [registry],
     });
     this.#connections = new Gauge({
       name: 'futurestore_gateway_thread_connections',
-      help: 'Agents connected to each gateway thread',
+      help: 'Agents connected to a gateway thread',
       labelNames: ['thread'],
       registers: [registry],
     });
     const delay: Gauge = new Gauge({
       name: 'futurestore_gateway_thread_event_loop_delay_seconds',
-      help: 'Event loop delay of each gateway thread since the last scrape, by quantile',
+      help: "How late a gateway thread's event loop was since the last scrape",
       labelNames: ['thread', 'quantile'],
       registers: [registry],
       collect: () => {

@@ -19,7 +19,6 @@ describe('the mutations', () => {
       'client',
       'orchestration/orchestrator',
       'orchestration/plans',
-      'orchestration/processes',
       'orchestration/waits',
       'protocol',
       'relay',

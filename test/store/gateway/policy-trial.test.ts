@@ -27,6 +27,7 @@ const problemWith = (
     {
       inForce,
       files: { version: () => (list === undefined ? undefined : '1'), read: () => list ?? '' },
+      thread: undefined,
       wallMs: Date.now(),
     },
   );

@@ -3,8 +3,6 @@ import { describe, expect, test } from 'vitest';
 import { membersOf } from '../../../src/store/raft/index.ts';
 import { play, runs, script, seed } from './support/random-scripts.ts';
 
-const timeout = 2000 * runs;
-
 const runScripts = (withChanges: boolean): void => {
   fc.assert(
     fc.property(script, (played) => {
@@ -30,12 +28,12 @@ const runScripts = (withChanges: boolean): void => {
 
 describe('random scripts', () => {
   // Promise: one-history
-  test('stay safe under random faults, and converge when the faults end', { timeout }, () => {
+  test('stay safe under random faults, and converge when the faults end', { timeout: 600_000 }, () => {
     runScripts(false);
   });
 
   // Promise: safe-member-changes
-  test('stay safe while members change too, and finish every change', { timeout }, () => {
+  test('stay safe while members change too, and finish every change', { timeout: 600_000 }, () => {
     runScripts(true);
   });
 });

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { Change } from '../../../src/protocol/index.ts';
 import {
   Store,
@@ -13,10 +13,12 @@ import {
 import { command, pattern, sessionId, alice, bob } from './support/cluster-of-one.ts';
 import { Leader, history, smallWorld, type Turn } from './support/histories.ts';
 import { Model } from './support/model.ts';
-import { shortOrLong } from '../../support/length.ts';
+
+vi.setConfig({ testTimeout: 60_000 });
 
 const everything = pattern('**');
-const runs = { numRuns: shortOrLong(60, 2000) };
+/** More runs find rarer bugs. Set STORE_RUNS=2000 for a long search. */
+const runs = { numRuns: Number(process.env['STORE_RUNS'] ?? 60) };
 
 /** Opens sessions first, because most later commands are writes. */
 const beginning: LogEntry = {

@@ -1,31 +1,27 @@
 /** Follows the cluster, and keeps what the views need. */
 import type { ClusterStatus, Future } from '../../../client/index.ts';
 import {
-  allWaits,
-  ifAllowed,
-  listAll,
-  nearKey,
-  statesOf,
-  type StoreReader,
-} from '../../../orchestration/operations/index.ts';
-import { nodeRun, TurnLines, type RunOutcome } from '../../../orchestration/waits/index.ts';
-import {
   connectionsPattern,
-  nodeCardKey,
-  nodeOfKey,
-  nodePartOf,
-  ordersOfNodePattern,
-  runPartOf,
-  runRecordsPattern,
+  nodeRun,
   runsPattern,
+  TurnLines,
+  type RunOutcome,
+} from '../../../orchestration/waits/index.ts';
+import {
+  namedKeys,
+  readWaitingRecord,
   turnPartOf,
   turnPartsPattern,
   turnPatterns,
   waitingRecordsPattern,
-  withNode,
-} from '../../../protocol/keys/index.ts';
-import { namedKeys, readWaitingRecord } from '../../../protocol/waiting/index.ts';
-import { readNodeCard, RunRecords, type FurtherFacts } from '../../../orchestration/plans/index.ts';
+} from '../../../protocol/waiting/index.ts';
+import {
+  nodeCardKey,
+  readNodeCard,
+  RunRecords,
+  runPartOf,
+  type FurtherFacts,
+} from '../../../orchestration/plans/index.ts';
 import type {
   CardFact,
   Facts,
@@ -40,11 +36,10 @@ import type {
 import {
   clusterNameKey,
   clusterNameLengthMax,
-  type HistoryFact,
   historyFactOf,
-  historyPartOf,
-  type IncidentRecord,
   incidentsPattern,
+  type HistoryFact,
+  type IncidentRecord,
   type Note,
 } from '../history/records.ts';
 import type { HistoryFacts } from '../history/recorder.ts';
@@ -52,7 +47,7 @@ import { isDown, problemOfServer } from '../incidents/server-symptoms.ts';
 import { FollowedKeys, pause, withoutValue, type Subscribing } from './followed-keys.ts';
 import { FollowedSchedules } from './followed-schedules.ts';
 import { FollowedFurtherFacts } from './further-facts.ts';
-import { staleReader, type Surveying } from './survey.ts';
+import { allAwaits, futuresOf, ifAllowed, nearKey, statesOf, type Surveying } from './survey.ts';
 
 /** What the servers don't push is asked for this often. If the answers take long, the pause is longer, too. */
 const surveyPauseMs = 2000;
@@ -92,7 +87,6 @@ export interface ClusterFactsOptions {
 
 export class ClusterFacts implements Facts {
   readonly #client: ClusterClient;
-  readonly #reader: StoreReader;
   readonly #changed: () => void;
   readonly #ready: () => void;
   readonly #signal: AbortSignal;
@@ -129,7 +123,6 @@ export class ClusterFacts implements Facts {
 
   constructor({ client, clusterId, name, shownKeys, changed, ready, signal }: ClusterFactsOptions) {
     this.#client = client;
-    this.#reader = staleReader(client);
     this.clusterId = clusterId;
     this.#shownKeys = shownKeys;
     this.#changed = changed;
@@ -149,7 +142,7 @@ export class ClusterFacts implements Facts {
       read: (future: Future) => Fact | undefined,
       put: (key: string, fact: Fact | undefined) => void,
     ): FollowedKeys<Fact> => {
-      const own = withNode(pattern, name);
+      const own = pattern.replace('nodes/*', `nodes/${name}`);
       const patterns = own === pattern ? [pattern] : [pattern, own];
       return new FollowedKeys({ client, patterns, read, put, changed, signal });
     };
@@ -159,11 +152,8 @@ export class ClusterFacts implements Facts {
         'waiting runs',
         follow(waitingRecordsPattern, recordOf, (key, record) => this.#putRecord(key, record)),
       ],
-      ['plans', follow(runRecordsPattern, planPartOf, (key, future) => this.#putPlanPart(key, future))],
-      [
-        'orders',
-        follow(ordersOfNodePattern('*'), planPartOf, (key, future) => this.#putPlanPart(key, future)),
-      ],
+      ['plans', follow('plans/*/runs/**', planPartOf, (key, future) => this.#putPlanPart(key, future))],
+      ['orders', follow('nodes/*/orders/**', planPartOf, (key, future) => this.#putPlanPart(key, future))],
       ['relays', follow(nodeCardKey('*'), cardOf, (key, card) => this.#putCard(key, card))],
     ]);
     this.#followedIncidents = new FollowedKeys({
@@ -280,9 +270,7 @@ export class ClusterFacts implements Facts {
   }
 
   #putRun(key: string, fact: RunFact | undefined): void {
-    const part = nodePartOf(key);
-    if (part?.kind !== 'run') return;
-    const { node, run: id } = part;
+    const [, node = '', , id = ''] = key.split('/');
     // A new map, so that what follows from the old one can be kept for all other nodes.
     const runs = new Map(this.#runs.get(node));
     put(runs, id, fact);
@@ -291,7 +279,7 @@ export class ClusterFacts implements Facts {
   }
 
   #putCard(key: string, card: CardFact | undefined): void {
-    put(this.#cards, nodeOfKey(key) ?? '', card);
+    put(this.#cards, key.split('/')[1] ?? '', card);
     this.#nodes = { ...this.#nodes };
   }
 
@@ -313,10 +301,9 @@ export class ClusterFacts implements Facts {
   }
 
   #putHistory(key: string, fact: HistoryFact | undefined): void {
-    const part = historyPartOf(key);
-    if (part === undefined) return;
-    const { id, name } = part;
-    if (name === undefined) put(this.#incidentRecords, id, fact?.kind === 'record' ? fact.record : undefined);
+    const [, id = '', notes, name = ''] = key.split('/');
+    if (notes === undefined)
+      put(this.#incidentRecords, id, fact?.kind === 'record' ? fact.record : undefined);
     else {
       const said = new Map(this.#notes.get(id));
       put(said, name, fact?.kind === 'note' ? fact.note : undefined);
@@ -422,21 +409,21 @@ export class ClusterFacts implements Facts {
 
   /** A subscription doesn't tell that a connection is lost. */
   async #askConnections(): Promise<void> {
-    const futures = await listAll(this.#reader, connectionsPattern, { timeoutMs });
+    const futures = await futuresOf(this.#client, connectionsPattern);
     const before = this.#nodes.connections;
     const isSame =
       futures.length === before.size &&
       futures.every(({ key, revision, producerGoneSinceMs }) => {
-        const known = before.get(nodeOfKey(key) ?? '');
+        const known = before.get(nodeOfKey(key));
         return known?.revision === revision && known.producerGoneSinceMs === producerGoneSinceMs;
       });
     if (isSame) return;
-    const connections = new Map(futures.map((future) => [nodeOfKey(future.key) ?? '', future]));
+    const connections = new Map(futures.map((future) => [nodeOfKey(future.key), future]));
     this.#nodes = { ...this.#nodes, connections };
   }
 
   async #askWaits(shownKeys: readonly string[], problems: string[]): Promise<void> {
-    const { awaits, silent } = await allWaits(this.#reader, '**', timeoutMs);
+    const { awaits, silent } = await allAwaits(this.#client);
     const wanted = new Set([
       ...shownKeys,
       ...awaits.flatMap(({ alternatives }) => alternatives.flatMap(({ keys }) => keys)),
@@ -447,7 +434,7 @@ export class ClusterFacts implements Facts {
     const asked = [...unknown, ...this.#askedKeys].slice(0, keysPerSurvey);
     if (unknown.length > asked.length)
       problems.push(`${unknown.length - asked.length} awaited keys have not been looked at yet.`);
-    const states = await statesOf(this.#reader, asked, timeoutMs);
+    const states = await statesOf(this.#client, asked);
     for (const key of asked) {
       // Behind those that were not asked for this time.
       this.#askedKeys.delete(key);
@@ -464,7 +451,7 @@ export class ClusterFacts implements Facts {
     const turns = [...wanted].flatMap((key) => turnPartOf(key)?.turn ?? []);
     for (const pattern of [...awaits.map((open) => open.pattern), ...turns.map(turnPartsPattern)])
       if (pattern !== undefined && !matching.has(pattern))
-        matching.set(pattern, await listAll(this.#reader, pattern, { timeoutMs }));
+        matching.set(pattern, await futuresOf(this.#client, pattern));
     this.#waits = { ...this.#waits, awaits, silent, states: known, near, matching };
   }
 
@@ -473,13 +460,15 @@ export class ClusterFacts implements Facts {
     const absent = [...states].flatMap(([key, future]) => (future === undefined ? [key] : []));
     const near = new Map([...this.#waits.near].filter(([key]) => states.get(key) === undefined));
     for (const key of absent.filter((key) => !near.has(key)).slice(0, nearPerSurvey))
-      near.set(key, (await nearKey(this.#reader, key, timeoutMs)) ?? '');
+      near.set(key, (await nearKey(this.#client, key)) ?? '');
     return near;
   }
 }
 
 const timeoutMs = 10_000;
 const wholeCluster = 'the cluster';
+
+const nodeOfKey = (key: string): string => key.split('/')[1] ?? '';
 
 const put = <Fact>(facts: Map<string, Fact>, key: string, fact: Fact | undefined): void => {
   if (fact === undefined) facts.delete(key);

@@ -1,6 +1,11 @@
 /** Groups of nodes, and their classes. They are followed from the first time that a filter has such words: the classes of all nodes are many. */
-import { classesIn, groupsIn, type FurtherFacts } from '../../../orchestration/plans/index.ts';
-import { groupKey, groupOfKey, nodeClassesKey, nodeOfKey } from '../../../protocol/keys/index.ts';
+import {
+  classesIn,
+  groupKey,
+  groupsIn,
+  nodeClassesKey,
+  type FurtherFacts,
+} from '../../../orchestration/plans/index.ts';
 import { FollowedKeys, type FollowedKeysOptions } from './followed-keys.ts';
 
 type Names = readonly string[];
@@ -39,7 +44,7 @@ export class FollowedFurtherFacts implements FurtherFacts {
       patterns: [pattern],
       read: (future) => [...read([future]).values()][0],
       put: (key, found) => {
-        const name = groupOfKey(key) ?? nodeOfKey(key) ?? '';
+        const name = key.split('/')[1] ?? '';
         if (found === undefined) names.delete(name);
         else names.set(name, found);
       },

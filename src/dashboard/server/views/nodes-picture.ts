@@ -10,7 +10,6 @@ import {
   type NodeState,
   type StoredRecord,
 } from '../../../orchestration/waits/index.ts';
-import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { Facts, RunFact } from '../facts/facts.ts';
 
 export interface NodesPicture {
@@ -27,7 +26,7 @@ export const nodesPicture = (
   const { runs, cards, connections } = nodes;
   const waiting = new Map<string, StoredRecord>();
   for (const { stored } of waits.records.values()) {
-    const node = nodeOfKey(stored.key) ?? '';
+    const [, node = ''] = stored.key.split('/');
     waiting.set(`${node} ${stored.record.run ?? ''}`, stored);
   }
   const heard = heardOf(waits);

@@ -43,16 +43,19 @@ export interface StepEnd {
 /** What an earlier step says about a condition. */
 export type Voice = 'for' | 'against' | 'neither';
 
-/** `failed` is whatever is not ok. A sub-plan is `ok` if it has not failed, and at least one of its steps has run. */
+/**
+ * `failed` is whatever is not ok. If a condition asks about all steps of a sub-plan, each of them counts as it does for the plan: one that
+ * catches its errors has not failed.
+ */
 export const voiceOf = (
-  { is, caught = [] }: Condition,
-  { name }: Pick<Step, 'name'>,
+  { steps, is, withCaught = false }: Condition,
+  { catchErrors }: Pick<Step, 'catchErrors'>,
   { outcome, isLeftOut }: StepEnd,
 ): Voice => {
-  const hasFailed = !isOk(outcome) && !isLeftOut && !caught.includes(name);
+  const hasFailed = !isOk(outcome) && !isLeftOut && !(catchErrors && steps.length > 1 && !withCaught);
   if (is === 'failed') return hasFailed ? 'for' : 'neither';
   if (is === 'ok' && hasFailed) return 'against';
-  return (is === 'ok' ? outcome !== 'skipped' : outcome === is) ? 'for' : 'neither';
+  return (is === 'ok' ? !isLeftOut : outcome === is) ? 'for' : 'neither';
 };
 
 /** A step takes part in a run if all of its conditions hold. */
@@ -61,7 +64,11 @@ export const holds = (voices: readonly Voice[]): boolean =>
 
 /** Whether the step takes part only after something was not ok: it takes back what earlier steps have done, or makes up for it. */
 export const isForTrouble = ({ when }: Step): boolean =>
-  when.some(({ is }) => is === 'failed' || is === 'skipped');
+  when.some((condition) =>
+    (['changed', 'unchanged'] as const).every(
+      (outcome) => voiceOf(condition, { catchErrors: false }, { outcome, isLeftOut: false }) !== 'for',
+    ),
+  );
 
 /**
  * Whether the window of the run lets nobody begin this step any more. A step that makes up for a failure begins nevertheless: a window that

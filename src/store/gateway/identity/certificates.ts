@@ -1,16 +1,15 @@
 /** Reads a client's certificate, whose signature has been verified, into plain data. */
 import type { X509Certificate } from 'node:crypto';
+// Node 20: after toLegacyObject, a first import of node:tls would get a module without createSecureContext.
+import 'node:tls';
 import {
   certificateParts,
   clientCertificateProblem,
-  commonNamesOf,
   dnsNamesIn,
   extensionText,
-  hasNameConstraints,
-  serialOf,
-} from '../../../lib/certificates/index.ts';
-import type { CertificateExtension } from '../../../lib/certificates/index.ts';
-import { isSegment } from '../../../protocol/scopes/index.ts';
+} from '../../../protocol/index.ts';
+import type { CertificateExtension } from '../../../protocol/index.ts';
+import { isSegment, parseSerial } from '../../../protocol/scopes/index.ts';
 import type { TlsIdentity } from '../../../protocol/scopes/index.ts';
 
 export interface CertificateFacts {
@@ -31,6 +30,11 @@ export type CertificateVerdict =
   | { readonly ok: true; readonly facts: CertificateFacts }
   /** For the client, and for the log. */
   | { readonly ok: false; readonly problem: string };
+
+const nameConstraints = '2.5.29.30';
+
+/** In the form that revocations use. */
+export const serialOf = (hex: string): string => parseSerial(hex) ?? hex;
 
 /**
  * Checks everything but the signature and the dates. `leaf` was signed by a pinned issuer. `identity`: where the
@@ -66,7 +70,7 @@ const verdictOn = (leaf: X509Certificate, identity: TlsIdentity): CertificateVer
   const facts: CertificateFacts = {
     name: name.name,
     namedBy: identity,
-    serial: serialOf(leaf),
+    serial: serialOf(leaf.serialNumber),
     issuedAtMs: Date.parse(leaf.validFrom),
     expiresAtMs: Date.parse(leaf.validTo),
     extensions: texts,
@@ -78,9 +82,10 @@ const verdictOn = (leaf: X509Certificate, identity: TlsIdentity): CertificateVer
 export const authorityProblem = (certificate: X509Certificate): string | undefined => {
   if (!certificate.ca) return "does not belong to an authority: give the authority's own certificate";
   try {
-    return hasNameConstraints(certificate)
-      ? 'has name constraints, which are not checked here: pin one without them'
-      : undefined;
+    const constrained = certificateParts(certificate.raw).extensions.some(
+      ({ oid }) => oid === nameConstraints,
+    );
+    return constrained ? 'has name constraints, which are not checked here: pin one without them' : undefined;
   } catch {
     return 'is not in DER, the strict form of X.509: have it issued again';
   }
@@ -122,16 +127,17 @@ const dnsNameOf = (extensions: readonly CertificateExtension[]): NameVerdict => 
 };
 
 const commonNameOf = (leaf: X509Certificate): NameVerdict => {
-  const [name, ...others] = commonNamesOf(leaf);
-  if (name === undefined) {
+  // The legacy object lists every attribute of the subject. The text form would have to be parsed.
+  const names: unknown = leaf.toLegacyObject().subject?.CN;
+  if (names === undefined) {
     const problem = 'the certificate has no common name (CN): issue one with the name of the agent';
     return { ok: false, problem };
   }
-  if (others.length > 0) {
+  if (typeof names !== 'string') {
     const problem = 'the certificate has more than one common name (CN): issue one with exactly one';
     return { ok: false, problem };
   }
-  return segmentProblem('common name', name) ?? { ok: true, name };
+  return segmentProblem('common name', names) ?? { ok: true, name: names };
 };
 
 /** The name becomes one segment of a key, so it must be a valid one. */

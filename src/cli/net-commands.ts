@@ -1,0 +1,194 @@
+/** net check|simulate|convert: Petri nets in files, without a cluster. */
+import { readFile } from 'node:fs/promises';
+import { basename, resolve } from 'node:path';
+import type { Command } from 'commander';
+import { Option } from 'commander';
+import type { NetGameOptions } from '../dashboard/index.ts';
+import type { Net } from '../orchestration/nets/index.ts';
+import { durationOption, wholeNumber, writeJson } from './command-options.ts';
+import type { CommandEnvironment } from './environment.ts';
+import { parseSize } from '../protocol/index.ts';
+import { badOption, EndedWith, exitCodes, UsageError } from './exit-codes.ts';
+
+interface FileOptions {
+  readonly net?: string;
+}
+
+interface CheckOptions extends FileOptions {
+  readonly time: string;
+  readonly memory: string;
+  readonly json?: true;
+}
+
+interface SimulateOptions extends FileOptions {
+  readonly trace?: string;
+  readonly random?: string;
+  readonly seed?: string;
+  readonly browser?: true;
+  readonly open: boolean;
+}
+
+/** The state space is made of arrays, each of which has to be one piece. */
+const memoryMax = 32 * 2 ** 30;
+
+const memoryOption = async (text: string): Promise<number> => {
+  const bytes = parseSize(text);
+  if (bytes === undefined || bytes < 2 ** 20 || bytes > memoryMax)
+    throw badOption('--memory', text, 'no size from 1MiB to 32GiB, such as 512MiB or 1GiB');
+  return bytes;
+};
+
+const fileCommand = (parent: Command, name: string): Command =>
+  parent
+    .command(name)
+    .argument('<file>', 'a net as PNML, from ePNK, ProM, WoPeD, PIPE, TAPAAL and others')
+    .option('--net <id>', 'which net, where the file has several');
+
+/** What is wrong with a net is wrong usage, and the message names its file. */
+const fromFile = async <Result>(file: string, make: () => Result): Promise<Result> => {
+  const { NetError } = await import('../orchestration/nets/index.ts');
+  try {
+    return make();
+  } catch (error) {
+    if (error instanceof NetError) throw new UsageError(`${file}: ${error.message}`);
+    throw error;
+  }
+};
+
+export const readNet = async (
+  environment: CommandEnvironment,
+  file: string,
+  { net }: FileOptions,
+): Promise<Net> => {
+  const { readPnml } = await import('../orchestration/nets/index.ts');
+  const bytes = await readFile(resolve(environment.workingDirectory, file)).catch(
+    (error: NodeJS.ErrnoException) => {
+      throw new UsageError(
+        `cannot read the net ${file}: ${error.code === 'ENOENT' ? 'it does not exist' : error.message}`,
+      );
+    },
+  );
+  return fromFile(file, () => readPnml(bytes, net === undefined ? {} : { net }));
+};
+
+const check = async (environment: CommandEnvironment, file: string, options: CheckOptions): Promise<void> => {
+  const timeMs = await durationOption('--time', options.time);
+  const memoryBytes = await memoryOption(options.memory);
+  const startMs = environment.now();
+  const net = await readNet(environment, file, options);
+  const nets = await import('../orchestration/nets/index.ts');
+  const { isInTrouble, reportJson, reportText, undecidedOf } = await import('./net-report.ts');
+  const incidence = await fromFile(file, () => nets.incidenceOfNet(net));
+  const findings = nets.check(incidence, {
+    memoryBytes,
+    timeUsed: () => (environment.now() - startMs) / timeMs,
+  });
+  if (options.json === true) await writeJson(environment, reportJson(net, findings));
+  else environment.stdout.write(reportText(net, findings, basename(file)));
+  if (isInTrouble(findings)) throw new EndedWith(exitCodes.troubleFound);
+  if (undecidedOf(findings).length > 0) throw new EndedWith(exitCodes.undecided);
+};
+
+/** The same steps for the same seed (a linear congruential generator, of which the high bits are used). */
+const chanceFrom = (seed: number): (() => number) => {
+  let state = seed >>> 0;
+  return () => {
+    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
+    return (state >>> 8) / 2 ** 24;
+  };
+};
+
+const simulate = async (
+  environment: CommandEnvironment,
+  file: string,
+  { trace, random, seed, browser, open, ...options }: SimulateOptions,
+): Promise<void> => {
+  const steps = random === undefined ? undefined : wholeNumber('--random', random, 1, 1_000_000);
+  if (steps !== undefined && browser === true)
+    throw new UsageError('--random is for the terminal: in the browser, a button takes steps by chance');
+  const net = await readNet(environment, file, options);
+  const game = {
+    seed: seed === undefined ? environment.now() % 10_000 : wholeNumber('--seed', seed, 0),
+    ...(trace !== undefined && { trace }),
+  };
+  const { NetError } = await import('../orchestration/nets/index.ts');
+  try {
+    if (browser === true)
+      await playInBrowser(environment, { ...game, net, file, chanceOf: chanceFrom }, open);
+    else {
+      const { NetSimulation } = await import('./net-simulation.ts');
+      const random = chanceFrom(game.seed);
+      await new NetSimulation(net, environment).run({
+        ...game,
+        ...(steps !== undefined && { steps }),
+        random,
+      });
+    }
+  } catch (error) {
+    if (error instanceof NetError) throw new UsageError(error.message);
+    throw error;
+  }
+};
+
+const playInBrowser = async (
+  environment: CommandEnvironment,
+  game: NetGameOptions,
+  open: boolean,
+): Promise<void> => {
+  const { openNetGame } = await import('../dashboard/index.ts');
+  const { serveUntilInterrupted } = await import('./served-page.ts');
+  const server = await openNetGame(game);
+  await serveUntilInterrupted(environment, server, { name: 'the game', open });
+};
+
+const formats = ['pnml', 'dot', 'svg'] as const;
+
+const convert = async (
+  environment: CommandEnvironment,
+  file: string,
+  { to, ...options }: FileOptions & { readonly to: string },
+): Promise<void> => {
+  const format = formats.find((one) => one === to.toLowerCase());
+  if (format === undefined) throw badOption('--to', to, `none of ${formats.join(', ')}`);
+  const net = await readNet(environment, file, options);
+  const { toDot, toSvg, writePnml } = await import('../orchestration/nets/index.ts');
+  const write = { pnml: writePnml, dot: toDot, svg: toSvg }[format];
+  if (format === 'pnml' && net.transitions.some(({ priority }) => priority !== undefined))
+    environment.stderr.write(
+      "futurestore: the priorities of the transitions are left out: the standard's form has none\n",
+    );
+  environment.stdout.write(write(net));
+};
+
+const formatOption = (): Option => {
+  const option = new Option('--to <format>', 'the format').makeOptionMandatory();
+  // For the help and for shells. `convert` checks it itself, since capital letters are allowed.
+  option.argChoices = [...formats];
+  return option;
+};
+
+export const addNetCommands = (program: Command, environment: CommandEnvironment): void => {
+  const net = program.command('net').description('check, play and convert Petri nets in PNML files');
+  fileCommand(net, 'check')
+    .description(
+      'is the net bounded and sound, and can it get stuck: exit code 0 good, 3 trouble, 4 undecided',
+    )
+    .option('--time <duration>', 'end after this time, with what is proven by then', '30s')
+    .option('--memory <size>', 'for the markings that have been seen', '1GiB')
+    .option('--json', 'print JSON')
+    .action((file: string, options: CheckOptions) => check(environment, file, options));
+  fileCommand(net, 'simulate')
+    .description('play the token game: choose what fires, step by step')
+    .option('--random <steps>', 'take so many steps by chance instead')
+    .option('--seed <number>', 'take the same chances again')
+    .option('--trace <transitions>', 'fire these instead, by id or name, as net check --json prints them')
+    .option('--browser', 'play with a drawing, on a page that this machine serves to itself')
+    .option('--no-open', 'with --browser: only print the link')
+    .action((file: string, options: SimulateOptions) => simulate(environment, file, options));
+  fileCommand(net, 'convert')
+    .description('write the net as PNML, as a drawing (SVG), or for Graphviz (DOT)')
+    .addOption(formatOption())
+    .action((file: string, options: FileOptions & { readonly to: string }) =>
+      convert(environment, file, options),
+    );
+};

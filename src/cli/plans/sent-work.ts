@@ -1,0 +1,125 @@
+/** Scripts and tasks of this machine as work for nodes. Their files are in the store once, and only these nodes can read them. */
+import { readFile } from 'node:fs/promises';
+import { basename, resolve } from 'node:path';
+import { jsonText, sentBytesMax, sentModesName } from '../../orchestration/plans/index.ts';
+import type {
+  CatalogKey,
+  KnownNode,
+  Plan,
+  ScriptWork,
+  Sent,
+  Step,
+  TaskWork,
+} from '../../orchestration/plans/index.ts';
+import { sumOf } from '../../relay/index.ts';
+import type { VerbClient } from '../environment.ts';
+import { UsageError } from '../exit-codes.ts';
+import { amountOfBytes } from '../output.ts';
+import { namesOf } from './known-nodes.ts';
+import { encryptFor, packageOf, publish } from './packages.ts';
+import type { EncryptionOptions } from './packages.ts';
+import { forNodes } from './script-files.ts';
+
+/** Whoever needs more should let the nodes fetch it from somewhere else. */
+const filesBytesMax = 4 * 1024 * 1024;
+
+/** What goes to the nodes with a script or a task. */
+export interface Luggage {
+  readonly files: ReadonlyMap<string, Uint8Array>;
+  /** The permission bits of a task's files. */
+  readonly modes?: ReadonlyMap<string, number>;
+  readonly secrets?: NonNullable<Sent['parameters']>;
+}
+
+export interface Packed<Work> {
+  readonly work: Work;
+  readonly luggage: Luggage;
+}
+
+export const scriptWork = async (
+  file: string,
+  given: readonly string[],
+  workingDirectory: string,
+): Promise<Packed<ScriptWork>> => {
+  let content: Uint8Array;
+  try {
+    content = forNodes(await readFile(resolve(workingDirectory, file)));
+  } catch (error) {
+    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
+    throw new UsageError(`the script ${file} cannot be read (${code})`);
+  }
+  const name = basename(file);
+  return {
+    work: { kind: 'script', name, arguments: given, sum: sumOf(content) },
+    luggage: { files: new Map([[name, content]]) },
+  };
+};
+
+interface Readers extends EncryptionOptions {
+  readonly nodes: readonly string[];
+  readonly known: readonly KnownNode[];
+}
+
+/** A node that takes no scripts takes no files with a task either: it must have them in its own modules. */
+export const sendLuggage = async <Work extends ScriptWork | TaskWork>(
+  client: VerbClient,
+  work: Work,
+  { files, modes, secrets = {} }: Luggage,
+  { nodes, known, timeoutMs, warn }: Readers,
+): Promise<Work> => {
+  const cards = new Map(known.map(({ name, card }) => [name, card]));
+  // Whoever takes no such orders at all is told so by `refuseUnfitNodes`.
+  if (nodes.some((node) => cards.get(node)?.takes.includes(work.kind) !== true)) return work;
+  const areSent = work.kind === 'script' || nodes.some((node) => cards.get(node)?.takes.includes('script'));
+  const hasSecrets = Object.keys(secrets).length > 0;
+  if (!areSent && !hasSecrets) return work;
+  const keys = new Map<string, CatalogKey>();
+  for (const node of nodes) {
+    const key = cards.get(node)?.catalogKey;
+    if (key !== undefined) keys.set(node, key);
+  }
+  const without = new Set(nodes.filter((node) => !keys.has(node)));
+  if (without.size > 0)
+    throw new UsageError(
+      `${namesOf(without)} cannot be sent files: the policies do not let the relay there get shared/futurestore/**`,
+    );
+  const bytes = [...files.values()].reduce((sum, { length }) => sum + length, 0);
+  if (bytes > filesBytesMax)
+    throw new UsageError(
+      `the files of ${work.name} have ${amountOfBytes(bytes)}, more than ${amountOfBytes(filesBytesMax)}`,
+    );
+  const contents = areSent ? [...files] : [];
+  if (areSent && modes !== undefined)
+    contents.push([sentModesName, Buffer.from(jsonText(Object.fromEntries(modes)))]);
+  const sent: Sent = {
+    files: Object.fromEntries(
+      contents.map(([name, content]) => [name, Buffer.from(content).toString('base64')]),
+    ),
+    ...(hasSecrets && { parameters: secrets }),
+  };
+  const text = jsonText(sent);
+  if (Buffer.byteLength(text) > sentBytesMax)
+    throw new UsageError(
+      `the files and sensitive parameters of ${work.name} have more than ${amountOfBytes(sentBytesMax)}: let the nodes fetch them from somewhere else`,
+    );
+  const packed = packageOf(await encryptFor(client, text, keys, { timeoutMs, warn }));
+  await publish(client, packed, timeoutMs);
+  return { ...work, sent: packed.place };
+};
+
+/** The same plan, when its scripts and tasks have been sent to their nodes. */
+export const withLuggage = async (
+  client: VerbClient,
+  plan: Plan,
+  luggageOf: (work: ScriptWork | TaskWork) => Luggage | undefined,
+  readers: Omit<Readers, 'nodes'>,
+): Promise<Plan> => {
+  const steps: Step[] = [];
+  for (const step of plan.steps) {
+    const { work, targets: nodes } = step;
+    const luggage = work.kind === 'script' || work.kind === 'task' ? luggageOf(work) : undefined;
+    if ((work.kind !== 'script' && work.kind !== 'task') || luggage === undefined) steps.push(step);
+    else steps.push({ ...step, work: await sendLuggage(client, work, luggage, { ...readers, nodes }) });
+  }
+  return { ...plan, steps };
+};

@@ -1,0 +1,32 @@
+/** Which runs wait in vain, and why: in the words of the command waits. */
+import type { NodeRun } from '../orchestration/waits/index.ts';
+import type { VerbClient } from './environment.ts';
+import { runOf } from './node-runs.ts';
+import { nodesAtWork, nodesBehind } from './node-states.ts';
+import { waitingRecords } from './wait-facts.ts';
+import { vainRecords } from './wait-report.ts';
+
+/** For each run that waits in vain: why the value doesn't come, and what to do. */
+export const whyInVain = async (
+  client: VerbClient,
+  runs: readonly NodeRun[],
+  { timeoutMs, nowMs }: { readonly timeoutMs: number; readonly nowMs: number },
+): Promise<ReadonlyMap<NodeRun, string>> => {
+  const waiting = new Map(
+    runs.filter(({ status }) => status === 'waiting').map((run) => [`nodes/${run.node}/runs/${run.id}`, run]),
+  );
+  if (waiting.size === 0) return new Map();
+  // Those of other nodes tell why a value doesn't come.
+  const records = await waitingRecords(client, timeoutMs);
+  const nodes = await nodesAtWork(client, nodesBehind([], records), { timeoutMs, nowMs, records });
+  const vain = await vainRecords(client, records, nodes, timeoutMs);
+  return new Map(
+    records.flatMap((stored) => {
+      const run = waiting.get(runOf(stored));
+      const missing = vain.get(stored.key);
+      if (run === undefined || missing === undefined) return [];
+      const { story, advice } = missing;
+      return [[run, `in vain: ${story}. ${advice}`] as const];
+    }),
+  );
+};
