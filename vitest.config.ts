@@ -1,27 +1,44 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { shortOrLong } from './test/support/length.ts';
 
 /**
  * These limits only end a test that hangs. On a busy machine a good test may take ten times as long as alone, so no test
  * may depend on them.
  */
 const hung = {
-  rooms: { testTimeout: 60_000, hookTimeout: 60_000 },
-  processes: { testTimeout: 300_000, hookTimeout: 300_000 },
+  rooms: { testTimeout: shortOrLong(60_000, 3_600_000), hookTimeout: 60_000 },
+  processes: { testTimeout: shortOrLong(300_000, 3_600_000), hookTimeout: 300_000 },
 };
 
 /** What is asked again and again until it holds. */
 const expect = { poll: { timeout: 50_000 } };
 
+/** One more than there are processors, since tests of the relay wait for real timers and processes. */
+const workers = availableParallelism() + 1;
+
 const setupFiles = ['test/support/leave-nothing-behind.ts'];
 
+/** Without results of an earlier run, Vitest starts the largest files first. These would then finish last, with idle processors. */
+const slow =
+  /\/test\/(story|processes\/(turns|puppet-(site|runs|examples|classes|server-turns)|package|upgrade|chaos))\.test\.ts$/;
+
+class SlowFilesFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ moduleId }: TestSpecification): number => (slow.test(moduleId) ? 0 : 1);
+    return (await super.sort(files)).toSorted((one, other) => rank(one) - rank(other));
+  }
+}
+
 /**
- * `npm test` runs the rooms and the story, `npm run test:processes` and `npm run test:measured` the rest. The projects run
+ * `npm test` runs the rooms and the story, `npm run test:processes` and `npm run test:measured` the rest. These three run
  * one after the other: a measurement must not share the machine with other tests, and clusters of real processes only with
  * a few.
  */
 export default defineConfig({
   test: {
+    sequence: { sequencer: SlowFilesFirst },
     projects: [
       {
         test: {
@@ -32,8 +49,7 @@ export default defineConfig({
           // The files of a worker share its modules: loading these again for each file took as long as the tests.
           isolate: false,
           restoreMocks: true,
-          // Vitest would leave one processor free, which is half of a small machine.
-          maxWorkers: availableParallelism(),
+          maxWorkers: workers,
           include: ['test/**/*.test.ts'],
           exclude: ['test/story.test.ts', 'test/processes/**', 'test/measured/**'],
           sequence: { groupOrder: 1 },
@@ -46,8 +62,8 @@ export default defineConfig({
           setupFiles,
           name: 'story',
           include: ['test/story.test.ts'],
-          maxWorkers: 1,
-          sequence: { groupOrder: 2 },
+          maxWorkers: workers,
+          sequence: { groupOrder: 1 },
         },
       },
       {
@@ -58,8 +74,8 @@ export default defineConfig({
           name: 'processes',
           globalSetup: 'test/support/site-puppet-server.ts',
           include: ['test/processes/**/*.test.ts'],
-          maxWorkers: 3,
-          sequence: { groupOrder: 3 },
+          maxWorkers: 4,
+          sequence: { groupOrder: 2 },
         },
       },
       {
@@ -70,7 +86,7 @@ export default defineConfig({
           name: 'measured',
           include: ['test/measured/**/*.test.ts'],
           fileParallelism: false,
-          sequence: { groupOrder: 4 },
+          sequence: { groupOrder: 3 },
         },
       },
     ],

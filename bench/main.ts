@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
-import { letHelperThreadsYield } from '../src/cli/helper-threads.ts';
+import { letHelperThreadsYield } from '../src/cli/daemons/helper-threads.ts';
 import { chartOf } from './chart.ts';
 import { columnsOf, type Column, type Columns, type Started } from './columns.ts';
 import { describeMachine, machineText, writeAllToDisk } from './machine.ts';

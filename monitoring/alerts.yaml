@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. They expect the servers of a cluster in a job named futurestore: see docs/monitoring.md.
+# Alert rules for Prometheus. They expect the servers of a cluster in a job named futurestore: see docs/guides/monitoring.md.
 groups:
   - name: futurestore-servers
     rules:

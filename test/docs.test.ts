@@ -3,10 +3,8 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { describeSettings } from '../src/cli/configuration/schema-walk.ts';
-import { serverSettings } from '../src/cli/configuration/settings.ts';
 import { compilePlan } from '../src/orchestration/plans/index.ts';
-import { wordsOf } from '../src/orchestration/plans/language/step.ts';
+import { stepKeywords } from '../src/orchestration/plans/language/keywords.ts';
 import { anchorsOf, proseOf } from './support/markdown.ts';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
@@ -82,7 +80,7 @@ describe('the pages in Markdown', () => {
   });
 
   test('name only source files that exist', () => {
-    const sources = ['src', 'test', 'bench', 'puppet'].flatMap((directory) =>
+    const sources = ['src', 'scripts', 'test', 'bench', 'puppet'].flatMap((directory) =>
       readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).map(
         (name) => `/${directory}/${name}`,
       ),
@@ -96,7 +94,9 @@ describe('the pages in Markdown', () => {
   });
 
   test.each([
-    ['docs', 'README.md'],
+    ['docs/getting-started', 'README.md'],
+    ['docs/guides', 'README.md'],
+    ['docs/reference', 'README.md'],
     ['docs/internals', 'ARCHITECTURE.md'],
   ])('in %s are all linked from %s', (directory, index) => {
     const links = linksOf(readFileSync(join(root, index), 'utf8'));
@@ -106,22 +106,8 @@ describe('the pages in Markdown', () => {
   });
 });
 
-/** The names in the first column: `.b` behind `a.c` is `a.b`. */
-const settingsIn = (page: string): string[] =>
-  [...page.matchAll(/^\| ((?:`[\w.]+`(?:, )?)+) \|/gm)].flatMap(([, cell = '']) => {
-    const names = [...cell.matchAll(/`([\w.]+)`/g)].map(([, name = '']) => name);
-    const group = names[0]?.replace(/\.\w+$/, '') ?? '';
-    return names.map((name) => (name.startsWith('.') ? group + name : name));
-  });
-
-test('docs/settings.md has every setting of a server, and no other', () => {
-  const settings = new Set(describeSettings(serverSettings).map(({ place }) => place.replace(/\[\].*$/, '')));
-  const described = settingsIn(readFileSync(join(root, 'docs', 'settings.md'), 'utf8'));
-  expect(described.sort()).toEqual([...settings].sort());
-});
-
-describe('docs/plans.md', () => {
-  const page = readFileSync(join(root, 'docs', 'plans.md'), 'utf8');
+describe('docs/guides/plans.md', () => {
+  const page = readFileSync(join(root, 'docs', 'guides', 'plans.md'), 'utf8');
 
   test('has plans that can run', () => {
     const files = new Map(
@@ -135,19 +121,41 @@ describe('docs/plans.md', () => {
     const shown = [...page.matchAll(/^([\w.]+) +(?:apply|ask:) .* {2}/gm)].map(([, name]) => name);
     expect(compiled.ok ? compiled.plan.steps.map(({ name }) => name) : compiled.problems).toEqual(shown);
   });
+});
 
-  test('describes every word of a step, and no other', () => {
-    const steps = page.slice(page.indexOf('### What a step does'), page.indexOf('## Targets'));
-    const described = [...steps.matchAll(/^\| (`[^|]*`) \|/gm)].flatMap(([, cell = '']) =>
-      [...cell.matchAll(/`(\w+)/g)].map(([, word = '']) => word),
+describe('docs/reference/plans.md', () => {
+  const path = join(root, 'docs', 'reference', 'plans.md');
+  const page = readFileSync(path, 'utf8');
+  const [actions = '', keywords = ''] = ['Actions', 'Step keywords'].map(
+    (heading) => page.split(/^#+ /m).find((section) => section.startsWith(`${heading}\n`)) ?? '',
+  );
+  const namesIn = (table: string): string[] =>
+    [...table.matchAll(/^\| `(\w+)` \|/gm)].map(([, name = '']) => name);
+  const kinds = Object.entries<readonly string[]>(stepKeywords);
+  const kindsWith = (keyword: string): string[] =>
+    kinds.filter(([, known]) => known.includes(keyword)).map(([kind]) => kind);
+
+  const allowedIn = (keyword: string): string => {
+    const allowed = kindsWith(keyword);
+    if (allowed.length === kinds.length) return 'all steps';
+    const onNodes = kindsWith('targets');
+    const isOnAll = onNodes.every((kind) => allowed.includes(kind));
+    const named = allowed.filter((kind) => !isOnAll || !onNodes.includes(kind));
+    return [...(isOnAll ? ['node steps'] : []), ...named.map((kind) => `\`${kind}\``)].join(', ');
+  };
+
+  test('describes every action and every keyword of a step, and no other', () => {
+    expect(namesIn(actions).sort()).toEqual(Object.keys(stepKeywords).sort());
+    const described = new Set([...namesIn(actions), ...namesIn(keywords)]);
+    expect(described).toEqual(new Set(Object.values(stepKeywords).flat()));
+  });
+
+  test('lists the steps that allow each keyword (vitest --update rewrites the column)', async () => {
+    const generated = keywords.replaceAll(
+      /^\| `(\w+)` \|[^|]*\|/gm,
+      (_, keyword: string) => `| \`${keyword}\` | ${allowedIn(keyword)} |`,
     );
-    // It is told with what the step does.
-    const words = new Set(
-      Object.values(wordsOf)
-        .flat()
-        .filter((word) => word !== 'parameters'),
-    );
-    expect([...new Set(described)].sort()).toEqual([...words].sort());
+    await expect(page.replace(keywords, () => generated)).toMatchFileSnapshot(path);
   });
 });
 

@@ -5,13 +5,28 @@ import { describe, expect, test } from 'vitest';
 
 const source = join(dirname(fileURLToPath(import.meta.url)), '..', 'src');
 
-const protocol = ['protocol', 'protocol/scopes', 'protocol/waiting'];
+const lib = ['lib/admission', 'lib/certificates', 'lib/collections', 'lib/issuing', 'lib/text'];
+const protocol = [
+  ...lib,
+  'protocol',
+  'protocol/keys',
+  'protocol/schemas',
+  'protocol/scopes',
+  'protocol/waiting',
+];
 
 /** Which rooms each room may import. */
 const mayImport: Record<string, readonly string[]> = {
+  'lib/admission': [],
+  'lib/certificates': ['lib/text'],
+  'lib/collections': [],
+  'lib/issuing': ['lib/certificates'],
+  'lib/text': [],
   protocol: ['protocol/scopes'],
   'protocol/scopes': [],
-  'protocol/waiting': ['protocol', 'protocol/scopes'],
+  'protocol/schemas': ['protocol', 'protocol/scopes'],
+  'protocol/keys': [],
+  'protocol/waiting': ['protocol', 'protocol/keys', 'protocol/schemas', 'protocol/scopes'],
   'store/raft': [],
   'store/state': protocol,
   'store/feed': [...protocol, 'store/state'],
@@ -35,6 +50,8 @@ const mayImport: Record<string, readonly string[]> = {
   'orchestration/nets': [],
   'orchestration/waits': protocol,
   'orchestration/plans': [...protocol, 'orchestration/nets', 'orchestration/waits'],
+  'orchestration/processes': protocol,
+  'orchestration/work': [...protocol, 'client/sealed', 'orchestration/plans'],
   'orchestration/schedules': [...protocol, 'orchestration/plans'],
   'orchestration/orchestrator': [
     ...protocol,
@@ -42,13 +59,32 @@ const mayImport: Record<string, readonly string[]> = {
     'orchestration/schedules',
     'orchestration/waits',
   ],
-  'orchestration/outputs': ['protocol', 'client', 'orchestration/plans'],
+  'orchestration/outputs': [...protocol, 'client', 'orchestration/plans'],
   'orchestration/puppetdb': [...protocol, 'client', 'orchestration/plans'],
-  relay: [...protocol, 'client', 'client/sealed', 'orchestration/plans', 'orchestration/waits'],
+  'orchestration/operations': [
+    ...protocol,
+    'client',
+    'orchestration/outputs',
+    'orchestration/plans',
+    'orchestration/schedules',
+    'orchestration/waits',
+    'orchestration/work',
+  ],
+  orchestration: [...protocol, 'client', 'orchestration/operations', 'orchestration/plans'],
+  relay: [
+    ...protocol,
+    'client',
+    'client/sealed',
+    'orchestration/plans',
+    'orchestration/processes',
+    'orchestration/waits',
+    'orchestration/work',
+  ],
   dashboard: [
     ...protocol,
     'client',
     'orchestration/nets',
+    'orchestration/operations',
     'orchestration/outputs',
     'orchestration/plans',
     'orchestration/schedules',
@@ -60,12 +96,15 @@ const mayImport: Record<string, readonly string[]> = {
     'client/sealed',
     'dashboard',
     'orchestration/nets',
+    'orchestration/operations',
     'orchestration/orchestrator',
     'orchestration/outputs',
     'orchestration/plans',
+    'orchestration/processes',
     'orchestration/puppetdb',
     'orchestration/schedules',
     'orchestration/waits',
+    'orchestration/work',
     'relay',
     'store',
     'store/gateway',
@@ -77,23 +116,26 @@ const mayImport: Record<string, readonly string[]> = {
 const pureRooms: Record<string, readonly string[]> = {
   'store/raft': [],
   'protocol/scopes': [],
-  'protocol/waiting': [],
+  'protocol/keys': [],
+  'protocol/schemas': ['valibot'],
+  'protocol/waiting': ['valibot'],
   'store/state': ['node:assert/strict', 'node:crypto', 'protobufjs/minimal.js'],
   'store/feed': ['node:assert/strict'],
   'orchestration/nets': ['@dagrejs/dagre', 'saxes'],
   'orchestration/waits': ['node:assert/strict'],
-  'orchestration/plans': ['node:assert/strict'],
+  'orchestration/plans': ['node:assert/strict', 'valibot'],
 };
 
 /** Each folder of src/ is a wing. What it may import of the others is the map of the product. */
 const wingMayImport: Record<string, readonly string[]> = {
+  lib: [],
   protocol: [],
-  store: ['protocol'],
-  client: ['protocol'],
-  orchestration: ['client', 'protocol'],
-  relay: ['client', 'orchestration', 'protocol'],
-  dashboard: ['client', 'orchestration', 'protocol'],
-  cli: ['client', 'dashboard', 'orchestration', 'protocol', 'relay', 'store'],
+  store: ['lib', 'protocol'],
+  client: ['lib', 'protocol'],
+  orchestration: ['client', 'lib', 'protocol'],
+  relay: ['client', 'lib', 'orchestration', 'protocol'],
+  dashboard: ['client', 'lib', 'orchestration', 'protocol'],
+  cli: ['client', 'dashboard', 'lib', 'orchestration', 'protocol', 'relay', 'store'],
 };
 
 const wingOf = (room: string): string => room.split('/')[0] ?? '';
@@ -173,8 +215,9 @@ describe('the rooms', () => {
     );
     // Outside of protocol, the page says only of the rooms that import nothing at all that they don't import protocol.
     const imports = Object.entries(mayImport).map(([room, allowed]) => {
-      const others =
-        wingOf(room) === 'protocol' ? allowed : allowed.filter((other) => !protocol.includes(other));
+      const others = ['lib', 'protocol'].includes(wingOf(room))
+        ? allowed
+        : allowed.filter((other) => !protocol.includes(other));
       return [room, allowed.length === 0 ? 'nothing' : others.map((other) => `\`${other}\``).join(', ')];
     });
     expect(described).toEqual(imports);
@@ -186,6 +229,14 @@ describe('the rooms', () => {
       .filter(({ room, to }) => to !== room && !(mayImport[room] ?? []).includes(to))
       .map(({ from, to }) => `${from} imports ${to}`);
     expect(wrong).toEqual([]);
+  });
+
+  test('keep the relay out of the command, except to run it and to check its settings', () => {
+    const importers = importsOfRooms
+      .filter(({ file, target }) => file.room !== 'relay' && roomOf(target) === 'relay')
+      .map(({ file }) => file.path);
+    expect(importers).toContain('cli/daemons/serve-relay.ts');
+    expect(importers.filter((path) => !/^cli\/(daemons|configuration\/check)\//.test(path))).toEqual([]);
   });
 
   test('are entered by their doors', () => {

@@ -3,13 +3,13 @@
  * counted, and batches are as large as in a busy cluster. Prints a `Round` as JSON.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 import { pathToFileURL } from 'node:url';
-import type * as Serve from '../../src/cli/serve.ts';
+import type * as Serve from '../../src/cli/daemons/serve.ts';
 import type * as Client from '../../src/client/index.ts';
 import { freeBasePort } from '../../test/support/process-cluster.ts';
 import { builtModules } from '../built-modules.ts';
@@ -29,7 +29,9 @@ const modules = builtModules(options.build);
 const built = (...path: string[]): string => join(modules, ...path);
 const load = async (...path: string[]): Promise<unknown> => await import(pathToFileURL(built(...path)).href);
 
-const { serve } = (await load('cli', 'serve.js')) as Pick<typeof Serve, 'serve'>;
+// Earlier builds have it directly in cli/.
+const serveFile = existsSync(built('cli', 'daemons')) ? 'daemons/serve.js' : 'serve.js';
+const { serve } = (await load('cli', serveFile)) as Pick<typeof Serve, 'serve'>;
 const client = (await load('client', 'index.js')) as Pick<typeof Client, 'connect' | 'loadProfile'>;
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-cost-'));

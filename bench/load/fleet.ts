@@ -1,5 +1,5 @@
 /** A fleet: the agents of one process. Each has its own certificate, principal and subscription. */
-import type { Credentials } from '../../src/cli/authority/certificates.ts';
+import type { Credentials } from '../../src/lib/issuing/index.ts';
 import type { PlannedAgent } from '../../test/agents/plan.ts';
 
 export interface FleetOptions {

@@ -6,7 +6,8 @@
 import { randomBytes } from 'node:crypto';
 import { connect as connectTls } from 'node:tls';
 import { WebSocket } from 'ws';
-import { limits, protobufCodec, TransientMap } from '../../src/protocol/index.ts';
+import { TransientMap } from '../../src/lib/collections/index.ts';
+import { limits, protobufCodec } from '../../src/protocol/index.ts';
 import type { AnswerBody, Operation, Request, RequestBody } from '../../src/protocol/index.ts';
 import { Gathered, whenDone, type Done, type KeyValueClient } from './key-value-client.ts';
 import type { KeyValueEndpoint } from './key-value-client.ts';

@@ -1,6 +1,7 @@
 /** What it costs to seal a value of 1 KB for ten readers, and to open it, with keys like those of `futurestore cert` and of Puppet. */
 import { issue, makeCa } from '../../test/support/certificates.ts';
 import type { Future } from '../../src/protocol/index.ts';
+import { certificateKey } from '../../src/protocol/keys/index.ts';
 import type { MicroCase } from './cases.ts';
 import type { Modules } from './modules.ts';
 
@@ -10,7 +11,7 @@ const value = Buffer.alloc(1024, 'a');
 
 type Sealed = NonNullable<Modules['sealed']>;
 
-const fieldOf = async ({ Seals, certificateKey }: Sealed, rsaBits: number | undefined) => {
+const fieldOf = async ({ Seals }: Sealed, rsaBits: number | undefined) => {
   const ca = await makeCa('agents');
   const nodes = await Promise.all(
     Array.from({ length: readers }, (_, at) =>

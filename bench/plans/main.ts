@@ -4,11 +4,13 @@
  * orchestrator makes. The times are those of the log, so it does not matter how late this process learns of them. Then it prints how long other
  * writes take while 30,000 nodes get orders. With `--other-writes` it measures only that.
  *
- * Last, on a new cluster, what finished runs cost: after 300 commands and after ten times as many. `--finished-runs` measures only that,
+ * Last, on a new cluster, what finished runs cost: after 300, 900 and 3,000 commands. `--finished-runs` measures only that,
  * and `--runs N` replaces the 300.
  */
+import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { serverMemory } from '../../src/cli/daemons/server-memory.ts';
 import { connect, loadProfile, type Client } from '../../src/client/index.ts';
 import {
   orderResultKey,
@@ -112,7 +114,7 @@ const printFinishedRuns = async (
   const runs = new FinishedRuns(cluster, client);
   await runs.start();
   try {
-    for (const total of [count, 10 * count]) {
+    for (const total of [count, 3 * count, 10 * count]) {
       const { bytes, peakBytes, takeOverSeconds } = await runs.measure(total);
       print(`the largest server after ${total} commands`, `${(bytes / 1e6).toFixed(0)} MB`, '600 MB');
       print('at most, with mapped files', `${(peakBytes / 1e6).toFixed(0)} MB`);
@@ -156,5 +158,8 @@ if (!flags['finished-runs'])
     }
     await printOtherWrites(client);
   });
-if (!flags['other-writes'])
+if (!flags['other-writes']) {
+  // As in the systemd unit. Without these variables, malloc keeps much of the memory that deleted orders have freed.
+  Object.assign(process.env, serverMemory);
   await withCluster((cluster, client) => printFinishedRuns(cluster, client, Number(flags.runs)));
+}

@@ -1,7 +1,7 @@
 /** Certificates for the other stores. They use P-256 as Futurestore does, so that no store pays for longer keys. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createAuthority, issueLeaf } from '../../src/cli/authority/certificates.ts';
+import { createAuthority, issueLeaf } from '../../src/lib/issuing/index.ts';
 
 export interface CertificateFiles {
   readonly ca: string;

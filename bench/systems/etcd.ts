@@ -7,7 +7,7 @@ import type { ChildProcess } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Credentials } from '../../src/cli/authority/certificates.ts';
+import type { Credentials } from '../../src/lib/issuing/index.ts';
 import { eventually, freeBasePort } from '../../test/support/process-cluster.ts';
 import { EtcdClient } from '../load/etcd-client.ts';
 import { makeCertificates, type CertificateFiles } from './certificates.ts';

@@ -1,7 +1,7 @@
 /** Policies that let each agent see only the keys below its own name. */
 import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
-import type { Credentials } from '../../src/cli/authority/certificates.ts';
+import type { Credentials } from '../../src/lib/issuing/index.ts';
 import { policiesAtFirst } from '../../test/agents/plan.ts';
 import type { PolicyDocument } from '../../test/agents/policy-model.ts';
 import { applyPolicies } from '../../test/support/apply-policies.ts';

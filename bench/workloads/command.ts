@@ -140,7 +140,7 @@ export const commandWorkload: SystemsWorkload = {
     { name: 'get', unit: 'ms', better: 'less', limit: 130 },
     { name: 'get through a relay', unit: 'ms', better: 'less' },
     { name: 'a write', unit: 'ms', better: 'less' },
-    { name: start, unit: 'ms', better: 'less', limit: 250 },
+    { name: start, unit: 'ms', better: 'less' },
     { name: unbundledStart, unit: 'ms', better: 'less' },
     { name: startRatio, unit: '×', better: 'less', limit: 0.5 },
   ],

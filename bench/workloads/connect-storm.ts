@@ -2,7 +2,7 @@
  * Many agents connect at once: first all of them, then all again with TLS tickets, and then those of one server after that
  * server was killed.
  */
-import { createAuthority } from '../../src/cli/authority/certificates.ts';
+import { createAuthority } from '../../src/lib/issuing/index.ts';
 import { loadProfile } from '../../src/client/index.ts';
 import { machineMs } from '../../test/support/light-client.ts';
 import { eventually, sleep, type ProcessCluster } from '../../test/support/process-cluster.ts';

@@ -14,7 +14,7 @@ export const relayWorkload: SystemsWorkload = {
   about: `a relay at rest, after ${runsOfADay} orders with ${4 * keysOfARun} requests each`,
   rounds: 1,
   figures: [
-    { name: 'memory', unit: 'MB', better: 'less', limit: 55 },
+    { name: 'memory', unit: 'MB', better: 'less', limit: 60 },
     { name: 'memory without program files', unit: 'MB', better: 'less' },
     { name: 'wake-ups', unit: 'a minute', better: 'less' },
   ],

@@ -1,5 +1,5 @@
 /** Measures changes spread over thousands of agents, each of which may only see its own scope, and subscribes to it. */
-import { createAuthority } from '../../src/cli/authority/certificates.ts';
+import { createAuthority } from '../../src/lib/issuing/index.ts';
 import { connect, loadProfile } from '../../src/client/index.ts';
 import { AgentIssuer } from '../../test/agents/certificates.ts';
 import { planAgent, planAgents } from '../../test/agents/plan.ts';

@@ -1,33 +1,33 @@
-# @summary Brings a node in: with a relay, and with a server if `servers` names the node.
+# @summary Installs the relay, and also a server if `servers` lists the node.
 #
-# The same run of Puppet can already await values of other nodes, and publish its own.
+# The Puppet run that installs the relay can already await and publish values.
 #
 # @param servers
-#   The certnames of the nodes that are servers. They must be names under which all nodes reach them. After a server was added,
-#   removed or replaced, a hash of certnames and the numbers that `futurestore member list` shows.
+#   The servers' certnames, which all nodes must be able to connect to. After you add, remove or replace a server, use a hash of
+#   certnames and the numbers from `futurestore member list`.
 # @param cluster
-#   A name for the cluster. A cluster that begins anew on empty disks needs a new one.
+#   The cluster's name. A cluster that is rebuilt on empty disks needs a new one.
 # @param administrators
-#   The certnames that have all rights. Default: the Puppet server, which rules all nodes anyway.
+#   Certnames with all permissions. Default: the Puppet server, which already controls all nodes.
 # @param viewers
 #   The certnames of people who may read everything and write nothing.
 # @param realms
-#   More realms for the policy file.
+#   Additional realms for the policy file.
 # @param policies
-#   More policies for the policy file.
+#   Additional policies for the policy file.
 # @param bindings
-#   More bindings for the policy file.
+#   Additional bindings for the policy file.
 # @param policy_source
-#   Which policies win if `futurestore acl apply` has applied others than Hiera's. Default: the servers' runs fail until you decide.
+#   Which policies win if `futurestore acl apply` has overridden Hiera's. Default: the servers' Puppet runs fail until you decide.
 # @param endpoints
-#   Where nodes reach the servers, if that is a load balancer, or if `futurestore init` has made the cluster.
+#   The addresses that nodes connect to, for a load balancer or a cluster created by `futurestore init`.
 # @param ca
-#   The text of `ca/servers.pem`, if `futurestore init` has made the cluster. Default: the servers have certificates of Puppet's CA.
+#   The content of `ca/servers.pem`, for a cluster created by `futurestore init`. Default: Puppet's CA.
 # @param ensure
-#   `absent` takes everything off the node, with all data.
+#   `absent` removes the package and all data.
 # @param supported
-#   `false` leaves the node alone, and `true` sets it up whatever its system. Default: whether there is a package for its system, or
-#   Futurestore is installed already.
+#   `false` skips the node, and `true` installs on any system. Default: true if a package exists for the node's system, or if
+#   Futurestore is already installed.
 class futurestore (
   Variant[Array[String[1]], Hash[String[1], Integer[1]]] $servers = [],
   String[1] $cluster = 'futurestore',

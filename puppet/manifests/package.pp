@@ -1,4 +1,4 @@
-# @summary The program. Use the class `futurestore`.
+# @summary Installs the package. Use the class `futurestore`.
 # @api private
 class futurestore::package {
   include futurestore

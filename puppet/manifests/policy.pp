@@ -1,4 +1,4 @@
-# @summary A server's policy file, and what happens if `futurestore acl apply` has overridden it. Use the class `futurestore`.
+# @summary Manages a server's policy file, and its conflicts with `futurestore acl apply`. Use the class `futurestore`.
 # @api private
 class futurestore::policy {
   include futurestore

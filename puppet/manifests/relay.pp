@@ -1,15 +1,15 @@
-# @summary The relay of a node, with the certificate that the node has from Puppet. `include futurestore` brings it.
+# @summary Runs the relay with the node's Puppet certificate. Declared by `include futurestore`.
 #
 # @param orders
-#   What the relay may be told to do: the section `orders` of its profile. Empty: nothing.
+#   The `orders` section of the relay's profile. If it is empty, the node accepts no orders.
 # @param group
-#   The group whose members may use the relay, with all rights of the node. Default: on the Puppet server its own group, and elsewhere
-#   only root.
+#   The group whose members may use the relay, with all of the node's permissions. Default: Puppet's group on the Puppet server, and
+#   root elsewhere.
 # @param published_facts
-#   The facts by which nodes can be chosen, as `os.family`. Default: the name, the family and the release of the operating system. Set it
-#   only when all relays know this setting, because an older one does not start with it.
+#   The facts that selectors can use, such as `os.family`. Default: the operating system's name, family and release. An older relay
+#   does not start with this setting, so upgrade all relays first.
 # @param proxy
-#   The HTTP proxy through which the node reaches the servers, as `http://proxy.example.com:3128`.
+#   The HTTP proxy through which the node reaches the servers, such as `http://proxy.example.com:3128`.
 class futurestore::relay (
   Hash[String[1], Data] $orders = {},
   Optional[String[1]] $group = undef,

@@ -1,8 +1,8 @@
-# @summary A server of the cluster, with the certificate that the node has from Puppet. `include futurestore` brings it where
-#   `futurestore::servers` names the node.
+# @summary Runs a server with the node's Puppet certificate. Declared by `include futurestore` on the nodes that
+#   `futurestore::servers` lists.
 #
 # @param settings
-#   More settings of `server.yaml`. Those in a section, such as `agents`, are added to what the module writes there.
+#   Additional settings for `server.yaml`. A section such as `agents` is merged with the module's.
 # @param backup
 #   Scheduled, encrypted snapshots: `to_keys`, and optionally `directory`, `every` and `keep`. The module creates an absolute `directory`
 #   if it is missing, and lets the service write there.

@@ -1,8 +1,8 @@
-# @summary Lets the servers of a cluster restart one after the other. Use the class `futurestore`.
+# @summary Restarts the servers one at a time. Use the class `futurestore`.
 # @api private
 #
-# A turn needs a majority of the servers. So a server that is down, or has no leader, restarts without one: it serves nobody, and its
-# restart may be what brings the majority back.
+# A turn needs a majority of the servers. So a server that is down, or has no leader, restarts without one: it serves no clients, and its
+# restart may restore the majority.
 #
 # @param admin
 #   The address at which this server answers `/readyz`.

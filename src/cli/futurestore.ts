@@ -3,9 +3,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import process from 'node:process';
 import { setTimeout as pause } from 'node:timers/promises';
-import { keepCompiledCode } from './compile-cache.ts';
-import type { OutlinedCommand } from './completion/outline.ts';
-import type { CommandEnvironment } from './environment.ts';
+import { keepCompiledCode } from './command/compile-cache.ts';
+import type { OutlinedCommand } from './command/completion/outline.ts';
+import type { CommandEnvironment } from './command/environment.ts';
 import { packageVersion } from './package-version.ts';
 
 /**
@@ -56,6 +56,9 @@ const workingDirectory = (): string => {
 /** Undefined until a command uses it. */
 let standardError: NodeJS.WriteStream | undefined;
 
+/** The client library takes longer to load than all of a plain `get`. */
+const connections = () => import('./command/connections.ts');
+
 const environment: CommandEnvironment = {
   // Each is opened when it is first used.
   get stdout() {
@@ -72,25 +75,11 @@ const environment: CommandEnvironment = {
   workingDirectory: workingDirectory(),
   now: () => Date.now(),
   pause: (ms) => pause(ms),
-  connect: async (profileFile, tokenFile) => {
-    const { connectWithProfile } = await import('../client/index.ts');
-    const { rememberedServers } = await import('./servers-directory.ts');
-    return connectWithProfile(profileFile, {
-      name: 'futurestore',
-      ...rememberedServers(),
-      ...(tokenFile && { tokenFile }),
-    });
-  },
+  connect: async (profileFile, tokenFile) => (await connections()).connect(profileFile, tokenFile),
+  relayOf: async (profileFile) => (await connections()).relayOfProfile(profileFile),
+  connectToRelay: async (socket) => (await connections()).connectToRelay(socket),
   onHangup: (listener) => {
     hangupListener = listener;
-  },
-  relayOf: async (profileFile) => {
-    const { relayOfProfile } = await import('./relay-of-profile.ts');
-    return relayOfProfile(profileFile);
-  },
-  connectToRelay: async (socket) => {
-    const { RelayClient } = await import('./relay-client.ts');
-    return new RelayClient(socket);
   },
   interruption,
 };
@@ -123,13 +112,13 @@ const [first, second] = commandLine;
 /** Loads this only for the commands that it knows. */
 const isReadQuickly = async (): Promise<boolean> =>
   (first === 'get' || first === 'await') &&
-  (await import('./quick-read.ts')).quickRead(commandLine, environment);
+  (await import('./futures/quick-read.ts')).quickRead(commandLine, environment);
 
 // What scripts ask first, and shells at each TAB, is answered without the commands.
 if (first === '--version' && second === undefined) {
   process.stdout.write(`${packageVersion()}\n`);
 } else if (first === 'complete-words' && second === '--' && existsSync(outline)) {
-  const { completion } = await import('./completion/words.ts');
+  const { completion } = await import('./command/completion/words.ts');
   const program = JSON.parse(readFileSync(outline, 'utf8')) as OutlinedCommand;
   process.stdout.write(completion(program, commandLine.slice(2)));
 } else if (!(await isReadQuickly())) {

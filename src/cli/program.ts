@@ -1,82 +1,88 @@
 /** Puts all commands together, runs one, and turns every failure into an exit code and one line of text. */
 import { Command, CommanderError } from 'commander';
-import type { CommandEnvironment } from './environment.ts';
-import { describeError, EndedWith, exitCodes, UsageError } from './exit-codes.ts';
+import type { CommandEnvironment } from './command/environment.ts';
+import { describeError, EndedWith, exitCodes, UsageError } from './command/exit-codes.ts';
+import { helpGroups, overview } from './command/overview.ts';
 import { packageVersion } from './package-version.ts';
 
 type AddCommands = (program: Command, environment: CommandEnvironment) => void;
 
-interface CommandGroup {
+interface CommandModule {
   readonly names: readonly string[];
   readonly load: () => Promise<AddCommands>;
 }
 
-/** In the order of `--help`. Only the group of the command that runs is loaded. */
-export const commandGroups: readonly CommandGroup[] = [
+/** Only the module of the command that runs is loaded. A new command also needs a line in command/overview.ts. */
+export const commandModules: readonly CommandModule[] = [
   {
-    names: ['init', 'server', 'dev'],
-    load: async () => (await import('./cluster-commands.ts')).addClusterCommands,
+    names: ['init', 'dev'],
+    load: async () => (await import('./cluster/cluster-commands.ts')).addClusterCommands,
   },
-  { names: ['cert'], load: async () => (await import('./cert-commands.ts')).addCertCommands },
+  { names: ['server'], load: async () => (await import('./daemons/server-command.ts')).addServerCommand },
+  { names: ['cert'], load: async () => (await import('./access/cert-commands.ts')).addCertCommands },
   {
     names: ['member', 'transfer-leader'],
-    load: async () => (await import('./member-commands.ts')).addMemberCommands,
+    load: async () => (await import('./cluster/member-commands.ts')).addMemberCommands,
   },
   {
     names: ['check-config'],
-    load: async () => (await import('./check-config/command.ts')).addCheckConfigCommand,
+    load: async () => (await import('./configuration/check/command.ts')).addCheckConfigCommand,
   },
-  { names: ['dashboard'], load: async () => (await import('./dashboard-command.ts')).addDashboardCommand },
+  {
+    names: ['dashboard'],
+    load: async () => (await import('./daemons/dashboard-command.ts')).addDashboardCommand,
+  },
   {
     names: ['drain', 'rebalance'],
-    load: async () => (await import('./drain-commands.ts')).addDrainCommands,
+    load: async () => (await import('./cluster/drain-commands.ts')).addDrainCommands,
   },
-  { names: ['snapshot'], load: async () => (await import('./snapshot-commands.ts')).addSnapshotCommands },
-  { names: ['relay'], load: async () => (await import('./relay-command.ts')).addRelayCommand },
-  { names: ['puppetdb'], load: async () => (await import('./puppetdb-command.ts')).addPuppetDbCommand },
+  {
+    names: ['snapshot'],
+    load: async () => (await import('./cluster/snapshot-commands.ts')).addSnapshotCommands,
+  },
+  { names: ['relay'], load: async () => (await import('./daemons/relay-command.ts')).addRelayCommand },
+  {
+    names: ['puppetdb'],
+    load: async () => (await import('./daemons/puppetdb-command.ts')).addPuppetDbCommand,
+  },
   { names: ['user'], load: async () => (await import('./access/user-commands.ts')).addUserCommands },
-  { names: ['acl'], load: async () => (await import('./acl-commands.ts')).addAclCommands },
+  { names: ['acl'], load: async () => (await import('./access/acl-commands.ts')).addAclCommands },
   {
     names: ['get', 'await', 'list', 'watch', 'status'],
-    load: async () => (await import('./read-commands.ts')).addReadCommands,
+    load: async () => (await import('./futures/read-commands.ts')).addReadCommands,
   },
-  { names: ['waits'], load: async () => (await import('./wait-commands.ts')).addWaitCommands },
-  { names: ['runs'], load: async () => (await import('./run-commands.ts')).addRunCommands },
-  { names: ['turn', 'turns'], load: async () => (await import('./turn-commands.ts')).addTurnCommands },
-  { names: ['nodes'], load: async () => (await import('./node-commands.ts')).addNodeCommands },
-  { names: ['group'], load: async () => (await import('./plans/group-commands.ts')).addGroupCommands },
-  { names: ['plan'], load: async () => (await import('./plans/plan-commands.ts')).addPlanCommands },
+  { names: ['waits'], load: async () => (await import('./futures/wait-commands.ts')).addWaitCommands },
+  { names: ['runs'], load: async () => (await import('./nodes/run-commands.ts')).addRunCommands },
+  { names: ['turn', 'turns'], load: async () => (await import('./turns/turn-commands.ts')).addTurnCommands },
+  { names: ['nodes'], load: async () => (await import('./nodes/node-commands.ts')).addNodeCommands },
+  { names: ['group'], load: async () => (await import('./runs/group-commands.ts')).addGroupCommands },
+  { names: ['plan'], load: async () => (await import('./runs/plan-commands.ts')).addPlanCommands },
   {
     names: ['schedule'],
-    load: async () => (await import('./plans/schedule-commands.ts')).addScheduleCommands,
+    load: async () => (await import('./runs/schedule-commands.ts')).addScheduleCommands,
   },
   {
     names: ['run', 'rerun', 'restart', 'reboot', 'update', 'cancel'],
-    load: async () => (await import('./plans/order-commands.ts')).addOrderCommands,
+    load: async () => (await import('./runs/order-commands.ts')).addOrderCommands,
   },
   {
     names: ['command', 'script', 'task', 'output'],
-    load: async () => (await import('./plans/program-commands.ts')).addProgramCommands,
+    load: async () => (await import('./runs/program-commands.ts')).addProgramCommands,
   },
   {
     names: ['declare', 'resolve', 'reject', 'claim', 'delete', 'touch'],
-    load: async () => (await import('./write-commands.ts')).addWriteCommands,
+    load: async () => (await import('./futures/write-commands.ts')).addWriteCommands,
   },
-  { names: ['net'], load: async () => (await import('./net-commands.ts')).addNetCommands },
+  { names: ['net'], load: async () => (await import('./nets/net-commands.ts')).addNetCommands },
   {
     names: ['completion', 'complete-words', 'outline'],
     load: async () => {
-      const { addCompletionCommands } = await import('./completion/command.ts');
+      const { addCompletionCommands } = await import('./command/completion/command.ts');
       return (program, environment) =>
-        addCompletionCommands(program, environment, () => programFor([], environment));
+        addCompletionCommands(program, environment, () => wholeProgram(environment));
     },
   },
 ];
-
-const exitCodeHelp = `
-Exit codes: 0 done, 2 usage or configuration, 3 the future was rejected, 4 timed out, 5 not permitted,
-6 cluster unavailable, 7 conflict or change of members refused, 8 no such key or no value yet,
-9 data that must not be used, 10 the plan was cancelled, 1 anything else.`;
 
 const ancestors = (command: Command): Command[] =>
   command.parent === null ? [] : [...ancestors(command.parent), command.parent];
@@ -113,30 +119,22 @@ const asUsageError = (error: CommanderError, command: Command): Error => {
   return new UsageError(`${message} (see ${path} --help)`);
 };
 
-/** The program with the command that this line names. With all of them if there is none, for help and advice. */
-const programFor = async (
-  [name, ...rest]: readonly string[],
+const withVersion = (program: Command): Command =>
+  program.version(packageVersion(), '--version', 'print the version');
+
+/** The program with the commands of these modules. */
+const programOf = async (
+  modules: readonly CommandModule[],
   environment: CommandEnvironment,
 ): Promise<Command> => {
-  const group = commandGroups.find(({ names }) => names.includes(name ?? ''));
-  const groups =
-    group === undefined && name !== '--version' ? commandGroups : group === undefined ? [] : [group];
-  const program = new Command('futurestore');
-  // Commander takes it anywhere. But `plan run release --version 2.4` is a slip, and must not succeed without doing anything.
-  if (group === undefined || rest.length <= 1)
-    program.version(packageVersion(), '--version', 'print the version');
-  program
-    .description('A replicated store of futures: keys that will get a value.')
-    .helpOption('-h, --help', 'print this help')
-    .configureOutput({
-      writeOut: (text) => environment.stdout.write(text),
-      writeErr: (text) => environment.stderr.write(text),
-      // Errors are printed once, by `run`.
-      outputError: () => undefined,
-    })
-    .addHelpText('after', exitCodeHelp);
-  program.exitOverride();
-  for (const addCommands of await Promise.all(groups.map(({ load }) => load())))
+  const program = new Command('futurestore').helpOption('-h, --help', 'print this help').configureOutput({
+    writeOut: (text) => environment.stdout.write(text),
+    writeErr: (text) => environment.stderr.write(text),
+    // Errors are printed once, by `run`.
+    outputError: () => undefined,
+  });
+  program.helpInformation = overview;
+  for (const addCommands of await Promise.all(modules.map(({ load }) => load())))
     addCommands(program, environment);
   for (const command of withSubcommands(program)) {
     command.exitOverride((error) => {
@@ -144,6 +142,27 @@ const programFor = async (
     });
   }
   return program;
+};
+
+/** With all commands, for shell completion. */
+export const wholeProgram = async (environment: CommandEnvironment): Promise<Command> =>
+  withVersion(await programOf(commandModules, environment));
+
+/** The program with the command that this line runs, or asks for help about. */
+const programFor = async (
+  commandLine: readonly string[],
+  environment: CommandEnvironment,
+): Promise<Command> => {
+  const name = commandLine.find((word) => word !== 'help' && !word.startsWith('-')) ?? '';
+  const modules = commandModules.filter(({ names }) => names.includes(name));
+  const program = await programOf(modules, environment);
+  // Commander needs the names to suggest one for a misspelled command.
+  if (modules.length === 0)
+    for (const listed of helpGroups.flatMap(({ commands }) => commands))
+      if (listed.name !== 'help') program.command(listed.name);
+  // Commander accepts it anywhere. But `plan run release --version 2.4` is a mistake, and must not succeed without doing anything.
+  const mayBeMistake = modules.length > 0 && commandLine[0] === name && commandLine.length > 2;
+  return mayBeMistake ? program : withVersion(program);
 };
 
 /** Runs a command line, given without the names of program and script. Never rejects. */

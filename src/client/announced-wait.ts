@@ -2,12 +2,8 @@
  * A waiting record in the store: it tells the cluster what this client waits for, and which futures come only afterwards. So the
  * cluster finds those who wait for each other, and tells one of them, by a verdict, that its wait can never end.
  */
-import {
-  verdictKey,
-  waitingRecordContentType,
-  waitingRecordKey,
-  writeWaitingRecord,
-} from '../protocol/waiting/index.ts';
+import { verdictKey, waitingRecordKey } from '../protocol/keys/index.ts';
+import { waitingRecordContentType, writeWaitingRecord } from '../protocol/waiting/index.ts';
 import type { WaitingRecord } from '../protocol/waiting/index.ts';
 import { FuturestoreError, type Future, type Operation } from '../protocol/index.ts';
 import { declareOperation, deleteOperation, resolveOperation } from './operations.ts';

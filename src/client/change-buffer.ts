@@ -6,7 +6,8 @@
  * buffer when the server said it, even if their states are newer by then.
  */
 import { strict as assert } from 'node:assert';
-import { TransientMap, type Change, type Future, type Position } from '../protocol/index.ts';
+import { TransientMap } from '../lib/collections/index.ts';
+import { type Change, type Future, type Position } from '../protocol/index.ts';
 
 export type SubscriptionEvent =
   | { readonly kind: 'future'; readonly key: string; readonly revision: number; readonly future: Future }

@@ -1,18 +1,18 @@
 /**
  * The client library: `import { connect } from 'futurestore'`.
  *
- * Owns one connection to one of the servers, and what must outlive this connection: the idempotency session, unanswered
- * requests, and subscriptions. May call protocol. Its core takes sockets, time and randomness from a ClientEnvironment, so
- * that the simulation can run it; `connect` passes the real ones.
+ * Owns one connection to a server, and the state that outlives it: the idempotency session, pending requests and
+ * subscriptions. May call protocol. Sockets, time and randomness come from a ClientEnvironment, so the simulation runs
+ * the same code; `connect` passes the real ones.
  *
- * Promises:
- * - A request settles exactly once: with its answer, a FuturestoreError, or its own timeout. It waits while there is no
- *   connection or no leader, as long as its timeout allows.
- * - A write happens at most once. It is sent again only under its session and sequence number. If these are lost, the write
- *   fails with OUTCOME_UNKNOWN instead.
- * - A subscription returns each key's latest state in the order of revisions, also over reconnects, and in bounded memory.
- *   It says when it could not be continued (`reset`), and why it ended.
- * - Requests that are made in the same turn of the event loop share a frame.
+ * Guarantees:
+ * - A request completes exactly once: with its result, a FuturestoreError, or a timeout. Until its timeout, it waits
+ *   for a connection and a leader.
+ * - A write is applied at most once. It is retried only with its original session and sequence number. If those are
+ *   lost, it fails with OUTCOME_UNKNOWN.
+ * - A subscription delivers each key's latest state in revision order, across reconnects and in bounded memory. It
+ *   reports when it cannot resume (`reset`), and why it ended.
+ * - Requests made in the same event loop iteration share a frame.
  */
 export { Client } from './client.ts';
 export type {

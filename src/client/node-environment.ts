@@ -7,12 +7,12 @@ import type { Duplex } from 'node:stream';
 import { connect as connectTls, createSecureContext } from 'node:tls';
 import type { SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
+import { readTokenText } from '../lib/text/index.ts';
 import {
   FuturestoreError,
   levelToken,
   limits,
   protobufCodec,
-  readTokenText,
   retryAfterMsOfField,
 } from '../protocol/index.ts';
 import { Client } from './client.ts';

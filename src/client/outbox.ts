@@ -2,7 +2,8 @@
  * The requests that wait to be sent over the present link, and those that were sent and have no answer yet. It also fills
  * the frames. Without a link it is empty, except for writes that have a sequence number: they keep it for the next link.
  */
-import { levelNeeded, limits as protocolLimits, Queue, TransientMap } from '../protocol/index.ts';
+import { Queue, TransientMap } from '../lib/collections/index.ts';
+import { levelNeeded, limits as protocolLimits } from '../protocol/index.ts';
 import type { FuturestoreError, ProtocolLimits, Request, RequestBody, Welcome } from '../protocol/index.ts';
 import { Pending, nameOutdated, serverTooOld, stringsBytes, tooLarge } from './requests.ts';
 import type { Session } from './session.ts';

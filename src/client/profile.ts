@@ -1,16 +1,11 @@
 /** Profiles: YAML files with the servers' addresses and this client's certificate or token. */
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import type { PemKind, YamlFile } from '../protocol/index.ts';
-import {
-  FuturestoreError,
-  decodeTextFile,
-  encodingProblem,
-  nearestName,
-  parseYaml,
-  readPem,
-  YamlError,
-} from '../protocol/index.ts';
+import type { PemKind } from '../lib/certificates/index.ts';
+import type { YamlFile } from '../lib/text/index.ts';
+import { readPem } from '../lib/certificates/index.ts';
+import { decodeTextFile, encodingProblem, nearestName, parseYaml, YamlError } from '../lib/text/index.ts';
+import { FuturestoreError } from '../protocol/index.ts';
 import { endpointProblem } from './endpoints.ts';
 import { proxyProblem } from './proxy.ts';
 

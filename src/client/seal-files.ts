@@ -1,10 +1,11 @@
 /** The files with which a client seals and opens values: its own certificate and key, and its copies of its readers' authorities. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { decodeTextFile } from '../protocol/index.ts';
+import { certificatesIn, issuersOf } from '../lib/certificates/index.ts';
+import { decodeTextFile } from '../lib/text/index.ts';
 import { loadProfile, sectionOfProfile } from './profile.ts';
 import type { Profile } from './profile.ts';
-import { certificatesIn, hasSigned, Seals } from './sealed/index.ts';
+import { Seals } from './sealed/index.ts';
 import type { Trust } from './sealed/index.ts';
 
 /** '' if there is no such file. */
@@ -21,8 +22,7 @@ const textOf = (path: string): string => {
 const signersOf = (cert: string, texts: readonly string[]): readonly string[] => {
   const [own] = certificatesIn(cert);
   if (own === undefined) return [];
-  const authorities = texts.flatMap(certificatesIn).filter((authority) => hasSigned(authority, own));
-  return authorities.map((authority) => authority.toString());
+  return issuersOf(own, texts.flatMap(certificatesIn)).map((authority) => authority.toString());
 };
 
 /**

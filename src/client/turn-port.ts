@@ -1,13 +1,7 @@
 /** Makes the steps of `turnStep` against a store: through a client, or through a relay. */
 import { errorDefinitions, FuturestoreError } from '../protocol/index.ts';
 import type { Future, Operation, OperationResult } from '../protocol/index.ts';
-import {
-  turnAtWorkKey,
-  turnGrantedKey,
-  turnKey,
-  turnPlanKey,
-  turnWhyKey,
-} from '../protocol/waiting/index.ts';
+import { turnAtWorkKey, turnGrantedKey, turnKey, turnPlanKey, turnWhyKey } from '../protocol/keys/index.ts';
 import type { NodeTurn, TurnOutcome, TurnStep } from '../protocol/waiting/index.ts';
 import { textOf } from './values.ts';
 

@@ -1,5 +1,6 @@
 /** Takes a turn for one program. `protocol/waiting/turn-steps.ts` decides each step, and the orchestrator grants the turns. */
-import { turnFailure, turnGrantedKey, turnStep } from '../protocol/waiting/index.ts';
+import { turnGrantedKey } from '../protocol/keys/index.ts';
+import { turnFailure, turnStep } from '../protocol/waiting/index.ts';
 import type {
   IsRunning,
   TurnEnding,

@@ -1,6 +1,6 @@
 /**
  * Memory for bytes that are kept for long: values and log entries. The process decides where it comes from, because V8
- * counts array buffers in a way that does not suit a store (see cli/server-memory.ts).
+ * counts array buffers in a way that does not suit a store (see cli/daemons/server-memory.ts).
  */
 export type MemorySource = (bytes: number) => ArrayBufferLike;
 

@@ -12,64 +12,55 @@ interface ErrorDefinition {
 const define = (meaning: string, retryable = false): ErrorDefinition => ({ meaning, retryable });
 
 export const errorDefinitions = {
-  INVALID_ARGUMENT: define('A field of the request is missing, out of range, or contradicts another one.'),
-  INVALID_KEY: define('A key or pattern does not follow the grammar.'),
-  VALUE_TOO_LARGE: define('The value is larger than 1 MiB, or than the policy allows.'),
-  PROTOCOL_ERROR: define('The frame or request does not follow the protocol.'),
-  UNAUTHENTICATED: define('The connection has no accepted identity.'),
+  INVALID_ARGUMENT: define('A request field is missing, out of range, or in conflict with another field.'),
+  INVALID_KEY: define('A key or pattern has invalid syntax.'),
+  VALUE_TOO_LARGE: define('The value exceeds 1 MiB, or the limit of a policy.'),
+  PROTOCOL_ERROR: define('The frame or request violates the protocol.'),
+  UNAUTHENTICATED: define('The client has no valid certificate or token.'),
   PERMISSION_DENIED: define(
-    "The principal's policies do not allow it. Missing and forbidden keys look the same.",
+    "The principal's policies do not allow the request. The error is the same whether or not the key exists.",
   ),
-  NOT_FOUND: define('There is no such key.'),
-  NO_VALUE: define('The future has no value to act on: it is pending, or its value has expired.'),
-  SEALED: define('The value was sealed for other readers, or was changed since.'),
-  ALREADY_SETTLED: define('This generation of the future already has another value or rejection.'),
+  NOT_FOUND: define('The key does not exist.'),
+  NO_VALUE: define('The future is pending, or its value has expired.'),
+  SEALED: define('The value was sealed for other readers, or has been tampered with.'),
+  ALREADY_SETTLED: define('This generation of the future already has a different value or rejection.'),
   PRECONDITION_FAILED: define('A condition (if_revision, if_generation or if_absent) did not hold.'),
   FUTURE_REJECTED: define(
     'The awaited future was rejected by its producer, its deadline, or the loss of its producer.',
   ),
   CIRCULAR_WAIT: define(
-    'The await could never end: it and others wait for each other, or nobody is left who could announce the key.',
+    'The await can never complete: it is part of a deadlock, or no producer is left that could declare the key.',
   ),
   SESSION_EXPIRED: define('The idempotency session does not exist, or has expired.'),
   STALE_REQUEST: define(
-    'This sequence number was used before, by another write or by one whose answer has arrived: open a new session.',
+    'The sequence number belongs to a different write, or to one whose response the client has confirmed. Open a new session.',
   ),
-  OUTCOME_UNKNOWN: define(
-    'It can no longer be known whether the write happened: read the key before writing again.',
-  ),
-  TIMED_OUT: define("The request's own timeout passed.", true),
+  OUTCOME_UNKNOWN: define('The write may or may not have been applied. Read the key before you write again.'),
+  TIMED_OUT: define('The request timed out.', true),
   CANCELLED: define('The client cancelled the request.'),
   UNAVAILABLE: define('The cluster cannot serve the request now.', true),
   TOO_MANY_REQUESTS: define(
-    'The connection has as many requests in flight as it may have, or its principal as many pages of lists or as much memory.',
+    'The connection has too many requests in flight, or its principal has reached its limit on list pages or memory.',
     true,
   ),
-  QUEUE_FULL: define(
-    'The relay on this machine cannot reach the servers, and its queue of writes for them is full.',
-    true,
-  ),
-  LIMIT_EXCEEDED: define('A limit on the number or size of something is reached.'),
-  QUOTA_EXCEEDED: define(
-    'The principal has reached a quota of its policies: pending futures, keys, or stored bytes.',
-  ),
-  RATE_LIMITED: define('The principal makes more requests a second than its policies allow.', true),
-  VERSION_NOT_SUPPORTED: define('Client and server have no version of the protocol in common.'),
-  CONNECTION_CLOSED: define('The client was closed, or a server told it not to come back.'),
-  MEMBERSHIP_REFUSED: define('At present the change of members is not safe, or not possible.'),
-  ACCESS_REFUSED: define('At present the change of policies or revocations is not safe, or not possible.'),
-  DRAIN_REFUSED: define(
-    'At present the server cannot be drained, or its agents cannot be moved, because no other server could take them.',
-  ),
+  QUEUE_FULL: define('The relay cannot reach the servers, and its write queue is full.', true),
+  LIMIT_EXCEEDED: define('A count or size limit was exceeded.'),
+  QUOTA_EXCEEDED: define('The principal has reached its quota of pending futures, keys or stored bytes.'),
+  RATE_LIMITED: define('The principal has exceeded its request rate.', true),
+  VERSION_NOT_SUPPORTED: define('The client and the server have no protocol version in common.'),
+  CONNECTION_CLOSED: define('The client was closed, or a server told it not to reconnect.'),
+  MEMBERSHIP_REFUSED: define('The membership change is currently unsafe or impossible.'),
+  ACCESS_REFUSED: define('The policy or revocation change is currently unsafe or impossible.'),
+  DRAIN_REFUSED: define('The drain or rebalance was refused, because no other server can accept the agents.'),
   MEMBER_REMOVED: define('This server has been removed from the cluster.'),
   CONFIGURATION_INVALID: define('A configuration, profile or policy file is not valid.'),
-  DATA_DAMAGED: define('Data on disk or on its way has changed since it was written.'),
+  DATA_DAMAGED: define('Data was corrupted on disk or in transit.'),
   DATA_FOREIGN: define('The data directory belongs to another cluster or member.'),
   DATA_OUTDATED: define(
-    'The data directory is older than what its server has already confirmed to the cluster: replace the member.',
+    'The data directory is older than what its server has already acknowledged. Replace the member.',
   ),
-  DATA_IN_USE: define('Another process uses the data directory.'),
-  INTERNAL: define('A bug in the server: please report it.'),
+  DATA_IN_USE: define('Another process is using the data directory.'),
+  INTERNAL: define('A bug in the server. Please report it.'),
 } as const satisfies Record<string, ErrorDefinition>;
 
 export type ErrorCode = keyof typeof errorDefinitions;
@@ -90,6 +81,9 @@ export class FuturestoreError extends Error {
     return errorDefinitions[this.code].retryable;
   }
 }
+
+export const hasErrorCode = (error: unknown, code: string): error is Error =>
+  error instanceof Error && 'code' in error && error.code === code;
 
 /** An error as plain data, for answers, the replicated log, and other rooms. */
 export interface Failure {

@@ -94,6 +94,8 @@ class JsonParser<Own> {
   }
 
   #skipSpace(): void {
+    // Most JSON has no spaces, and the pattern is slow to start.
+    if (this.#text.charCodeAt(this.#at) > 0x20) return;
     spacePattern.lastIndex = this.#at;
     spacePattern.test(this.#text);
     this.#at = spacePattern.lastIndex;

@@ -1,4 +1,4 @@
-/** The generated messages of agents (`messages.agent`), loaded after protobufjs is configured. */
+/** The generated messages, loaded after protobufjs is configured. */
 import './protobuf.ts';
 
 export { futurestore as messages } from './generated/messages.js';

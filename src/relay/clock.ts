@@ -8,6 +8,7 @@
  * server can tell.
  */
 import { readFileSync } from 'node:fs';
+import { ownBootId } from '../orchestration/processes/index.ts';
 
 export interface MachineClock {
   /** Changes with each boot. */
@@ -41,7 +42,7 @@ const uptimeStepMs = 10;
 const driftMax = 1 / 500;
 
 export const linuxClock = (): MachineClock => {
-  const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+  const bootId = ownBootId();
   let read: number | undefined;
   const forget = (): void => {
     read = undefined;

@@ -3,14 +3,14 @@
  * replaces it, so code that decides anything must use this instead of Node's globals.
  */
 import { randomBytes } from 'node:crypto';
+import { isAlive, processId } from '../orchestration/processes/index.ts';
+import type { ProcessId } from '../orchestration/processes/index.ts';
 import { systemFiles } from './files.ts';
 import type { Files } from './files.ts';
 import type { Interface } from './http/routes.ts';
 import { LocalServer } from './http/server.ts';
 import type { SocketOptions } from './http/server.ts';
 import type { RelayLimits } from './limits.ts';
-import { isAlive, processId } from './orders/processes.ts';
-import type { ProcessId } from './orders/processes.ts';
 import { openLevel } from './state-directory.ts';
 import type { Database } from './state-directory.ts';
 import { systemTimers } from './timers.ts';

@@ -4,17 +4,13 @@
  */
 import type { Client } from '../client/index.ts';
 import { declareOperation, deleteOperation, rejectOperation, resolveOperation } from '../client/index.ts';
-import {
-  verdictKey,
-  waitingRecordContentType,
-  waitingRecordKey,
-  writeWaitingRecord,
-} from '../protocol/waiting/index.ts';
+import type { ProcessId } from '../orchestration/processes/index.ts';
+import { verdictKey, waitingPartOf, waitingRecordKey } from '../protocol/keys/index.ts';
+import { waitingRecordContentType, writeWaitingRecord } from '../protocol/waiting/index.ts';
 import type { WaitingRecord } from '../protocol/waiting/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Operation, Preconditions } from '../protocol/index.ts';
 import type { Host } from './host.ts';
-import type { ProcessId } from './orders/processes.ts';
 import type { Promises } from './promises.ts';
 import type { Outcome, WriteQueue } from './write-queue.ts';
 
@@ -210,7 +206,7 @@ export class Lifelines {
   /** The program goes on. Done when the cluster knows it. */
   async withdraw(id: string, name: string, signal: AbortSignal): Promise<void> {
     const { records } = this.#get(id);
-    const key = [...records].find((record) => record.endsWith(`/${recordPrefix}${name}`));
+    const key = [...records].find((record) => waitingPartOf(record)?.id === `${recordPrefix}${name}`);
     if (key === undefined) return;
     records.delete(key);
     await this.#write(removalOf(key), signal);

@@ -65,7 +65,7 @@ const registryOf = async (
   const registers = [registry];
   const requests = new Counter({
     name: 'futurestore_relay_requests_total',
-    help: 'Requests of local programs, by route and HTTP status (499: the program hung up).',
+    help: 'Local requests, by route and HTTP status (499: the program disconnected)',
     labelNames: ['route', 'status'],
     registers,
     collect: (): void => {
@@ -81,31 +81,27 @@ const registryOf = async (
       collect: async (): Promise<void> => made.set(read(await gauges())),
     });
   };
-  gauge('connected', '1 while the servers answer, else 0.', ({ connected }) => (connected ? 1 : 0));
-  gauge('queue_entries', 'Writes that wait for the servers.', ({ queueEntries }) => queueEntries);
-  gauge('queue_bytes', 'Size of the writes that wait.', ({ queueBytes }) => queueBytes);
+  gauge('connected', 'Whether the servers are responding', ({ connected }) => (connected ? 1 : 0));
+  gauge('queue_entries', 'Queued writes', ({ queueEntries }) => queueEntries);
+  gauge('queue_bytes', 'Size of the queued writes', ({ queueBytes }) => queueBytes);
   gauge(
     'queue_oldest_seconds',
-    'How long the oldest waiting write has waited.',
+    'Age of the oldest queued write',
     ({ queueOldestMs }) => queueOldestMs / 1000,
   );
-  gauge('cache_entries', 'Cached values.', ({ cacheEntries }) => cacheEntries);
-  gauge('cache_bytes', 'Size of the cached values.', ({ cacheBytes }) => cacheBytes);
-  gauge(
-    'followed_keys',
-    'Keys that are followed for prefetch and available.',
-    ({ followedKeys }) => followedKeys,
-  );
-  gauge('watches', 'Open watches of local programs.', ({ watches }) => watches);
+  gauge('cache_entries', 'Cached values', ({ cacheEntries }) => cacheEntries);
+  gauge('cache_bytes', 'Size of the cached values', ({ cacheBytes }) => cacheBytes);
+  gauge('followed_keys', 'Keys followed for prefetch and available', ({ followedKeys }) => followedKeys);
+  gauge('watches', 'Open watches', ({ watches }) => watches);
   new Gauge({
     name: 'futurestore_relay_build_info',
-    help: 'Always 1; the label says which version runs.',
+    help: 'Always 1; the label has the running version',
     labelNames: ['version'],
     registers,
   }).set({ version }, 1);
   const ends = new Gauge({
     name: 'futurestore_relay_certificate_expiration_timestamp_seconds',
-    help: "When a certificate of the relay's profile ends, in seconds since 1970.",
+    help: "Expiry of each certificate in the relay's profile, as Unix time",
     labelNames: ['use', 'subject'],
     registers,
     collect: (): void => {

@@ -2,8 +2,8 @@
  * Which programs have promised which values, on disk. A relay that was killed can't see who has died meanwhile, and nobody would ever settle
  * what these had promised. So the next process looks whether they are still there, and goes on watching those that are.
  */
+import type { ProcessId } from '../orchestration/processes/index.ts';
 import type { Host } from './host.ts';
-import type { ProcessId } from './orders/processes.ts';
 import type { StateDirectory } from './state-directory.ts';
 
 const programPrefix = 'lifeline/';

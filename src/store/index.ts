@@ -1,16 +1,16 @@
 /**
- * The store: one of the servers that keep the futures of a cluster.
+ * The store: one server of the replicated cluster.
  *
- * `startMember` puts a server of the cluster together from the rooms in this folder and starts it. Whoever runs it, such as the command
- * `futurestore server`, reads the settings and the files that they name, and passes them in. Snapshot files are written, checked
- * and restored here, too.
+ * `startMember` assembles a server from the modules in this folder and starts it. The caller, such as `futurestore
+ * server`, reads the settings and the files that they name. This module also writes, verifies and restores snapshot
+ * files.
  *
- * Its own files may import all rooms of the store. Other programs import only this door, with one exception: the entry points of
- * threads import `store/gateway` and `store/threads`, so that no thread loads more than it runs.
+ * Its own files may import every module of the store. Other code imports only this entry point, except that thread
+ * scripts import `store/gateway` and `store/threads` directly, so that a thread loads only what it runs.
  *
- * Promises:
- * - If a start fails, everything that it had opened is closed again.
- * - A stop lets agents leave and hands leadership over before connections and disk are closed.
+ * Guarantees:
+ * - A failed start closes everything that it opened.
+ * - A stop moves the agents and transfers leadership before it closes the connections and the disk.
  */
 export {
   checkRealms,

@@ -4,12 +4,7 @@ import { formatHostAndPort, type HostAndPort } from '../protocol/index.ts';
 import type { Policies } from '../protocol/scopes/index.ts';
 import { createAdminServer, createMetrics } from './monitoring/index.ts';
 import type { AddedGauge, AdminActions, AdminServer, Metrics, ObservedHost } from './monitoring/index.ts';
-import {
-  createGatewayThreads,
-  fileReader,
-  policyTrialProblem,
-  revocationListThread,
-} from './gateway/index.ts';
+import { createGatewayThreads, fileReader, policyTrialProblem } from './gateway/index.ts';
 import type { AgentGateway, CertificateAndKey, GatewayThreadData } from './gateway/index.ts';
 import { connectionRoom } from './open-files.ts';
 import { createTlsTransport } from './peers/index.ts';
@@ -86,7 +81,7 @@ export interface StartMemberOptions extends Pick<
   /** Starts a thread that passes these data to `runGatewayThread`, a function of the gateway. */
   readonly startGatewayThread: (data: GatewayThreadData) => Worker;
   /** Called when the data are loaded, before the first agent can connect. */
-  readonly onLoaded?: (keys: number) => Promise<void>;
+  readonly onLoaded?: (keys: number) => void;
 }
 
 /** Most elections take one or two election timeouts. After this many, agents are sent to another server. */
@@ -153,7 +148,7 @@ class MemberParts {
     const gateway = await this.#makeGateway(server);
     this.#gateway = gateway;
     // Meanwhile the gateway's threads get ready.
-    await this.#options.onLoaded?.(server.status().keys);
+    this.#options.onLoaded?.(server.status().keys);
     await gateway.listen();
     await this.#startAdmin(server);
     return {
@@ -199,7 +194,7 @@ class MemberParts {
       ...(warnings && { warnings }),
       ...(backupAtMs && { backupAtMs }),
       tryPolicies: (trial, inForce = files.policies.document, report) => {
-        const setting = { inForce, files: fileReader, thread: revocationListThread, wallMs: Date.now() };
+        const setting = { inForce, files: fileReader, wallMs: Date.now() };
         policyTrialProblem(trial, setting).then(report, onFatal);
       },
       agentsDoor: {
@@ -246,14 +241,14 @@ class MemberParts {
     const common = { policies: files.policies, limits, logger, metrics: this.#metrics };
     if (settings.gatewayThreads === 0) {
       const { localGateway } = await import('./local-gateway.ts');
-      return localGateway(server, { ...door, ...common, revocationListThread });
+      return localGateway(server, { ...door, ...common });
     }
     return createGatewayThreads({
       ...common,
       threads: settings.gatewayThreads,
       startThread: startGatewayThread,
       attach: (gateway) => server.attachGateway(gateway),
-      gateway: { ...door, revocationListThread: revocationListThread.href },
+      gateway: door,
       onFatal,
     });
   }

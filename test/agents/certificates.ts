@@ -2,7 +2,7 @@
 import 'reflect-metadata';
 import { createPrivateKey, webcrypto } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
-import type { Credentials } from '../../src/cli/authority/certificates.ts';
+import type { Credentials } from '../../src/lib/issuing/index.ts';
 import { puppetExtension } from '../store/gateway/certificates.ts';
 import type { PlannedAgent } from './plan.ts';
 

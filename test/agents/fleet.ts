@@ -1,7 +1,7 @@
 /** The agents of one process, and what can be asked of all of them. All that goes in and out is plain data. */
 import process from 'node:process';
 import { createSecureContext } from 'node:tls';
-import type { Credentials } from '../../src/cli/authority/certificates.ts';
+import type { Credentials } from '../../src/lib/issuing/index.ts';
 import { AgentIssuer } from './certificates.ts';
 import { expectationOf, splitKeys } from './expectation.ts';
 import type { Expectation } from './expectation.ts';

@@ -1,7 +1,7 @@
 /** An agent that uses the client library, as programs do. */
 import { connect, FuturestoreError } from '../../src/client/index.ts';
 import type { Client, ClientState, Subscription } from '../../src/client/index.ts';
-import type { Credentials } from '../../src/cli/authority/certificates.ts';
+import type { Credentials } from '../../src/lib/issuing/index.ts';
 import { machineMs } from '../support/light-client.ts';
 import { AgentRecord } from './agent-record.ts';
 import type { FleetAgent } from './fleet-agent.ts';

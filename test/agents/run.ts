@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
-import { createAuthority } from '../../src/cli/authority/certificates.ts';
-import { serverMemory } from '../../src/cli/server-memory.ts';
+import { createAuthority } from '../../src/lib/issuing/index.ts';
+import { serverMemory } from '../../src/cli/daemons/server-memory.ts';
 import { loadProfile } from '../../src/client/index.ts';
 import type { Client } from '../../src/client/index.ts';
 import { applyPolicies } from '../support/apply-policies.ts';
@@ -409,7 +409,7 @@ const timed = async (work: () => Promise<unknown>): Promise<number> => {
   return performance.now() - startMs;
 };
 
-/** As docs/deployment.md wants it. */
+/** As docs/guides/deployment.md wants it. */
 const startServer = (cluster: ProcessCluster, id: number): void => {
   const variables = Object.entries(serverMemory).map(([name, value]) => `${name}=${value}`);
   cluster.startServer(id, { prefix: ['env', ...variables] });

@@ -1,6 +1,6 @@
 /** All kinds of faults: which servers each one hits, what it does, and how it ends. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { exitCodes } from '../../src/cli/command/exit-codes.ts';
 import { damageSomething, isWorthDamage } from './damage.ts';
 import type { Network, Party } from './network.ts';
 import { nodeFaultKinds } from './node-faults.ts';

@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
+import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
 import type { AccessState } from '../../src/protocol/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { canonicalJson, type PolicyDocument } from '../../src/protocol/scopes/index.ts';

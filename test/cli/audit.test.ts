@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { afterAll, describe, expect, test, vi } from 'vitest';
-import { packageParts } from '../../src/cli/packaging/contents.ts';
-import { nodeBinary, sha256Of } from '../../src/cli/packaging/node-binary.ts';
+import { packageParts } from '../../scripts/packaging/contents.ts';
+import { nodeBinary, sha256Of } from '../../scripts/packaging/node-binary.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-audit-'));
 afterAll(() => {

@@ -3,9 +3,9 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { BackupFiles } from '../../src/cli/upkeep/backup-files.ts';
-import { Backups } from '../../src/cli/upkeep/backups.ts';
-import type { JobThreads } from '../../src/cli/upkeep/job-threads.ts';
+import { BackupFiles } from '../../src/cli/daemons/upkeep/backup-files.ts';
+import { Backups } from '../../src/cli/daemons/upkeep/backups.ts';
+import type { JobThreads } from '../../src/cli/daemons/upkeep/job-threads.ts';
 import type { RunningMember } from '../../src/store/index.ts';
 
 const cluster = 'a'.repeat(32);

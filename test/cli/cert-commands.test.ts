@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { issueLeaf, renewLeaf } from '../../src/cli/authority/certificates.ts';
-import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
+import { issueLeaf, renewLeaf } from '../../src/lib/issuing/index.ts';
+import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
 import { makeAuthority, makeRevocationList } from '../store/gateway/certificates.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 

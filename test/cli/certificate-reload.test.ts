@@ -1,9 +1,9 @@
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
-import { CertificateReload } from '../../src/cli/certificate-reload.ts';
-import { readServerConfiguration } from '../../src/cli/server-files.ts';
+import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
+import { CertificateReload } from '../../src/cli/daemons/certificate-reload.ts';
+import { readServerConfiguration } from '../../src/cli/daemons/server-files.ts';
 import { fileReader } from '../../src/store/gateway/index.ts';
 import { nowMs, temporaryDirectory } from './support/command.ts';
 

@@ -3,8 +3,8 @@ import { readdirSync, readFileSync, statSync, writeFileSync, mkdirSync, rmSync }
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { createAuthority, issueLeaf } from '../../src/cli/authority/certificates.ts';
-import { initCluster, issueAgentCertificate } from '../../src/cli/authority/cluster-directory.ts';
+import { createAuthority, issueLeaf } from '../../src/lib/issuing/index.ts';
+import { initCluster, issueAgentCertificate } from '../../src/cli/cluster/cluster-directory.ts';
 import { parseServerConfiguration } from '../../src/cli/configuration/server-configuration.ts';
 import { clusterVerbs, compilePolicies, Revocations } from '../../src/protocol/scopes/index.ts';
 import type { Credential, PolicyDocument, Revocation } from '../../src/protocol/scopes/index.ts';

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { keepCompiledCode } from '../../src/cli/compile-cache.ts';
+import { keepCompiledCode } from '../../src/cli/command/compile-cache.ts';
 
 let directory: string;
 beforeEach(() => {

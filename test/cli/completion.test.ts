@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { helpGroups } from '../../src/cli/command/overview.ts';
 import { runCommand } from './support/command.ts';
 
 /** The answer to a shell: the words, and whether paths are offered. */
@@ -18,9 +19,9 @@ const inHelp = async (command: readonly string[], section: string): Promise<stri
 
 describe('completion', () => {
   test('offers the commands and options that --help lists, of every command', async () => {
-    const commands = await inHelp([], 'Commands');
+    const commands = helpGroups.flatMap((group) => group.commands.map(({ name }) => name));
     expect(commands.length).toBeGreaterThan(20);
-    expect((await next('')).words).toEqual(commands);
+    expect((await next('')).words.toSorted()).toEqual(commands.toSorted());
     for (const command of commands.filter((name) => name !== 'help')) {
       expect((await next(command, '--')).words).toEqual(await inHelp([command], 'Options'));
       const inner = await inHelp([command], 'Commands');

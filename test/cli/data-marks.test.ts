@@ -1,7 +1,7 @@
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { leaveMark, leaveMarks, markName, refuseIfDataIsMissing } from '../../src/cli/data-marks.ts';
+import { leaveMark, leaveMarks, markName, refuseIfDataIsMissing } from '../../src/cli/daemons/data-marks.ts';
 import { temporaryDirectory } from './support/command.ts';
 
 let directory: ReturnType<typeof temporaryDirectory>;

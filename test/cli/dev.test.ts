@@ -2,10 +2,10 @@ import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { parseServerConfiguration } from '../../src/cli/configuration/server-configuration.ts';
-import type { Machine } from '../../src/cli/dev-machine.ts';
-import { runDevelopmentCluster } from '../../src/cli/dev.ts';
+import type { Machine } from '../../src/cli/cluster/dev-machine.ts';
+import { runDevelopmentCluster } from '../../src/cli/cluster/dev.ts';
 import type { CommandEnvironment } from '../../src/cli/index.ts';
-import { removedText } from '../../src/cli/logger.ts';
+import { removedText } from '../../src/cli/daemons/logger.ts';
 import type { ClusterStatus } from '../../src/protocol/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { fakeClient, temporaryDirectory } from './support/command.ts';
@@ -27,7 +27,7 @@ class FakeMachine implements Machine {
   #pauses = 0;
   elapsedMs = 0;
 
-  launch(configurationFile: string) {
+  launch([, , configurationFile = '']: readonly string[]) {
     const signals: string[] = [];
     let end: (how: string) => void = () => {};
     const ended = new Promise<string>((resolve) => (end = resolve));
@@ -109,7 +109,7 @@ const dev = (servers = 3, chosen = false): Promise<void> =>
   runDevelopmentCluster(
     environment(),
     { directory: clusterDirectory(), servers, hosts: [], basePort: 7421, nowMs: Date.UTC(2026, 0, 1) },
-    chosen,
+    { countChosen: chosen },
     machine,
   );
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { describeError, endings, exitCodes, oneLine } from '../../src/cli/exit-codes.ts';
-import { withSocketAdvice } from '../../src/cli/profile-location.ts';
-import { RelayClient } from '../../src/cli/relay-client.ts';
+import { describeError, endings, exitCodes, oneLine } from '../../src/cli/command/exit-codes.ts';
+import { withSocketAdvice } from '../../src/cli/command/profile-location.ts';
+import { RelayClient } from '../../src/cli/command/relay-client.ts';
 import type { ErrorCode } from '../../src/protocol/index.ts';
 import { errorDefinitions, FuturestoreError } from '../../src/protocol/index.ts';
 import { runCommand } from './support/command.ts';

@@ -12,7 +12,7 @@ const program = `
   import { readdirSync, readFileSync } from 'node:fs';
   import { getPriority } from 'node:os';
   import { promisify } from 'node:util';
-  import { letHelperThreadsYield } from './build/cli/helper-threads.js';
+  import { letHelperThreadsYield } from './build/cli/daemons/helper-threads.js';
 
   const threads = () => readdirSync('/proc/self/task').map(Number);
   const usedNs = (id) => Number(readFileSync('/proc/self/task/' + id + '/schedstat', 'utf8').split(' ')[0]);

@@ -2,11 +2,11 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
-import type { OutlinedCommand } from '../../src/cli/completion/outline.ts';
+import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
+import type { OutlinedCommand } from '../../src/cli/command/completion/outline.ts';
 import type { CommandClient } from '../../src/cli/index.ts';
 import { writeOutputPart } from '../../src/orchestration/plans/index.ts';
-import { cardOf, catalogKey, FakeCluster } from './plans/support.ts';
+import { cardOf, catalogKey, FakeCluster } from './runs/support.ts';
 import { future, nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 import { clientWith, three } from './support/members.ts';
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
-import { createLogger, fileOutput } from '../../src/cli/logger.ts';
+import { createLogger, fileOutput } from '../../src/cli/daemons/logger.ts';
 
 test('a log line shows no value, and has nothing that a terminal acts on', () => {
   const lines: string[] = [];

@@ -3,9 +3,9 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
+import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
 import { parseServerConfiguration } from '../../src/cli/configuration/server-configuration.ts';
-import { readServerConfiguration, readServerFiles } from '../../src/cli/server-files.ts';
+import { readServerConfiguration, readServerFiles } from '../../src/cli/daemons/server-files.ts';
 import type { Member } from '../../src/protocol/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';

@@ -4,10 +4,10 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
-import { packageParts, type PackageParts } from '../../src/cli/packaging/contents.ts';
-import { debOf } from '../../src/cli/packaging/deb.ts';
-import { withoutSymbols } from '../../src/cli/packaging/node-binary.ts';
-import { rpmOf } from '../../src/cli/packaging/rpm.ts';
+import { packageParts, type PackageParts } from '../../scripts/packaging/contents.ts';
+import { debOf } from '../../scripts/packaging/deb.ts';
+import { withoutSymbols } from '../../scripts/packaging/node-binary.ts';
+import { rpmOf } from '../../scripts/packaging/rpm.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-packaging-'));
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -4,10 +4,10 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { withRole } from '../../src/cli/access/roles.ts';
-import { policyText } from '../../src/cli/authority/yaml-text.ts';
+import { withRole } from '../../src/protocol/scopes/index.ts';
+import { policyText } from '../../src/cli/cluster/yaml-text.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
-import { readPolicyDocument } from '../../src/cli/server-files.ts';
+import { readPolicyDocument } from '../../src/cli/daemons/server-files.ts';
 import { makeAuthority, makeRevocationList } from '../store/gateway/certificates.ts';
 import { runCommand, temporaryDirectory } from './support/command.ts';
 
@@ -50,7 +50,7 @@ test("--puppet-ca makes rules that work, and takes the CA's own revocation list"
   expect(await may('puppet.example.com', 'get', 'nodes/db1/orders/run/1')).toBe(true);
 });
 
-const page = (name: string): string => readFileSync(resolve('docs', name), 'utf8');
+const page = (name: string): string => readFileSync(resolve('docs', 'guides', name), 'utf8');
 
 test.each([
   ['futurestore-0.1.0.tgz', 'server-1/server.yaml'],

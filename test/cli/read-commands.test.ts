@@ -1,9 +1,9 @@
 import { FutureRejectedError } from '../../src/client/index.ts';
 import { describe, expect, test, vi } from 'vitest';
-import { missingMajority } from '../../src/cli/command-options.ts';
-import type { VerbClient } from '../../src/cli/environment.ts';
+import { missingMajority } from '../../src/cli/command/command-options.ts';
+import type { VerbClient } from '../../src/cli/command/environment.ts';
 import { IdentityUnavailableError } from '../../src/client/errors.ts';
-import type { SubscriptionEvent } from '../../src/cli/environment.ts';
+import type { SubscriptionEvent } from '../../src/cli/command/environment.ts';
 import type { CommandClient } from '../../src/cli/index.ts';
 import type { ClusterStatus, Future } from '../../src/protocol/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';

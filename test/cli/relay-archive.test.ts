@@ -9,7 +9,7 @@ vi.mock('node:fs/promises', { spy: true });
 test('an unpacked version is on disk with its directories, also after a power failure', async () => {
   // Tests of other files may have loaded the module already, with the real functions.
   vi.resetModules();
-  const { packFiles, unpackFiles } = await import('../../src/cli/relay-update/archive.ts');
+  const { packFiles, unpackFiles } = await import('../../src/cli/daemons/relay-update/archive.ts');
   const directory = temporaryDirectory();
   const archive = await packFiles(new Map([['dist/cli/a.js', Buffer.from('a')]]));
   await unpackFiles(archive, directory.path);

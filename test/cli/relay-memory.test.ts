@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { collectAtRest } from '../../src/cli/relay-memory.ts';
+import { collectAtRest } from '../../src/cli/daemons/relay-memory.ts';
 
 let usedMs: number;
 let collections: number;

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { packageVersion } from '../../src/cli/package-version.ts';
-import { packFiles } from '../../src/cli/relay-update/archive.ts';
-import { runChosenVersion, versionsOf } from '../../src/cli/relay-update/versions.ts';
+import { packFiles } from '../../src/cli/daemons/relay-update/archive.ts';
+import { runChosenVersion, versionsOf } from '../../src/cli/daemons/relay-update/versions.ts';
 import { temporaryDirectory } from './support/command.ts';
 
 let directory: ReturnType<typeof temporaryDirectory>;

@@ -1,8 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { fileWithRole, withRole } from '../../src/cli/access/roles.ts';
-import { policyText } from '../../src/cli/authority/yaml-text.ts';
+import { fileWithRole } from '../../src/cli/access/policy-file-edits.ts';
+import { withRole } from '../../src/protocol/scopes/index.ts';
+import { policyText } from '../../src/cli/cluster/yaml-text.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
 
 const alice = { realm: 'agents', name: 'alice' };
@@ -16,11 +17,11 @@ describe('roles', () => {
     expect((parse(policyText()) as PolicyDocument).policies['admin']).toEqual(policies['admin']);
   });
 
-  test("replace each other and leave a user's other policies, in a document and in a file alike", async () => {
+  test("replace each other and leave a user's other policies, in a document and in a file alike", () => {
     const text = `${policyText()}  - { realm: agents, principal: alice, policies: [admin, agent] }\n`;
     const before = parse(text) as PolicyDocument;
     const after = withRole(before, alice, 'viewer');
     expect(after.bindings.slice(2).map(({ policies }) => policies)).toEqual([['agent'], ['viewer']]);
-    expect(parse(await fileWithRole(text, before, alice, 'viewer'))).toEqual(after);
+    expect(parse(fileWithRole(text, before, alice, 'viewer'))).toEqual(after);
   });
 });

@@ -1,8 +1,8 @@
 import { chmodSync, copyFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
-import { readServerConfiguration, readServerFiles } from '../../src/cli/server-files.ts';
+import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
+import { readServerConfiguration, readServerFiles } from '../../src/cli/daemons/server-files.ts';
 import type { FuturestoreError } from '../../src/protocol/index.ts';
 import { nowMs, temporaryDirectory } from './support/command.ts';
 

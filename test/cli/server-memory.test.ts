@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { GCProfiler } from 'node:v8';
 import { expect, test, vi } from 'vitest';
-import { collectGarbageOfLoading, keepStoredBytes } from '../../src/cli/server-memory.ts';
+import { collectGarbageOfLoading, keepStoredBytes } from '../../src/cli/daemons/server-memory.ts';
 import { lastingBytes, takeMemoryFrom } from '../../src/protocol/index.ts';
 
 test('the garbage of a start is collected at once, unless there was little to load', async () => {

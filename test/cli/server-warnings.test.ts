@@ -1,10 +1,14 @@
 import { copyFileSync, mkdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
-import { readPolicyDocument, readServerConfiguration, readServerFiles } from '../../src/cli/server-files.ts';
-import { credentialsIn } from '../../src/cli/authority/credentials.ts';
-import { ServerWarnings } from '../../src/cli/server-warnings.ts';
+import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
+import {
+  readPolicyDocument,
+  readServerConfiguration,
+  readServerFiles,
+} from '../../src/cli/daemons/server-files.ts';
+import { credentialsIn } from '../../src/lib/certificates/index.ts';
+import { ServerWarnings } from '../../src/cli/daemons/server-warnings.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';
 import { makeAuthority, makeRevocationList } from '../store/gateway/certificates.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';

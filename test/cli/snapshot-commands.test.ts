@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { readServerConfiguration, readServerFiles } from '../../src/cli/server-files.ts';
+import { readServerConfiguration, readServerFiles } from '../../src/cli/daemons/server-files.ts';
 import type { SnapshotReadPart } from '../../src/protocol/index.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { asLogIndex, asTerm, initialConfiguration } from '../../src/store/raft/index.ts';
@@ -220,7 +220,7 @@ describe('snapshot restore', () => {
     for (const place of ['root', 'var/lib/futurestore-server']) mkdirSync(at(place), { recursive: true });
     const authority = readFileSync(at('etc/futurestore/ca/servers.pem'), 'utf8');
     const [loop = ''] =
-      /^ +tar -c -C restored [^`]*?"$\n(?=done)/m.exec(readFileSync('docs/backup.md', 'utf8')) ?? [];
+      /^ +tar -c -C restored [^`]*?"$\n(?=done)/m.exec(readFileSync('docs/guides/backup.md', 'utf8')) ?? [];
     const standIns = 'ssh() { (eval "$2"); }; chown() { :; }; systemctl() { echo "$1"; }; n=1';
     const script = `${standIns}\n${loop.replaceAll(/ \/(?=etc|root|var)/g, ` ${directory.path}/`)}`;
     const follow = () => spawnSync('sh', ['-c', script], { cwd: directory.path, encoding: 'utf8' });

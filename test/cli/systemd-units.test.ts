@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import process from 'node:process';
 import * as v from 'valibot';
 import { afterAll, describe, expect, test } from 'vitest';
-import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { exitCodes } from '../../src/cli/command/exit-codes.ts';
 import { serverSettings } from '../../src/cli/configuration/settings.ts';
-import { serverMemory } from '../../src/cli/server-memory.ts';
+import { serverMemory } from '../../src/cli/daemons/server-memory.ts';
 import { gatewayLimits } from '../../src/store/gateway/index.ts';
 import { runCommand } from './support/command.ts';
 
@@ -91,8 +91,8 @@ describe('the unit of the server', () => {
       exitCodes.usage,
       exitCodes.unusableData,
     ]);
-    expect(readFileSync('docs/command-line.md', 'utf8')).toMatch(
-      /^\| 9 \| .* A supervisor should not start the server again \|$/m,
+    expect(readFileSync('docs/reference/errors.md', 'utf8')).toMatch(
+      /^\| 9 \| .* A supervisor should not restart the server\. \|$/m,
     );
   });
 

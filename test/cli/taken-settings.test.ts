@@ -3,8 +3,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseDocument } from 'yaml';
-import { initCluster } from '../../src/cli/authority/cluster-directory.ts';
-import { readServerConfiguration, readServerFiles } from '../../src/cli/server-files.ts';
+import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
+import { readServerConfiguration, readServerFiles } from '../../src/cli/daemons/server-files.ts';
 import { nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 import { clientWith, listOf, member } from './support/members.ts';
 

@@ -1,8 +1,9 @@
 import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { namesIn } from '../../src/client/sealed/index.ts';
-import { certificateKey, findReaders } from '../../src/client/sealed/readers.ts';
+import { findReaders } from '../../src/client/sealed/readers.ts';
 import type { Future } from '../../src/protocol/index.ts';
+import { certificateKey } from '../../src/protocol/keys/index.ts';
 import { readCertificate } from '../../src/store/gateway/identity/certificates.ts';
 import {
   element,

@@ -1,45 +1,74 @@
-/** What a click on a button writes, if the page is a little behind. */
-import { beforeEach, expect, test } from 'vitest';
-import type { Client, Future } from '../../src/client/index.ts';
+/** What a click on a button writes. The page may be behind, and a request need not come from a button that was offered. */
+import { beforeEach, describe, expect, test } from 'vitest';
+import type { Client } from '../../src/client/index.ts';
+import type { ActionRequest } from '../../src/dashboard/models/index.ts';
 import { act } from '../../src/dashboard/server/actions/act.ts';
-import { answerStep, rerunNode, type PlanActor } from '../../src/dashboard/server/actions/plan-actions.ts';
 import { plansPicture } from '../../src/dashboard/server/views/plans-picture.ts';
 import {
   approvalKey,
+  nodeCardKey,
   orchestratorName,
   planOfWork,
   planResultKey,
   planRunKey,
+  writeNodeCard,
   writePlanResult,
   writePlanRun,
 } from '../../src/orchestration/plans/index.ts';
-import type { Plan } from '../../src/orchestration/plans/index.ts';
-import { FakeCluster } from '../cli/plans/support.ts';
+import type { Plan, PlanResult, Work } from '../../src/orchestration/plans/index.ts';
+import { makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
+import { cardOf, FakeCluster } from '../cli/runs/support.ts';
 import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
 
 const run = '20261220-0731-k3f9x2';
+const agent: Work = { kind: 'agent', tags: [] };
 
 let cluster: FakeCluster;
 let facts: FakeFacts;
-let actor: PlanActor;
 beforeEach(() => {
-  cluster = new FakeCluster({});
+  cluster = new FakeCluster({ web1: cardOf() });
   facts = new FakeFacts();
-  actor = { client: cluster.client as Client, principal: 'operators:admin', nowMs: () => nowMs };
 });
 
-/** The page knows of the run, and of nothing that comes later. */
-const began = (plan: Plan): void => {
-  const value = writePlanRun({ plan, noop: false, skip: [] });
-  facts.addPlanPart(future(planRunKey(plan.name, run), 'ann', { state: 'resolved', value }));
+const click = (request: ActionRequest, overrides: Partial<Client> = {}): Promise<string> => {
+  const state = { kind: 'connected', server: { serverName: 'one', principal: 'operators:admin' } };
+  const client = { ...cluster.client, state, ...overrides } as Client;
+  return act(
+    { client, principal: 'operators:admin', nowMs: () => nowMs },
+    plansPicture(facts.plans),
+    request,
+  );
 };
 
+/** The page sees this, and nothing that is written later. */
+const write = (key: string, value: Uint8Array, producer: string): void => {
+  cluster.resolve(key, value, { producer });
+  for (const one of cluster.matching(key)) facts.addPlanPart(one);
+};
+
+const started = (plan: Plan): void =>
+  write(planRunKey(plan.name, run), writePlanRun({ plan, noop: false, skip: [] }), 'operators:ann');
+
+const finished = (work: Work, outcome: 'ok' | 'failed' = 'failed'): void => {
+  started(planOfWork('release', work, ['web1'], {}));
+  const step: PlanResult['steps'][number] =
+    outcome === 'ok'
+      ? { name: 'release', outcome: 'changed', done: ['web1'], leftOut: {} }
+      : { name: 'release', outcome, done: [], leftOut: { web1: { outcome, cause: 'it broke' } } };
+  write(planResultKey('release', run), writePlanResult({ outcome, steps: [step] }), orchestratorName);
+};
+
+const newRuns = (): readonly string[] =>
+  cluster.matching('plans/*/runs/*').flatMap(({ key }) => (key.endsWith(run) ? [] : [key]));
+
+const resume = { name: 'resume', plan: 'release', run } as const;
+const rerun = { name: 'rerun', node: 'web1', run, step: 'release' } as const;
+
 test('only the first of two answers to a question counts, and the other person is told who gave it', async () => {
-  const { steps, ...plan } = planOfWork('release', { kind: 'agent', tags: [] }, [], {});
-  began({ ...plan, steps: steps.map((step) => ({ ...step, work: { kind: 'approve', text: 'Go on?' } })) });
+  const { steps, ...plan } = planOfWork('release', agent, [], {});
+  started({ ...plan, steps: steps.map((step) => ({ ...step, work: { kind: 'approve', text: 'Go on?' } })) });
   const key = approvalKey('release', run, 'release');
-  const answer = { run, step: 'release', plan: 'release' };
-  const plans = plansPicture(facts.plans);
+  const approve = { name: 'approve', run, step: 'release', plan: 'release' } as const;
   const rejection = { code: 'REFUSED', message: 'not on a Friday' };
   const refused = future(key, 'bob', { state: 'rejected', rejection });
   const told = 'The step release asks nothing now: bob has refused release (not on a Friday).';
@@ -49,54 +78,60 @@ test('only the first of two answers to a question counts, and the other person i
     cluster.futures.set(key, refused);
     return (cluster.client as Client).batch(operations);
   };
-  const slow = { ...actor, client: { ...actor.client, batch } };
-  await expect(answerStep(slow, plans, { name: 'approve', ...answer })).rejects.toThrow(told);
-  await expect(answerStep(actor, plans, { name: 'approve', ...answer })).rejects.toThrow(told);
+  await expect(click(approve, { batch })).rejects.toThrow(told);
+  await expect(click(approve)).rejects.toThrow(told);
   expect(cluster.futures.get(key)).toBe(refused);
 
   cluster.futures.delete(key);
-  expect(await answerStep(actor, plans, { name: 'approve', ...answer })).toBe(
-    'The step release is approved.',
-  );
+  expect(await click(approve)).toBe('The step release is approved.');
 });
 
 test('a node does again what the question has shown, and nothing else', async () => {
-  began(planOfWork('release', { kind: 'agent', tags: [] }, ['web1'], {}));
-  const steps = [{ name: 'release', outcome: 'changed', done: ['web1'], leftOut: {} }] as const;
-  const value = writePlanResult({ outcome: 'ok', steps });
-  const settled = { state: 'resolved', value, revision: 2, producer: orchestratorName } as const;
-  facts.addPlanPart(future(planResultKey('release', run), '', settled));
-  const plans = plansPicture(facts.plans);
-  const begun: string[] = [];
-  const resolve = (key: string) => {
-    begun.push(key);
-    return Promise.resolve({ generation: 1, state: 'resolved', revision: 3, unchanged: false } as const);
-  };
-  const able = { ...actor, client: { ...actor.client, resolve } };
-  const request = { name: 'rerun', node: 'web1', run, step: 'release' } as const;
-  await expect(rerunNode(able, plans, { ...request, run: '20261220-0700-aaaaaa' })).rejects.toThrow(
+  finished(agent, 'ok');
+  await expect(click({ ...rerun, run: '20261220-0700-aaaaaa' })).rejects.toThrow(
     'web1 has done something else since you have seen this',
   );
-  expect(begun).toEqual([]);
-  expect(await rerunNode(able, plans, request)).toContain('web1 does it again');
-  expect(begun).toEqual([expect.stringMatching(/^plans\/rerun\/runs\//)]);
+  expect(newRuns()).toEqual([]);
+  expect(await click(rerun)).toContain('web1 does it again');
+  expect(newRuns()).toEqual([expect.stringMatching(/^plans\/rerun\/runs\//)]);
+});
+
+describe.each([resume, rerun, { name: 'run', nodes: ['web1'] } as const])('$name', (request) => {
+  test('starts a run only while the node accepts the work', async () => {
+    finished(agent);
+    cluster.resolve(nodeCardKey('web1'), writeNodeCard(cardOf({ takes: ['apply'] })));
+    await expect(click(request)).rejects.toThrow('web1 takes no orders of the kind agent');
+    expect(newRuns()).toEqual([]);
+    cluster.resolve(nodeCardKey('web1'), writeNodeCard(cardOf()));
+    await click(request);
+    expect(newRuns()).toHaveLength(1);
+  });
+});
+
+test.each([resume, rerun])('$name refuses signed work, also if no button has offered it', async (request) => {
+  const content = { kind: 'update', nodes: ['web1'], untilMs: nowMs + 1000, id: run, content: '{}' } as const;
+  finished({ kind: 'update', signed: signWork(content, 'ann', makeOperatorKey().privateKey) });
+  await expect(click(request)).rejects.toThrow('what an operator has signed is good for one time');
+  expect(newRuns()).toEqual([]);
+});
+
+test('a run that has succeeded is not resumed', async () => {
+  finished(agent, 'ok');
+  await expect(click(resume)).rejects.toThrow('has ended ok, so nothing is left to do');
+  expect(newRuns()).toEqual([]);
 });
 
 test('a node that is gone for good is forgotten, but not one that has come back, nor its values', async () => {
-  const stored = ['relay', 'relay/connection', 'runs/r1', 'out/url'].map((name) =>
-    future(`nodes/db1/${name}`, 'db1', { state: 'rejected' }),
-  );
-  const deleted: string[] = [];
-  const listing = (futures: readonly Future[]) =>
-    ({
-      list: () => Promise.resolve({ futures, next: undefined }),
-      delete: (key: string) => Promise.resolve(deleted.push(key)),
-    }) as unknown as Client;
-  const forget = (futures: readonly Future[]) =>
-    act({ ...actor, client: listing(futures) }, plansPicture(facts.plans), { name: 'forget', node: 'db1' });
-  const back = stored.map((one) => ({ ...one, state: 'pending' as const }));
-  await expect(forget(back)).rejects.toThrow('db1 is there again');
-  expect(deleted).toEqual([]);
-  expect(await forget(stored)).toBe('db1 is forgotten.');
-  expect(deleted).toEqual(['nodes/db1/relay', 'nodes/db1/relay/connection', 'nodes/db1/runs/r1']);
+  const keys = ['relay', 'relay/connection', 'runs/r1', 'out/url'].map((name) => `nodes/db1/${name}`);
+  const store = (state: 'pending' | 'rejected'): void => {
+    for (const key of keys) cluster.futures.set(key, future(key, 'db1', { state }));
+  };
+  const left = (): readonly string[] => cluster.matching('nodes/db1/**').map(({ key }) => key);
+  store('pending');
+  await expect(click({ name: 'forget', node: 'db1' })).rejects.toThrow('db1 is there again');
+  store('rejected');
+  await expect(click({ name: 'forget', node: '*' })).rejects.toThrow('* is not the name of a node');
+  expect(left()).toEqual(keys);
+  expect(await click({ name: 'forget', node: 'db1' })).toBe('db1 is forgotten.');
+  expect(left()).toEqual(['nodes/db1/out/url']);
 });

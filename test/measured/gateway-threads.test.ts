@@ -5,7 +5,7 @@ import type { TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { parse } from 'yaml';
-import { issueLeaf } from '../../src/cli/authority/certificates.ts';
+import { issueLeaf } from '../../src/lib/issuing/index.ts';
 import { loadProfile, type Client } from '../../src/client/index.ts';
 import { jsonCodec, protobufCodec } from '../../src/protocol/index.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';

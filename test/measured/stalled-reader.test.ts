@@ -1,6 +1,5 @@
 /**
  * An agent subscribes to everything on a real server and reads nothing, while there are very many changes.
- * FUTURESTORE_CHANGES is their number. The full test takes a million.
  */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -11,8 +10,9 @@ import { loadProfile, type Client } from '../../src/client/index.ts';
 import { protobufCodec } from '../../src/protocol/index.ts';
 import type { Position, ReceivedServerFrame, SubscriptionStart } from '../../src/protocol/index.ts';
 import { ProcessCluster, sleep } from '../support/process-cluster.ts';
+import { shortOrLong } from '../support/length.ts';
 
-const changes = Number(process.env['FUTURESTORE_CHANGES'] ?? 100_000);
+const changes = shortOrLong(100_000, 1_000_000);
 const keys = 4000;
 const operationsPerBatch = 256;
 const writers = 4;

@@ -12,7 +12,7 @@ const mebibyte = 1024 * 1024;
 
 /** Replaces values, 4 MB every 20 ms, and prints the highest memory use. */
 const script = `
-  import { keepStoredBytes } from '${built('cli', 'server-memory.js')}';
+  import { keepStoredBytes } from '${built('cli', 'daemons', 'server-memory.js')}';
   import { copyBytes } from '${built('protocol', 'index.js')}';
   keepStoredBytes();
   const values = new Map();

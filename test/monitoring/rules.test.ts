@@ -76,11 +76,11 @@ const inputOf = (series: Series) =>
     values: typeof values === 'number' ? `${values}+0x120` : values,
   }));
 
-test('every rule has a case in which it fires, and a row in docs/monitoring.md', () => {
+test('every rule has a case in which it fires, and a row in docs/guides/monitoring.md', () => {
   const names = alertRules.map(({ alert }) => alert).sort();
   const tested = new Set(cases.flatMap(([, , alert]) => (alert === undefined ? [] : `Futurestore${alert}`)));
   expect([...tested].sort()).toEqual(names);
-  const page = readFileSync(resolve('docs', 'monitoring.md'), 'utf8');
+  const page = readFileSync(resolve('docs', 'guides', 'monitoring.md'), 'utf8');
   expect([...page.matchAll(/^\| `(Futurestore\w+)`/gm)].map(([, name = '']) => name).sort()).toEqual(names);
 });
 

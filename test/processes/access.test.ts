@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { exitCodes } from '../../src/cli/command/exit-codes.ts';
 import { connectWithProfile } from '../../src/client/index.ts';
 import { planResultKey, planRunKey, writePlanRun } from '../../src/orchestration/plans/index.ts';
 import type { PolicyDocument } from '../../src/protocol/scopes/index.ts';

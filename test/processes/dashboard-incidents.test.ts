@@ -31,7 +31,7 @@ steps:
 
 /** What the documents say that a dashboard needs which only writes the history. */
 const documentedPolicy = (): string =>
-  /```yaml\npolicies:\n([^`]+)```/.exec(readFileSync('docs/dashboard.md', 'utf8'))?.[1] ?? '';
+  /```yaml\npolicies:\n([^`]+)```/.exec(readFileSync('docs/guides/dashboard.md', 'utf8'))?.[1] ?? '';
 
 /** As somebody reads it on the page. */
 interface Shown {

@@ -1,9 +1,9 @@
-import { spawn } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { command, eventually, freeBasePort, run } from '../support/process-cluster.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-dev-'));
@@ -79,4 +79,80 @@ test('dev runs the others where one has been removed, before or meanwhile', asyn
       if (child.exitCode === null) child.kill('SIGKILL');
     }
   }
+});
+
+describe('dev --nodes 3', () => {
+  const home = join(directory, "the user's demo");
+  const admin = ['--profile', join(home, 'admin.yaml')];
+  let port: number;
+  let child: ChildProcess;
+  let output: string;
+
+  const start = async (): Promise<void> => {
+    child = spawn(process.execPath, [command, 'dev', '--dir', home, '--port', `${port}`, '--nodes', '3'], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
+    output = '';
+    child.stdout?.on('data', (data: Buffer) => (output += data.toString()));
+    await eventually('dev says what to try', async () => output.includes('Ctrl-C'));
+  };
+
+  /** Runs a printed command in a shell, approves the plan's question, and returns what the command printed. */
+  const paste = async (plan: string): Promise<string> => {
+    const line = output.split('\n').find((printed) => printed.includes(`/${plan}.yaml`)) ?? '';
+    const shell = spawn('sh', [
+      '-c',
+      line.replace('npx futurestore', '"$0" "$1"'),
+      process.execPath,
+      command,
+    ]);
+    let printed = '';
+    for (const stream of [shell.stdout, shell.stderr])
+      stream.on('data', (data: Buffer) => (printed += data.toString()));
+    const ended = once(shell, 'close');
+    await expect
+      .poll(() => (shell.exitCode === null ? printed : `Restart the web servers? ${printed}`), {
+        timeout: 250_000,
+      })
+      .toContain('Restart the web servers?');
+    expect(printed).not.toContain('restart: demo-web');
+    expect(await run(['plan', 'approve', plan, ...admin]), printed).toMatchObject({ code: 0 });
+    expect(await ended, printed).toEqual([0, null]);
+    return printed;
+  };
+
+  beforeAll(async () => {
+    port = await freeBasePort();
+    await start();
+  });
+  afterAll(() => void child.kill('SIGKILL'));
+
+  test('prints a plan in which nodes wait for a value, and restart one at a time after an approval', async () => {
+    const printed = await paste('demo');
+    expect(printed.match(/^restart: demo-web\d \w+/gm)).toEqual([
+      'restart: demo-web1 working',
+      'restart: demo-web1 changed',
+      'restart: demo-web2 working',
+      'restart: demo-web2 changed',
+    ]);
+    expect(await run(['get', 'nodes/demo-db/out/port', ...admin])).toMatchObject({ stdout: '5432' });
+  });
+
+  test('stops its relays, and keeps an edited plan and the policies at the next start', async () => {
+    const [plan, policy] = [join(home, 'demo', 'demo.yaml'), join(home, 'policy.yaml')];
+    appendFileSync(plan, '# edited\n');
+    const before = readFileSync(policy, 'utf8');
+    const stop = async (): Promise<void> => {
+      const ended = once(child, 'exit');
+      child.kill('SIGINT');
+      expect(await ended).toEqual([0, null]);
+    };
+    await stop();
+    expect(readFileSync(join(home, 'demo', 'demo-db', 'relay.log'), 'utf8')).toContain('"stopped"');
+    await start();
+    expect(await run(['command', 'run', 'true', '--nodes', 'demo-*', ...admin])).toMatchObject({ code: 0 });
+    await stop();
+    expect(readFileSync(plan, 'utf8')).toContain('# edited');
+    expect(readFileSync(policy, 'utf8')).toBe(before);
+  });
 });

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { issueLeaf } from '../../src/cli/authority/certificates.ts';
+import { issueLeaf } from '../../src/lib/issuing/index.ts';
 import { audience, issuer, token, tokenKey } from '../store/gateway/token-issuer.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 

@@ -22,16 +22,17 @@ const isAlive = (pid: number): boolean => {
   }
 };
 
-test.runIf(noteFile !== undefined)('a run that never ends', async () => {
-  const cluster = await ProcessCluster.start({ servers: 2 });
-  // What is paused takes no other signal.
-  cluster.pause(2, 'SIGSTOP');
-  const note: Note = { worker: process.pid, servers: cluster.ids.map((id) => cluster.processId(id)) };
-  // Renamed, so that nobody reads half of it.
-  writeFileSync(`${noteFile}.new`, JSON.stringify(note));
-  renameSync(`${noteFile}.new`, `${noteFile}`);
-  await new Promise(() => {});
-});
+if (noteFile !== undefined)
+  test('a run that never ends', async () => {
+    const cluster = await ProcessCluster.start({ servers: 2 });
+    // What is paused takes no other signal.
+    cluster.pause(2, 'SIGSTOP');
+    const note: Note = { worker: process.pid, servers: cluster.ids.map((id) => cluster.processId(id)) };
+    // Renamed, so that nobody reads half of it.
+    writeFileSync(`${noteFile}.new`, JSON.stringify(note));
+    renameSync(`${noteFile}.new`, noteFile);
+    await new Promise(() => {});
+  });
 
 describe.runIf(noteFile === undefined)('the servers of a test end', () => {
   const directory = mkdtempSync(join(tmpdir(), 'futurestore-killed-'));

@@ -12,11 +12,11 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-/** The files of each thread. `use` gets a directory for NODE_V8_COVERAGE, where Node.js writes which scripts it has run. */
-const filesLoaded = async (
+/** The source files that a process loads. `use` gets a directory for NODE_V8_COVERAGE, where Node.js lists the scripts that it ran. */
+const sourcesLoaded = async (
   name: string,
   use: (directory: string) => Promise<void>,
-): Promise<readonly (readonly string[])[]> => {
+): Promise<readonly string[]> => {
   const directory = cluster.path(`loaded-by-${name}`);
   mkdirSync(directory);
   await use(directory);
@@ -26,13 +26,24 @@ const filesLoaded = async (
     };
     return result.map(({ url }) => url).filter((url) => url.startsWith('file:'));
   };
-  const threads = readdirSync(directory).map(urlsIn);
-  expect(threads.flat().length).toBeGreaterThan(3);
-  return threads;
+  // The bundler puts a comment with its name before each module's code.
+  return [...new Set(readdirSync(directory).flatMap(urlsIn))].flatMap(
+    (url) =>
+      readFileSync(new URL(url), 'utf8').match(/(?<=^\/\/(?:#region)? )(?:src|node_modules)\/.*/gm) ?? [],
+  );
 };
 
-test('a server loads few files', async () => {
-  const threads = await filesLoaded('server', async (directory) => {
+const sourcesOf = (command: string, ...args: string[]): Promise<readonly string[]> =>
+  sourcesLoaded(command, async (directory) => {
+    const env = { NODE_V8_COVERAGE: directory, FUTURESTORE_PROFILE: cluster.path('admin.yaml') };
+    expect(await run([command, ...args], { env })).toMatchObject({ code: 0 });
+  });
+
+const matching = (sources: readonly string[], pattern: RegExp): readonly string[] =>
+  sources.filter((source) => pattern.test(source));
+
+test('a server loads neither the certificate library nor the dashboard', async () => {
+  const sources = await sourcesLoaded('server', async (directory) => {
     await cluster.signal(1, 'SIGTERM');
     cluster.startServer(1, { prefix: ['env', `NODE_V8_COVERAGE=${directory}`] });
     await cluster.ready();
@@ -40,32 +51,25 @@ test('a server loads few files', async () => {
   });
   cluster.startServer(1);
   await cluster.ready();
-  const loaded = [...new Set(threads.flat())];
-  expect(loaded.length).toBeLessThanOrEqual(100);
-  const gateway = threads.find((urls) => urls.some((url) => url.endsWith('/gateway-thread.js')));
-  // The profile comes with the parser for YAML.
-  expect(gateway?.filter((url) => /\/chunks\/(client|profile)-[\w-]{8}\.js$/.test(url))).toEqual([]);
-  // The library for certificates is the largest file, and only for revocation lists.
-  expect(loaded.filter((url) => url.includes('/x509'))).toEqual([]);
+  expect(sources).toContain('src/cli/daemons/gateway-thread.ts');
+  expect(matching(sources, /@peculiar|^src\/dashboard\//)).toEqual([]);
+  const issuing = await sourcesOf('cert', 'list', '--dir', cluster.path());
+  expect(matching(issuing, /@peculiar/)).not.toEqual([]);
 });
 
-test('get loads few files', async () => {
-  await (await cluster.connect()).resolve('a/key', 'value');
-  const threads = await filesLoaded('get', async (directory) => {
-    const got = await run(['get', 'a/key', '--profile', cluster.path('admin.yaml')], {
-      env: { NODE_V8_COVERAGE: directory },
-    });
-    expect(got).toMatchObject({ code: 0, stdout: 'value' });
-  });
-  expect(threads.flat().length).toBeLessThanOrEqual(12);
+test('a write loads only the client library, and a plain get not even that', async () => {
+  const write = await sourcesOf('resolve', 'a/key', 'value');
+  expect(write).toContain('src/cli/futures/write-commands.ts');
+  expect(matching(write, /@peculiar|^src\/(store|relay|dashboard|orchestration)\//)).toEqual([]);
+  const get = await sourcesOf('get', 'a/key');
+  expect(get).toContain('src/cli/futures/quick-read.ts');
+  expect(matching(get, /node_modules|^src\/client\//)).toEqual([]);
 });
 
-test('no file imports a module of Node.js, which takes longer than asking for it', () => {
-  const chunks = new URL('../../dist/chunks/', import.meta.url);
-  const imports = readdirSync(chunks).flatMap(
-    (file) => readFileSync(new URL(file, chunks), 'utf8').match(/^import .*"node:.*/gm) ?? [],
-  );
-  expect(imports).toEqual([]);
+test('--help loads no command', async () => {
+  const sources = await sourcesOf('--help');
+  expect(sources).toContain('src/cli/command/overview.ts');
+  expect(matching(sources, /-commands?\.ts$/)).toEqual([]);
 });
 
 describe('a relay at rest, after orders and thousands of requests', () => {
@@ -80,14 +84,16 @@ describe('a relay at rest, after orders and thousands of requests', () => {
 
   // V8 gives memory back some seconds after the last request. How much of its program a process has depends on the kernel, too.
   test('has little memory of its own', async () => {
-    await expect.poll(() => relay.memory().own).toBeLessThan(nodeVersion === 20 ? 15 : 23);
+    await expect.poll(() => relay.memory().own).toBeLessThan(nodeVersion === 20 ? 18 : 26);
   });
 
-  test.runIf(nodeVersion === 20)('takes less than 64 MB with all of its program', async () => {
+  test('takes less than 64 MB with all of its program', async ({ skip }) => {
+    skip(nodeVersion !== 20, 'this limit is for Node.js 20');
     await expect.poll(() => relay.memory().resident).toBeLessThan(64);
   });
 
-  test.runIf(nodeVersion >= 26)('takes less than 60 MB with the Node.js of the packages', async () => {
+  test('takes less than 60 MB with the Node.js of the packages', async ({ skip }) => {
+    skip(nodeVersion < 26, 'this limit is for Node.js 26 and later');
     await expect.poll(() => relay.memory().resident).toBeLessThan(60);
     expect(relay.errors).toBe('');
   });

@@ -16,10 +16,10 @@ if (version === undefined)
 /** Where its connections to the servers come from; agents come from 127.0.0.1. */
 const balancerAddress = '127.0.0.9';
 
-/** The one of docs/load-balancer.md, with this cluster's addresses. Every replacement must find what it replaces. */
+/** The one of docs/guides/load-balancer.md, with this cluster's addresses. Every replacement must find what it replaces. */
 const configurationOf = (port: number, cluster: ProcessCluster): string => {
-  const found = /```haproxy\n([^`]+)```/.exec(readFileSync('docs/load-balancer.md', 'utf8'))?.[1];
-  if (found === undefined) throw new Error('docs/load-balancer.md has no configuration of HAProxy');
+  const found = /```haproxy\n([^`]+)```/.exec(readFileSync('docs/guides/load-balancer.md', 'utf8'))?.[1];
+  if (found === undefined) throw new Error('docs/guides/load-balancer.md has no configuration of HAProxy');
   const replacements = [
     ['bind :443', `bind 127.0.0.1:${port}`],
     ['balance leastconn', `balance leastconn\n  source ${balancerAddress}`],

@@ -7,7 +7,10 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test, type TestContext } from 'vitest';
-import { ProcessCluster } from '../support/process-cluster.ts';
+import { isLong, onlyInLongRuns } from '../support/length.ts';
+import { example, exampleLastLine, prepareExample } from '../support/orchestration-example.ts';
+import { playNode, type PlayedNode } from '../support/played-node.ts';
+import { ProcessCluster, run } from '../support/process-cluster.ts';
 
 const execute = promisify(execFile);
 const directory = mkdtempSync(join(tmpdir(), 'futurestore-package-'));
@@ -34,11 +37,15 @@ const settings = {
 };
 
 let cluster: ProcessCluster;
+let nodes: readonly PlayedNode[] = [];
 beforeAll(async () => {
   cluster = await ProcessCluster.start({ servers: 1 });
+  for (const node of ['db1', 'web1']) await run(['cert', node, '--dir', cluster.path()]);
+  nodes = await Promise.all(['db1', 'web1'].map((node) => playNode(cluster, node)));
   if (existsSync('.git')) await execute('git', ['clone', '--quiet', '--no-hardlinks', resolve('.'), clone]);
 });
 afterAll(async () => {
+  await Promise.all(nodes.map(({ client }) => client.close()));
   await cluster.close();
   rmSync(directory, { recursive: true, force: true });
 });
@@ -50,7 +57,12 @@ const npm = async ({ skip }: TestContext, cwd: string, ...args: string[]): Promi
   // Of the npm that runs these tests: what it was asked for is not for this one.
   const environment = Object.entries(process.env).filter(([name]) => !/^npm_(?!config_)/i.test(name));
   try {
-    await execute('npm', args, { cwd, env: Object.fromEntries(environment), maxBuffer: 64 * 1024 * 1024 });
+    // What `npm install` has just put into the cache is new enough.
+    await execute('npm', args, {
+      cwd,
+      env: { ...Object.fromEntries(environment), npm_config_prefer_offline: 'true' },
+      maxBuffer: 64 * 1024 * 1024,
+    });
   } catch (error) {
     const { stderr = '' } = error as { readonly stderr?: string };
     if (unreachable.test(stderr)) skip(`npm reaches no registry: ${stderr.split('\n')[0] ?? ''}`);
@@ -64,6 +76,7 @@ test.for(['from git', 'packed in a fresh clone'])(
   { timeout: 1_200_000 },
   async (how, context) => {
     context.skip(!existsSync('.git'), 'this is no clone: there is nothing that could be installed from git');
+    context.skip(how === 'from git' && !isLong, onlyInLongRuns);
     let source = `git+file://${clone}`;
     if (how !== 'from git') {
       await npm(context, clone, 'pack');
@@ -86,10 +99,15 @@ test.for(['from git', 'packed in a fresh clone'])(
     expect(settled.stdout).toContain('is resolved');
 
     writeFileSync(join(project, 'main.ts'), program);
-    const tsconfig = { compilerOptions: settings, files: ['main.ts'] };
+    writeFileSync(join(project, 'example.ts'), example);
+    const tsconfig = { compilerOptions: settings, files: ['main.ts', 'example.ts'] };
     writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(tsconfig));
     await execute(process.execPath, [resolve('node_modules', 'typescript', 'bin', 'tsc'), '-p', project]);
     const ran = await execute(process.execPath, [join(project, 'main.js'), profile]);
     expect(ran.stdout.trim()).toBe('first second');
+
+    prepareExample(project, cluster);
+    const followed = await execute(process.execPath, ['example.js'], { cwd: project });
+    expect(followed.stdout.trim().split('\n').at(-1)).toBe(exampleLastLine);
   },
 );

@@ -88,7 +88,8 @@ describe.each([
   ['dnf 5', dnf5Root, 'dnf5'],
 ])('with %s, the task patch', (_name, root, program) => {
   if (missing !== undefined || root === undefined) {
-    test.skip('needs that dnf', () => undefined);
+    test('needs that dnf', ({ skip }) =>
+      skip(`this machine lacks ${missing ?? 'dnf 5, and DNF5_ROOT names no system that has it'}`));
     return;
   }
 

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { ownFiles } from '../../src/cli/relay-update/own-package.ts';
+import { ownFiles } from '../../src/cli/daemons/relay-update/own-package.ts';
 import { Machines, missingForMachines, type Machine } from '../support/machines.ts';
 import { ProcessCluster, run, type CommandResult } from '../support/process-cluster.ts';
 

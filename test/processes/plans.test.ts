@@ -1,8 +1,20 @@
 /** A plan over real servers and relays. A script stands in for Puppet, so that the test decides when a node is done. */
-import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { textOf } from '../../src/client/index.ts';
+import { example, exampleLastLine, prepareExample } from '../support/orchestration-example.ts';
 import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 import { PuppetAgents } from '../support/puppet-agents.ts';
 
@@ -73,6 +85,20 @@ test('a plan ends well though the leader is killed in the middle, and each node 
   expect(runsOfPuppet()).toHaveLength(2);
   cluster.startServer(killed);
   await cluster.ready();
+});
+
+test('the example of futurestore/orchestration starts a plan and follows it', async () => {
+  const project = cluster.path('project');
+  prepareExample(project, cluster);
+  mkdirSync(join(project, 'node_modules'));
+  symlinkSync(resolve('.'), join(project, 'node_modules', 'futurestore'));
+  writeFileSync(join(project, 'example.mjs'), example);
+  writeFileSync(cluster.path('go-on'), '');
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, ['example.mjs'], { cwd: project });
+  const lines = stdout.trim().split('\n');
+  expect([lines.at(-1), stderr]).toEqual([exampleLastLine, '']);
+  expect(lines[0]).toMatch(/^running database=/);
+  expect(example.trim().split('\n').length).toBeLessThanOrEqual(10);
 });
 
 test('two schedules meet on a node while the leader is killed: each of them runs once, one after the other', async () => {

@@ -4,8 +4,8 @@ import { createHash } from 'node:crypto';
 import { cpSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { packageParts } from '../../src/cli/packaging/contents.ts';
-import { debOf } from '../../src/cli/packaging/deb.ts';
+import { packageParts } from '../../scripts/packaging/contents.ts';
+import { debOf } from '../../scripts/packaging/deb.ts';
 import { Machines, missingForMachines, type Machine } from '../support/machines.ts';
 
 const missing =

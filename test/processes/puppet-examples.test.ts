@@ -8,6 +8,7 @@ import { rollingEtcd } from '../../puppet/examples/rolling-etcd.ts';
 import { runExample } from '../../puppet/examples/run-example.ts';
 import { examples } from '../../puppet/examples/scenarios.ts';
 import { puppetVersion } from '../support/puppet-agents.ts';
+import { isLong, onlyInLongRuns } from '../support/length.ts';
 
 const runs = ({
   name,
@@ -79,7 +80,8 @@ describe.concurrent('Plans change real services', () => {
 
   test.skipIf(!possible.has('rolling-etcd'))(
     'an etcd gets a new setting one member at a time, and a bad one only on the first',
-    async () => {
+    async ({ skip }) => {
+      skip(!isLong, onlyInLongRuns);
       expect(await rollingEtcd.run('ignore')).toContain('A majority was always there');
     },
     planTimeoutMs,

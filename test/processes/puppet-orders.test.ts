@@ -18,7 +18,7 @@ import {
   writeOrder,
 } from '../../src/orchestration/plans/index.ts';
 import type { ClassSection, OrderResult } from '../../src/orchestration/plans/index.ts';
-import { makeOperatorKey } from '../../src/relay/index.ts';
+import { makeOperatorKey } from '../../src/orchestration/work/index.ts';
 import { ProcessCluster, run } from '../support/process-cluster.ts';
 import { PuppetAgents, puppetVersion } from '../support/puppet-agents.ts';
 

@@ -1,14 +1,14 @@
 /**
- * A site with a Puppet server adopts Futurestore as docs/puppet-server.md says it: real machines with systemd, Debian's packages of Puppet,
+ * A site with a Puppet server adopts Futurestore as docs/getting-started/puppet-server.md says it: real machines with systemd, Debian's packages of Puppet,
  * and our own package. All begins with one line in site.pp and one in Hiera.
  */
 import { appendFileSync, cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { packageParts } from '../../src/cli/packaging/contents.ts';
-import { debOf } from '../../src/cli/packaging/deb.ts';
-import { withoutSymbols } from '../../src/cli/packaging/node-binary.ts';
-import { makeKey } from '../../src/cli/snapshot-keys.ts';
+import { packageParts } from '../../scripts/packaging/contents.ts';
+import { debOf } from '../../scripts/packaging/deb.ts';
+import { withoutSymbols } from '../../scripts/packaging/node-binary.ts';
+import { makeKey } from '../../src/cli/cluster/snapshot-keys.ts';
 import { hasPrometheus } from '../support/monitoring-files.ts';
 import { Machines, missingForMachines, type Machine } from '../support/machines.ts';
 import {
@@ -101,7 +101,7 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
       await machine.ask('rm -rf /var/lib/puppet/ssl /var/cache/puppet /etc/puppet/puppet.conf');
       machine.write(
         '/etc/puppet/puppet.conf',
-        `[main]\nserver = puppet\ncertname = ${name}\n[agent]\nenvironment = site\n`,
+        `[main]\nserver = puppet\ncertname = ${name}\nkeylength = 2048\n[agent]\nenvironment = site\n`,
       );
     }
     on('sql1.site').write('/etc/puppet/csr_attributes.yaml', 'extension_requests: { pp_role: db }\n');

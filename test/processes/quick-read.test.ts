@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { buffer, text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { quickRead } from '../../src/cli/quick-read.ts';
+import { quickRead } from '../../src/cli/futures/quick-read.ts';
 import { loadProfile } from '../../src/client/index.ts';
 import { command, eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 

@@ -12,7 +12,7 @@ import {
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
-import { makeOperatorKey } from '../../src/relay/index.ts';
+import { makeOperatorKey } from '../../src/orchestration/work/index.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
 
 let cluster: ProcessCluster;

@@ -172,7 +172,7 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', () => {
     expect(await chosen('class=shop::web and facts.os.name=Debian')).toEqual([web]);
     expect(await chosen('class=shop::database')).toEqual([
       expect.stringContaining(
-        'no node has the class shop::database: known are default, shop::base, shop::web',
+        'no node has the class shop::database: known names are default, shop::base, shop::web',
       ),
     ]);
   });

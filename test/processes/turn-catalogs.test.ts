@@ -5,6 +5,7 @@ import process from 'node:process';
 import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { puppetVersion } from '../support/puppet-agents.ts';
+import { seedOr, shortOrLong } from '../support/length.ts';
 
 const modules = process.env['FORGE_MODULES'] ?? '/usr/share/puppet/modules';
 const forge = { haproxy: '/etc/haproxy/haproxy.cfg', ntp: 'ntp.conf', memcached: '/etc/memcached.conf' };
@@ -29,7 +30,7 @@ describe.skipIf(!puppetVersion)(`turns in catalogs of Puppet ${puppetVersion}`, 
       failed: string[];
       shortest: string | null;
       counts: Record<string, number>;
-    }>('generated_catalogs', process.env['CATALOG_SEED'] ?? '60', process.env['CATALOGS'] ?? '25');
+    }>('generated_catalogs', String(seedOr(60)), String(shortOrLong(25, 500)));
     expect(failed, shortest ?? '').toEqual([]);
     for (const event of ['guarded restart', 'waited', 'kept', 'kept grant', 'started', 'interrupted'])
       expect(counts[event], event).toBeGreaterThan(0);

@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFile
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { makeKey } from '../../src/cli/snapshot-keys.ts';
-import { BackupFiles } from '../../src/cli/upkeep/backup-files.ts';
+import { makeKey } from '../../src/cli/cluster/snapshot-keys.ts';
+import { BackupFiles } from '../../src/cli/daemons/upkeep/backup-files.ts';
 import { connect, loadProfile } from '../../src/client/index.ts';
 import {
   planResultKey,
@@ -16,6 +16,8 @@ import {
   writeScheduleState,
   type PlanResult,
 } from '../../src/orchestration/plans/index.ts';
+import { RelayMetrics } from '../../src/relay/metrics.ts';
+import { expectTables } from '../support/generated-tables.ts';
 import { alertRules, dashboardQueries } from '../support/monitoring-files.ts';
 import { command, eventually, freeBasePort, ProcessCluster, run } from '../support/process-cluster.ts';
 
@@ -231,6 +233,36 @@ describe('the metrics', () => {
   test('of a follower omit them', async () => {
     expect(await cluster.metric(1, 'futurestore_has_leader')).toBe(1);
     expect(await cluster.metric(1, 'futurestore_offline_nodes')).toBeUndefined();
+  });
+
+  test('are all listed in docs/reference/metrics.md, with those of a relay', async () => {
+    const rowsOf = (scrape: string): string[][] =>
+      [...scrape.matchAll(/^# HELP (futurestore_\w+) (.*)\n# TYPE \w+ (\w+)/gm)]
+        .map(([, name = '', help = '', type = '']) => [`\`${name}\``, type, help])
+        .sort(([a = ''], [b = '']) => (a < b ? -1 : 1));
+    const relay = await new RelayMetrics({
+      version: '',
+      certificates: () => [],
+      gauges: () =>
+        Promise.resolve({
+          connected: true,
+          queueEntries: 0,
+          queueBytes: 0,
+          queueOldestMs: 0,
+          cacheEntries: 0,
+          cacheBytes: 0,
+          followedKeys: 0,
+          watches: 0,
+        }),
+    }).scrape();
+    const server = rowsOf(lines.join('\n'));
+    const isSurveyed = ([name = '']: readonly string[]): boolean =>
+      /nodes|_(plan|schedule|turn|stuck|survey)_/.test(name);
+    await expectTables('docs/reference/metrics.md', ['Metric', 'Type', 'Meaning'], {
+      Server: server.filter((row) => !isSurveyed(row)),
+      'Nodes, plans, turns and waits': server.filter(isSurveyed),
+      Relay: rowsOf(relay.text),
+    });
   });
 
   test('include all that the alert rules and the dashboard name', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Counts } from '../../src/protocol/index.ts';
+import { Counts } from '../../src/lib/collections/index.ts';
 
 test('things are counted, and a thing of which none is left is forgotten', () => {
   const counts = new Counts<string>();

@@ -1,6 +1,6 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { Deadlines } from '../../src/protocol/deadlines.ts';
+import { Deadlines } from '../../src/lib/collections/deadlines.ts';
 
 interface Item {
   readonly atMs: number;

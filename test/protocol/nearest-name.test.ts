@@ -1,6 +1,6 @@
 import { test as property, fc } from '@fast-check/vitest';
 import { expect, test } from 'vitest';
-import { editDistance, nearestName } from '../../src/protocol/index.ts';
+import { editDistance, nearestName } from '../../src/lib/text/index.ts';
 
 test('the nearest name is found if it is near', () => {
   const known = ['listen', 'cert', 'key', 'ca'];

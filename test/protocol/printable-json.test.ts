@@ -1,6 +1,6 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { printableJson } from '../../src/protocol/index.ts';
+import { printableJson } from '../../src/lib/text/index.ts';
 
 describe('printable JSON', () => {
   test.prop([fc.json(), fc.string({ unit: 'binary' })])('is the same data', (json, text) => {

@@ -1,6 +1,6 @@
 import { fc, test as property } from '@fast-check/vitest';
 import { expect, test } from 'vitest';
-import { Queue } from '../../src/protocol/index.ts';
+import { Queue } from '../../src/lib/collections/index.ts';
 
 property.prop([fc.array(fc.oneof(fc.nat(), fc.constant('shift'), fc.constant('clear')), { maxLength: 200 })])(
   'a queue is first in, first out',

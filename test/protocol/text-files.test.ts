@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decodeTextFile, encodingProblem } from '../../src/protocol/index.ts';
+import { decodeTextFile, encodingProblem } from '../../src/lib/text/index.ts';
 
 const text = 'endpoints:\n  - grüße\n';
 const utf16 = (order: 'le' | 'be', mark: string): Buffer => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { readTokenText } from '../../src/protocol/index.ts';
+import { readTokenText } from '../../src/lib/text/index.ts';
 
 const token = 'eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJ3ZWIxIn0.c2lnbmF0dXJl_-';
 

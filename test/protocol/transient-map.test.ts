@@ -2,7 +2,8 @@ import { spawnSync } from 'node:child_process';
 import process from 'node:process';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { TransientMap } from '../../src/protocol/index.ts';
+import { TransientMap } from '../../src/lib/collections/index.ts';
+import { shortOrLong } from '../support/length.ts';
 
 const key = fc.integer({ min: 0, max: 40 });
 const step = fc.oneof(
@@ -33,7 +34,7 @@ test('has what a normal map has, in the same order', () => {
       expect([...map.keys()]).toEqual([...model.keys()]);
       expect([...map.values()]).toEqual([...model.values()]);
     }),
-    { seed: 1, numRuns: 200 },
+    { seed: 1, numRuns: shortOrLong(50, 2000) },
   );
 });
 
@@ -51,7 +52,7 @@ test('entries may be deleted during an iteration, and are not seen then', () => 
 /** Prints how many full collections there are while two million entries come and go, after a few have lived long. */
 const program = `
   import { PerformanceObserver, constants } from 'node:perf_hooks';
-  import { TransientMap } from './build/protocol/transient-map.js';
+  import { TransientMap } from './build/lib/collections/transient-map.js';
   let full = 0;
   new PerformanceObserver((list) => {
     for (const { detail } of list.getEntries()) if (detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR) full += 1;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { parseYaml, YamlError } from '../../src/protocol/index.ts';
+import { parseYaml, YamlError } from '../../src/lib/text/index.ts';
 
 const problemOf = (text: string): string => {
   try {

@@ -2,11 +2,11 @@ import { Readable } from 'node:stream';
 import { join } from 'node:path';
 import { writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
-import { RelayClient } from '../../src/cli/relay-client.ts';
+import { RelayClient } from '../../src/cli/command/relay-client.ts';
 import { run } from '../../src/cli/index.ts';
 import type { CommandEnvironment } from '../../src/cli/index.ts';
 import { relayOfProfile } from '../../src/client/index.ts';
-import { certificateKey } from '../../src/client/sealed/index.ts';
+import { certificateKey } from '../../src/protocol/keys/index.ts';
 import { Site, eventually } from './support/site.ts';
 import type { RunningRelay } from './support/site.ts';
 

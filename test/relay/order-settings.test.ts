@@ -2,7 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { makeOperatorKey, readOrderSettings } from '../../src/relay/index.ts';
+import { makeOperatorKey } from '../../src/orchestration/work/index.ts';
+import { readOrderSettings } from '../../src/relay/index.ts';
 
 let directory: string;
 

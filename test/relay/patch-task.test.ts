@@ -12,7 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { TaskLibrary } from '../../src/relay/index.ts';
+import { TaskLibrary } from '../../src/orchestration/work/index.ts';
 
 const needed = 'awk cat comm cp cut echo grep mktemp rm sed seq sh sleep sort tail tr'.split(' ');
 

@@ -2,7 +2,8 @@ import { spawn } from 'node:child_process';
 import process from 'node:process';
 import { createInterface } from 'node:readline';
 import { expect, test } from 'vitest';
-import { endTree, processId } from '../../src/relay/orders/processes.ts';
+import { processId } from '../../src/orchestration/processes/index.ts';
+import { endTree } from '../../src/relay/orders/processes.ts';
 
 /** Runs the script below a root that exits on SIGTERM. Like the runner of an order, the root leads a session. */
 const start = (script: string): { readonly root: number; readonly line: () => Promise<string> } => {

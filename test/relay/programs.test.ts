@@ -14,7 +14,7 @@ import {
   taskQuestionKey,
 } from '../../src/orchestration/plans/index.ts';
 import type { OutputPart, ProgramWork, Work } from '../../src/orchestration/plans/index.ts';
-import { encryptCatalog, makeOperatorKey, signWork } from '../../src/relay/index.ts';
+import { encryptCatalog, makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
 import { classOf, Node } from './support/orders.ts';
 import { Site } from './support/site.ts';
 

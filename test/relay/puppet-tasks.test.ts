@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { OrderResult, ParameterValue, TaskWork } from '../../src/orchestration/plans/index.ts';
 import { programText, taskWorkOf, WholeFloat, writeOrder } from '../../src/orchestration/plans/index.ts';
-import { makeOperatorKey, signWork, sumOf, TaskLibrary } from '../../src/relay/index.ts';
+import { makeOperatorKey, signWork, sumOf, TaskLibrary } from '../../src/orchestration/work/index.ts';
 import { programFor } from '../../src/relay/orders/programs.ts';
 import { Node } from './support/orders.ts';
 import { Site } from './support/site.ts';

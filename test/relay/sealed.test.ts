@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
-import { certificateKey } from '../../src/client/sealed/index.ts';
+import { certificateKey } from '../../src/protocol/keys/index.ts';
 import { Site } from './support/site.ts';
 import type { RunningRelay } from './support/site.ts';
 

@@ -226,7 +226,7 @@ export class DiskDamage {
    * Copies a disk while its server runs, and puts the copy back later. The promise is that peers recognise such a copy if they
    * know of data that it lacks, so it is put back only once all peers have heard of more than it has, and have that on their
    * own disks. Peers cannot tell any other copy from the real disk. They would accept it, and writes that the server had
-   * acknowledged could be lost (docs/disk-failures.md). For the same reason the server is kept from contact with members that
+   * acknowledged could be lost (docs/guides/disk-failures.md). For the same reason the server is kept from contact with members that
    * were added after the copy was put back, and with those that had left before.
    */
   #copy(forMs: number, machine: Machine): boolean {

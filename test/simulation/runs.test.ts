@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { drawPlan, run } from './index.ts';
+import { shortOrLong } from '../support/length.ts';
 
 const traceOf = async (
   seed: number,
@@ -10,7 +11,7 @@ const traceOf = async (
 };
 
 describe('simulated runs', () => {
-  test.each([2, 7, 11])(
+  test.each(shortOrLong([2, 11], [2, 7, 11]))(
     'seed %i is the same run each time, to the byte of its trace',
     async (seed) => {
       const [first, second] = [await traceOf(seed), await traceOf(seed)];
@@ -37,9 +38,9 @@ describe('simulated runs', () => {
     );
   });
 
-  // A few: `npm run simulate` runs hundreds.
+  // A few: `npm run simulate` runs many more.
   test('keep every promise under faults, and serve everyone once these are over', async () => {
-    for (let seed = 1; seed <= 5; seed += 1) {
+    for (let seed = 1; seed <= shortOrLong(1, 5); seed += 1) {
       const { failure } = await run(drawPlan(seed));
       expect(failure, `seed ${seed}`).toBeUndefined();
     }

@@ -32,6 +32,13 @@ mount --bind "$group" "$root/sys/fs/cgroup/systemd"
   ln -s /proc/self/fd fd
 )
 
+# What makes Puppet start faster (see ruby.ts). Its cache is the only directory that is shared with this machine.
+repository=$(dirname "$0")/../..
+for place in test/support/ruby:ro node_modules/.cache:rw; do
+  mkdir -p "$repository/${place%:*}" "$root/run/tests/${place%:*}"
+  mount --bind -o "${place#*:}" "$repository/${place%:*}" "$root/run/tests/${place%:*}"
+done
+
 # Each boot has an id, as in other containers.
 cat /proc/sys/kernel/random/uuid >"$directory/boot_id"
 mount --bind "$directory/boot_id" "$root/proc/sys/kernel/random/boot_id"

@@ -18,8 +18,11 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually } from './process-cluster.ts';
+import { fasterRuby } from './ruby.ts';
 
 const execute = promisify(execFile);
+/** machine.sh mounts the files there. */
+const ruby = fasterRuby('/run/tests');
 const controlGroups = '/sys/fs/cgroup/systemd';
 
 /** Why this machine can have no others in it. */
@@ -53,7 +56,7 @@ export class Machine {
     const into = ['--target', String(this.pid), '--all', '--root', '--wdns=/root'];
     const child = spawn('nsenter', [...into, '/bin/bash', '-c', command], {
       stdio: ['ignore', 'pipe', 'pipe'],
-      env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', HOME: '/root', LANG: 'C.UTF-8', ...env },
+      env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', HOME: '/root', LANG: 'C.UTF-8', ...ruby, ...env },
     });
     let output = '';
     for (const stream of [child.stdout, child.stderr])

@@ -36,7 +36,7 @@ export const clusterForPuppetDb = async (): Promise<ProcessCluster> => {
   const { code, stderr } = await run(['cert', 'puppetdb', '--dir', cluster.path()]);
   expect([code, stderr]).toEqual([0, '']);
   const own = policiesIn(readFileSync(cluster.path('policy.yaml'), 'utf8'));
-  const page = readFileSync('docs/puppetdb.md', 'utf8');
+  const page = readFileSync('docs/guides/puppetdb.md', 'utf8');
   const added = policiesIn(/```yaml\n([^`]+)```/.exec(page)?.[1] ?? '');
   const policies = { ...own.policies, ...added.policies };
   await applyPolicies(

@@ -15,13 +15,15 @@ import { request } from 'node:http';
 import { join, resolve as resolvePath } from 'node:path';
 import { parse, stringify } from 'yaml';
 import { command, eventually, run, type ProcessCluster } from './process-cluster.ts';
+import { fasterRuby } from './ruby.ts';
 import type { SitePuppetServer } from './site-puppet-server.ts';
 
-/** All Puppets that this process starts inherit it, also those of relays. */
-process.env['RUBYLIB'] = [resolvePath('test', 'support', 'ruby'), process.env['RUBYLIB']]
+const ruby = fasterRuby(resolvePath('.'));
+// Every Puppet that this process starts inherits these, also those that relays start.
+process.env['RUBYLIB'] = [ruby.RUBYLIB, process.env['RUBYLIB']]
   .filter((path) => path !== undefined)
   .join(':');
-process.env['RUBYOPT'] = `${process.env['RUBYOPT'] ?? ''} -rwith_compiled_code -rwithout_metadata_services`;
+process.env['RUBYOPT'] = `${process.env['RUBYOPT'] ?? ''} ${ruby.RUBYOPT} -rwithout_metadata_services`;
 
 /** Undefined: there is none on this machine. */
 export const puppetVersion = spawnSync('puppet', ['--version'], { encoding: 'utf8' }).stdout?.trim();

@@ -1,17 +1,16 @@
 /** Certificates and revocation lists that are put together byte by byte, in forms that no library makes. */
 import { generateKeyPairSync, sign } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
+import { derElement } from '../../src/lib/certificates/der.ts';
 
 export const hex = (text: string): Buffer => Buffer.from(text, 'hex');
 
 /** An element of DER. */
-export const element = (tag: number, ...parts: readonly (Buffer | string)[]): Buffer => {
-  const content = Buffer.concat(parts.map((part) => Buffer.from(part)));
-  const { length } = content;
-  const size =
-    length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
-  return Buffer.concat([Buffer.from([tag, ...size]), content]);
-};
+export const element = (tag: number, ...parts: readonly (Buffer | string)[]): Buffer =>
+  derElement(
+    tag,
+    parts.map((part) => Buffer.from(part)),
+  );
 
 export const sequence = (...parts: readonly Buffer[]): Buffer => element(0x30, ...parts);
 

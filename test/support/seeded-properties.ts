@@ -1,6 +1,5 @@
 /** Gives the property tests the same random input in each run, unless they name a seed themselves. `SEED=7 npm test` tries other input. */
 import { configureGlobal } from 'fast-check';
+import { seedOr } from './length.ts';
 
-const { SEED = '1' } = process.env;
-if (!/^-?\d+$/.test(SEED)) throw new Error(`SEED is ${JSON.stringify(SEED)}: give a whole number`);
-configureGlobal({ seed: Number(SEED) });
+configureGlobal({ seed: seedOr(1) });

@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
-import type { Credentials } from '../authority/certificates.ts';
-import { visible } from '../output.ts';
+import type { Credentials } from '../../lib/issuing/index.ts';
+import { visible } from '../command/output.ts';
 
 /** Where Puppet's own packages put it. sudo does not search there. */
 const packaged = '/opt/puppetlabs/bin/puppetserver';

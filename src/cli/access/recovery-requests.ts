@@ -8,7 +8,7 @@ import { text as readAll } from 'node:stream/consumers';
 import { formatHostAndPort, FuturestoreError, type Failure } from '../../protocol/index.ts';
 import type { StartMemberOptions } from '../../store/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
-import { readBytes } from '../server-files.ts';
+import { readBytes } from '../daemons/server-files.ts';
 import type { PolicyFileKeeper, Recovery } from './policy-file-keeper.ts';
 
 export type RecoveryAction = 'compare' | 'recover';

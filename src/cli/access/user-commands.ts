@@ -1,32 +1,29 @@
 /** The commands user add and user remove. */
 import { Option, type Command } from 'commander';
-import { clientCommand } from '../command-options.ts';
-import type { CommandEnvironment } from '../environment.ts';
-import { defaultDirectory } from '../profile-places.ts';
-import { roles } from './roles.ts';
+import { clientCommand } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { defaultDirectory } from '../command/profile-places.ts';
+import { roles } from '../../protocol/scopes/index.ts';
 import type { AddOptions, UserOptions } from './users.ts';
+import { addUser, removeUser } from './users.ts';
 
 const userCommand = (user: Command, name: string): Command =>
   clientCommand(user, name)
-    .argument('<name>', 'the person, such as alice')
-    .option('--dir <dir>', 'the directory that init made', defaultDirectory);
+    .argument('<name>', 'the user name, such as alice')
+    .option('--dir <dir>', 'the cluster directory that init created', defaultDirectory);
 
 export const addUserCommands = (program: Command, environment: CommandEnvironment): void => {
   const user = program.command('user').description('add and remove administrators and viewers');
   userCommand(user, 'add')
-    .description('give a person a role, and write a profile of one file for that person')
+    .description('give a user a role, and write a single-file profile for that user')
     .addOption(
-      new Option('--role <role>', 'admin may do everything, viewer may only read')
+      new Option('--role <role>', 'admin has full access, viewer has read-only access')
         .choices(roles)
         .makeOptionMandatory(),
     )
     .option('--out <file>', 'where to write the profile (default: NAME.yaml)')
-    .action(async (name: string, options: AddOptions) =>
-      (await import('./users.ts')).addUser(environment, name, options),
-    );
+    .action((name: string, options: AddOptions) => addUser(environment, name, options));
   userCommand(user, 'remove')
-    .description("take a person's role away, and revoke that person's certificates")
-    .action(async (name: string, options: UserOptions) =>
-      (await import('./users.ts')).removeUser(environment, name, options),
-    );
+    .description("remove a user's role, and revoke the user's certificates")
+    .action((name: string, options: UserOptions) => removeUser(environment, name, options));
 };

@@ -1,29 +1,32 @@
 /** Adds and removes people: a certificate in a profile of one file, and a role in the policies. */
-import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { stringify } from 'yaml';
-import { loadProfile } from '../../client/index.ts';
-import { FuturestoreError } from '../../protocol/index.ts';
-import { canonicalJson, type PolicyDocument, type Principal } from '../../protocol/scopes/index.ts';
-import { issueLeaf, type Credentials } from '../authority/certificates.ts';
 import {
   administratorName,
-  checkName,
-  isInitialized,
-  readAuthority,
-} from '../authority/cluster-directory.ts';
-import { adminProfileOf, writePrivate } from '../authority/files.ts';
-import { timeoutOf, withClient, writeJson, type ClientOptions } from '../command-options.ts';
-import type { CommandClient, CommandEnvironment } from '../environment.ts';
-import { UsageError } from '../exit-codes.ts';
-import { visible } from '../output.ts';
-import { locateProfile } from '../profile-location.ts';
-import { machineProfile, profileVariable } from '../profile-places.ts';
-import { parsedPolicies, readPolicyDocument } from '../server-files.ts';
+  canonicalJson,
+  hasRole,
+  type PolicyDocument,
+  type Principal,
+  type Role,
+  withRole,
+} from '../../protocol/scopes/index.ts';
+import { hasKeyOf } from '../../lib/certificates/index.ts';
+import { loadProfile } from '../../client/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import { issueLeaf, type Credentials } from '../../lib/issuing/index.ts';
+import { checkName, isInitialized, readAuthority } from '../cluster/cluster-directory.ts';
+import { adminProfileOf, writePrivate } from '../cluster/cluster-files.ts';
+import { timeoutOf, withClient, writeJson, type ClientOptions } from '../command/command-options.ts';
+import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { visible } from '../command/output.ts';
+import { locateProfile } from '../command/profile-location.ts';
+import { machineProfile, profileVariable } from '../command/profile-places.ts';
+import { parsedPolicies, readPolicyDocument } from '../daemons/server-files.ts';
 import { puppetCertificate } from './puppet-certificate.ts';
-import { fileWithRole, hasRole, withRole, type Role } from './roles.ts';
+import { fileWithRole } from './policy-file-edits.ts';
 
 export interface UserOptions extends ClientOptions {
   readonly dir: string;
@@ -59,13 +62,8 @@ const siteOf = (environment: CommandEnvironment, name: string, options: UserOpti
 };
 
 const realmOf = ({ realms }: PolicyDocument, authority: string): string => {
-  const { publicKey } = new X509Certificate(authority);
   const found = Object.entries(realms).find(
-    ([, { tls }]) =>
-      tls?.identity === 'cn' &&
-      tls.issuer
-        .match(/-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g)
-        ?.some((pem) => new X509Certificate(pem).publicKey.equals(publicKey)),
+    ([, { tls }]) => tls?.identity === 'cn' && hasKeyOf(tls.issuer, authority),
   );
   if (found !== undefined) return found[0];
   throw new FuturestoreError(
@@ -102,7 +100,7 @@ const changeRole = async (
   const written = parsedPolicies(file);
   const text =
     user.realm in written.realms
-      ? await fileWithRole(await readFile(file, 'utf8'), written, user, role)
+      ? fileWithRole(await readFile(file, 'utf8'), written, user, role)
       : undefined;
   await client.applyPolicies(Buffer.from(canonicalJson(withRole(before, user, role))), {
     ifRevision: state.revision,

@@ -1,12 +1,7 @@
 /** The kinds of values in server.yaml. Each is checked and converted to the program's units. */
 import * as v from 'valibot';
-import {
-  isAgentsUrl,
-  isMemberName,
-  isNetwork,
-  parseDuration,
-  parseHostAndPort,
-} from '../../protocol/index.ts';
+import { isNetwork } from '../../lib/admission/index.ts';
+import { isAgentsUrl, isMemberName, parseDuration, parseHostAndPort } from '../../protocol/index.ts';
 import type { HostAndPort } from '../../protocol/index.ts';
 import { parseSize } from '../../protocol/scopes/index.ts';
 

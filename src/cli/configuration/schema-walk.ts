@@ -1,6 +1,6 @@
 /** Walks through the table of settings: finds unknown names in a file, and lists all settings. */
 import * as v from 'valibot';
-import { nearestName, placeOfPath } from '../../protocol/index.ts';
+import { nearestName, placeOfPath } from '../../lib/text/index.ts';
 
 type Schema = v.GenericSchema;
 

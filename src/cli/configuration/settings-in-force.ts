@@ -1,6 +1,6 @@
 /** All settings of a server as they count: what server.yaml says, and the defaults of the rest. */
 import type { GenericSchema } from 'valibot';
-import { placeOfPath } from '../../protocol/index.ts';
+import { placeOfPath } from '../../lib/text/index.ts';
 import { describeSettings, itemOf, settingsOf } from './schema-walk.ts';
 import { serverSettings } from './settings.ts';
 

@@ -1,17 +1,30 @@
 /** Decides whether a certificate says who a reader is. It may come from a server that lies, so only the producer's own files count. */
-import { X509Certificate } from 'node:crypto';
-// Node 20: after toLegacyObject, a first import of node:tls would get a module without createSecureContext.
-import 'node:tls';
+import type { X509Certificate } from 'node:crypto';
 import {
+  authorityOf,
   certificateParts,
+  certificatesIn,
   clientCertificateProblem,
+  commonNamesOf,
   dnsNamesIn,
   extensionText,
-  FuturestoreError,
-  skewMs,
-} from '../../protocol/index.ts';
+  issuersOf,
+  pathProblems,
+  pathsFrom,
+  permitsName,
+  revocationListsIn,
+  serialOf,
+  validityOf,
+} from '../../lib/certificates/index.ts';
+import type {
+  Authority,
+  Path,
+  PathProblem,
+  RevocationList,
+  RevokedSerials,
+} from '../../lib/certificates/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
 import { algorithmFor } from './envelopes.ts';
-import { Revoked } from './revoked.ts';
 
 /** The producer's own copies. */
 export interface Trust {
@@ -20,14 +33,6 @@ export interface Trust {
   /** Their revocation lists, as PEM. */
   readonly lists: readonly string[];
 }
-
-const certificatePattern = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
-
-export const certificatesIn = (pem: string): readonly X509Certificate[] =>
-  (pem.match(certificatePattern) ?? []).map((block) => new X509Certificate(block));
-
-export const hasSigned = (authority: X509Certificate, certificate: X509Certificate): boolean =>
-  authority.ca && certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
 
 /** Undefined if it throws. Any node can publish a certificate that cannot be read, which must not stop values for the others. */
 const readable = <T>(read: () => T): T | undefined => {
@@ -43,11 +48,8 @@ const readable = <T>(read: () => T): T | undefined => {
  * aliases, such as Puppet's `dns_alt_names`, and one of them may be the name of another node.
  */
 export const namesIn = (certificate: X509Certificate): readonly string[] => {
-  const common: unknown = certificate.toLegacyObject().subject?.CN;
   const others = readable(() => dnsNamesIn(certificateParts(certificate.raw).extensions)) ?? [];
-  return [
-    ...new Set([...(typeof common === 'string' ? [common] : []), ...(others.length === 1 ? others : [])]),
-  ];
+  return [...new Set([commonNamesOf(certificate), others].filter(({ length }) => length === 1).flat())];
 };
 
 /** The text of an extension; undefined if there is none, or if it is no text. */
@@ -58,17 +60,6 @@ export const extensionIn = (certificate: X509Certificate, oid: string): string |
   return extension && extensionText(extension);
 };
 
-interface Understood {
-  readonly key: string;
-  readonly authorities: readonly X509Certificate[];
-  readonly revoked: Revoked;
-  /** Who has signed which certificate. */
-  readonly signers: WeakMap<X509Certificate, readonly X509Certificate[]>;
-}
-
-/** The files are read for each write, and are mostly the same. */
-let last: Understood | undefined;
-
 const damaged = (what: string): never => {
   throw new FuturestoreError(
     'CONFIGURATION_INVALID',
@@ -76,76 +67,92 @@ const damaged = (what: string): never => {
   );
 };
 
-const understood = ({ authorities, lists }: Trust): Understood => {
-  const key = [...authorities, ...lists].join('\n');
-  if (last?.key !== key) {
-    last = {
-      key,
-      authorities: readable(() => authorities.flatMap(certificatesIn)) ?? damaged("its readers' CA"),
-      revoked: readable(() => new Revoked(lists)) ?? damaged('a revocation list'),
-      signers: new WeakMap(),
-    };
+/** Computes once for each object. */
+const memoized = <K extends object, V>(compute: (key: K) => V): ((key: K) => V) => {
+  const values = new WeakMap<K, V>();
+  return (key) => {
+    const value = values.get(key) ?? compute(key);
+    values.set(key, value);
+    return value;
+  };
+};
+
+/** The parsed files. A role can have thousands of readers, so no signature is verified twice. */
+interface TrustStore {
+  readonly pathsOf: (certificate: X509Certificate) => readonly Path[];
+  readonly listsOf: (authority: Authority) => readonly RevokedSerials[];
+}
+
+const trustStoreOf = ({ authorities, lists }: Trust): TrustStore => {
+  const trusted = readable(() => authorities.flatMap(certificatesIn)) ?? damaged("its readers' CA");
+  const read = (list: RevocationList) => ({ list, serials: new Set(list.serials()), untilMs: Infinity });
+  const all = readable(() => lists.flatMap(revocationListsIn).map(read)) ?? damaged('a revocation list');
+  const pathsAbove = memoized((issuer: X509Certificate) => pathsFrom(authorityOf(issuer), trusted));
+  return {
+    pathsOf: memoized((certificate) => issuersOf(certificate, trusted).flatMap(pathsAbove)),
+    // The files are trusted, so a signature only tells whose list it is: a Puppet CA that was made anew has the same name and serial
+    // numbers. If it cannot be verified, the name must do: it is better to skip a reader than to seal for a revoked one.
+    listsOf: memoized(({ certificate }) =>
+      all.filter(({ list }) => list.namesIssuer(certificate) && list.isSignedBy(certificate) !== false),
+    ),
+  };
+};
+
+/** The files are read for each write, and are mostly the same. */
+let last: { readonly key: string; readonly store: TrustStore } | undefined;
+
+const cachedTrustStore = (trust: Trust): TrustStore => {
+  const key = [...trust.authorities, ...trust.lists].join('\n');
+  if (last?.key !== key) last = { key, store: trustStoreOf(trust) };
+  return last.store;
+};
+
+/** Undefined for what a producer tolerates: nothing refreshes its copies, so their age must not stop it. */
+const pathProblemText = (problem: PathProblem, [issuer]: Path): string | undefined => {
+  switch (problem.kind) {
+    case 'expired':
+    case 'not_valid_yet':
+      return 'has expired, or is not valid yet';
+    case 'authority_expired':
+    case 'authority_not_valid_yet':
+      return problem.authority === issuer
+        ? "was signed by a CA whose certificate has expired: renew this producer's copy"
+        : undefined;
+    case 'revoked':
+      return problem.authority === issuer ? 'is revoked' : 'was signed by a CA that is revoked';
+    case 'list_missing':
+    case 'list_expired':
+      return undefined;
+    default:
+      return problem satisfies never;
   }
-  return last;
 };
-
-/** Several if the authority's certificate was renewed for the same key. */
-const signersOf = (
-  certificate: X509Certificate,
-  { authorities, signers }: Understood,
-): readonly X509Certificate[] => {
-  const found =
-    signers.get(certificate) ?? authorities.filter((authority) => hasSigned(authority, certificate));
-  signers.set(certificate, found);
-  return found;
-};
-
-/** Whether an authority above this one has revoked it, or one between the two. `below` ends the way up at a root, which signs itself. */
-const isRevokedAuthority = (
-  authority: X509Certificate,
-  known: Understood,
-  below: readonly X509Certificate[] = [],
-): boolean => {
-  const chain = [...below, authority];
-  const above = signersOf(authority, known).filter(
-    (one) => !chain.some(({ subject }) => subject === one.subject),
-  );
-  return (
-    above.length > 0 &&
-    above.every(
-      (one) =>
-        known.revoked.has(certificateParts(authority.raw), one) || isRevokedAuthority(one, known, chain),
-    )
-  );
-};
-
-/** False, too, if a date cannot be read. */
-const isValidAt = ({ validFrom, validTo }: X509Certificate, nowMs: number): boolean =>
-  nowMs + skewMs >= Date.parse(validFrom) && nowMs <= Date.parse(validTo);
 
 const problemOf = (
   certificate: X509Certificate,
   name: string,
-  known: Understood,
+  { pathsOf, listsOf }: TrustStore,
   nowMs: number,
 ): string | undefined => {
   // First, so that nothing else is read of what anybody could have made.
-  const signers = signersOf(certificate, known);
-  if (signers.length === 0)
+  const paths = pathsOf(certificate);
+  if (paths.length === 0)
     return "was not signed by a CA that this producer knows: if it is a CA of your nodes, name its file in the profile's readers_ca";
   const names = namesIn(certificate);
   if (!names.includes(name))
     return `is for ${names.join(', ') || 'nobody'}: a server or somebody else has put it there`;
-  if (!isValidAt(certificate, nowMs)) return 'has expired, or is not valid yet';
-  const valid = signers.filter((one) => isValidAt(one, nowMs));
-  if (valid.length === 0)
-    return "was signed by a CA whose certificate has expired: renew this producer's copy";
-  const signer = valid.find((one) => !isRevokedAuthority(one, known));
-  if (signer === undefined) return 'was signed by a CA that is revoked';
-  const parts = certificateParts(certificate.raw);
-  if (known.revoked.has(parts, signer)) return 'is revoked';
+  const leaf = { serial: serialOf(certificate), ...validityOf(certificate) };
+  const problemsOn = (path: Path): readonly string[] => [
+    ...pathProblems(leaf, path, nowMs, listsOf).flatMap((problem) => pathProblemText(problem, path) ?? []),
+    ...(path.every((authority) => permitsName(authority.certificate, name))
+      ? []
+      : ['is outside the name constraints of its CA: have it issued by a CA for that domain']),
+  ];
+  // One good path is enough: the files may hold an expired certificate of a CA beside the renewed one.
+  const [fewest = []] = paths.map(problemsOn).sort((one, other) => one.length - other.length);
   return (
-    clientCertificateProblem(certificate, parts) ??
+    fewest[0] ??
+    clientCertificateProblem(certificate, certificateParts(certificate.raw)) ??
     (algorithmFor(certificate.publicKey) === undefined
       ? 'has a key that can only sign: give the node one with an RSA key, or with one of the curves P-256, P-384 and P-521'
       : undefined)
@@ -162,9 +169,9 @@ export const certificateProblem = (
   trust: Trust,
   nowMs: number,
 ): string | undefined => {
-  const known = understood(trust);
+  const store = cachedTrustStore(trust);
   try {
-    return problemOf(certificate, name, known, nowMs);
+    return problemOf(certificate, name, store, nowMs);
   } catch {
     return 'has a form that cannot be read: have it issued again';
   }

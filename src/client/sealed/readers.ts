@@ -2,14 +2,12 @@
 import { X509Certificate } from 'node:crypto';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Future } from '../../protocol/index.ts';
+import { certificateKey, nodeOfKey } from '../../protocol/keys/index.ts';
 import { isSegment, parseVariableSource } from '../../protocol/scopes/index.ts';
 import { certificateProblem, extensionIn } from './certificates.ts';
 import type { Trust } from './certificates.ts';
 import { readersText } from './envelopes.ts';
 import type { Reader } from './envelopes.ts';
-
-/** Where the relay of a node says which certificate it has. */
-export const certificateKey = (node: string): string => `nodes/${node}/relay/certificate`;
 
 export interface CertificateSource {
   get(key: string): Promise<Future | undefined>;
@@ -67,7 +65,7 @@ const parsed = (pem: string): X509Certificate => {
 const certificateIn = ({ key, state, value }: Future): Found | undefined => {
   if (state !== 'resolved' || value === undefined) return undefined;
   try {
-    return { name: key.split('/')[1] ?? '', certificate: parsed(Buffer.from(value).toString()) };
+    return { name: nodeOfKey(key) ?? '', certificate: parsed(Buffer.from(value).toString()) };
   } catch {
     return undefined;
   }

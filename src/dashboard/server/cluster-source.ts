@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events';
 import type { Client, ClientState } from '../../client/index.ts';
 import { nameOf } from '../../orchestration/waits/index.ts';
+import { orderPartOf } from '../../protocol/keys/index.ts';
 import type { ActionRequest, Line, Topic } from '../models/index.ts';
 import { act, type Actor } from './actions/act.ts';
 import { offersFor, type Offers } from './actions/offers.ts';
@@ -200,7 +201,7 @@ export class ClusterSource implements Source {
   }
 
   #goesOn(order: string): boolean {
-    const [, , , run = ''] = order.split('/');
+    const run = orderPartOf(order)?.run ?? '';
     const facts = this.#known?.painter.plans.byRun.get(run)?.facts.orders.get(order);
     return facts !== undefined && facts.result === undefined;
   }

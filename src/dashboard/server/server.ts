@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer, type RawData, type WebSocket } from 'ws';
-import { UnidentifiedSockets } from '../../protocol/index.ts';
+import { UnidentifiedSockets } from '../../lib/admission/index.ts';
 import { linkPrefix, livePath, type ServerMessage } from '../models/index.ts';
 import { Admission } from './admission.ts';
 import { readAssets, versionOf, type Asset } from './assets.ts';

@@ -1,4 +1,5 @@
 /** Follows all waiting records while this server leads, and fails the waits that can never end. */
+import { waitingPartOf, waitingRecordKey } from '../../protocol/keys/index.ts';
 import {
   chainText,
   inLine,
@@ -48,11 +49,11 @@ interface Waiter {
   verdict: Future | undefined;
 }
 
-const verdictEnd = verdictKey('');
-
 /** The key of the record to which a key belongs: its own, or that of its verdict. */
-const recordKeyOf = (key: string): string =>
-  key.endsWith(verdictEnd) ? key.slice(0, -verdictEnd.length) : key;
+const recordKeyOf = (key: string): string => {
+  const part = waitingPartOf(key);
+  return part?.kind === 'verdict' ? waitingRecordKey(part.name, part.id) : key;
+};
 
 /**
  * Whether all futures were in these states at one moment. Each was in its state from its last change until it was read. So they

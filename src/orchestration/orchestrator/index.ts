@@ -15,3 +15,4 @@
  */
 export { startOrchestrator, type Orchestrator, type OrchestratorOptions } from './orchestrator.ts';
 export { superviseOrchestrator, type Supervisor } from './supervisor.ts';
+export { detachTurns, haltWork, type HaltedWork } from './restored-work.ts';

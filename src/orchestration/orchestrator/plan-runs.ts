@@ -1,4 +1,5 @@
 /** Follows the runs of all plans, and lets each of them go on. */
+import { nodeOfKey } from '../../protocol/keys/index.ts';
 import {
   approvalKey,
   nodeCardKey,
@@ -278,7 +279,7 @@ export class PlanRuns implements Work {
     const [operation, ...rest] = operations;
     if (operation === undefined) return done();
     const next = (): void => this.#endForNodes(rest, done);
-    const [, node = ''] = operation.key.split('/');
+    const node = nodeOfKey(operation.key) ?? '';
     this.#options.client.producerOf(nodeCardKey(node), (producer) => {
       if (producer === undefined) next();
       else this.#write(producer, [operation], next);

@@ -1,4 +1,5 @@
 /** One run of a plan: asks what comes next, and writes it. Whatever it knows is in the store, so it can be left at any moment. */
+import { planPartOf } from '../../protocol/keys/index.ts';
 import {
   decide,
   failedResult,
@@ -191,7 +192,7 @@ export class RunAtWork {
   }
 
   #hasTurn(): boolean {
-    const id = this.records.run?.key.split('/').at(-1);
+    const id = this.records.run && planPartOf(this.records.run.key)?.run;
     const { turns } = this.#port;
     return [...turns.names].some((turn) =>
       turns.get(turn).some(({ plan, planRequest }) => (plan ?? planRequest)?.run === id),

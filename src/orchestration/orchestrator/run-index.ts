@@ -1,4 +1,5 @@
 /** A small entry for each run in the store: enough to know whether it needs attention, and when to delete it. It has no values. */
+import { ordersOfNodePattern, runRecordsPattern } from '../../protocol/keys/index.ts';
 import { RunRecords, runPartOf, type RunPart } from '../plans/index.ts';
 import { rejectionCodes, type Future } from '../../protocol/index.ts';
 import { visitAll, type ListingTools } from './listing.ts';
@@ -135,9 +136,7 @@ export class RunIndex {
   }
 }
 
-/** Matches all runs, with their results and approvals. */
-export const runRecordsPattern = 'plans/*/runs/**';
-const allOrdersPattern = 'nodes/*/orders/**';
+const allOrdersPattern = ordersOfNodePattern('*');
 
 const mayHaveCatalogs = ({ value }: Future): boolean =>
   value !== undefined &&

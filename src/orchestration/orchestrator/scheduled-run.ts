@@ -1,24 +1,21 @@
 /** What is written when the time of a schedule has come: its run, or a run that has failed and says why. */
 import { createHash } from 'node:crypto';
+import { resolveTo } from '../../protocol/index.ts';
+import type { Future, Operation } from '../../protocol/index.ts';
+import { planPartOf, planResultKey, resultKeyOfRun } from '../../protocol/keys/index.ts';
 import {
   isUnchanged,
-  planRunKey,
   readPlanResult,
   readPlanRun,
   recordContentType,
-  resultKeyOfRun,
   resumedRun,
   runIdAt,
+  startRunWrite,
   writePlanResult,
-  writePlanRun,
-  type FurtherFacts,
-  type KnownNode,
-  type PlanRun,
-  type Schedule,
-  type ScheduledRun,
 } from '../plans/index.ts';
-import { scheduledPlan, type ScheduledPlan } from '../schedules/index.ts';
-import { resolveTo, type Future, type Operation } from '../../protocol/index.ts';
+import type { FurtherFacts, KnownNode, PlanRun, Schedule, ScheduledRun } from '../plans/index.ts';
+import { scheduledPlan } from '../schedules/index.ts';
+import type { ScheduledPlan } from '../schedules/index.ts';
 
 /** The last run that the schedule has begun, as far as it is still there. */
 export interface LastRun {
@@ -79,7 +76,7 @@ export const wasFinished = (
     if (!run.ok || !ids.has(run.value.resumes?.run ?? '')) continue;
     const ended = readPlanResult(results.find((one) => one.key === resultKeyOfRun(key))?.value ?? noBytes);
     if (ended.ok && ended.value.outcome === 'ok') return true;
-    ids.add(key.split('/').at(-1) ?? '');
+    ids.add(planPartOf(key)?.run ?? '');
   }
   return false;
 };
@@ -98,9 +95,6 @@ const leftBy = (last: LastRun | undefined, schedule: Future): Pick<PlanRun, 'res
   return resumes !== undefined && hasGotFurther(run.value.resumes, resumes) ? { resumes } : {};
 };
 
-const writeIfAbsent = (key: string, value: Uint8Array): Operation =>
-  resolveTo(key, value, { contentType: recordContentType, preconditions: { ifAbsent: true } });
-
 export interface RunToWrite {
   readonly address: ScheduledRun;
   /** The time of the schedule. */
@@ -114,13 +108,12 @@ export const runWrites = (
   { address, atMs, schedule: { noop, windowMs }, future, last }: RunToWrite,
   made: ScheduledPlan,
 ): readonly Operation[] => {
-  const key = planRunKey(address.plan, address.id);
+  const start = { id: address.id, atMs };
   let problems = 'problems' in made ? made.problems : ['its nodes are not known'];
   if ('plan' in made)
     try {
-      const window = windowMs !== undefined && { untilMs: atMs + windowMs };
-      const run = { plan: made.plan, noop, skip: [], ...window, ...leftBy(last, future) };
-      return [writeIfAbsent(key, writePlanRun(run))];
+      const run = { plan: made.plan, noop, skip: [], ...leftBy(last, future) };
+      return [startRunWrite(run, { ...start, windowMs })];
     } catch (error) {
       problems = [error instanceof Error ? error.message : String(error)];
     }
@@ -128,7 +121,11 @@ export const runWrites = (
   const nothing = { plan: { name: address.plan, steps: [], timeoutMs: 0 }, noop, skip: [] };
   const cause = `the plan can not begin: ${problems.join('; ')}`;
   return [
-    writeIfAbsent(key, writePlanRun(nothing)),
-    writeIfAbsent(resultKeyOfRun(key), writePlanResult({ outcome: 'failed', cause, steps: [] })),
+    startRunWrite(nothing, start),
+    resolveTo(
+      planResultKey(address.plan, address.id),
+      writePlanResult({ outcome: 'failed', cause, steps: [] }),
+      { contentType: recordContentType, preconditions: { ifAbsent: true } },
+    ),
   ];
 };

@@ -1,4 +1,5 @@
 /** Begins the runs of schedules at their times. Whatever it knows is in the store, so any server can go on with it. */
+import { schedulePartOf } from '../../protocol/keys/index.ts';
 import {
   classesIn,
   groupKey,
@@ -97,12 +98,13 @@ export class Schedules implements Work {
 
   changed(changes: readonly Change[], caughtUp: boolean): void {
     for (const change of changes) {
-      const [, name = '', state] = change.key.split('/');
-      const key = scheduleKey(name);
+      const part = schedulePartOf(change.key);
+      if (part === undefined) continue;
+      const key = scheduleKey(part.name);
       const entry = this.#entries.get(key) ?? { isBusy: false, writtenRevision: 0, toldRevision: 0 };
       this.#entries.set(key, entry);
       const future = change.kind === 'deleted' ? undefined : change.future;
-      if (state === undefined) entry.schedule = future;
+      if (part.kind === 'schedule') entry.schedule = future;
       else {
         entry.state = future;
         entry.toldRevision = change.revision;

@@ -2,7 +2,8 @@
  * Within a plan it is known who takes part. If a node waits for a key of another one that has done all that the plans ask of it, and never
  * announced that key, the wait fails at once. Anywhere else somebody may still come, so such a wait is only shown.
  */
-import { nearestKey, runsPattern, type MayKnow, type VainWait } from '../waits/index.ts';
+import { nodeKeysPattern, nodeOfKey, nodeRunKey } from '../../protocol/keys/index.ts';
+import { nearestKey, type MayKnow, type VainWait } from '../waits/index.ts';
 import type { Tools } from './part.ts';
 import type { CircleWatch } from './circle-watch.ts';
 import type { RunAtWork } from './run-at-work.ts';
@@ -16,20 +17,14 @@ export interface VainWaitWatchOptions extends Tools {
   readonly runs: () => readonly Pick<RunAtWork, 'plan' | 'workFor'>[];
 }
 
-/** The node to which a key belongs. Only this node may announce it. */
-const nodeOf = (key: string): string | undefined => {
-  const [first, node] = key.split('/', 2);
-  return first === 'nodes' ? node : undefined;
-};
-
 /** The plan for which the waiter works, if the node of the key takes part in it and no plan has anything left for that node. */
 const planDoneBy = (
   runs: ReturnType<VainWaitWatchOptions['runs']>,
   key: string,
   record: string,
 ): string | undefined => {
-  const node = nodeOf(key);
-  const waiter = nodeOf(record);
+  const node = nodeOfKey(key);
+  const waiter = nodeOfKey(record);
   if (node === undefined || waiter === undefined || node === waiter) return undefined;
   let plan: string | undefined;
   for (const run of runs) {
@@ -76,9 +71,9 @@ export class VainWaitWatch {
   #check(vain: VainWait, done: () => void): void {
     const { client, waits, runs } = this.#options;
     const { key, record } = vain;
-    const node = nodeOf(key) ?? '';
-    client.list(runsPattern.replace('*', node), (ownRuns) => {
-      client.list(`nodes/${node}/**`, (announced) => {
+    const node = nodeOfKey(key) ?? '';
+    client.list(nodeRunKey(node, '*'), (ownRuns) => {
+      client.list(nodeKeysPattern(node), (announced) => {
         client.list(key, (found) => {
           const plan = planDoneBy(runs(), key, record);
           const isAtRest = ownRuns?.every(({ state }) => state !== 'pending') === true;

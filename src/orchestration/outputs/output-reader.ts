@@ -4,8 +4,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { declareOperation, deleteOperation } from '../../client/index.ts';
 import type { Future } from '../../client/index.ts';
 import type { Operation } from '../../protocol/index.ts';
-import { outputPartKey, readOutputPart } from '../plans/index.ts';
-import type { OutputPart, WantedOutput } from '../plans/index.ts';
+import { outputPartKey } from '../../protocol/keys/index.ts';
+import type { WantedOutput } from '../../protocol/keys/index.ts';
+import { readOutputPart } from '../plans/index.ts';
+import type { OutputPart } from '../plans/index.ts';
 
 /** A node that is away does not answer. Then it is asked again. */
 const askAgainMs = 60_000;

@@ -1,6 +1,6 @@
 /** How long nodes may take if nobody has said it: for commands and for plans alike. */
-import { endsRelay } from './order.ts';
 import type { Step } from './plan.ts';
+import { endsRelay } from './work.ts';
 
 const minuteMs = 60_000;
 

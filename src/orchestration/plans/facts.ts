@@ -2,7 +2,7 @@
  * Facts in a node record. The record holds only strings, so an array or a hash is stored as its leaves, under the dotted names that Facter
  * uses for them: `roles.0`, `os.release.major`.
  */
-import type { NodeCard } from './order.ts';
+import type { NodeCard } from './node-card.ts';
 
 /** The records of all nodes are read for each selection. A fact with a longer string, or with more JSON in all, is not published. */
 export const factLengthMax = 256;

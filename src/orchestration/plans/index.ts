@@ -25,7 +25,32 @@ export { planView } from './engine/view.ts';
 export { workLeftOf, type WorkLeft } from './engine/work-left.ts';
 export { sentence as outcomeText } from './engine/words.ts';
 export { factLengthMax, isFactPublishable, publishedFacts, structuredFactLengthMax } from './facts.ts';
-export * from './keys.ts';
+export {
+  allTasks,
+  approvalKey,
+  groupKey,
+  nodeCardKey,
+  nodeClassesKey,
+  orderKey,
+  orderResultKey,
+  ordersOfRunPattern,
+  outputPartKey,
+  outputPartOf,
+  packagePartKey,
+  planResultKey,
+  planRunKey,
+  planRunsPattern,
+  puppetDbAnswerKey,
+  puppetDbQueryKey,
+  resultKeyOfRun,
+  runPartOf,
+  scheduleKey,
+  schedulesPattern,
+  stateKeyOfSchedule,
+  taskAskedBy,
+  taskQuestionKey,
+} from '../../protocol/keys/index.ts';
+export type { RunPart, WantedOutput } from '../../protocol/keys/index.ts';
 export { compilePlan, type CompiledPlan, type PlanContext } from './language/compile.ts';
 export { nodesAsNamed, selectGroup, selectNodes } from './language/nodes.ts';
 export type { FurtherFacts, KnownNode, SelectedNodes, Wanted } from './language/nodes.ts';
@@ -33,28 +58,34 @@ export type { PlanFile, PlanSources } from './language/plan-reader.ts';
 export { advice as nearestName, planProblemText, type PlanProblem } from './language/problems.ts';
 export { isUserName, isVariableName } from './names.ts';
 export { planOfSteps, planOfWork, type WorkLimits } from './one-step-plan.ts';
+export * from './node-card.ts';
 export * from './order.ts';
 export { ownScheduleText } from './own-schedule.ts';
 export { jsonText, LongNumber, WholeFloat, WrittenNumber, type ParameterValue } from './parameter-values.ts';
 export * from './plan.ts';
 export { isUnchanged, lastStepOf, orchestratorName } from './repeat.ts';
 export { isRunId, runIdAt } from './run-id.ts';
+export { startRunWrite } from './run-start.ts';
 export type * from './schedule.ts';
 export { taskValues, valueOfText } from './task-values.ts';
 export * from './tasks.ts';
 export * from './view.ts';
+export * from './work.ts';
 export { stepText, workText } from './work-text.ts';
 export * from './records/choices.ts';
+export * from './records/node-cards.ts';
+export { toStoredPlan } from './records/conditions.ts';
 export * from './records/orders.ts';
 export * from './records/plans.ts';
 export * from './records/schedules.ts';
-export { readParameter, type Read } from './records/json-fields.ts';
-export { readTaskJson } from './records/task-json.ts';
+export * from './records/signed-work.ts';
+export type { Read } from '../../protocol/schemas/index.ts';
+export { readParameter, readTaskJson } from './records/task-json.ts';
 export { planNet } from './drawing/plan-net.ts';
 export type { PlanNet } from './drawing/net-builder.ts';
 export { readCatalog } from './check/catalog-values.ts';
 export type { CatalogValues, ReadCatalog } from './check/catalog-values.ts';
-export { soundnessOfPlan } from './check/soundness.ts';
+export { soundnessOfPlan, uncheckedText } from './check/soundness.ts';
 export type { PlanSoundness } from './check/soundness.ts';
 export { heldUpByKeptTurns } from './check/turns.ts';
 export type { KnownValues } from './check/values.ts';

@@ -1,8 +1,8 @@
 /** The plans of the commands that ask nodes for one thing. So everything that holds for plans holds for them, too. */
 import { defaultBeginWithinMs, defaultTimeoutMs } from './default-limits.ts';
 import { withLimits } from './engine/rules.ts';
-import type { Work } from './order.ts';
 import type { Plan, Step } from './plan.ts';
+import type { Work } from './work.ts';
 
 /** Also when many nodes work one after the other, the command ends some day. */
 const planTimeoutMs = 7 * 24 * 3600 * 1000;

@@ -1,6 +1,6 @@
 /** Nodes without a relay, in words: nothing triggers their runs. */
 import { formatDuration } from '../../protocol/index.ts';
-import type { OwnSchedule } from './order.ts';
+import type { OwnSchedule } from './node-card.ts';
 
 const unitsMs = [24 * 3_600_000, 3_600_000, 60_000, 1_000] as const;
 

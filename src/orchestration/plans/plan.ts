@@ -1,5 +1,6 @@
 /** A plan that is ready to run: sub-plans, parameters and targets are filled in. It is stored as JSON with each run. */
-import { isProgramWork, type OrderResult, type Outcome, type RebootWork, type Work } from './order.ts';
+import { type OrderResult, type Outcome } from './order.ts';
+import { isProgramWork, type RebootWork, type Work } from './work.ts';
 
 export interface Plan {
   readonly name: string;
@@ -14,9 +15,13 @@ export interface Condition {
   readonly steps: readonly string[];
   /** 'ok' is 'changed' or 'unchanged' for all of them; each other word is for any of them. */
   readonly is: 'ok' | 'changed' | 'unchanged' | 'failed' | 'skipped';
-  /** The steps have `catchErrors` only from a plan around them, so their failures count. */
-  readonly withCaught?: boolean;
+  /** The steps whose errors are caught inside the sub-plan: the condition waits for them, but their failures are not the sub-plan's. */
+  readonly caught?: readonly string[];
 }
+
+/** The steps that a message about the condition names: those that decide it. */
+export const stepsNamedBy = ({ steps, caught = [] }: Condition): readonly string[] =>
+  caught.length < steps.length ? steps.filter((name) => !caught.includes(name)) : steps;
 
 /** What a target has said in an earlier step. */
 export interface ValuePath {

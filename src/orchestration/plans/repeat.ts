@@ -3,8 +3,8 @@
  * a run, and whoever repeats it does so with rights of his own. So only what the orchestrator has carried out counts.
  */
 import type { Future } from '../../protocol/index.ts';
+import { orderKey } from '../../protocol/keys/index.ts';
 import type { RunFacts } from './engine/facts.ts';
-import { orderKey } from './keys.ts';
 import type { Step } from './plan.ts';
 
 /** The name under which the orchestrator's sessions are in the store. It is the producer of whatever they write. */

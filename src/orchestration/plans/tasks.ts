@@ -2,26 +2,14 @@
  * Tasks of Puppet modules, as their authors describe them: https://github.com/puppetlabs/puppet-specifications, folder tasks. Of revision 6
  * everything counts but `remote`, since each node runs its own tasks.
  */
-import { limits } from '../../protocol/index.ts';
+import type { Read } from '../../protocol/schemas/index.ts';
 import { aliasesIn } from './language/type-syntax.ts';
 import { typeInScope, type ParameterType, type TypeScope } from './language/types.ts';
-import { taskInputs, type TaskInput, type TaskProgram, type TaskWork } from './order.ts';
 import { jsonText, type ParameterValue } from './parameter-values.ts';
-import {
-  exactDataOf,
-  Fields,
-  listOf,
-  oneOf,
-  readJson,
-  recordOf,
-  textOf,
-  yesOrNoOf,
-  type Json,
-  type Read,
-  type ReadField,
-} from './records/json-fields.ts';
-import { written } from './records/orders.ts';
+import { readJson, written } from './records/json.ts';
 import { readTaskJson } from './records/task-json.ts';
+import { taskAnswer, taskMetadata } from './records/tasks.ts';
+import type { TaskProgram, TaskWork } from './work.ts';
 
 export interface TaskParameter {
   readonly type: ParameterType;
@@ -46,22 +34,6 @@ export interface TaskFacts {
   readonly isPrivate: boolean;
 }
 
-interface Written {
-  readonly description?: string;
-  readonly parameters?: Readonly<Record<string, TaskParameter>>;
-  readonly implementations?: readonly Implementation[];
-  readonly files?: readonly string[];
-  readonly input_method?: TaskInput;
-  readonly supports_noop?: boolean;
-  readonly private?: boolean;
-  readonly remote?: boolean;
-}
-
-interface Implementation extends Pick<Written, 'files' | 'input_method' | 'remote'> {
-  readonly name: string;
-  readonly requirements?: readonly string[];
-}
-
 /** The definitions of the aliases that these types refer to, directly or through other aliases. */
 export const aliasesFor = (
   types: readonly string[],
@@ -78,52 +50,29 @@ export const aliasesFor = (
   return Object.fromEntries(found);
 };
 
-const parameterIn =
-  (aliases: TypeScope['aliases']): ReadField<TaskParameter> =>
-  (place, json) => {
-    const fields = new Fields(place, json);
-    const { type: typeName = 'Any' } = fields.given('type', textOf);
-    let unchecked: string | undefined;
-    const type = typeInScope(typeName, { aliases, onUnchecked: (problem) => (unchecked ??= problem) });
-    const definitions = [typeName, ...Object.values(aliasesFor([typeName], (name) => aliases[name]))];
-    const byDefault =
-      json instanceof Map && json.has('default') ? fields.get('default', exactDataOf) : undefined;
-    return {
-      type,
-      typeName,
-      ...fields.given('description', textOf),
-      isSensitive:
-        fields.optional('sensitive', yesOrNoOf) === true ||
-        definitions.some((one) => /\bSensitive\b/.test(one)),
-      ...(byDefault !== undefined && {
-        byDefault: typeof byDefault === 'string' ? type.ofText(byDefault) : byDefault,
-      }),
-      ...(unchecked !== undefined && { unchecked }),
-    };
-  };
+interface WrittenParameter {
+  readonly type?: string;
+  readonly default?: ParameterValue | undefined;
+  readonly description?: string;
+  readonly sensitive?: boolean;
+}
 
-const implementationOf: ReadField<Implementation> = (place, json) => {
-  const fields = new Fields(place, json);
+const parameterOf = (
+  { type: typeName = 'Any', default: byDefault, description, sensitive }: WrittenParameter,
+  aliases: TypeScope['aliases'],
+): TaskParameter => {
+  let unchecked: string | undefined;
+  const type = typeInScope(typeName, { aliases, onUnchecked: (problem) => (unchecked ??= problem) });
+  const definitions = [typeName, ...Object.values(aliasesFor([typeName], (name) => aliases[name]))];
   return {
-    name: fields.get('name', textOf),
-    ...fields.given('requirements', listOf(textOf)),
-    ...fields.given('files', listOf(textOf)),
-    ...fields.given('input_method', oneOf(taskInputs)),
-    ...fields.given('remote', yesOrNoOf),
-  };
-};
-
-const writtenOf = (place: string, json: Json, aliases: TypeScope['aliases']): Written => {
-  const fields = new Fields(place, json);
-  return {
-    ...fields.given('description', textOf),
-    ...fields.given('parameters', recordOf(parameterIn(aliases))),
-    ...fields.given('implementations', listOf(implementationOf)),
-    ...fields.given('files', listOf(textOf)),
-    ...fields.given('input_method', oneOf(taskInputs)),
-    ...fields.given('supports_noop', yesOrNoOf),
-    ...fields.given('private', yesOrNoOf),
-    ...fields.given('remote', yesOrNoOf),
+    type,
+    typeName,
+    ...(description !== undefined && { description }),
+    isSensitive: sensitive === true || definitions.some((one) => /\bSensitive\b/.test(one)),
+    ...(byDefault !== undefined && {
+      byDefault: typeof byDefault === 'string' ? type.ofText(byDefault) : byDefault,
+    }),
+    ...(unchecked !== undefined && { unchecked }),
   };
 };
 
@@ -168,15 +117,15 @@ export const readTask = (name: string, { files, metadata, aliases = {} }: TaskSo
   const read = readJson(
     asStandardJson(metadata ?? ''),
     `the metadata of ${name}`,
+    taskMetadata,
     metadataBytesMax,
-    (place, json) => writtenOf(place, json, aliases),
   );
   if (!read.ok) return read;
   const written = read.value;
   const own = programsOf(task, files);
-  const implementations = (
-    written.implementations ?? own.map((file): Implementation => ({ name: file }))
-  ).filter(({ remote = written.remote }) => remote !== true);
+  const listed: typeof written.implementations =
+    written.implementations ?? own.map((file) => ({ name: file }));
+  const implementations = listed.filter(({ remote = written.remote }) => remote !== true);
   const missing = implementations.find((one) => !files.includes(one.name));
   if (missing !== undefined)
     return { ok: false, problem: `${name} names ${missing.name}, and there is no such file` };
@@ -196,7 +145,11 @@ export const readTask = (name: string, { files, metadata, aliases = {} }: TaskSo
     value: {
       name,
       ...(written.description !== undefined && { description: written.description }),
-      ...(written.parameters !== undefined && { parameters: new Map(Object.entries(written.parameters)) }),
+      ...(written.parameters !== undefined && {
+        parameters: new Map(
+          Object.entries(written.parameters).map(([one, given]) => [one, parameterOf(given, aliases)]),
+        ),
+      }),
       programs: implementations.map((one) => ({
         file: `${module}/tasks/${one.name}`,
         needs: one.requirements ?? [],
@@ -268,29 +221,7 @@ export const knownTaskOf = (
   return { facts: { ...read.value, programs }, sums };
 };
 
-const listedOf: ReadField<ListedTask> = (place, json) => {
-  const fields = new Fields(place, json);
-  return { name: fields.get('name', textOf), description: fields.get('description', textOf) };
-};
-
-export const descriptionOf: ReadField<TaskDescription> = (place, json) => {
-  const fields = new Fields(place, json);
-  return {
-    files: fields.get('files', listOf(textOf)),
-    ...fields.given('metadata', textOf),
-    ...fields.given('aliases', recordOf(textOf)),
-    sums: fields.get('sums', recordOf(textOf)),
-  };
-};
-
 export const readTaskAnswer = (value: Uint8Array): Read<TaskAnswer> =>
-  readJson(value, 'the answer', limits.valueBytesMax, (place, json) => {
-    const fields = new Fields(place, json);
-    return {
-      ...fields.given('task', descriptionOf),
-      ...fields.given('tasks', listOf(listedOf)),
-      ...fields.given('problem', textOf),
-    };
-  });
+  readJson(value, 'the answer', taskAnswer);
 
 export const writeTaskAnswer = (answer: TaskAnswer): Uint8Array => written('answer', answer, readTaskAnswer);

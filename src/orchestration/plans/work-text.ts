@@ -1,7 +1,7 @@
 /** What nodes are asked to do, in words. */
-import type { CatalogSection, ClassSection, ProgramSettings, Work } from './order.ts';
 import { jsonText } from './parameter-values.ts';
 import type { Step } from './plan.ts';
+import type { CatalogSection, ClassSection, ProgramSettings, Work } from './work.ts';
 
 const sectionText = (section: ClassSection | CatalogSection, isWhole: boolean): string =>
   section.kind === 'catalog' ? 'a signed catalog' : withParameters(section, isWhole);

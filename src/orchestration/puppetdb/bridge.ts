@@ -7,13 +7,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
 import type { Client } from '../../client/index.ts';
-import {
-  nodeCardKey,
-  orderResultKey,
-  ownScheduleText,
-  recordContentType,
-  writeOrderResult,
-} from '../plans/index.ts';
+import { nodeCardKey, orderResultKey, ordersOfNodePattern } from '../../protocol/keys/index.ts';
+import { ownScheduleText, recordContentType, writeOrderResult } from '../plans/index.ts';
 import type { OrderResult } from '../plans/index.ts';
 import { formatDuration } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
@@ -103,7 +98,7 @@ export class Bridge {
 
   async #follow(signal: AbortSignal): Promise<void> {
     const { client } = this.#options;
-    for await (const event of client.subscribe([nodeCardKey('*'), 'nodes/*/orders/**'], { signal })) {
+    for await (const event of client.subscribe([nodeCardKey('*'), ordersOfNodePattern('*')], { signal })) {
       if (client.state.kind === 'connected') this.#principal = client.state.server.principal;
       if (this.#queries.take(event, signal)) continue;
       this.#view.take(event);

@@ -1,6 +1,7 @@
 /** What to write into the cards of nodes that have no relay, so that plans find them. */
 import { deleteOperation, resolveOperation } from '../../client/index.ts';
-import { nodeCardKey, recordContentType, usualFacts, writeNodeCard } from '../plans/index.ts';
+import { nodeCardKey } from '../../protocol/keys/index.ts';
+import { recordContentType, usualFacts, writeNodeCard } from '../plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import type { AgentFacts, KnownAgent } from './answers.ts';

@@ -1,7 +1,8 @@
 /** Asks PuppetDB which nodes somebody means, so that only this process needs a certificate for it. Nothing but names of nodes is told. */
 import { resolveOperation } from '../../client/index.ts';
 import type { Client, SubscriptionEvent } from '../../client/index.ts';
-import { puppetDbAnswerKey, recordContentType, writeChosenNodes } from '../plans/index.ts';
+import { puppetDbAnswerKey } from '../../protocol/keys/index.ts';
+import { recordContentType, writeChosenNodes } from '../plans/index.ts';
 import type { ChosenNodes } from '../plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { PuppetDbError } from './connection.ts';

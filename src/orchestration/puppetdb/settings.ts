@@ -1,7 +1,8 @@
 /** Where PuppetDB is, and with which certificate it is asked. */
 import { readFileSync } from 'node:fs';
-import { FuturestoreError, readPem } from '../../protocol/index.ts';
-import type { PemKind } from '../../protocol/index.ts';
+import { readPem } from '../../lib/certificates/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import type { PemKind } from '../../lib/certificates/index.ts';
 
 /** Paths of PEM files. A certificate and its key come together. */
 export interface TlsFiles {

@@ -1,6 +1,7 @@
 /** What the store shows of nodes and their orders: who speaks for each node, and which orders have not ended. */
 import type { Future, SubscriptionEvent } from '../../client/index.ts';
-import { readNodeCard, readOrder, runPartOf } from '../plans/index.ts';
+import { nodeOfKey, runPartOf } from '../../protocol/keys/index.ts';
+import { readNodeCard, readOrder } from '../plans/index.ts';
 import type { NodeCard, OwnSchedule } from '../plans/index.ts';
 import { agentRunOf } from './work.ts';
 import type { AgentRun } from './work.ts';
@@ -35,8 +36,6 @@ export interface OpenOrder {
 type Known = Omit<OpenOrder, 'begun'>;
 
 const noBytes = new Uint8Array(0);
-
-const nodeIn = (key: string): string => key.split('/')[1] ?? '';
 
 export class StoreView {
   readonly #cards = new Map<string, SeenCard>();
@@ -81,8 +80,8 @@ export class StoreView {
 
   #set(key: string, future: Future | undefined): void {
     const part = runPartOf(key);
-    if (part === undefined) this.#setCard(nodeIn(key), future);
-    else if (part.kind === 'order') this.#setOrder(key, future);
+    if (part === undefined) this.#setCard(nodeOfKey(key) ?? '', future);
+    else if (part.kind === 'order') this.#setOrder(key, part.node, future);
     else if (part.kind === 'order_result') this.#setResult(part.order, future);
   }
 
@@ -102,12 +101,11 @@ export class StoreView {
     });
   }
 
-  #setOrder(key: string, future: Future | undefined): void {
+  #setOrder(key: string, node: string, future: Future | undefined): void {
     if (future?.state !== 'resolved') {
       this.#orders.delete(key);
       return;
     }
-    const node = nodeIn(key);
     const read = readOrder(future.value ?? noBytes);
     const run = read.ok ? agentRunOf(node, read.value) : `the order cannot be read: ${read.problem}`;
     this.#orders.set(key, { key, node, orderedAtMs: future.changedAtMs, run });

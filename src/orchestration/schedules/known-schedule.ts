@@ -1,3 +1,4 @@
+import { schedulePartOf } from '../../protocol/keys/index.ts';
 import {
   readSchedule,
   readScheduleState,
@@ -29,7 +30,7 @@ export const readKnownSchedule = (future: Future, stateFuture: Future | undefine
   return {
     ok: true,
     value: {
-      name: future.key.split('/')[1] ?? '',
+      name: schedulePartOf(future.key)?.name ?? '',
       principal: future.producer,
       schedule: schedule.value,
       state: state?.value ?? { sinceMs: future.changedAtMs, isPaused: false },

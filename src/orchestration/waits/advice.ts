@@ -1,4 +1,4 @@
-/** What to do about a value that is missing. The command, the dashboard and docs/waits.md say it in these words. */
+/** What to do about a value that is missing. The command, the dashboard and docs/guides/waits.md say it in these words. */
 import { nameOf } from './phrases.ts';
 import type { MayKnow } from './phrases.ts';
 import type { Ending } from './story.ts';

@@ -1,4 +1,4 @@
-import { turnPartOf } from '../../protocol/waiting/index.ts';
+import { turnPartOf } from '../../protocol/keys/index.ts';
 import { hiddenKey, nameOf, placeText, sentence } from './phrases.ts';
 import type { MayKnow } from './phrases.ts';
 import type { Step } from './wait-graph.ts';

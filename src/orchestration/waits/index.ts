@@ -9,22 +9,15 @@
  * - The same facts give the same verdicts, whatever the order in which they were told.
  * - A text names no key that its reader may not know.
  */
+export { connectionKey, connectionsPattern, isOwnRecord, runsPattern } from '../../protocol/keys/index.ts';
 export type { KnownNodes } from './at-work.ts';
 export { chainText } from './chain-text.ts';
 export { missingKeys, urgencyOf } from './missing-keys.ts';
 export type { Cause, JudgedWaiter, MissingKey } from './missing-keys.ts';
 export { nearestKey } from './nearest-key.ts';
-export {
-  byTrouble,
-  connectionKey,
-  connectionsPattern,
-  isOwnRecord,
-  nodeState,
-  offlineNodes,
-  toneOf,
-} from './node-state.ts';
+export { byTrouble, nodeState, offlineNodes, toneOf } from './node-state.ts';
 export type { Connection, Heard, NodeCardFacts, NodeFacts, NodeState, NodeTone } from './node-state.ts';
-export { nodeRun, runsPattern } from './node-runs.ts';
+export { nodeRun } from './node-runs.ts';
 export type { NodeRun, RunOutcome } from './node-runs.ts';
 export { nameOf, placeText } from './phrases.ts';
 export type { MayKnow } from './phrases.ts';

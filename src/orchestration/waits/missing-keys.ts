@@ -1,5 +1,5 @@
 /** All waits, grouped by what is missing, with the most urgent cause first. */
-import { turnGrantedKey, turnPartOf } from '../../protocol/waiting/index.ts';
+import { turnGrantedKey, turnPartOf } from '../../protocol/keys/index.ts';
 import type { Wait } from '../../protocol/waiting/index.ts';
 import { adviceFor } from './advice.ts';
 import { circleWaits, endingOfFuture, rootOf, storyOf } from './story.ts';

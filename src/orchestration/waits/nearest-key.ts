@@ -1,4 +1,4 @@
-import { editDistance } from '../../protocol/index.ts';
+import { editDistance } from '../../lib/text/index.ts';
 
 /** Another segment in the place of one, or one segment more or less. As far as a key may be from the wanted one. */
 const segmentCost = 3;

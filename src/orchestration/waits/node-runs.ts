@@ -1,10 +1,7 @@
 /** Runs of nodes: what a node does now, how its last runs went, and which values they were given. */
 import type { Future } from '../../protocol/index.ts';
-import { turnPartOf } from '../../protocol/waiting/index.ts';
+import { nodePartOf, turnPartOf } from '../../protocol/keys/index.ts';
 import type { StoredRecord } from './wait-graph.ts';
-
-/** Matches the runs of all nodes, and nothing else. */
-export const runsPattern = 'nodes/*/runs/*';
 
 interface UsedFuture {
   readonly key: string;
@@ -87,7 +84,8 @@ const waitText = ({ record }: StoredRecord): string => {
 
 /** `waiting`: the run's waiting record, if it has one now. */
 export const nodeRun = (future: Future, waiting: StoredRecord | undefined): NodeRun => {
-  const [, node = '', , id = ''] = future.key.split('/');
+  const part = nodePartOf(future.key);
+  const { node = '', run: id = '' } = part?.kind === 'run' ? part : {};
   const base = { node, id, changedAtMs: future.changedAtMs, used: [], detail: '' };
   switch (future.state) {
     case 'pending': {

@@ -1,32 +1,15 @@
 /** How a node stands: whether it is connected, what it does now, and how its last run went. All pages and commands show this one state. */
 import type { Future } from '../../protocol/index.ts';
+import { nodeOfKey } from '../../protocol/keys/index.ts';
 import type { NodeRun } from './node-runs.ts';
-
-/**
- * Declared by the relay of the node, and tied to its session. So it is pending as long as the relay is there, and for as long as its session
- * lasts after that. Then it is rejected, and says since when the node is away until the relay comes back.
- */
-export const connectionKey = (node: string): string => `nodes/${node}/relay/connection`;
-
-/** Matches the connections of all nodes, and nothing else. */
-export const connectionsPattern = connectionKey('*');
 
 /** `connections`: from a listing of `connectionsPattern`. */
 export const offlineNodes = (connections: readonly Future[]): ReadonlySet<string> =>
   new Set(
     connections.flatMap(({ key, state, producerGoneSinceMs }) =>
-      state === 'pending' && producerGoneSinceMs === undefined ? [] : (key.split('/')[1] ?? []),
+      state === 'pending' && producerGoneSinceMs === undefined ? [] : (nodeOfKey(key) ?? []),
     ),
   );
-
-const ownRecord =
-  /^nodes\/[^/]+\/(?:relay|relay\/(?:connection|certificate)|classes|run|runs\/[^/]+|waiting\/.+|turns\/.+)$/;
-
-/**
- * What a node says about itself: its card, its connection, its certificate, its runs, its turns and what they wait for. Not the values that
- * it has published. If a node is gone for good, these keys are deleted, so that nobody misses it any more.
- */
-export const isOwnRecord = (key: string): boolean => ownRecord.test(key);
 
 /** What the store has about a node. */
 export interface NodeFacts {

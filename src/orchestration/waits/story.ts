@@ -1,5 +1,5 @@
 import type { Future } from '../../protocol/index.ts';
-import { turnPartOf } from '../../protocol/waiting/index.ts';
+import { nodeOfKey, turnPartOf } from '../../protocol/keys/index.ts';
 import type { SetsWait } from '../../protocol/waiting/index.ts';
 import { workOn, type KnownNodes, type Work, type Worker } from './at-work.ts';
 import { nameOf } from './phrases.ts';
@@ -174,9 +174,8 @@ export function endingOfFuture(
     return { kind: 'turn', seeker, line, ...(holder !== undefined && { node: holder.node, idleSinceMs }) };
   }
   const name = nameOf(producer);
-  const [root, owner = name] = key.split('/');
   // People can publish a value in the place of its node, and don't do so again.
-  const node = root === 'nodes' && nodes.stateOf(name) === undefined ? owner : name;
+  const node = nodes.stateOf(name) === undefined ? (nodeOfKey(key) ?? name) : name;
   if (state === 'pending') {
     const isBack = nodes.stateOf(name)?.connection.kind === 'connected';
     if (producerGoneSinceMs !== undefined && producerLostAtMs !== undefined && !isBack)
@@ -203,13 +202,13 @@ export function endingOfFuture(
 }
 
 const unannounced = (key: string, nodes: KnownNodes, nearest: string | undefined): Ending => {
-  const [root, node] = key.split('/');
+  const node = nodeOfKey(key);
   const common = { kind: 'unannounced', ...(nearest !== undefined && { nearest }) } as const;
-  if (root !== 'nodes' || node === undefined) return { ...common, idleSinceMs: 0 };
+  if (node === undefined) return { ...common, idleSinceMs: 0 };
   const { connection, runs: [latest] = [] } = nodes.stateOf(node) ?? {};
   const work = workOn(node, nodes);
   // A run announces its keys when it begins. So one that has announced a similar key will not come to this one.
-  const isMisspelt = work.worker?.kind === 'run' && nearest?.startsWith(`nodes/${node}/`) === true;
+  const isMisspelt = work.worker?.kind === 'run' && nearest !== undefined && nodeOfKey(nearest) === node;
   return {
     ...common,
     ...(isMisspelt ? { idleSinceMs: latest?.changedAtMs ?? 0 } : work),

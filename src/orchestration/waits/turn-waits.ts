@@ -1,5 +1,5 @@
 /** What a node in the line for a turn waits for, as a waiting record. So circles that lead through turns are found like all others. */
-import { turnAtWorkKey } from '../../protocol/waiting/index.ts';
+import { turnAtWorkKey } from '../../protocol/keys/index.ts';
 import type { StoredRecord } from './graph-subjects.ts';
 import { hasTurn, inLine, type TurnSeeker } from './turns.ts';
 

@@ -1,16 +1,16 @@
 /** Turns: who has one, who comes next, and why it takes so long. */
 import type { Future } from '../../protocol/index.ts';
+import { turnAtWorkKey, turnPartOf } from '../../protocol/keys/index.ts';
+import type { TurnPart } from '../../protocol/keys/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import {
   isPlanGrant,
   notReleased,
   readPlanTurn,
   readTurnRequest,
-  turnAtWorkKey,
-  turnPartOf,
   turnReleased,
 } from '../../protocol/waiting/index.ts';
-import type { AskedTurn, PlanTurn, TurnPart, TurnRequest } from '../../protocol/waiting/index.ts';
+import type { AskedTurn, PlanTurn, TurnRequest } from '../../protocol/waiting/index.ts';
 import type { MayKnow } from './phrases.ts';
 import { shownText } from './shown-text.ts';
 
@@ -54,19 +54,18 @@ const places = { resolved: 0, pending: 1, rejected: 2, expired: 3 } as const;
 
 /** By the name of the turn: those who have it, those who wait in their order, and those from whom it was taken. */
 export const turnsIn = (futures: Iterable<Told>): ReadonlyMap<string, readonly TurnSeeker[]> => {
-  const parts = new Map<string, { [Kind in TurnPart['kind']]?: Told }>();
+  const parts = new Map<string, Omit<TurnPart, 'kind'> & { [Kind in TurnPart['kind']]?: Told }>();
   for (const future of futures) {
     const part = turnPartOf(future.key);
     if (part === undefined) continue;
     const id = `${part.turn}/${part.node}`;
-    const known = parts.get(id) ?? {};
+    const known = parts.get(id) ?? { turn: part.turn, node: part.node };
     parts.set(id, known);
     known[part.kind] = future;
   }
   const lines = new Map<string, TurnSeeker[]>();
-  for (const [id, { request, granted, at_work: atWork, why, plan: wanted }] of parts) {
+  for (const { turn, node, request, granted, at_work: atWork, why, plan: wanted } of parts.values()) {
     if (granted === undefined) continue;
-    const [turn = '', node = ''] = id.split('/');
     const line = lines.get(turn) ?? [];
     lines.set(turn, line);
     const plan = isPlanGrant(granted) ? readPlanTurn(granted.value) : undefined;

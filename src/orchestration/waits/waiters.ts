@@ -1,7 +1,7 @@
 /** Who waits, put together from what the servers know of open awaits and from the waiting records. */
 import type { OpenAwait } from '../../protocol/index.ts';
+import { verdictKey } from '../../protocol/keys/index.ts';
 import { matches, overlaps, parsePattern, type Pattern } from '../../protocol/scopes/index.ts';
-import { verdictKey } from '../../protocol/waiting/index.ts';
 import type { Wait } from '../../protocol/waiting/index.ts';
 import type { StoredRecord } from './wait-graph.ts';
 

@@ -1,13 +1,13 @@
 /**
- * Scopes: the grammar of keys and patterns, and what a principal may do with which keys.
+ * Scopes: the syntax of keys and patterns, and authorisation.
  *
- * It owns keys and patterns, the trie that finds the patterns of a key, the policy document and its compiled form, and
- * revocations. It calls no other room and no library, and has no I/O, no clock and no state of its own.
+ * Owns keys and patterns, the trie that matches them, the policy document and its compiled form, and revocations. Calls
+ * no other module or library, and has no I/O, clock or state.
  *
- * Promises:
- * - A text is a valid key or is refused. Nothing is normalised.
- * - Putting in the value of a variable never makes a pattern match more keys.
- * - A principal may do only what a policy allows and none denies.
+ * Guarantees:
+ * - A string is either a valid key or refused. Nothing is normalised.
+ * - Substituting a variable never makes a pattern match more keys.
+ * - A principal may do only what some policy allows and none denies.
  */
 export * from './amounts.ts';
 export * from './authors.ts';
@@ -20,8 +20,10 @@ export * from './own-policies.ts';
 export * from './patterns.ts';
 export * from './policies.ts';
 export * from './policy-changes.ts';
+export * from './policy-upgrade.ts';
 export * from './read-rights.ts';
 export * from './revocations.ts';
+export * from './roles.ts';
 export * from './scope.ts';
 export * from './segment-trie.ts';
 export * from './variable-sources.ts';

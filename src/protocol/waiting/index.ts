@@ -1,14 +1,30 @@
 /**
- * The waiting record: how agents tell what they wait for. And turns: how nodes ask to be the only ones that do something.
+ * Waiting records, in which agents report what they are waiting for, and turns, the distributed semaphores.
  *
- * Owns the formats, which are stored, and the keys where records, verdicts and turns are. The client writes records and asks for turns.
- * Orchestration finds the waits that can never end, and grants turns. May call protocol and scopes.
+ * Owns their stored formats; the keys are in protocol/keys. The client writes records and requests turns;
+ * orchestration detects deadlocks and grants turns. May call protocol, keys, schemas and scopes.
  *
- * Promises:
- * - A record that this version can't use is refused as a whole, with what is wrong. Unknown fields are ignored.
- * - A record that is written can be read.
- * - Every change to a turn is one conditional write that is built here. It fails if what it was decided on has changed.
+ * Guarantees:
+ * - An invalid record is refused as a whole, with the reason. Unknown fields are ignored.
+ * - Every record that is written can be read back.
+ * - Every change to a turn is one conditional write, built here. It fails if the state that it was based on has
+ *   changed.
  */
+export {
+  turnAtWorkKey,
+  turnGrantedKey,
+  turnKey,
+  turnPartOf,
+  turnPartsPattern,
+  turnPatterns,
+  turnPlanKey,
+  turnWhyKey,
+  turnsGrantedPattern,
+  verdictKey,
+  waitingRecordKey,
+  waitingRecordsPattern,
+} from '../keys/index.ts';
+export type { TurnPart } from '../keys/index.ts';
 export * from './record.ts';
 export {
   readWaitingRecord,

@@ -71,14 +71,5 @@ export const recordLimits = {
   textLengthMax: 256,
 } as const;
 
-/** Matches the waiting records of everybody, and nothing else. */
-export const waitingRecordsPattern = 'nodes/*/waiting/*';
-
-/** `name` is the principal's name, without the realm. `id` is one segment, chosen by the waiter. */
-export const waitingRecordKey = (name: string, id: string): string => `nodes/${name}/waiting/${id}`;
-
-/** The future that is rejected if a wait of the record has to fail. */
-export const verdictKey = (recordKey: string): string => `${recordKey}/verdict`;
-
 /** The code with which a verdict is rejected. */
 export const circularWait = 'CIRCULAR_WAIT';

@@ -12,18 +12,15 @@
  */
 import { rejectionCodes } from '../index.ts';
 import type { Operation, Rejection } from '../index.ts';
+import { turnAtWorkKey, turnGrantedKey, turnKey, turnWhyKey } from '../keys/index.ts';
 import { declared, deleted, guard, rejected, removed, replaced, unchangedSince } from './turn-operations.ts';
 import {
   holderOf,
   isPlanGrant,
   readTurnHolder,
   readTurnRequest,
-  turnAtWorkKey,
   turnFailed,
-  turnGrantedKey,
-  turnKey,
   turnMissed,
-  turnWhyKey,
   writeTurnRequest,
 } from './turns.ts';
 import type { NodeTurn, TurnFuture, TurnHolder, TurnProcesses, TurnRequest } from './turns.ts';

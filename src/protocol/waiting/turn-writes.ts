@@ -1,20 +1,10 @@
 /** The writes to a node's turn that no program makes: those of the orchestrator, of plans, of operators and of a restore. */
 import { defaultContentType, rejectionCodes, resolveTo } from '../index.ts';
 import type { Operation } from '../index.ts';
+import { turnAtWorkKey, turnGrantedKey, turnKey, turnPlanKey, turnWhyKey } from '../keys/index.ts';
 import { declared, deleted, guard, rejected, removed, replaced, unchangedSince } from './turn-operations.ts';
 import { isAbandoned, notReleased, turnFailure } from './turn-steps.ts';
-import {
-  holderOf,
-  turnAtWorkKey,
-  turnGrantedKey,
-  turnKey,
-  turnMissed,
-  turnPlanKey,
-  turnReleased,
-  turnWhyKey,
-  writePlanTurn,
-  writeTurnRequest,
-} from './turns.ts';
+import { holderOf, turnMissed, turnReleased, writePlanTurn, writeTurnRequest } from './turns.ts';
 import type { NodeTurn, PlanTurn, TurnFuture, TurnRequest } from './turns.ts';
 
 /** A node that is queued, holds the turn, or has lost it. */

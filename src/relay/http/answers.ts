@@ -6,7 +6,7 @@ import {
   OperationFailedError,
   TimedOutError,
 } from '../../client/index.ts';
-import { printableJson } from '../../protocol/index.ts';
+import { printableJson } from '../../lib/text/index.ts';
 import type { ErrorCode, FuturestoreError } from '../../protocol/index.ts';
 
 export const statusOf: Readonly<Record<ErrorCode, number>> = {

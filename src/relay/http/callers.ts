@@ -5,8 +5,8 @@
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
-import { processId, shown } from '../orders/processes.ts';
-import type { ProcessId, Shown } from '../orders/processes.ts';
+import { processId, shown } from '../../orchestration/processes/index.ts';
+import type { ProcessId, Shown } from '../../orchestration/processes/index.ts';
 
 /**
  * Node.js can't ask the kernel whose process is at the other end of a Unix socket. These programs can, with the connection as their

@@ -1,11 +1,11 @@
 /** POST /v1/turn: checks the body, and passes it to the relay's owner of turns. */
 import * as v from 'valibot';
+import { ownPidNamespace } from '../../orchestration/processes/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import { shortened, turnFailure, turnProcessesMax } from '../../protocol/waiting/index.ts';
 import type { TurnEnding } from '../../protocol/waiting/index.ts';
 import type { Host } from '../host.ts';
-import { ownPidNamespace } from '../turns/processes.ts';
 import type { Acquisition, Turns } from '../turns/turns.ts';
 import { parsed, timeoutMs, whole } from './bodies.ts';
 

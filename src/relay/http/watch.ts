@@ -5,7 +5,8 @@
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import type { Subscription, SubscriptionEvent } from '../../client/index.ts';
-import { FuturestoreError, printableJson } from '../../protocol/index.ts';
+import { printableJson } from '../../lib/text/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { errorAsJson } from './answers.ts';
 import { positionAsText } from './incoming.ts';

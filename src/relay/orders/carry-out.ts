@@ -21,6 +21,7 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { jsonText, readCatalog, takenBack } from '../../orchestration/plans/index.ts';
 import type { CatalogValues, OrderResult } from '../../orchestration/plans/index.ts';
+import { processId } from '../../orchestration/processes/index.ts';
 import { limits } from '../../protocol/index.ts';
 import { after } from '../timeouts.ts';
 import { becomesFree, disabledWith, takeLock } from './catalog-lock.ts';
@@ -29,7 +30,7 @@ import { endOfOutput, keepResult, outputName, OutputWriter, resultName } from '.
 import { launchOf } from './other-user.ts';
 import { betweenTransactions } from './package-transactions.ts';
 import { Pipe } from './pipe.ts';
-import { endTree, pidsOfTree, processId } from './processes.ts';
+import { endTree, pidsOfTree } from './processes.ts';
 import { anotherRun, disabled, puppetOutcome } from './puppet-outcome.ts';
 import type { Ending } from './puppet-outcome.ts';
 import { versionOf } from './puppet-settings.ts';

@@ -3,6 +3,7 @@ import { strict as assert } from 'node:assert';
 import { takenBack } from '../../orchestration/plans/index.ts';
 import type { Order, OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
 import { formatDuration } from '../../protocol/index.ts';
+import { nodeRunKey } from '../../protocol/keys/index.ts';
 import { until } from '../bell.ts';
 import { modulePath, NodeTasks } from './node-tasks.ts';
 import type { Allowed, Packed } from './order-check.ts';
@@ -250,7 +251,7 @@ export class ClaimedOrders {
   async tell(group: Group, { runs, ...result }: OrderResult): Promise<void> {
     const { queue } = this.#relay;
     // Only Puppet's module publishes runs, and not those in noop.
-    const published = runs.filter((run) => queue.hasWritten(`nodes/${this.#relay.node()}/runs/${run}`));
+    const published = runs.filter((run) => queue.hasWritten(nodeRunKey(this.#relay.node(), run)));
     const tell = async ([key, revision]: readonly [string, number]): Promise<void> => {
       if (this.#relay.seen.isWanted(key))
         await this.#relay.results.settle(key, revision, { ...result, runs: published });

@@ -2,32 +2,17 @@
  * Catalogs, scripts and sensitive parameters that only their nodes can read. They are in the store once, encrypted for the certificates
  * of the nodes. Commands of earlier versions encrypt them with a key on the card of each node, which a server could replace.
  */
-import { createPrivateKey, createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto';
+import { createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import type { GeneralJWE } from 'jose';
-import { decrypt, encrypt, isFor } from '../../client/sealed/index.ts';
-import { packagePartKey, sentBytesMax } from '../../orchestration/plans/index.ts';
+import { decrypt, isFor } from '../../client/sealed/index.ts';
+import { sentBytesMax } from '../../orchestration/plans/index.ts';
 import type { CatalogKey, OrderResult, StoredPackage } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
+import { packagePartKey } from '../../protocol/keys/index.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import type { Packed } from './order-check.ts';
 import { fetchPackage, prepare } from './packages.ts';
 import type { Limits, PackageStore } from './packages.ts';
-
-/** For relays whose certificates are not in the store. `keys`: those on the cards of its nodes, by node. */
-export const encryptCatalog = async (
-  catalog: string,
-  keys: ReadonlyMap<string, CatalogKey>,
-): Promise<Uint8Array> => {
-  const readers = [...keys].map(([name, { kid = '', ...jwk }]) => {
-    try {
-      return { name, id: kid, key: createPublicKey({ key: jwk, format: 'jwk' }) };
-    } catch {
-      const text = `the key on the card of ${name} is none: restart the relay there`;
-      throw new FuturestoreError('INVALID_ARGUMENT', text);
-    }
-  });
-  return Buffer.from(JSON.stringify(await encrypt(Buffer.from(catalog), readers, {}, true)));
-};
 
 interface PackageClient extends PackageStore {
   openPackage(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array | undefined>;

@@ -1,10 +1,9 @@
 /** What a relay says about its node in the store: its card, its certificate, and whether it is connected. */
 import { declareOperation, resolveOperation } from '../../client/index.ts';
-import { certificateKey } from '../../client/sealed/index.ts';
-import { nodeCardKey, recordContentType, writeNodeCard } from '../../orchestration/plans/index.ts';
+import { recordContentType, writeNodeCard } from '../../orchestration/plans/index.ts';
 import type { NodeCard } from '../../orchestration/plans/index.ts';
-import { connectionKey } from '../../orchestration/waits/index.ts';
 import type { Operation } from '../../protocol/index.ts';
+import { certificateKey, connectionKey, nodeCardKey } from '../../protocol/keys/index.ts';
 import { Bell, until } from '../bell.ts';
 import type { Connected, Uplink } from '../uplink.ts';
 import { systemTimers } from '../timers.ts';

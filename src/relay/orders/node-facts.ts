@@ -16,11 +16,11 @@ import {
   usualFacts,
 } from '../../orchestration/plans/index.ts';
 import type { NodeCard } from '../../orchestration/plans/index.ts';
+import { puppetPath } from '../../orchestration/work/index.ts';
 import { Bell } from '../bell.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import type { Timers } from '../timers.ts';
 import type { RelayLogger } from '../uplink.ts';
-import { puppetPath } from './puppet-settings.ts';
 
 /** By name, as Facter prints them in JSON. Null or an empty string: the node has no such fact. */
 type Facts = Readonly<Record<string, unknown>>;

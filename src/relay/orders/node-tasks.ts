@@ -2,22 +2,17 @@
 import { existsSync } from 'node:fs';
 import { resolveOperation } from '../../client/index.ts';
 import type { SubscriptionEvent } from '../../client/index.ts';
-import {
-  allTasks,
-  nearestName,
-  recordContentType,
-  taskAskedBy,
-  writeTaskAnswer,
-} from '../../orchestration/plans/index.ts';
+import { recordContentType, writeTaskAnswer } from '../../orchestration/plans/index.ts';
 import type { TaskAnswer } from '../../orchestration/plans/index.ts';
+import { answerAboutTask, TaskLibrary } from '../../orchestration/work/index.ts';
+import type { TaskPlaces } from '../../orchestration/work/index.ts';
 import type { Operation } from '../../protocol/index.ts';
+import { taskAskedBy } from '../../protocol/keys/index.ts';
 import { PuppetConnection } from './puppet-connection.ts';
 import { PuppetServer } from './puppet-server.ts';
 import type { ModuleFile } from './puppet-server.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
 import type { OrderSettings } from './settings.ts';
-import { TaskLibrary } from './task-library.ts';
-import type { TaskPlaces } from './task-places.ts';
 
 export class NodeTasks {
   readonly #own: TaskLibrary;
@@ -31,21 +26,13 @@ export class NodeTasks {
     this.#server = hasServer ? new PuppetServer(new PuppetConnection(site)) : undefined;
   }
 
-  async answer(name: string, signal: AbortSignal): Promise<TaskAnswer> {
-    if (name !== allTasks) {
-      const own = this.#own.find(name);
-      if (typeof own !== 'string') return { task: own.description };
-      const served = await this.#server?.task(name, signal);
-      if (served !== undefined) return { task: this.#own.withAliases(name, served) };
-      // There is such a task, and something is wrong with it.
-      if (this.#own.names.includes(name)) return { problem: own };
-    }
-    const known = new Map(
-      [...((await this.#server?.tasks(signal)) ?? []), ...this.#own.list].map((task) => [task.name, task]),
+  answer(name: string, signal: AbortSignal): Promise<TaskAnswer> {
+    const server = this.#server;
+    return answerAboutTask(
+      name,
+      this.#own,
+      server && { task: (task) => server.task(task, signal), tasks: () => server.tasks(signal) },
     );
-    if (name === allTasks)
-      return { tasks: [...known.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
-    return { problem: `there is no task ${name}: ${nearestName(name, [...known.keys()])}` };
   }
 
   /** The files of a task, by their paths from the module on, as far as they are there. */

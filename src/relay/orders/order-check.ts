@@ -11,10 +11,10 @@ import type {
   TaskWork,
   Work,
 } from '../../orchestration/plans/index.ts';
+import { checkSigned } from '../../orchestration/work/index.ts';
+import type { SignatureCheck } from '../../orchestration/work/index.ts';
 import type { ProcessWork } from './order-tasks.ts';
 import type { OrderSettings } from './settings.ts';
-import { checkSigned } from './signatures.ts';
-import type { SignatureCheck } from './signatures.ts';
 
 /** What an order names, and does not contain. */
 export type Packed = CatalogSection | ScriptWork | TaskWork;

@@ -3,10 +3,10 @@ import { dirname, join } from 'node:path';
 import process from 'node:process';
 import { readOrderResult } from '../../orchestration/plans/index.ts';
 import type { OrderResult } from '../../orchestration/plans/index.ts';
+import { processId } from '../../orchestration/processes/index.ts';
 import type { Files } from '../files.ts';
 import type { Host } from '../host.ts';
 import type { PreparedTask } from './order-tasks.ts';
-import { processId } from './processes.ts';
 import { taskFiles } from './task.ts';
 
 export class OrderDirectories {

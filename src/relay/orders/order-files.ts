@@ -12,10 +12,10 @@ import {
   taskWorkOf,
 } from '../../orchestration/plans/index.ts';
 import type { KnownTask, Order, ScriptWork, Sent, TaskWork } from '../../orchestration/plans/index.ts';
+import { inOwnModule, sumOf } from '../../orchestration/work/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { NodeTasks } from './node-tasks.ts';
 import type { ModuleFile } from './puppet-server.ts';
-import { inOwnModule, sumOf } from './task-library.ts';
 
 export interface OrderFiles {
   /** By name, or by the path from the module on. */

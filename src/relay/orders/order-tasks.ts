@@ -5,11 +5,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CatalogSection, ClassSection, Order, Work } from '../../orchestration/plans/index.ts';
+import { manifestOf, puppetPath } from '../../orchestration/work/index.ts';
+import { orderPartOf } from '../../protocol/keys/index.ts';
 import { systemHost } from '../host.ts';
 import type { OrderFiles } from './order-files.ts';
 import { programFor } from './programs.ts';
-import { manifestOf } from './puppet-literals.ts';
-import { puppetPath } from './puppet-settings.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
 import { rebootCommand } from './reboot.ts';
 import type { OrderSettings } from './settings.ts';
@@ -184,7 +184,9 @@ const fromServer = (
     ...(environment !== undefined && { environment }),
   };
   const command = puppet(circumstances, { title, number, isOrdinary: false, run, flags });
-  const orders = keys.map((key) => `${key.split('/').slice(-2).join('/')}/${number}`);
+  const orders = keys
+    .flatMap((key) => orderPartOf(key) ?? [])
+    .map((order) => `${order.run}/${order.name}/${number}`);
   return {
     ...command,
     environment: {

@@ -2,8 +2,9 @@
  * What this node is called according to its own profile. The servers tell a relay its name, too. But somebody who has taken over a
  * server could tell web2 that it is web1, and hand it what an operator has signed for web1.
  */
+import { certificatesIn } from '../../lib/certificates/index.ts';
 import { loadProfile } from '../../client/index.ts';
-import { certificatesIn, namesIn } from '../../client/sealed/index.ts';
+import { namesIn } from '../../client/sealed/index.ts';
 import type { OrderSettings } from './settings.ts';
 
 /** Empty if the relay has only a token, and the profile doesn't name the node. */

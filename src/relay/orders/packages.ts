@@ -1,8 +1,8 @@
 /** Gets ready what an order needs from the store before it can begin: a catalog, or a version of this program. */
 import { createHash } from 'node:crypto';
-import { packagePartKey } from '../../orchestration/plans/index.ts';
 import type { OrderResult, StoredPackage } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
+import { packagePartKey } from '../../protocol/keys/index.ts';
 import { systemTimers } from '../timers.ts';
 import type { Timers } from '../timers.ts';
 

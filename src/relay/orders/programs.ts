@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { jsonText } from '../../orchestration/plans/index.ts';
 import type { Order, ParameterValue, ProgramWork, TaskWork } from '../../orchestration/plans/index.ts';
+import { puppetPath } from '../../orchestration/work/index.ts';
 import type { OrderFiles } from './order-files.ts';
-import { puppetPath } from './puppet-settings.ts';
 import { filesName } from './task.ts';
 import type { Command, Task } from './task.ts';
 

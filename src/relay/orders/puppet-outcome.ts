@@ -1,6 +1,7 @@
 /** How a run of Puppet went: from its report, its exit code and its output. */
 import { changedInSpiteOfNoop } from '../../orchestration/plans/index.ts';
 import type { OrderResult } from '../../orchestration/plans/index.ts';
+import { puppetErrorsIn } from '../../orchestration/work/index.ts';
 import { readReport } from './puppet-report.ts';
 import type { PuppetReport } from './puppet-report.ts';
 import type { PuppetRun } from './task.ts';
@@ -118,12 +119,6 @@ const listed = ([first, ...others]: readonly string[]): string | undefined =>
   first === undefined
     ? undefined
     : shortened(first) + (others.length > 0 ? ` (and ${others.length} more)` : '');
-
-/** Each on one line. Puppet lists several reasons for an error on indented lines, behind a colon. */
-export const puppetErrorsIn = (output: string): readonly string[] =>
-  Array.from(output.matchAll(/^Error: (.+:(?:\n {2}.+)+|.+)/gm), ([, error = '']) =>
-    error.trim().replace(/\n +/, ' ').replaceAll(/\n +/g, '; '),
-  );
 
 /** Facter's errors fail no run, and there can be many of them before the one that did. */
 const errorsIn = (output: string): readonly string[] => {

@@ -3,13 +3,7 @@ import { execFile } from 'node:child_process';
 import { statSync } from 'node:fs';
 import process from 'node:process';
 import { promisify } from 'node:util';
-
-/** Puppet's own packages install it here, which is not in the PATH of a service. */
-const packagesBin = '/opt/puppetlabs/bin';
-
-/** For Puppet and whatever it starts. */
-export const puppetPath = (path = process.env['PATH']): string =>
-  [path === undefined || path === '' ? '/usr/bin:/bin' : path, packagesBin].join(':');
+import { puppetPath } from '../../orchestration/work/index.ts';
 
 /** Puppet's names. `config` is the path of puppet.conf. */
 const names = [

@@ -1,6 +1,6 @@
 /** The command that restarts the machine, and how a machine says that updates need it. */
 import type { Order, RebootWork } from '../../orchestration/plans/index.ts';
-import { puppetPath } from './puppet-settings.ts';
+import { puppetPath } from '../../orchestration/work/index.ts';
 import { notNeeded } from './task.ts';
 import type { Command } from './task.ts';
 

@@ -3,10 +3,11 @@
  */
 import { strict as assert } from 'node:assert';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
-import { orderResultKey, recordContentType, writeOrderResult } from '../../orchestration/plans/index.ts';
+import { recordContentType, writeOrderResult } from '../../orchestration/plans/index.ts';
 import type { OrderResult } from '../../orchestration/plans/index.ts';
 import { FuturestoreError, limits } from '../../protocol/index.ts';
 import type { Future, Operation } from '../../protocol/index.ts';
+import { orderResultKey } from '../../protocol/keys/index.ts';
 import type { Timers } from '../timers.ts';
 import type { Uplink } from '../uplink.ts';
 import type { Outcome, WriteQueue } from '../write-queue.ts';

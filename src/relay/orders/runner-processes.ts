@@ -5,8 +5,9 @@ import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
-import { isAlive, killSession } from './processes.ts';
-import type { ProcessId } from './processes.ts';
+import { isAlive } from '../../orchestration/processes/index.ts';
+import type { ProcessId } from '../../orchestration/processes/index.ts';
+import { killSession } from './processes.ts';
 import { readFileIfThere, taskFiles } from './task.ts';
 
 export interface Runners {

@@ -1,7 +1,8 @@
 /** The orders of this node as the store shows them. */
 import type { Future, SubscriptionEvent } from '../../client/index.ts';
-import { orderResultKey, readOrder, windowEndOf } from '../../orchestration/plans/index.ts';
+import { readOrder, windowEndOf } from '../../orchestration/plans/index.ts';
 import type { Order } from '../../orchestration/plans/index.ts';
+import { orderPartOf } from '../../protocol/keys/index.ts';
 
 export interface SeenOrder {
   readonly key: string;
@@ -10,8 +11,6 @@ export interface SeenOrder {
   /** The cluster time from which its work must not start. */
   readonly windowEndMs: number | undefined;
 }
-
-const resultSuffix = orderResultKey('');
 
 export class SeenOrders {
   readonly #keys = new Set<string>();
@@ -50,9 +49,7 @@ export class SeenOrders {
         this.#deleted(event.key);
         break;
       case 'future':
-        if (event.key.endsWith(resultSuffix))
-          this.#hasResult(event.key.slice(0, -resultSuffix.length), event.future);
-        else this.#given(event.future);
+        this.#changed(event.future);
         break;
       default:
         event satisfies never;
@@ -65,9 +62,14 @@ export class SeenOrders {
     for (const known of [this.#keys, this.#open, this.#results, this.#ended]) known.clear();
   }
 
+  #changed(future: Future): void {
+    const part = orderPartOf(future.key);
+    if (part?.kind === 'order') this.#given(future);
+    else if (part !== undefined) this.#hasResult(part.order, future);
+  }
+
   #given({ key, state, value, contentType }: Future): void {
-    // nodes/NODE/orders/RUN/ORDER
-    if (state !== 'resolved' || value === undefined || key.split('/').length !== 5) return;
+    if (state !== 'resolved' || value === undefined) return;
     this.#keys.add(key);
     if (this.#results.has(key)) return;
     const read = readOrder(value);
@@ -86,10 +88,10 @@ export class SeenOrders {
   }
 
   #deleted(key: string): void {
-    if (key.endsWith(resultSuffix)) {
-      const order = key.slice(0, -resultSuffix.length);
-      this.#results.delete(order);
-      this.#ended.delete(order);
+    const part = orderPartOf(key);
+    if (part?.kind === 'order_result') {
+      this.#results.delete(part.order);
+      this.#ended.delete(part.order);
     } else {
       this.#open.delete(key);
       this.#keys.delete(key);

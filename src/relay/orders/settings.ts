@@ -4,7 +4,7 @@ import { sectionOfProfile } from '../../client/index.ts';
 import type { ProfileSection } from '../../client/index.ts';
 import { classSources, isProgramWork, workKinds } from '../../orchestration/plans/index.ts';
 import type { ClassSource, WorkKind } from '../../orchestration/plans/index.ts';
-import { checkOperatorKey } from './signatures.ts';
+import { checkOperatorKey } from '../../orchestration/work/index.ts';
 
 export interface OrderSettings {
   readonly take: readonly WorkKind[];

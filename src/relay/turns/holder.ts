@@ -9,7 +9,9 @@ import {
   whyQueued,
 } from '../../client/index.ts';
 import type { TurnStore } from '../../client/index.ts';
-import { holderLost, turnGrantedKey, turnStep } from '../../protocol/waiting/index.ts';
+import type { LocalProcesses } from '../../orchestration/processes/index.ts';
+import { turnGrantedKey } from '../../protocol/keys/index.ts';
+import { holderLost, turnStep } from '../../protocol/waiting/index.ts';
 import type {
   IsRunning,
   TurnEnding,
@@ -22,7 +24,6 @@ import type {
 import { Bell, until } from '../bell.ts';
 import type { Timers } from '../timers.ts';
 import type { RelayLogger, Uplink } from '../uplink.ts';
-import type { LocalProcesses } from './processes.ts';
 
 /** What is on disk, so that the next relay process continues. */
 export interface HolderRecord {

@@ -5,18 +5,12 @@
  */
 import { strict as assert } from 'node:assert';
 import { FutureRejectedError, isTransient, readNodeTurn, turnRetryMs } from '../../client/index.ts';
+import { LocalProcesses } from '../../orchestration/processes/index.ts';
+import type { ProcessId } from '../../orchestration/processes/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
-import {
-  grantOf,
-  holderOf,
-  readTurnRequest,
-  turnAtWorkKey,
-  turnGrantedKey,
-  turnKey,
-  turnPartOf,
-  turnStatus,
-} from '../../protocol/waiting/index.ts';
+import { turnAtWorkKey, turnGrantedKey, turnKey, turnPartOf } from '../../protocol/keys/index.ts';
+import { grantOf, holderOf, readTurnRequest, turnStatus } from '../../protocol/waiting/index.ts';
 import type {
   NodeTurn,
   TurnEnding,
@@ -27,12 +21,10 @@ import type {
 import { Bell, until } from '../bell.ts';
 import type { Host } from '../host.ts';
 import { nodeOf } from '../orders/node-card.ts';
-import type { ProcessId } from '../orders/processes.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import type { RelayLogger, Uplink } from '../uplink.ts';
 import { Holder } from './holder.ts';
 import type { Attempt, HolderRecord, HolderTools } from './holder.ts';
-import { LocalProcesses } from './processes.ts';
 
 export interface TurnsOptions {
   readonly uplink: Uplink;

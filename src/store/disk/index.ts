@@ -1,16 +1,16 @@
 /**
- * The data directory of a server: raft's log and hard state, the records of the state machine, and snapshots that are
- * being sent, received or saved to a file.
+ * A server's data directory: Raft's log and hard state, the state machine's records, and snapshots that are being sent,
+ * received or saved.
  *
- * It owns LevelDB's files, the file `synced` beside them, and the format of snapshot files. It may call raft and
- * protocol. It does not know what log entries and records mean.
+ * Owns LevelDB's files, the `synced` file next to them, and the snapshot file format. May call raft and protocol.
+ * Treats log entries and records as opaque bytes.
  *
- * Promises:
- * - A write happens as a whole or not at all. If it was asked to sync, it is on disk when it is answered.
- * - After a crash, the storage has all writes up to some point, and at least all synced ones.
- * - Anything damaged is refused with DATA_DAMAGED, never repaired.
- * - After a failed write nothing more is written.
- * - A snapshot file is complete, or it does not exist.
+ * Guarantees:
+ * - A write is atomic. A synced write is durable when it completes.
+ * - After a crash, the storage holds a prefix of the writes that includes all synced ones.
+ * - Damaged data is refused with DATA_DAMAGED, never repaired.
+ * - After a failed write, nothing more is written.
+ * - A snapshot file is either complete or absent.
  */
 export { MemoryDisk } from './memory-disk.ts';
 export { makeDataDirectory } from './new-directory.ts';

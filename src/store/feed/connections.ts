@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { TransientMap } from '../../protocol/index.ts';
+import { TransientMap } from '../../lib/collections/index.ts';
 import type { Subscription } from './subscription.ts';
 
 /** A request that is not over yet: an await, a subscription, or an answer that was not taken yet. */

@@ -1,18 +1,18 @@
 /**
- * The feed passes changes to those who wait for them: to awaits by key, to subscriptions by pattern.
+ * The feed delivers changes to awaits (by key) and to subscriptions (by pattern).
  *
- * It owns the open awaits and subscriptions of this server, and knows how far each subscription has come and how many
- * bytes each connection still has to take. None of this is replicated or on disk. It ends with the connection.
+ * Owns this server's open awaits and subscriptions, each subscription's cursor, and each connection's count of unsent
+ * bytes. None of this is replicated or stored, and it ends with the connection.
  *
- * It may call protocol (types, limits, the encoding of a change) and scopes (patterns). The server passes in the state, of which
- * the feed uses only what `FeedSource` names.
+ * May call protocol (types, limits, the encoding of a change) and scopes (patterns). The server passes in the state as
+ * a `FeedSource`.
  *
- * Promises:
- * - It is pure and synchronous: no I/O, clock, timer or promise. The work of each `take` is bounded.
- * - An await is answered with what is true when the answer is taken.
- * - A subscription gets each key's latest state in the order of revisions, without gaps or repeats.
+ * Guarantees:
+ * - The feed is pure and synchronous: no I/O, clock, timer or promise. Each `take` does bounded work.
+ * - An await's result is correct at the moment it is taken.
+ * - A subscription gets each key's latest state in revision order, without gaps or duplicates.
  * - A slow reader costs a cursor, not a queue.
- * - A subscription that cannot go on is ended with its reason.
+ * - A subscription that cannot continue is ended with the reason.
  */
 export { Feed } from './feed.ts';
 export type { FoundWait, WaitPlace, WaitSearch } from './wait-search.ts';

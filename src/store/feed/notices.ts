@@ -1,4 +1,4 @@
-import { Queue } from '../../protocol/index.ts';
+import { Queue } from '../../lib/collections/index.ts';
 import type { Connection, Connections, Entry } from './connections.ts';
 import type { FeedEvent } from './types.ts';
 import type { Work } from './work.ts';

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { limits, Queue, type AnswerBody, type Change, type Future } from '../../protocol/index.ts';
+import { Queue } from '../../lib/collections/index.ts';
+import { limits, type AnswerBody, type Change, type Future } from '../../protocol/index.ts';
 import { parsePattern, SegmentTrie, type Pattern } from '../../protocol/scopes/index.ts';
 import type { Connection, Connections } from './connections.ts';
 import { PatternWait, Tally } from './tally.ts';

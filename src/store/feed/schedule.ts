@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Queue } from '../../protocol/index.ts';
+import { Queue } from '../../lib/collections/index.ts';
 import type { Connection, Flow } from './connections.ts';
 import type { Subscription } from './subscription.ts';
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { Queue, TransientMap, type Change, type Future } from '../../protocol/index.ts';
+import { Queue, TransientMap } from '../../lib/collections/index.ts';
+import { type Change, type Future } from '../../protocol/index.ts';
 import type { Connections } from './connections.ts';
 import type { FeedEvent, FeedSource } from './types.ts';
 import { Wait, type Verdict } from './wait.ts';

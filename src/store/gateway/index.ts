@@ -1,17 +1,16 @@
 /**
- * The gateway: the part of a server that agents connect to. It accepts TLS connections and WebSockets, finds out who
- * an agent is, checks what it may ask for, passes its requests to the server, and sends it answers and changes.
+ * The gateway serves agents. It accepts TLS and WebSocket connections, authenticates and authorises agents, passes
+ * their requests to the server, and sends them responses and changes.
  *
- * Owns every socket of an agent, and what is in flight on it. It talks to the server only through a port, with
- * batches of plain data, and knows nothing of Raft, the store or the disk. So it can run in a thread of its own.
+ * Owns the agents' sockets and everything in flight on them. It exchanges batches of plain data with the server through
+ * a port, and knows nothing about Raft, the state or the disk, so it can run on its own thread.
  *
- * Promises:
+ * Guarantees:
  * - Nothing is parsed before TLS, identity and size limits have been checked.
- * - What reaches the server has been decoded, checked and authorised.
- * - Every request is answered exactly once, or its connection ends.
- * - An agent that does not read costs a bounded amount of memory. Its connection ends with the position to resume
- *   from.
- * - No connection can harm another one.
+ * - Everything that reaches the server has been decoded, validated and authorised.
+ * - Every request gets exactly one response, unless its connection closes.
+ * - A stalled agent uses bounded memory. Its connection is closed with the position to resume from.
+ * - No connection can harm another.
  */
 export { createGateway, createGatewayBehind } from './gateway.ts';
 export type { AgentGateway, LocalGateway } from './gateway.ts';
@@ -27,7 +26,9 @@ export { checkRealms } from './identity/identity.ts';
 export type { Identity } from './identity/identity.ts';
 export { parsePolicyFile } from './access/policy-file.ts';
 export { policyTrialProblem } from './access/policy-trial.ts';
-export { gatewayLimits, revocationListThread } from './settings.ts';
+export { admitAdministrator } from './access/restored-access.ts';
+export type { AdmittedAdministrator, NewCluster } from './access/restored-access.ts';
+export { gatewayLimits } from './settings.ts';
 export { fileReader, lookEveryMs } from './watched-files.ts';
 export type { FileReader } from './watched-files.ts';
 export { createGatewayThreads, defaultGatewayThreads } from './workers/gateway-threads.ts';

@@ -143,8 +143,6 @@ export interface GatewayOptions extends GatewayCoreOptions {
   readonly key: string;
   /** Reads revocation lists. By default, from the file system. */
   readonly files?: FileReader;
-  /** The program of the thread that reads long revocation lists. Without it, reading them holds up the event loop. */
-  readonly revocationListThread?: URL;
   /**
    * Load balancers whose connections begin with a PROXY header of version 2, which has the agent's address. They are
    * given as IP addresses and networks (CIDR). From any other address such a header is an invalid TLS handshake.
@@ -184,6 +182,3 @@ export const setupOf = (options: GatewayCoreOptions): GatewaySetup => {
     refusalLog: new RefusalLog({ clock, limits, logger, metrics }),
   };
 };
-
-/** The compiled program for the option of this name. It does not exist if this file runs from its source. */
-export const revocationListThread = new URL('./identity/revocation-list-thread.js', import.meta.url);

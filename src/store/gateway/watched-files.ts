@@ -1,6 +1,6 @@
 /** Files that may be replaced while the process runs. They are compared with their last state from time to time. */
 import { readFileSync, statSync } from 'node:fs';
-import { decodeTextFile, encodingProblem } from '../../protocol/index.ts';
+import { decodeTextFile, encodingProblem } from '../../lib/text/index.ts';
 
 /** The part of the file system that is needed here, so that tests can replace it. */
 export interface FileReader {

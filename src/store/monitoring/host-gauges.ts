@@ -19,8 +19,8 @@ export interface ObservedHost {
 }
 
 const credentialTexts: Readonly<Record<ObservedCredential['kind'], string>> = {
-  certificate: 'When a certificate that this server uses ends, in seconds since 1970',
-  revocation_list: 'When the next revocation list is due at the latest, in seconds since 1970',
+  certificate: 'Expiry of each certificate that this server uses, as Unix time',
+  revocation_list: 'Expiry of each CRL that this server uses, as Unix time',
 };
 
 /** Files may be removed meanwhile. */
@@ -43,7 +43,7 @@ export const registerHostGauges = (registry: Registry, host: ObservedHost): void
   const registers = [registry];
   new Gauge({
     name: 'futurestore_build_info',
-    help: 'Always 1; the label says which version runs',
+    help: 'Always 1; the label has the running version',
     labelNames: ['version'],
     registers,
   }).set({ version: host.version }, 1);
@@ -62,15 +62,11 @@ export const registerHostGauges = (registry: Registry, host: ObservedHost): void
       },
     });
   };
-  measured(
-    'disk_available_bytes',
-    'Free space for this server on the disk of its data directory',
-    async () => {
-      const { bavail, bsize } = await statfs(host.dataDirectory);
-      return bavail * bsize;
-    },
-  );
-  measured('disk_size_bytes', 'Size of the disk of the data directory', async () => {
+  measured('disk_available_bytes', 'Space available to this server on its data disk', async () => {
+    const { bavail, bsize } = await statfs(host.dataDirectory);
+    return bavail * bsize;
+  });
+  measured('disk_size_bytes', 'Size of the data disk', async () => {
     const { blocks, bsize } = await statfs(host.dataDirectory);
     return blocks * bsize;
   });

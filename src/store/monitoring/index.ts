@@ -1,10 +1,11 @@
 /**
- * What operators watch: the metrics of a server, and the HTTP server on the port `admin.listen`, with /livez, /readyz and
- * /metrics.
+ * A server's metrics, and the HTTP server on `admin.listen` with /livez, /readyz and /metrics.
  *
- * Owns its port and the names of the metrics. Other rooms report what they measure through interfaces of their own,
- * and what is shown here is passed in as functions. Promises to change nothing, and never to show a value, nor more of a key than
- * the name of a plan, a schedule or a turn.
+ * Owns that port and the metric names. Other modules report measurements through their own interfaces, and pass in what
+ * is shown as functions.
+ *
+ * Guarantees: monitoring changes nothing, and exposes no values and no part of a key except the name of a plan,
+ * schedule or turn.
  */
 export { createMetrics } from './metrics.ts';
 export type { AddedGauge, Metrics } from './metrics.ts';

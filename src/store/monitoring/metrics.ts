@@ -66,19 +66,19 @@ const roundTripBuckets = [0.0001, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.0
 const gaugeTexts: Readonly<Record<keyof ServerGauges, readonly [name: string, help: string]>> = {
   hasLeader: ['has_leader', 'Whether this server knows a leader'],
   isLeader: ['is_leader', 'Whether this server is the leader'],
-  term: ['term', "Raft's term"],
+  term: ['term', 'The current Raft term'],
   commitIndex: ['commit_index', 'The highest log index known to be committed'],
   appliedIndex: ['applied_index', 'The highest log index applied to the state'],
-  proposalsPending: ['proposals_pending', 'Commands that wait for their outcome'],
+  proposalsPending: ['proposals_pending', 'Proposed writes that are waiting for their result'],
   keys: ['keys', 'Keys in the store'],
-  waits: ['waits', 'Awaits that wait on this server'],
+  waits: ['waits', 'Open awaits on this server'],
   subscriptions: ['subscriptions', 'Subscriptions on this server'],
   connections: ['connections', 'Agents connected to this server'],
   sessions: ['sessions', 'Idempotency sessions in the store'],
-  draining: ['draining', 'Whether this server is drained: it takes no agents'],
+  draining: ['draining', 'Whether this server is drained'],
   clockAheadSeconds: [
     'clock_ahead_seconds',
-    "By how much this server's clock is ahead of those of most servers; negative: behind",
+    "How far this server's clock is ahead of the majority's; negative if it is behind",
   ],
 };
 
@@ -133,39 +133,41 @@ class PrometheusMetrics implements Metrics {
 
   constructor(registry: Registry) {
     this.registry = registry;
-    this.#diskSync = this.#histogram('disk_sync_seconds', 'Synced writes of the storage', diskBuckets);
-    this.#apply = this.#histogram('apply_seconds', "Applying one turn's committed entries", applyBuckets);
+    this.#diskSync = this.#histogram('disk_sync_seconds', 'Duration of synced disk writes', diskBuckets);
+    this.#apply = this.#histogram(
+      'apply_seconds',
+      'Time to apply one batch of committed entries',
+      applyBuckets,
+    );
     this.#appliedEntries = this.#counter('applied_entries_total', 'Log entries applied');
     this.#proposalsFailed = this.#counter(
       'proposals_failed_total',
-      'Commands that were dropped or lost their outcome',
+      'Proposed writes that were dropped, or whose result was lost',
     );
-    this.#expired = this.#counter(
-      'expired_total',
-      'Futures and sessions whose time has passed, as the log decided',
-    );
-    this.#leaderChanges = this.#counter(
-      'leader_changes_total',
-      'Changes of leader that this server has seen',
-    );
+    this.#expired = this.#counter('expired_total', 'Futures and sessions that expired');
+    this.#leaderChanges = this.#counter('leader_changes_total', 'Leader changes seen by this server');
     this.#snapshotsSent = this.#counter('snapshots_sent_total', 'Snapshots sent to peers');
     this.#snapshotsReceived = this.#counter('snapshots_received_total', 'Snapshots received and installed');
-    this.#snapshotsFailed = this.#labelled('snapshots_failed_total', 'Snapshots that failed', 'direction');
-    this.#requests = this.#labelled('requests_total', "Agents' requests", 'kind');
-    this.#refused = this.#labelled('refused_total', 'Requests answered with an error', 'code');
+    this.#snapshotsFailed = this.#labelled(
+      'snapshots_failed_total',
+      'Failed snapshot transfers, by direction',
+      'direction',
+    );
+    this.#requests = this.#labelled('requests_total', 'Agent requests, by kind', 'kind');
+    this.#refused = this.#labelled('refused_total', 'Requests that failed, by error code', 'code');
     this.#closed = this.#labelled(
       'connections_closed_total',
-      "Agents' connections that ended, by close code",
+      'Closed agent connections, by close code',
       'code',
     );
     this.#connectionRefused = this.#labelled(
       'turned_away_total',
-      'Sockets that did not get as far as hello',
+      'Connections that ended before their hello, by stage',
       'stage',
     );
     const roundTrip = new Histogram({
       name: 'futurestore_peer_round_trip_seconds',
-      help: 'A message to a peer and its answer',
+      help: 'Round-trip time, by peer',
       labelNames: ['peer'],
       buckets: roundTripBuckets,
       registers: [registry],
@@ -307,7 +309,7 @@ class PrometheusMetrics implements Metrics {
     const delay = this.#eventLoopDelay;
     const gauge: Gauge = new Gauge({
       name: 'futurestore_event_loop_delay_seconds',
-      help: 'How late the event loop was since the last scrape',
+      help: 'Delay of the event loop that runs Raft since the last scrape, by quantile',
       labelNames: ['quantile'],
       registers: [this.registry],
       collect: () => {

@@ -21,19 +21,19 @@ export class ThreadGauges {
   constructor(registry: Registry) {
     this.#silent = new Gauge({
       name: 'futurestore_gateway_thread_silent_seconds',
-      help: 'For how long a gateway thread has not answered the main thread',
+      help: 'How long each gateway thread has been unresponsive',
       labelNames: ['thread'],
       registers: [registry],
     });
     this.#connections = new Gauge({
       name: 'futurestore_gateway_thread_connections',
-      help: 'Agents connected to a gateway thread',
+      help: 'Agents connected to each gateway thread',
       labelNames: ['thread'],
       registers: [registry],
     });
     const delay: Gauge = new Gauge({
       name: 'futurestore_gateway_thread_event_loop_delay_seconds',
-      help: "How late a gateway thread's event loop was since the last scrape",
+      help: 'Event loop delay of each gateway thread since the last scrape, by quantile',
       labelNames: ['thread', 'quantile'],
       registers: [registry],
       collect: () => {

@@ -1,17 +1,17 @@
 /**
- * The links between servers, over which they send each other messages and snapshots.
+ * The links over which servers exchange messages and snapshots.
  *
- * It owns the port for peers, its sockets, the encoding of frames and the protocol version of each link. It decides who may
- * speak: a peer needs a certificate of the servers' CA with a member's name, and a hello from that member, for this cluster
- * and this server. The server tells it who the members are, and may refuse one of them, for example because of its disk.
+ * Owns the peer port, its sockets, the frame encoding and each link's protocol version. A peer needs a certificate from
+ * the servers' CA with a member's name, and a hello from that member for this cluster and this server. The server
+ * supplies the member list, and can reject a member, for example because its disk is outdated.
  *
- * It may import the doors of protocol, raft and disk, for their types and codecs. It does not know what a message means.
+ * May import protocol, raft and disk for their types and codecs. Does not interpret messages.
  *
- * It promises:
- * - Frames on one link arrive in order, or not at all.
- * - Each received message is well-formed, and comes from the member that it names.
- * - A peer that is slow, silent, gone or hostile costs a bounded amount of memory, and is dialled again.
- * - A peer gets only fields that its version of the protocol knows.
+ * Guarantees:
+ * - Frames on a link arrive in order or not at all.
+ * - Every received message is well-formed, and comes from the member that it names.
+ * - A slow, silent, dead or hostile peer uses bounded memory, and is redialled.
+ * - A peer receives only the fields that its protocol version knows.
  * - A snapshot has its own link, so it never delays other messages.
  */
 export { createTlsTransport } from './tls-transport.ts';

@@ -1,17 +1,18 @@
 /**
- * Consensus: Raft as a pure, synchronous core.
+ * Consensus: Raft as a pure, synchronous core. It elects a leader, replicates one log, and confirms that reads are up
+ * to date.
  *
- * For: agreeing on one log among the members, electing the leader that appends to it, and telling when a read is up to date.
- * Owns: the log in memory, terms, votes, progress, elections. It keeps nothing on disk: `Ready` says what to write.
- * May call: nothing. No input or output, clock, randomness of its own, promise, or other room.
- * Promises:
- * - A message that depends on a write does not leave before that write is on disk. The core holds the message back, or
- *   returns it in `afterDurable`.
- * - Every token either stands for an appended entry, or comes back exactly once in `reads` or `dropped`. An appended
- *   proposal is not reported again: the caller sees its entry applied, or overwritten.
- * - Each entry is handed out to be applied once, in order, when it is committed and on this member's disk.
- * - Repeated and late inputs are harmless.
- * - A broken invariant throws an InvariantViolation, and every later call throws too.
+ * Owns the in-memory log, terms, votes, follower progress and elections. It performs no I/O: `Ready` lists what to
+ * write and send. It calls no other module, and has no clock, promises or randomness of its own.
+ *
+ * Guarantees:
+ * - A message that depends on a write is not sent before that write is durable. The core holds it back, or returns it
+ *   in `afterDurable`.
+ * - Every token either stands for an appended entry, or is returned exactly once in `reads` or `dropped`. An appended
+ *   proposal is not reported again: the caller sees its entry applied or overwritten.
+ * - Each entry is returned for applying once, in order, when it is committed and durable on this member.
+ * - Duplicate and late inputs are harmless.
+ * - A broken invariant throws an InvariantViolation, and so does every later call.
  */
 
 export { InvariantViolation } from './assert.ts';

@@ -1,15 +1,14 @@
 /**
- * The loop of one server. It connects raft with the disk, the other servers and the replicated state, and serves the
- * gateways of agents.
+ * The main loop of a server. It connects Raft to the disk, the peers and the replicated state, and serves the gateways.
  *
- * It owns the turn (what happens in which order), the tables of open requests, cluster time, and the leader's regular chores.
- * It may import raft, state, feed, disk, peers, scopes and protocol. Time, randomness, disk and network are passed in, so
- * the simulation runs the same code.
+ * Owns the order of work in each loop iteration, the tables of open requests, cluster time, and the leader's periodic
+ * tasks. May import raft, state, feed, disk, peers, scopes and protocol. Time, randomness, disk and network are
+ * injected, so the simulation runs the same code.
  *
- * It promises:
- * - Every request of a gateway gets exactly one answer, unless it is cancelled or its connection closes.
- * - A write that was answered is on the disks of a majority.
- * - A read that is not `stale` sees every write that was answered before the read was sent, on any server.
+ * Guarantees:
+ * - Every gateway request gets exactly one response, unless it is cancelled or its connection closes.
+ * - An acknowledged write is on the disks of a majority.
+ * - On any server, a read that is not `stale` sees every write that was acknowledged before the read was sent.
  */
 export {
   nodeEnvironment,

@@ -1,19 +1,19 @@
 /**
- * The store: the replicated state machine. It turns the entries of the log into futures, sessions and answers.
+ * The replicated state machine. It turns log entries into futures, sessions and responses.
  *
- * - `commands/`: what each command does. The rules of futures are in `transitions.ts`.
- * - `records/`: the tables, each with its records on disk. `tables.ts` has the list of them.
- * - `log/`: log entries and commands as bytes.
- * - `indexes/`: data structures that know nothing of futures.
+ * - `commands/`: the effect of each command. The rules for futures are in `transitions.ts`.
+ * - `records/`: the tables and their on-disk records, listed in `tables.ts`.
+ * - `log/`: the encoding of log entries and commands.
+ * - `indexes/`: general data structures, independent of futures.
  *
- * It may call scopes and protocol. It is pure and synchronous: no I/O, no clock, no randomness, no promise.
+ * May call scopes and protocol. It is pure and synchronous: no I/O, clock, randomness or promise.
  *
- * Promises:
+ * Guarantees:
  * - The result of `apply` depends only on the state and the entry.
- * - Loading the records of a state gives the same state.
- * - A future is settled at most once in a generation, and no generation of a key is used twice.
- * - The id of a member is assigned once.
- * - The work of every call is bounded.
+ * - Loading a state's records reproduces that state.
+ * - A future is settled at most once per generation, and a key's generations are never reused.
+ * - A member ID is never reused.
+ * - Every call does bounded work.
  */
 export {
   decodeCommand,

@@ -3,7 +3,7 @@
  * again before that. What the server sends for the number until then belongs to the cancelled request, and must be
  * dropped.
  */
-import { Counts } from '../../protocol/index.ts';
+import { Counts } from '../../lib/collections/index.ts';
 import type { ConnectionId, GatewayEvent } from '../server/index.ts';
 
 interface Cancelled {

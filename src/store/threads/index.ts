@@ -1,12 +1,12 @@
 /**
- * The link between a server and something in another thread that speaks with it as a gateway does: the gateways of agents, and the
+ * The link between a server and code on another thread that uses the gateway port: the agent gateways and the
  * orchestrator.
  *
- * Owns the messages between the threads: plain data and bytes, at most one message in each direction and turn.
+ * Owns the messages between the threads: plain data and bytes, at most one message per direction per loop iteration.
  *
- * Promises:
- * - Everything arrives in the order in which it was sent.
- * - What the server says of a cancelled request never reaches a later request with the same number.
+ * Guarantees:
+ * - Everything arrives in the order sent.
+ * - A response to a cancelled request never reaches a later request with the same number.
  */
 export type { ThreadPort } from './channel.ts';
 export { toGateway, toServer, type Item } from './items.ts';

@@ -51,6 +51,7 @@ export class HugeStore implements ClusterClient {
   readonly #followers = new Set<Follower>();
   #revision = 1;
 
+  readonly state = { kind: 'connected' };
   readonly nodes: number;
   readonly waiting: number;
 

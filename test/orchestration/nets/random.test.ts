@@ -1,4 +1,4 @@
-/** The quick methods against the plain state space. NETS sets how many nets of each kind are compared. */
+/** The quick methods against the plain state space. */
 import { describe, expect, test } from 'vitest';
 import { check } from '../../../src/orchestration/nets/analysis/check.ts';
 import { workflowOf } from '../../../src/orchestration/nets/analysis/workflow.ts';
@@ -6,8 +6,10 @@ import { enabledTransitions, replay } from '../../../src/orchestration/nets/toke
 import { disagreement } from './support/disagreement.ts';
 import { allReach, plainSpace } from './support/plain-explorer.ts';
 import { randomNet, randomWorkflow } from './support/random-nets.ts';
+import { shortOrLong } from '../../support/length.ts';
 
-const nets = Number(process.env['NETS'] ?? 500);
+/** Of each kind. */
+const nets = shortOrLong(500, 50_000);
 /** So many take a few seconds. */
 const netsPerTest = 2500;
 

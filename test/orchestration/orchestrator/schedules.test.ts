@@ -324,7 +324,7 @@ describe('a schedule', () => {
       {
         outcome: 'failed',
         cause: expect.stringMatching(
-          /^the plan can not begin: release\.yaml:5: step web, targets: you can see no node/,
+          /^the plan can not begin: release\.yaml:5: step web, targets: no nodes are visible/,
         ),
         steps: [],
       },

@@ -121,9 +121,9 @@ describe('parameters', () => {
   test.each([
     ['Enum[install, status]', 'stat', /the parameter x of package must be one of install, status/],
     ['Site::Path', undefined, /needs a value.*the definition of Site::Path was not found/],
-    ['Integer', 'a', /must be a whole number/],
-    ['Pattern[/^[a-z]+\\z/]', 'a\n1', /must be a text like/],
-    ['String[1]', undefined, /the parameter x of package needs a value: a text/],
+    ['Integer', 'a', /must be an integer/],
+    ['Pattern[/^[a-z]+\\z/]', 'a\n1', /must be a string matching/],
+    ['String[1]', undefined, /the parameter x of package needs a value: a string/],
   ])('%s refuses %s', (type, text, problem) => {
     expect(given(type, text)).toEqual([expect.stringMatching(problem)]);
   });

@@ -1,13 +1,13 @@
 /**
  * Every order of events in small worlds, with the code that ships. A fault is a write without an answer, a lost session, a killed program,
- * failed work, a program that gives up, a restore, or a cancelled run. `TURN_FAULTS=1` allows one more in each world.
+ * failed work, a program that gives up, a restore, or a cancelled run. A long run allows one more in each world.
  */
-import process from 'node:process';
 import { expect, test } from 'vitest';
 import { explore } from './support/explore.ts';
 import { beginning } from './support/world.ts';
+import { isLong, shortOrLong } from '../../support/length.ts';
 
-const more = Number(process.env['TURN_FAULTS'] ?? 0);
+const more = shortOrLong(0, 1);
 
 // Promise: turn-holders
 test.for([
@@ -19,7 +19,7 @@ test.for([
   { timeout: 60_000 * 100 ** more },
   ({ programs, targets, faults }) => {
     const { states, violation } = explore(beginning(programs, targets, faults + more));
-    if (process.env['TURN_FAULTS'] !== undefined) console.log(`${states} states`);
+    if (isLong) console.log(`${states} states`);
     expect(violation).toBeUndefined();
     expect(states).toBeGreaterThan(1000);
   },

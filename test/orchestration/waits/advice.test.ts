@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { adviceFor } from '../../../src/orchestration/waits/advice.ts';
 import type { Ending } from '../../../src/orchestration/waits/index.ts';
 
-const manual = readFileSync(new URL('../../../docs/waits.md', import.meta.url), 'utf8');
+const manual = readFileSync(new URL('../../../docs/guides/waits.md', import.meta.url), 'utf8');
 const producer = 'puppet:db1';
 const idle = { producer, node: 'db1', idleSinceMs: 0, atMs: 0 };
 

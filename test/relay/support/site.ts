@@ -7,7 +7,7 @@ import { request as httpRequest } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { futureAsJson } from '../../../src/cli/output.ts';
+import { futureAsJson } from '../../../src/cli/command/output.ts';
 import { connect } from '../../../src/client/index.ts';
 import type { Client, ConnectOptions } from '../../../src/client/index.ts';
 import { createGateway } from '../../../src/store/gateway/index.ts';

@@ -1,6 +1,6 @@
 /**
  * Checks the quotas of principals: no write takes more than its principal may have, and a write is only refused if there is no
- * room for it. Counts what each principal has from the changes in the log, by the rules in docs/policies.md.
+ * room for it. Counts what each principal has from the changes in the log, by the rules in docs/reference/policies.md.
  */
 import type { Change, Future, Operation } from '../../../src/protocol/index.ts';
 import type { ScopeLimits } from '../../../src/protocol/scopes/index.ts';

@@ -268,9 +268,9 @@ export class WorkChecks implements WorkObserver {
       if (!(isOwn ? this.#hasDone(run, earlier, node) : this.#isOkAsAWhole(run, earlier)))
         fail(`before ${earlier.name} is ok`);
     }
-    for (const { is, steps } of step.when) {
+    for (const { is, steps, caught } of step.when) {
       const [asked, ...others] = named(steps);
-      const needsOk = is === 'ok' || is === 'changed' || is === 'unchanged';
+      const needsOk = (is === 'ok' && caught === undefined) || is === 'changed' || is === 'unchanged';
       if (needsOk && asked !== undefined && others.length === 0 && !this.#isOkAsAWhole(run, asked))
         fail(`although ${asked.name} is not ${is}`);
     }

@@ -1,10 +1,10 @@
 /** A simulated node: a machine with a disk, on which the real relay runs and is restarted whenever it exits. */
 import { Client, FuturestoreError } from '../../../src/client/index.ts';
+import { type ProcessId } from '../../../src/orchestration/processes/index.ts';
 import { protobufCodec } from '../../../src/protocol/index.ts';
 import {
   startRelay,
   type Interface,
-  type ProcessId,
   type Relay,
   type RelayLogger,
   type RelayOptions,

@@ -19,6 +19,7 @@ describe('the mutations', () => {
       'client',
       'orchestration/orchestrator',
       'orchestration/plans',
+      'orchestration/processes',
       'orchestration/waits',
       'protocol',
       'relay',

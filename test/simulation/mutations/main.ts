@@ -71,7 +71,9 @@ const main = async (options: Options): Promise<void> => {
   const chosen = mutations.filter(
     ({ name, quick }) => (names?.includes(name) ?? true) && (!options.short || quick === true),
   );
-  if (chosen.length === 0) throw new Error(`there is no mutation ${options.only}`);
+  const unknown = names?.filter((name) => !chosen.some((mutation) => mutation.name === name)) ?? [];
+  if (unknown.length > 0)
+    throw new Error(`there is no ${options.short ? 'quick ' : ''}mutation ${unknown.join(', ')}`);
   print(`${chosen.length} mutations, at most ${seeds} seeds for each`);
   print(
     `${'mutation'.padEnd(34)} ${'found after'.padStart(13)} ${'took'.padStart(8)}  ${'by'.padEnd(26)} rule`,

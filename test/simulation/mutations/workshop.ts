@@ -29,8 +29,8 @@ export class Workshop {
   constructor(root: string) {
     this.#root = root;
     this.#directory = mkdtempSync(join(tmpdir(), 'futurestore-mutate-'));
-    this.#built = join(this.#directory, 'dist');
-    for (const name of ['package.json', join('dist', 'simulation')])
+    this.#built = join(this.#directory, 'build');
+    for (const name of ['package.json', join('build', 'simulation')])
       cpSync(join(root, name), join(this.#directory, name), { recursive: true });
     symlinkSync(join(root, 'node_modules'), join(this.#directory, 'node_modules'));
   }
@@ -63,7 +63,7 @@ export class Workshop {
     const name = [seed, ...flags].join(' ');
     const isSound =
       this.#soundSeeds.get(name) ??
-      (await this.#run(join(this.#root, 'dist'), seed, 1, flags)).failure === undefined;
+      (await this.#run(join(this.#root, 'build'), seed, 1, flags)).failure === undefined;
     this.#soundSeeds.set(name, isSound);
     return isSound;
   }

@@ -1,4 +1,4 @@
-/** Every line of the audit has exactly the fields that docs/monitoring.md lists. */
+/** Every line of the audit has exactly the fields that docs/guides/monitoring.md lists. */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
@@ -23,9 +23,9 @@ const fieldsOf = (fields: LogFields): string[] =>
 /** The table of the page: the fields of each kind of line. */
 const documented = (): ReadonlyMap<string, readonly string[]> => {
   const found = /\| `audit` +\|[^\n]*\n[^\n]*\n((?:\|[^\n]*\n)+)/.exec(
-    readFileSync('docs/monitoring.md', 'utf8'),
+    readFileSync('docs/guides/monitoring.md', 'utf8'),
   )?.[1];
-  if (found === undefined) throw new Error('docs/monitoring.md has no table of the audit');
+  if (found === undefined) throw new Error('docs/guides/monitoring.md has no table of the audit');
   const rows = found.trim().split('\n');
   return new Map(
     rows.map((row) => {
@@ -398,7 +398,7 @@ describe('a request that changes the cluster is logged, and its outcome, too', (
 });
 
 // Promise: audit
-test('docs/monitoring.md lists the lines with all their fields', async () => {
+test('docs/guides/monitoring.md lists the lines with all their fields', async () => {
   await start();
   const by: Subject = {
     principal: { realm: 'puppet', name: 'admin' },

@@ -27,7 +27,6 @@ const problemWith = (
     {
       inForce,
       files: { version: () => (list === undefined ? undefined : '1'), read: () => list ?? '' },
-      thread: undefined,
       wallMs: Date.now(),
     },
   );

@@ -83,7 +83,7 @@ const patienceTicks = 600;
 test(
   'a quorum of every configuration that may be in force is enough to go on, whatever has failed before',
   {
-    timeout: 600_000,
+    timeout: 2000 * runs,
   },
   () => {
     const chances = fc.array(fc.nat(1000), { minLength: 12, maxLength: 12 });

@@ -3,6 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { membersOf } from '../../../src/store/raft/index.ts';
 import { play, runs, script, seed } from './support/random-scripts.ts';
 
+const timeout = 2000 * runs;
+
 const runScripts = (withChanges: boolean): void => {
   fc.assert(
     fc.property(script, (played) => {
@@ -28,12 +30,12 @@ const runScripts = (withChanges: boolean): void => {
 
 describe('random scripts', () => {
   // Promise: one-history
-  test('stay safe under random faults, and converge when the faults end', { timeout: 600_000 }, () => {
+  test('stay safe under random faults, and converge when the faults end', { timeout }, () => {
     runScripts(false);
   });
 
   // Promise: safe-member-changes
-  test('stay safe while members change too, and finish every change', { timeout: 600_000 }, () => {
+  test('stay safe while members change too, and finish every change', { timeout }, () => {
     runScripts(true);
   });
 });

@@ -16,6 +16,7 @@ import {
   type Subject,
 } from '../../../src/store/state/index.ts';
 import { ClusterOfOne, alice, command, op, recordsOf, sessionId, startMs } from './support/cluster-of-one.ts';
+import { shortOrLong } from '../../support/length.ts';
 
 const documentOf = (...rules: PolicyDocument['policies'][string][number][]): PolicyDocument => ({
   realms: {
@@ -452,7 +453,7 @@ describe('the stored records', () => {
     fc.record({ kind: fc.constant('later' as const), ms: fc.nat({ max: 20 }) }),
   );
 
-  property.prop([fc.array(step, { maxLength: 40, size: 'max' })])(
+  property.prop([fc.array(step, { maxLength: 40, size: 'max' })], { numRuns: shortOrLong(40, 1000) })(
     'lead to the same state as replaying the whole log',
     (steps) => {
       const world = new Access();

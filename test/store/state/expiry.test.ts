@@ -1,7 +1,5 @@
-import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { ClusterOfOne, bytes, command, op, startMs } from './support/cluster-of-one.ts';
-
-vi.setConfig({ testTimeout: 60_000 });
 
 let cluster: ClusterOfOne;
 beforeEach(() => {

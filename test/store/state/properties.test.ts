@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import type { Change } from '../../../src/protocol/index.ts';
 import {
   Store,
@@ -13,12 +13,10 @@ import {
 import { command, pattern, sessionId, alice, bob } from './support/cluster-of-one.ts';
 import { Leader, history, smallWorld, type Turn } from './support/histories.ts';
 import { Model } from './support/model.ts';
-
-vi.setConfig({ testTimeout: 60_000 });
+import { shortOrLong } from '../../support/length.ts';
 
 const everything = pattern('**');
-/** More runs find rarer bugs. Set STORE_RUNS=2000 for a long search. */
-const runs = { numRuns: Number(process.env['STORE_RUNS'] ?? 60) };
+const runs = { numRuns: shortOrLong(60, 2000) };
 
 /** Opens sessions first, because most later commands are writes. */
 const beginning: LogEntry = {

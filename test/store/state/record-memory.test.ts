@@ -1,10 +1,8 @@
 import * as fc from 'fast-check';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { takeMemoryFrom } from '../../../src/protocol/index.ts';
 import { RecordMemory } from '../../../src/store/state/indexes/record-memory.ts';
 import { randomFrom } from './support/random.ts';
-
-vi.setConfig({ testTimeout: 60_000 });
 
 afterEach(() => takeMemoryFrom((bytes) => new ArrayBuffer(bytes)));
 

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { OrderedRows } from '../../../src/store/state/indexes/ordered-rows.ts';
 import { RememberedAnswers, type Answer } from '../../../src/store/state/records/remembered-answers.ts';
 import { RevisionIndex } from '../../../src/store/state/indexes/revision-index.ts';
@@ -7,8 +7,6 @@ import { RowTable } from '../../../src/store/state/indexes/row-table.ts';
 import { RowTimers } from '../../../src/store/state/indexes/row-timers.ts';
 import { randomFrom } from './support/random.ts';
 import { Rows } from './support/rows.ts';
-
-vi.setConfig({ testTimeout: 60_000 });
 
 describe('ordered rows', () => {
   const texts = [

@@ -4,7 +4,7 @@ require_relative '../../puppet_x/futurestore/hooks' unless defined?(PuppetX::Fut
 
 Puppet::Type.newtype(:futurestore_turn) do
   @doc = <<~DOC
-    Lets the nodes of a cluster restart a service one after the other:
+    Restarts a service on one node at a time:
 
         exec { 'galera is healthy':
           command => '/usr/local/bin/galera-is-synced', refreshonly => true, tries => 30, try_sleep => 2,
@@ -18,7 +18,7 @@ Puppet::Type.newtype(:futurestore_turn) do
   DOC
 
   newparam(:name, namevar: true) do
-    desc 'The name of the turn. All nodes of the cluster give the same one.'
+    desc 'The name of the turn. It must be the same on all nodes that share the turn.'
 
     validate do |value|
       unless value.is_a?(String) && value.match?(/\A[A-Za-z0-9._~@:=-]+\z/)
@@ -28,12 +28,12 @@ Puppet::Type.newtype(:futurestore_turn) do
   end
 
   newparam(:guards) do
-    desc 'The resources that are refreshed only in this turn, such as `Service[haproxy]`. A class or a defined type stands for the ' \
+    desc 'The resources that need the turn to refresh, such as `Service[haproxy]`. A class or a defined type means the ' \
          'services that it contains.'
   end
 
   newparam(:at_most) do
-    desc 'How many nodes may have the turn at a time. If they say different numbers, the least one counts.'
+    desc 'How many nodes may hold the turn at once. If nodes disagree, the lowest value applies.'
     defaultto 1
 
     munge do |value|
@@ -45,13 +45,13 @@ Puppet::Type.newtype(:futurestore_turn) do
   end
 
   newparam(:until) do
-    desc 'The resource that shows that the next node may go on, such as an `Exec` that asks for the health of the cluster. It is ' \
-         'applied after everything that the turn guards. Default: the turn ends when all that has been applied.'
+    desc 'The resource that must succeed before the turn is released, such as an `Exec` that checks the health of the cluster. It is ' \
+         'applied after everything that the turn guards. Default: the turn is released once those resources are applied.'
   end
 
   newparam(:timeout) do
     desc "How long to wait for the turn once nothing else is left to do, in seconds or as '90s', '2h'. Then the resource fails, and " \
-         'the next run asks again.'
+         'the next Puppet run retries.'
     defaultto '45m'
     validate { |value| PuppetX::Futurestore::Durations.ms(value, 'timeout') }
   end

@@ -5,7 +5,7 @@ require_relative '../../puppet_x/futurestore/hooks' unless defined?(PuppetX::Fut
 
 Puppet::Type.newtype(:futurestore_value) do
   @doc = <<~DOC
-    Publishes the value of a future. `require`, `->` and `notify` decide when. The future is declared when the run begins, with
+    Publishes the value of a future. `require`, `->` and `notify` decide when. The future is declared when the Puppet run starts, with
     this agent as its producer, and rejected if the resource fails.
 
         futurestore_value { "nodes/${trusted['certname']}/out/port":
@@ -39,7 +39,7 @@ Puppet::Type.newtype(:futurestore_value) do
   end
 
   newparam(:key, namevar: true) do
-    desc 'The key: segments of `A-Z a-z 0-9 . _ ~ @ : = -`, with slashes between.'
+    desc 'The key: segments of `A-Z a-z 0-9 . _ ~ @ : = -`, separated by slashes.'
 
     validate do |value|
       unless value.is_a?(String) && value.match?(%r{\A[A-Za-z0-9._~@:=-]+(/[A-Za-z0-9._~@:=-]+){0,15}\z})
@@ -49,7 +49,7 @@ Puppet::Type.newtype(:futurestore_value) do
   end
 
   newparam(:value) do
-    desc 'The value. A text is published as it is; a number, a boolean, an array or a hash as JSON. It may be Deferred, anywhere ' \
+    desc 'The value. A string is published unchanged; a number, a boolean, an array or a hash as JSON. It may be Deferred, anywhere ' \
          'in it. A `Sensitive` one is published as sensitive.'
   end
 
@@ -62,7 +62,7 @@ Puppet::Type.newtype(:futurestore_value) do
   end
 
   newparam(:command) do
-    desc 'A command whose standard output, without one newline at its end, is the value: a text for `/bin/sh -c`, or an array ' \
+    desc 'A command whose standard output, without one newline at its end, is the value: a string for `/bin/sh -c`, or an array ' \
          '(the program and its arguments). It runs only while the future has no value (or it has expired or was rejected), and ' \
          'again when the resource is notified.'
 
@@ -91,18 +91,18 @@ Puppet::Type.newtype(:futurestore_value) do
   end
 
   newparam(:content_type) do
-    desc 'The content type. By default `application/json` for data, `text/plain; charset=utf-8` for texts, ' \
+    desc 'The content type. By default `application/json` for data, `text/plain; charset=utf-8` for strings, ' \
          '`application/octet-stream` for bytes that are not UTF-8.'
   end
 
   newparam(:ttl) do
-    desc "How long the value holds, in seconds or as '90s', '2h', '1d', from its publication on. After that nobody gets it. See " \
+    desc "How long the value is valid after it is published, in seconds or as '90s', '2h', '1d'. See " \
          '`renew`.'
     munge { |value| PuppetX::Futurestore::Durations.ms(value, 'ttl') }
   end
 
   newparam(:renew, boolean: true, parent: Puppet::Parameter::Boolean) do
-    desc 'Whether each run starts the `ttl` again, so that the value holds as long as the node has runs.'
+    desc 'Whether each Puppet run restarts the `ttl`, so that the value stays valid while the node keeps running Puppet.'
     defaultto false
   end
 
@@ -113,8 +113,8 @@ Puppet::Type.newtype(:futurestore_value) do
   end
 
   newparam(:sealed_for) do
-    desc "The nodes that can read the value, and no server: certnames, and choices such as `role=web`, which go by the extensions of " \
-         'the certificates. Each run seals it again if there are other readers. A sealed value is always a secret.'
+    desc "The only nodes that can read the value: certnames, or terms such as `role=web`, which match the extensions of " \
+         'the certificates. A Puppet run seals it again if the readers have changed. A sealed value is always a secret.'
 
     validate do |value|
       names = Array(value)
@@ -131,7 +131,7 @@ Puppet::Type.newtype(:futurestore_value) do
   end
 
   newparam(:reason) do
-    desc 'With `ensure => rejected`: why, in words. Each resource that waits for the future fails with this text.'
+    desc 'With `ensure => rejected`: the explanation. Each resource that waits for the future fails with this text.'
   end
 
   validate do

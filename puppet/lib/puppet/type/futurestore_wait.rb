@@ -5,7 +5,7 @@ require_relative '../../puppet_x/futurestore/hooks' unless defined?(PuppetX::Fut
 
 Puppet::Type.newtype(:futurestore_wait) do
   @doc = <<~DOC
-    A gate: it is applied when its futures have values, and resources that require it come after it. It also works where Puppet
+    Holds back the resources that depend on it until its futures have values. It also works where Puppet
     resolves Deferreds before the run.
 
         futurestore_wait { 'the database':
@@ -33,7 +33,7 @@ Puppet::Type.newtype(:futurestore_wait) do
   end
 
   newparam(:name, namevar: true) do
-    desc 'A name; the key, where `keys` is not given.'
+    desc 'A name. It is used as the key if `keys` is not set.'
   end
 
   newparam(:keys) do
@@ -56,7 +56,7 @@ Puppet::Type.newtype(:futurestore_wait) do
   end
 
   newparam(:least_generation) do
-    desc 'Earlier generations do not count.'
+    desc 'Earlier generations are ignored.'
     munge { |value| Integer(value) }
   end
 

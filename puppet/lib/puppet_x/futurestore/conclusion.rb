@@ -55,7 +55,7 @@ module PuppetX
         [outdated ? 'failed' : OUTCOMES.fetch(code, 'failed'), causes.join('; ')]
       end
 
-      # Who waits for this run relies on all that it was to do. Orders end with the same words (docs/orders.md).
+      # Who waits for this run relies on all that it was to do. Orders end with the same words (docs/reference/orders.md).
       def left_out
         return unless @report.noop_pending
 

@@ -1,33 +1,45 @@
 /** Does what a page asks for, as the viewer. */
 import type { Client } from '../../../client/index.ts';
-import {
-  connectionKey,
-  hasTurn,
-  isOwnRecord,
-  lineFor,
-  nameOf,
-  turnTrouble,
-} from '../../../orchestration/waits/index.ts';
+import { forgetNodes, planTexts, releaseTurn } from '../../../orchestration/operations/index.ts';
+import type { OperationContext, StoreClient } from '../../../orchestration/operations/index.ts';
+import { nameOf } from '../../../orchestration/waits/index.ts';
 import { parsePrincipal } from '../../../protocol/scopes/index.ts';
-import { revokeTurn, turnKey } from '../../../protocol/waiting/index.ts';
 import type { ActionRequest } from '../../models/index.ts';
-import { futuresOf, type Surveying } from '../facts/survey.ts';
 import { clusterNameKey, clusterNameLengthMax, noteKey } from '../history/records.ts';
 import type { PlansPicture } from '../views/plans-picture.ts';
-import { answerStep, cancelRun, rerunNode, resumeRun, runAgents, type PlanActor } from './plan-actions.ts';
+import {
+  answerAction,
+  cancelAction,
+  refusedAs,
+  rerunAction,
+  resumeAction,
+  runAction,
+} from './plan-actions.ts';
 
-export interface Actor extends PlanActor {
-  readonly client: PlanActor['client'] &
-    Surveying &
-    Pick<Client, 'drainServer' | 'revoke' | 'restore' | 'delete' | 'batch'>;
+export interface Actor {
+  readonly client: StoreClient & Pick<Client, 'drainServer' | 'revoke' | 'restore' | 'resolve' | 'delete'>;
+  /** As `realm:name`. */
+  readonly principal: string;
+  /** Cluster time. */
+  nowMs(): number;
 }
 
 const timeoutMs = 30_000;
 const noteLengthMax = 500;
 
+/** The dashboard starts no plan from a file, so it has no plans and gets no notices about them. */
+const contextOf = (actor: Actor): OperationContext => ({
+  client: actor.client,
+  timeoutMs,
+  source: planTexts({}),
+  now: () => actor.nowMs(),
+  notify: () => undefined,
+});
+
 /** What was done, as a sentence. Rejects if it was not done. */
 export const act = async (actor: Actor, plans: PlansPicture, request: ActionRequest): Promise<string> => {
   const { client } = actor;
+  const context = contextOf(actor);
   switch (request.name) {
     case 'drain': {
       const { agents, graceMs } = await client.drainServer(request.server, { timeoutMs });
@@ -51,17 +63,17 @@ export const act = async (actor: Actor, plans: PlansPicture, request: ActionRequ
       return `${request.principal} has its access again.`;
     }
     case 'rerun':
-      return rerunNode(actor, plans, request);
+      return rerunAction(context, request);
     case 'forget':
-      return forgetNode(client, request.node);
+      return forgetAction(context, request.node);
     case 'release':
-      return releaseTurn(client, request);
+      return releaseAction(context, request);
     case 'run':
-      return runAgents(actor, request.nodes);
+      return runAction(context, request.nodes);
     case 'cancel':
-      return cancelRun(actor, plans, request.run);
+      return cancelAction(context, plans, request.run);
     case 'resume':
-      return resumeRun(actor, plans, request.run);
+      return resumeAction(context, plans, request.run);
     case 'note': {
       const { incident, isOnIt, text, forMs } = request;
       const value = {
@@ -85,29 +97,28 @@ export const act = async (actor: Actor, plans: PlansPicture, request: ActionRequ
     }
     case 'approve':
     case 'refuse':
-      return answerStep(actor, plans, request);
+      return answerAction(context, plans, request);
     default:
       return request satisfies never;
   }
 };
 
-const releaseTurn = async (
-  client: Actor['client'],
-  { turn, node, reason }: Extract<ActionRequest, { readonly name: 'release' }>,
+const releaseAction = async (
+  context: OperationContext,
+  { turn, node, reason: typed }: Extract<ActionRequest, { readonly name: 'release' }>,
 ): Promise<string> => {
-  if (reason.trim() === '') throw new Error('Give a reason, which everyone can see.');
-  const [holder] = lineFor(turn, await futuresOf(client, `${turnKey(node, turn)}/*`));
-  if (holder === undefined || !hasTurn(holder) || turnTrouble(holder) === undefined)
-    throw new Error(`${node} no longer keeps its turn of ${turn}, so nothing was released.`);
-  await client.batch(revokeTurn(holder.futures, reason.trim().slice(0, noteLengthMax)), { timeoutMs });
+  const reason = typed.trim().slice(0, noteLengthMax);
+  if (reason === '') throw new Error('Give a reason, which everyone can see.');
+  const late = `${node} no longer keeps its turn of ${turn}, so nothing was released.`;
+  await releaseTurn(context, { turn, node, reason, when: 'kept' }).catch(
+    refusedAs({ not_found: late, turn_in_use: late }),
+  );
   return `The turn of ${node} is released.`;
 };
 
-const forgetNode = async (client: Actor['client'], node: string): Promise<string> => {
-  const futures = await futuresOf(client, `nodes/${node}/**`);
-  const connection = futures.find(({ key }) => key === connectionKey(node));
-  if (connection?.state === 'pending' && connection.producerGoneSinceMs === undefined)
-    throw new Error(`${node} is there again, so it can’t be forgotten.`);
-  for (const { key } of futures) if (isOwnRecord(key)) await client.delete(key, { timeoutMs });
+const forgetAction = async (context: OperationContext, node: string): Promise<string> => {
+  await forgetNodes(context, [node]).catch(
+    refusedAs({ node_connected: `${node} is there again, so it can’t be forgotten.` }),
+  );
   return `${node} is forgotten.`;
 };

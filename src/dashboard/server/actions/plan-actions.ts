@@ -1,112 +1,95 @@
-/** Actions on runs of plans. Each one is a write that the command line makes, too. */
-import { randomBytes } from 'node:crypto';
-import { FuturestoreError, type Client } from '../../../client/index.ts';
-import { nameOf } from '../../../orchestration/waits/index.ts';
+/** The page's buttons for runs. Each calls the operation that the command calls, and turns its result into a sentence. */
 import {
-  answerGiven,
-  answerTo,
-  approvalKey,
-  cancelledResult,
-  planOfSteps,
-  planOfWork,
-  planResultKey,
-  planRunKey,
-  recordContentType,
-  resumedRun,
-  runIdAt,
-  writePlanResult,
-  writePlanRun,
-  type PlanRun,
-} from '../../../orchestration/plans/index.ts';
+  answerStep,
+  cancelRun,
+  namedTargets,
+  NoQuestionError,
+  OrchestrationError,
+  rerunNodes,
+  resumeRun,
+  startWork,
+} from '../../../orchestration/operations/index.ts';
+import type {
+  LastWork,
+  OperationContext,
+  RefusalReason,
+  RunAddress,
+} from '../../../orchestration/operations/index.ts';
 import type { ActionRequest } from '../../models/index.ts';
 import { rangesText } from '../incidents/texts.ts';
-import { lastWorkOf, type PlansPicture, type RunState } from '../views/plans-picture.ts';
+import type { PlansPicture } from '../views/plans-picture.ts';
 
-export interface PlanActor {
-  readonly client: Pick<Client, 'get' | 'batch' | 'resolve'>;
-  /** As `realm:name`. */
-  readonly principal: string;
-  /** Cluster time. */
-  nowMs(): number;
-}
+type Request<Name> = Extract<ActionRequest, { readonly name: Name }>;
 
-const timeoutMs = 30_000;
+/** Rewords the refusals that the page has its own sentence for. */
+export const refusedAs =
+  (sentences: Partial<Record<RefusalReason, string>>) =>
+  (error: unknown): never => {
+    if (!(error instanceof OrchestrationError)) throw error;
+    throw new Error(sentences[error.reason] ?? `Nothing was done: ${error.message}.`, { cause: error });
+  };
 
-const runCalled = ({ byRun }: PlansPicture, run: string): RunState => {
+const addressOf = ({ byRun }: PlansPicture, run: string): RunAddress => {
   const state = byRun.get(run);
   if (state === undefined) throw new Error(`The run ${run} is no longer there.`);
-  return state;
+  return { plan: state.facts.plan, run };
 };
 
-const begin = async (actor: PlanActor, run: PlanRun): Promise<string> => {
-  const id = runIdAt(actor.nowMs(), randomBytes(6));
-  const key = planRunKey(run.plan.name, id);
-  await actor.client.resolve(key, writePlanRun(run), {
-    ifAbsent: true,
-    contentType: recordContentType,
-    timeoutMs,
-  });
-  return id;
-};
-
-export const rerunNode = async (
-  actor: PlanActor,
-  plans: PlansPicture,
-  { node, run, step: shown }: Extract<ActionRequest, { readonly name: 'rerun' }>,
+export const rerunAction = async (
+  context: OperationContext,
+  { node, run, step }: Request<'rerun'>,
 ): Promise<string> => {
-  const last = lastWorkOf(plans, node);
-  if (last === undefined)
-    throw new Error(`Nothing is known that ${node} could do again: use futurestore run.`);
-  const { step } = last;
-  if (last.run.facts.id !== run || step.name !== shown)
-    throw new Error(`${node} has done something else since you have seen this: look at it again.`);
-  const plan = planOfSteps('rerun', [step], {});
-  const id = await begin(actor, { plan, noop: false, skip: [] });
-  return `${node} does it again, in the run ${id} of the plan rerun.`;
+  // The viewer has agreed to the step that the page showed.
+  const confirm = ([last]: readonly LastWork[]): void => {
+    if (last?.run !== run || last.step.name !== step)
+      throw new Error(`${node} has done something else since you have seen this: look at it again.`);
+  };
+  const started = await rerunNodes(context, await namedTargets(context, [node]), { confirm }).catch(
+    refusedAs({ not_found: `Nothing is known that ${node} could do again: use futurestore run.` }),
+  );
+  return `${node} does it again, in the run ${started.run} of the plan rerun.`;
 };
 
-export const runAgents = async (actor: PlanActor, nodes: readonly string[]): Promise<string> => {
-  const plan = planOfWork('run', { kind: 'agent', tags: [] }, nodes, {});
-  const id = await begin(actor, { plan, noop: false, skip: [] });
-  return `The agent of ${rangesText(nodes)} runs, in the run ${id} of the plan run.`;
+export const runAction = async (context: OperationContext, nodes: readonly string[]): Promise<string> => {
+  const request = { name: 'run', work: { kind: 'agent', tags: [] } } as const;
+  const started = await startWork(context, await namedTargets(context, nodes), request).catch(refusedAs({}));
+  return `The agent of ${rangesText(nodes)} runs, in the run ${started.run} of the plan run.`;
 };
 
-export const cancelRun = async (actor: PlanActor, plans: PlansPicture, run: string): Promise<string> => {
-  const { facts } = runCalled(plans, run);
-  if (facts.result !== undefined) throw new Error(`The run ${run} had ended already.`);
-  const result = cancelledResult(facts, `cancelled by ${nameOf(actor.principal)}`);
-  const key = planResultKey(facts.plan, run);
-  await actor.client.resolve(key, writePlanResult(result), { contentType: recordContentType, timeoutMs });
+export const cancelAction = async (
+  context: OperationContext,
+  plans: PlansPicture,
+  run: string,
+): Promise<string> => {
+  const { cancelled } = await cancelRun(context, addressOf(plans, run)).catch(refusedAs({}));
+  if (!cancelled) throw new Error(`The run ${run} had ended already.`);
   return `The run ${run} is cancelled.`;
 };
 
-export const resumeRun = async (actor: PlanActor, plans: PlansPicture, run: string): Promise<string> => {
-  const { facts, isAsItEnded } = runCalled(plans, run);
-  if (facts.result === undefined) throw new Error(`The run ${run} goes on.`);
-  if (!isAsItEnded) throw new Error(`Somebody has changed the run ${run} since it has ended.`);
-  const id = await begin(actor, resumedRun(facts.run, run, facts.result));
-  return `The run ${id} goes on where this one has ended.`;
+export const resumeAction = async (
+  context: OperationContext,
+  plans: PlansPicture,
+  run: string,
+): Promise<string> => {
+  const started = await resumeRun(context, addressOf(plans, run)).catch(
+    refusedAs({
+      still_running: `The run ${run} goes on.`,
+      run_changed: `Somebody has changed the run ${run} since it has ended.`,
+    }),
+  );
+  return `The run ${started.run} goes on where this one has ended.`;
 };
 
-export const answerStep = async (
-  { client }: PlanActor,
+export const answerAction = async (
+  context: OperationContext,
   plans: PlansPicture,
-  request: Extract<ActionRequest, { readonly name: 'approve' | 'refuse' }>,
+  request: Request<'approve' | 'refuse'>,
 ): Promise<string> => {
   const { run, step } = request;
-  const { facts, view } = runCalled(plans, run);
-  const key = approvalKey(facts.plan, run, step);
-  const before = await client.get(key, { timeoutMs });
-  const isAsking = view().steps.find(({ name }) => name === step)?.asks !== undefined;
-  const given = answerGiven(step, before);
-  if (!isAsking || given !== '') throw new Error(`The step ${step} asks nothing now${given}.`);
   const refusal = request.name === 'refuse' ? request.reason : undefined;
-  try {
-    await client.batch([answerTo(key, before, refusal)], { timeoutMs });
-  } catch (error) {
-    if (!(error instanceof FuturestoreError && error.code === 'PRECONDITION_FAILED')) throw error;
-    const answer = await client.get(key, { timeoutMs });
-    throw new Error(`The step ${step} asks nothing now${answerGiven(step, answer)}.`, { cause: error });
-  }
+  await answerStep(context, addressOf(plans, run), { step, refusal }).catch((error: unknown) => {
+    const earlier = error instanceof NoQuestionError ? error.earlierAnswer : '';
+    return refusedAs({ no_question: `The step ${step} asks nothing now${earlier}.` })(error);
+  });
   return `The step ${step} is ${refusal === undefined ? 'approved' : 'refused'}.`;
 };

@@ -1,27 +1,31 @@
 /** Follows the cluster, and keeps what the views need. */
 import type { ClusterStatus, Future } from '../../../client/index.ts';
 import {
-  connectionsPattern,
-  nodeRun,
-  runsPattern,
-  TurnLines,
-  type RunOutcome,
-} from '../../../orchestration/waits/index.ts';
+  allWaits,
+  ifAllowed,
+  listAll,
+  nearKey,
+  statesOf,
+  type StoreReader,
+} from '../../../orchestration/operations/index.ts';
+import { nodeRun, TurnLines, type RunOutcome } from '../../../orchestration/waits/index.ts';
 import {
-  namedKeys,
-  readWaitingRecord,
+  connectionsPattern,
+  nodeCardKey,
+  nodeOfKey,
+  nodePartOf,
+  ordersOfNodePattern,
+  runPartOf,
+  runRecordsPattern,
+  runsPattern,
   turnPartOf,
   turnPartsPattern,
   turnPatterns,
   waitingRecordsPattern,
-} from '../../../protocol/waiting/index.ts';
-import {
-  nodeCardKey,
-  readNodeCard,
-  RunRecords,
-  runPartOf,
-  type FurtherFacts,
-} from '../../../orchestration/plans/index.ts';
+  withNode,
+} from '../../../protocol/keys/index.ts';
+import { namedKeys, readWaitingRecord } from '../../../protocol/waiting/index.ts';
+import { readNodeCard, RunRecords, type FurtherFacts } from '../../../orchestration/plans/index.ts';
 import type {
   CardFact,
   Facts,
@@ -36,10 +40,11 @@ import type {
 import {
   clusterNameKey,
   clusterNameLengthMax,
-  historyFactOf,
-  incidentsPattern,
   type HistoryFact,
+  historyFactOf,
+  historyPartOf,
   type IncidentRecord,
+  incidentsPattern,
   type Note,
 } from '../history/records.ts';
 import type { HistoryFacts } from '../history/recorder.ts';
@@ -47,7 +52,7 @@ import { isDown, problemOfServer } from '../incidents/server-symptoms.ts';
 import { FollowedKeys, pause, withoutValue, type Subscribing } from './followed-keys.ts';
 import { FollowedSchedules } from './followed-schedules.ts';
 import { FollowedFurtherFacts } from './further-facts.ts';
-import { allAwaits, futuresOf, ifAllowed, nearKey, statesOf, type Surveying } from './survey.ts';
+import { staleReader, type Surveying } from './survey.ts';
 
 /** What the servers don't push is asked for this often. If the answers take long, the pause is longer, too. */
 const surveyPauseMs = 2000;
@@ -87,6 +92,7 @@ export interface ClusterFactsOptions {
 
 export class ClusterFacts implements Facts {
   readonly #client: ClusterClient;
+  readonly #reader: StoreReader;
   readonly #changed: () => void;
   readonly #ready: () => void;
   readonly #signal: AbortSignal;
@@ -123,6 +129,7 @@ export class ClusterFacts implements Facts {
 
   constructor({ client, clusterId, name, shownKeys, changed, ready, signal }: ClusterFactsOptions) {
     this.#client = client;
+    this.#reader = staleReader(client);
     this.clusterId = clusterId;
     this.#shownKeys = shownKeys;
     this.#changed = changed;
@@ -142,7 +149,7 @@ export class ClusterFacts implements Facts {
       read: (future: Future) => Fact | undefined,
       put: (key: string, fact: Fact | undefined) => void,
     ): FollowedKeys<Fact> => {
-      const own = pattern.replace('nodes/*', `nodes/${name}`);
+      const own = withNode(pattern, name);
       const patterns = own === pattern ? [pattern] : [pattern, own];
       return new FollowedKeys({ client, patterns, read, put, changed, signal });
     };
@@ -152,8 +159,11 @@ export class ClusterFacts implements Facts {
         'waiting runs',
         follow(waitingRecordsPattern, recordOf, (key, record) => this.#putRecord(key, record)),
       ],
-      ['plans', follow('plans/*/runs/**', planPartOf, (key, future) => this.#putPlanPart(key, future))],
-      ['orders', follow('nodes/*/orders/**', planPartOf, (key, future) => this.#putPlanPart(key, future))],
+      ['plans', follow(runRecordsPattern, planPartOf, (key, future) => this.#putPlanPart(key, future))],
+      [
+        'orders',
+        follow(ordersOfNodePattern('*'), planPartOf, (key, future) => this.#putPlanPart(key, future)),
+      ],
       ['relays', follow(nodeCardKey('*'), cardOf, (key, card) => this.#putCard(key, card))],
     ]);
     this.#followedIncidents = new FollowedKeys({
@@ -270,7 +280,9 @@ export class ClusterFacts implements Facts {
   }
 
   #putRun(key: string, fact: RunFact | undefined): void {
-    const [, node = '', , id = ''] = key.split('/');
+    const part = nodePartOf(key);
+    if (part?.kind !== 'run') return;
+    const { node, run: id } = part;
     // A new map, so that what follows from the old one can be kept for all other nodes.
     const runs = new Map(this.#runs.get(node));
     put(runs, id, fact);
@@ -279,7 +291,7 @@ export class ClusterFacts implements Facts {
   }
 
   #putCard(key: string, card: CardFact | undefined): void {
-    put(this.#cards, key.split('/')[1] ?? '', card);
+    put(this.#cards, nodeOfKey(key) ?? '', card);
     this.#nodes = { ...this.#nodes };
   }
 
@@ -301,9 +313,10 @@ export class ClusterFacts implements Facts {
   }
 
   #putHistory(key: string, fact: HistoryFact | undefined): void {
-    const [, id = '', notes, name = ''] = key.split('/');
-    if (notes === undefined)
-      put(this.#incidentRecords, id, fact?.kind === 'record' ? fact.record : undefined);
+    const part = historyPartOf(key);
+    if (part === undefined) return;
+    const { id, name } = part;
+    if (name === undefined) put(this.#incidentRecords, id, fact?.kind === 'record' ? fact.record : undefined);
     else {
       const said = new Map(this.#notes.get(id));
       put(said, name, fact?.kind === 'note' ? fact.note : undefined);
@@ -409,21 +422,21 @@ export class ClusterFacts implements Facts {
 
   /** A subscription doesn't tell that a connection is lost. */
   async #askConnections(): Promise<void> {
-    const futures = await futuresOf(this.#client, connectionsPattern);
+    const futures = await listAll(this.#reader, connectionsPattern, { timeoutMs });
     const before = this.#nodes.connections;
     const isSame =
       futures.length === before.size &&
       futures.every(({ key, revision, producerGoneSinceMs }) => {
-        const known = before.get(nodeOfKey(key));
+        const known = before.get(nodeOfKey(key) ?? '');
         return known?.revision === revision && known.producerGoneSinceMs === producerGoneSinceMs;
       });
     if (isSame) return;
-    const connections = new Map(futures.map((future) => [nodeOfKey(future.key), future]));
+    const connections = new Map(futures.map((future) => [nodeOfKey(future.key) ?? '', future]));
     this.#nodes = { ...this.#nodes, connections };
   }
 
   async #askWaits(shownKeys: readonly string[], problems: string[]): Promise<void> {
-    const { awaits, silent } = await allAwaits(this.#client);
+    const { awaits, silent } = await allWaits(this.#reader, '**', timeoutMs);
     const wanted = new Set([
       ...shownKeys,
       ...awaits.flatMap(({ alternatives }) => alternatives.flatMap(({ keys }) => keys)),
@@ -434,7 +447,7 @@ export class ClusterFacts implements Facts {
     const asked = [...unknown, ...this.#askedKeys].slice(0, keysPerSurvey);
     if (unknown.length > asked.length)
       problems.push(`${unknown.length - asked.length} awaited keys have not been looked at yet.`);
-    const states = await statesOf(this.#client, asked);
+    const states = await statesOf(this.#reader, asked, timeoutMs);
     for (const key of asked) {
       // Behind those that were not asked for this time.
       this.#askedKeys.delete(key);
@@ -451,7 +464,7 @@ export class ClusterFacts implements Facts {
     const turns = [...wanted].flatMap((key) => turnPartOf(key)?.turn ?? []);
     for (const pattern of [...awaits.map((open) => open.pattern), ...turns.map(turnPartsPattern)])
       if (pattern !== undefined && !matching.has(pattern))
-        matching.set(pattern, await futuresOf(this.#client, pattern));
+        matching.set(pattern, await listAll(this.#reader, pattern, { timeoutMs }));
     this.#waits = { ...this.#waits, awaits, silent, states: known, near, matching };
   }
 
@@ -460,15 +473,13 @@ export class ClusterFacts implements Facts {
     const absent = [...states].flatMap(([key, future]) => (future === undefined ? [key] : []));
     const near = new Map([...this.#waits.near].filter(([key]) => states.get(key) === undefined));
     for (const key of absent.filter((key) => !near.has(key)).slice(0, nearPerSurvey))
-      near.set(key, (await nearKey(this.#client, key)) ?? '');
+      near.set(key, (await nearKey(this.#reader, key, timeoutMs)) ?? '');
     return near;
   }
 }
 
 const timeoutMs = 10_000;
 const wholeCluster = 'the cluster';
-
-const nodeOfKey = (key: string): string => key.split('/')[1] ?? '';
 
 const put = <Fact>(facts: Map<string, Fact>, key: string, fact: Fact | undefined): void => {
   if (fact === undefined) facts.delete(key);

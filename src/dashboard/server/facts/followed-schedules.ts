@@ -1,7 +1,7 @@
 /** The schedules of plans. They are followed from the first time that somebody looks at them. */
-import { stateKeyOfSchedule } from '../../../orchestration/plans/index.ts';
 import { knownSchedule, type KnownSchedule } from '../../../orchestration/schedules/index.ts';
 import type { Future } from '../../../client/index.ts';
+import { schedulePartOf, scheduleRecordsPattern, stateKeyOfSchedule } from '../../../protocol/keys/index.ts';
 import { FollowedKeys, type FollowedKeysOptions } from './followed-keys.ts';
 
 type Options = Pick<FollowedKeysOptions<Future>, 'client' | 'changed' | 'signal'>;
@@ -18,7 +18,7 @@ export class FollowedSchedules {
   get known(): readonly KnownSchedule[] {
     if (!this.#isFollowing) this.#follow();
     return [...this.#futures].flatMap(([key, future]) =>
-      key.split('/').length === 2
+      schedulePartOf(key)?.kind === 'schedule'
         ? (knownSchedule(future, this.#futures.get(stateKeyOfSchedule(key))) ?? [])
         : [],
     );
@@ -28,7 +28,7 @@ export class FollowedSchedules {
     this.#isFollowing = true;
     void new FollowedKeys<Future>({
       ...this.#options,
-      patterns: ['schedules/**'],
+      patterns: [scheduleRecordsPattern],
       read: (future) => future,
       put: (key, future) => {
         if (future === undefined) this.#futures.delete(key);

@@ -1,11 +1,6 @@
 /** Groups of nodes, and their classes. They are followed from the first time that a filter has such words: the classes of all nodes are many. */
-import {
-  classesIn,
-  groupKey,
-  groupsIn,
-  nodeClassesKey,
-  type FurtherFacts,
-} from '../../../orchestration/plans/index.ts';
+import { classesIn, groupsIn, type FurtherFacts } from '../../../orchestration/plans/index.ts';
+import { groupKey, groupOfKey, nodeClassesKey, nodeOfKey } from '../../../protocol/keys/index.ts';
 import { FollowedKeys, type FollowedKeysOptions } from './followed-keys.ts';
 
 type Names = readonly string[];
@@ -44,7 +39,7 @@ export class FollowedFurtherFacts implements FurtherFacts {
       patterns: [pattern],
       read: (future) => [...read([future]).values()][0],
       put: (key, found) => {
-        const name = key.split('/')[1] ?? '';
+        const name = groupOfKey(key) ?? nodeOfKey(key) ?? '';
         if (found === undefined) names.delete(name);
         else names.set(name, found);
       },

@@ -16,6 +16,14 @@ export const incidentsPattern = 'incidents/**';
 export const recordKey = (id: string): string => `incidents/${id}`;
 export const noteKey = (id: string, name: string): string => `incidents/${id}/notes/${name}`;
 
+/** The reverse. `name` is that of a note's author. Undefined for all other keys. */
+export const historyPartOf = (key: string): { readonly id: string; readonly name?: string } | undefined => {
+  const [root, id, notes, name, more] = key.split('/', 5);
+  if (root !== 'incidents' || id === undefined || more !== undefined) return undefined;
+  if (notes === undefined) return { id };
+  return notes === 'notes' && name !== undefined ? { id, name } : undefined;
+};
+
 export const weekMs = 7 * 24 * 3600 * 1000;
 
 /** The end of what a Date can hold. The page could not be drawn with a later one. */
@@ -84,14 +92,15 @@ export const historyFactOf = ({
   producer,
   changedAtMs,
 }: Future): HistoryFact | undefined => {
-  const [, id = '', notes, name, ...rest] = key.split('/');
-  if (state !== 'resolved' || value === undefined || rest.length > 0) return undefined;
-  if (notes === undefined) {
+  const part = historyPartOf(key);
+  if (state !== 'resolved' || value === undefined || part === undefined) return undefined;
+  const { id, name } = part;
+  if (name === undefined) {
     const times = parsed(record, value)?.times;
     return times === undefined ? undefined : { kind: 'record', id, record: { revision, changedAtMs, times } };
   }
   // Nobody speaks for somebody else.
-  if (notes !== 'notes' || name !== nameOf(producer)) return undefined;
+  if (name !== nameOf(producer)) return undefined;
   const said = parsed(note, value);
   return said === undefined
     ? undefined

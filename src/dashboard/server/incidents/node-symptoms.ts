@@ -1,5 +1,6 @@
 /** Nodes whose last run has failed, one symptom for each cause. */
 import type { NodeState } from '../../../orchestration/waits/index.ts';
+import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { Window } from '../../models/index.ts';
 import { toldByPlans } from '../views/failed-targets.ts';
 import type { Picture } from '../views/picture.ts';
@@ -85,7 +86,7 @@ const restartingNodes = ({ runs }: Parts['plans']): ReadonlySet<string> => {
   for (const { facts } of runs)
     for (const [key, { order, begunAtMs, result }] of facts.result === undefined ? facts.orders : [])
       if (order?.work.kind === 'reboot' && begunAtMs !== undefined && result === undefined)
-        nodes.add(key.split('/')[1] ?? '');
+        nodes.add(nodeOfKey(key) ?? '');
   return nodes;
 };
 

@@ -10,6 +10,7 @@ import {
   type NodeState,
   type StoredRecord,
 } from '../../../orchestration/waits/index.ts';
+import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { Facts, RunFact } from '../facts/facts.ts';
 
 export interface NodesPicture {
@@ -26,7 +27,7 @@ export const nodesPicture = (
   const { runs, cards, connections } = nodes;
   const waiting = new Map<string, StoredRecord>();
   for (const { stored } of waits.records.values()) {
-    const [, node = ''] = stored.key.split('/');
+    const node = nodeOfKey(stored.key) ?? '';
     waiting.set(`${node} ${stored.record.run ?? ''}`, stored);
   }
   const heard = heardOf(waits);

@@ -1,5 +1,5 @@
 /** The run of a plan as a net: where the nodes of each step are. */
-import { concurrencyOf } from '../../../orchestration/plans/index.ts';
+import { concurrencyOf, stepsNamedBy } from '../../../orchestration/plans/index.ts';
 import type { Condition, PlanView, Step, StepView, TargetView } from '../../../orchestration/plans/index.ts';
 import type { Happening, Lane, LaneGate, LanePlace, Names, ViewOf } from '../../models/index.ts';
 import type { Picture } from './picture.ts';
@@ -133,7 +133,9 @@ const conditionWords: Readonly<Record<Condition['is'], string>> = {
 };
 
 /** Of several steps, all must be ok. For the other words one is enough. */
-const conditionText = ({ steps, is }: Condition): string => {
+const conditionText = (condition: Condition): string => {
+  const { is } = condition;
+  const steps = stepsNamedBy(condition);
   const [first = '', ...others] = steps;
   if (others.length === 0) return `${first} ${conditionWords[is]}`;
   const names = list.format(steps);
@@ -147,8 +149,8 @@ const beginningOf = ({ require, after, when, waitForAll = false }: Step): Pick<L
       { step, place: 'done' },
       { step, place: 'failed' },
     ]),
-    ...when.flatMap(({ steps, is }) =>
-      steps.map((step): LaneGate => ({ step, place: placesOfCondition[is] })),
+    ...when.flatMap((condition) =>
+      stepsNamedBy(condition).map((step): LaneGate => ({ step, place: placesOfCondition[condition.is] })),
     ),
   ];
   const where = waitForAll ? ' on all nodes' : '';

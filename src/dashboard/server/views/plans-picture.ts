@@ -10,6 +10,7 @@ import {
   type Step,
 } from '../../../orchestration/plans/index.ts';
 import type { Future } from '../../../client/index.ts';
+import { orderPartOf, planPartOf } from '../../../protocol/keys/index.ts';
 import type { Tone } from '../../models/index.ts';
 import type { PlanFacts } from '../facts/facts.ts';
 
@@ -95,22 +96,18 @@ const stateOf = (records: RunRecords, turns: TurnLines, nowMs: number): RunState
   };
 };
 
-const answerIn = ({ key, state, producer, changedAtMs: atMs }: Future): readonly [string, Answer][] =>
-  state === 'resolved' || state === 'rejected'
-    ? [
-        [
-          key.slice(key.lastIndexOf('/') + 1),
-          { who: nameOf(producer), atMs, isApproved: state === 'resolved' },
-        ],
-      ]
-    : [];
+const answerIn = ({ key, state, producer, changedAtMs: atMs }: Future): readonly [string, Answer][] => {
+  const part = planPartOf(key);
+  if (part?.kind !== 'approval' || (state !== 'resolved' && state !== 'rejected')) return [];
+  return [[part.step, { who: nameOf(producer), atMs, isApproved: state === 'resolved' }]];
+};
 
 export const answerText = ({ who, isApproved }: Answer): string =>
   `${isApproved ? 'approved' : 'refused'} by ${who}`;
 
 /** The name of an order ends with the number of the try, and before that perhaps with 'reboot', 'check' or a probe. */
 export const stepOfOrder = (key: string): string =>
-  key.slice(key.lastIndexOf('/') + 1).replace(/(\.(reboot|check|probe[0-9]+))?\.[0-9]+$/, '');
+  (orderPartOf(key)?.name ?? '').replace(/(\.(reboot|check|probe[0-9]+))?\.[0-9]+$/, '');
 
 /** The steps that have to end before this one begins, without those that only they wait for. */
 export const stepsNeededBy = ({ require, after, when }: Step): readonly string[] => [

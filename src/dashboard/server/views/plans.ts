@@ -8,6 +8,7 @@ import {
 } from '../../../orchestration/plans/index.ts';
 import { dueAt, timeText } from '../../../orchestration/schedules/index.ts';
 import { nameOf } from '../../../orchestration/waits/index.ts';
+import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { ComingRun, StepRow, TargetRow, ViewOf, Window } from '../../models/index.ts';
 import type { Facts } from '../facts/facts.ts';
 import { shownOutputOf } from './output.ts';
@@ -156,7 +157,7 @@ interface OrderPlace {
 }
 
 const placeOf = (key: string): OrderPlace => {
-  const [, node = ''] = key.split('/');
+  const node = nodeOfKey(key) ?? '';
   const step = stepOfOrder(key);
   return { step, target: `${step} ${node}` };
 };

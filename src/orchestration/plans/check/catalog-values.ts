@@ -35,7 +35,7 @@ export const readCatalog = (text: string): ReadCatalog => {
   const resources = isObject(json) ? json.get('resources') : undefined;
   const node = isObject(json) ? json.get('name') : undefined;
   if (!isObject(json) || !isList(resources) || !isText(node))
-    return { ok: false, problem: 'it is no catalog: it has no "name" or no "resources"' };
+    return { ok: false, problem: 'it is not a catalog: it has no "name" or no "resources"' };
   const edges = json.get('edges');
   return {
     ok: true,

@@ -81,7 +81,9 @@ export const keysOfPlan = (
       }
       for (const wait of values.waits) for (const key of awaitedIn(wait)) append(awaited, key, target);
       for (const place of values.unknown)
-        unknown.push(`${target} works out the key only when it comes to ${placeText(place) ?? 'it'}`);
+        unknown.push(
+          `${target} computes a key only at run time, at ${placeText(place) ?? 'an unknown resource'}`,
+        );
     }
     if (blind.length > 0) unknown.push(`what step ${step} waits for and publishes on ${someOf(blind)}`);
   }
@@ -95,7 +97,7 @@ export const keysOfPlan = (
     const publisher = there.get(key);
     return {
       key,
-      publishedBy: own.length === 0 && publisher !== undefined ? [`${publisher} (there already)`] : own,
+      publishedBy: own.length === 0 && publisher !== undefined ? [`${publisher} (already published)`] : own,
       awaitedBy: [
         ...(awaited.get(key) ?? []),
         ...[...(earlier.get(key) ?? [])].map((node) => `${node} in its last run`),
@@ -113,7 +115,7 @@ export const keysOfPlan = (
       }),
       ...[...publishers]
         .filter(([, nodes]) => nodes.size > 1)
-        .map(([key]) => `${key} is published by several: ${someOf(published.get(key) ?? [])}`),
+        .map(([key]) => `${key} is published by several nodes: ${someOf(published.get(key) ?? [])}`),
     ],
     unknown,
   };

@@ -4,9 +4,10 @@
  */
 import type { OrderFacts, StateFacts } from '../engine/facts.ts';
 import { preparedRun } from '../engine/prepared-run.ts';
-import { earlierOf, limitsOf, voiceOf, withTurnAsLimit } from '../engine/rules.ts';
+import { earlierOf, limitsOf, voiceOf } from '../engine/rules.ts';
 import { runStateOf, type RunState } from '../engine/run-state.ts';
 import type { Plan, Step, StepTurn } from '../plan.ts';
+import { playedStep } from './coverage.ts';
 import { sharingTurns } from './turns.ts';
 import { PlanValues, type KnownValues, type SupplyNeed, type TargetValues } from './values.ts';
 
@@ -68,15 +69,6 @@ const orderFacts: readonly (OrderFacts | undefined)[] = [
   ...ends.map((outcome) => ({ orderedAtMs: 0, endedAtMs: 0, result: { outcome, runs: [] } })),
 ];
 
-/**
- * Further tries, a restart of the machine and a check are part of the work here: they change when a target ends, but not how it can end.
- * Nobody knows what nodes will say, so all of them take part.
- */
-const simplified = (step: Step, nameOf: (node: string) => string): Step => {
-  const { reboot: _reboot, check: _check, only: _only, values: _values, ...rest } = withTurnAsLimit(step);
-  return { ...rest, targets: step.targets.map(nameOf), tries: 1 };
-};
-
 /** Without a cluster, a pattern such as `web*` stands for its nodes. The engine gets a name that a node can have. */
 const nodeNames = (): ((node: string) => string) => {
   const names = new Map<string, string>();
@@ -107,7 +99,10 @@ export class Play {
   constructor(plan: Plan, known: KnownValues) {
     const nameOf = nodeNames();
     this.#run = {
-      plan: { ...plan, steps: plan.steps.map((step) => simplified(step, nameOf)) },
+      plan: {
+        ...plan,
+        steps: plan.steps.map((step) => ({ ...playedStep(step), targets: step.targets.map(nameOf) })),
+      },
       noop: false,
       skip: [],
     };

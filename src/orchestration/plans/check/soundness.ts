@@ -3,7 +3,9 @@ import { isOk } from '../order.ts';
 import type { Plan, Step } from '../plan.ts';
 import { earlierOf, failsPlan, limitsOf, withTurnAsLimit } from '../engine/rules.ts';
 import type { StepState } from '../engine/run-state.ts';
+import { uncheckedKeywords, type UncheckedKeyword } from './coverage.ts';
 import { foldedPlan } from './fold.ts';
+import { someOf } from './key-report.ts';
 import { Play, type Event, type Moment, type Part } from './play.ts';
 import { search, type SearchOptions } from './search.ts';
 import { stuckStory, targetText } from './stuck.ts';
@@ -12,6 +14,8 @@ import type { KnownValues, PlanValues } from './values.ts';
 export interface PlanSoundness {
   /** undefined: time or memory ended first. */
   readonly isSound: boolean | undefined;
+  /** What the verdict does not cover. */
+  readonly unchecked: readonly UncheckedKeyword[];
   /** The shortest way in which the plan can get stuck. */
   readonly trouble?: {
     readonly way: readonly string[];
@@ -27,6 +31,9 @@ export interface PlanSoundness {
   readonly others: ReadonlyMap<string, number>;
 }
 
+export const uncheckedText = ({ keyword, steps, aspect }: UncheckedKeyword): string =>
+  `${keyword} in ${steps.length === 1 ? 'step' : 'steps'} ${someOf(steps)}: ${aspect}`;
+
 /** The part of the time in which failures are tried, before the search begins. */
 const tryShare = 0.2;
 
@@ -41,7 +48,7 @@ export const soundnessOfPlan = (
   const play = new Play(folded.plan, folded.known);
   const tried = tryFailures(play, folded.plan.steps, () => options.timeUsed() > tryShare);
   const { ifFails, untried } = tried;
-  const rest = { ifFails, untried, others: folded.others };
+  const rest = { ifFails, untried, others: folded.others, unchecked: uncheckedKeywords(plan) };
   const unseen = folded.plan.steps.map(({ name }) => name).filter((name) => !tried.carriedOut.has(name));
   const waiting = play.parts.filter(({ values }) => values.needs.length > 0).map(({ step }) => step.name);
   if (waiting.length + unseen.length === 0) return { isSound: true, neverRun: [], ...rest };
@@ -87,7 +94,7 @@ const eventTexts = (event: Event, steps: ReadonlySet<string>): readonly string[]
     starts: 'starts',
     publishes: event.kind === 'publishes' ? `publishes ${event.key}` : '',
     ends: event.kind === 'ends' ? (event.end === 'failed' ? 'fails' : `is ${event.end}`) : '',
-    lacks: 'fails for want of a value',
+    lacks: 'fails because a value is missing',
   } as const;
   return parts
     .filter(({ step }) => steps.has(step.name))
@@ -163,7 +170,7 @@ const tryFailures = (play: Play, steps: readonly Step[], isTimeOver: () => boole
 
 const endText: Readonly<Record<End, readonly [one: string, several: string]>> = {
   ok: ['runs', 'run'],
-  failed: ['fails, too', 'fail, too'],
+  failed: ['also fails', 'also fail'],
   skipped: ['is skipped', 'are skipped'],
   'left out': ['is left out', 'are left out'],
 };

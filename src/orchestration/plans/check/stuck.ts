@@ -77,22 +77,22 @@ class StuckRun {
       const busy = others.find((other) => other.node === part.node && isAtWork(other));
       if (busy !== undefined)
         return {
-          text: `${partText(part)} can't begin while ${part.node} is busy in step ${busy.step.name}`,
+          text: `${partText(part)} cannot start while ${part.node} is busy in step ${busy.step.name}`,
           part: busy,
         };
       const [holder] = this.#play.holdersBefore(this.#moment, part);
       if (holder !== undefined)
         return {
-          text: `${partText(part)} can't begin while ${partText(holder)} has the turn ${holder.turn?.name}`,
+          text: `${partText(part)} cannot start while ${partText(holder)} holds the turn ${holder.turn?.name}`,
           part: holder,
         };
     }
     const turn = others.find((other) => other.step === part.step && isAtWork(other));
-    if (turn !== undefined) return { text: `${partText(part)} begins only after ${turn.node}`, part: turn };
+    if (turn !== undefined) return { text: `${partText(part)} starts only after ${turn.node}`, part: turn };
     const earlier = new Set(earlierOf(part.step));
     const before = others.filter((other) => earlier.has(other.step.name));
     const first = before.find((other) => other.node === part.node) ?? before.find(isAtWork) ?? before[0];
     if (first === undefined) return undefined;
-    return { text: `${partText(part)} begins only after step ${first.step.name}`, part: first };
+    return { text: `${partText(part)} starts only after step ${first.step.name}`, part: first };
   }
 }

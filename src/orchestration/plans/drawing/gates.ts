@@ -21,7 +21,8 @@ interface EarlierStep {
 /** More facts than these are first joined to one, since there is a transition for each combination of answers. */
 const factsMax = 2;
 
-const conditionText = ({ steps, is }: Condition): string => `${steps.join(', ')} ${is}`;
+const conditionText = ({ steps, is, caught = [] }: Condition): string =>
+  `${steps.map((name) => (caught.includes(name) ? `${name} (caught)` : name)).join(', ')} ${is}`;
 
 /** The same for steps with the same conditions. */
 const conditionsText = ({ when }: Step): string => [...new Set(when.map(conditionText))].join(' and ');

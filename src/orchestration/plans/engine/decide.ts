@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
-import { endsRelay, takenBack, type Order, type OrderResult, type Work } from '../order.ts';
+import { takenBack, type Order, type OrderResult } from '../order.ts';
 import type { PlanResult, Step } from '../plan.ts';
+import { endsRelay, type Work } from '../work.ts';
 import type { OrderFacts, RunFacts } from './facts.ts';
 import { reconnectMs } from '../default-limits.ts';
 import { preparedRun } from './prepared-run.ts';

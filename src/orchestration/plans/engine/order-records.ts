@@ -1,9 +1,10 @@
 /** The orders of one run, as their futures tell. */
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
-import { endsRelay, isTakenBack, type Order, type OrderResult } from '../order.ts';
-import type { Read } from '../records/json-fields.ts';
+import type { Read } from '../../../protocol/schemas/index.ts';
+import { isTakenBack, type Order, type OrderResult } from '../order.ts';
 import { readOrder, readOrderResult } from '../records/orders.ts';
 import { orchestratorName } from '../repeat.ts';
+import { endsRelay } from '../work.ts';
 import type { OrderFacts } from './facts.ts';
 import * as words from './words.ts';
 

@@ -1,7 +1,9 @@
 /** What is the same for a plan as long as it runs, and whether it can run at all. */
+import { approvalKey, orderKey } from '../../../protocol/keys/index.ts';
 import { isSegment, keyProblem } from '../../../protocol/scopes/index.ts';
-import { approvalKey, orderKey } from '../keys.ts';
 import type { Plan, PlanRun, Step } from '../plan.ts';
+import { impliedNeedsOf } from './needs.ts';
+import { needsOf, type Need } from './rules.ts';
 
 export interface PreparedRun {
   /** In the order of the plan. So each step comes after those that it needs. */
@@ -12,6 +14,7 @@ export interface PreparedRun {
 
 export interface PreparedStep {
   readonly step: Step;
+  readonly needs: readonly Need[];
   /** Where each target stands in the step's list. */
   readonly places: ReadonlyMap<string, number>;
   /** For each target, the key of its first order. Making it anew for each decision would take longer than the decision. */
@@ -77,11 +80,40 @@ const stepProblem = (
   return wrong === undefined ? undefined : `${wrong} can not be the name of a node`;
 };
 
+/**
+ * In a resumed run, a target that is done waits for nothing, so it no longer keeps the steps before and after it in order. These needs,
+ * by step, replace it.
+ */
+const restoredNeeds = (
+  { steps }: Plan,
+  done: ReadonlyMap<string, readonly string[]>,
+): ReadonlyMap<string, readonly Need[]> => {
+  const restored = new Map<string, readonly Need[]>();
+  const earlier = new Map<string, Step>();
+  const unfinished: string[] = [];
+  /** Unfinished steps that are followed by one with done targets. */
+  let bypassed = new Set<string>();
+  for (const step of steps) {
+    const count = done.get(step.name)?.length ?? 0;
+    if (bypassed.size > 0)
+      restored.set(
+        step.name,
+        impliedNeedsOf(step, earlier).filter((need) => bypassed.has(need.step)),
+      );
+    if (count > 0) bypassed = new Set(unfinished);
+    if (count < Math.max(step.targets.length, 1)) unfinished.push(step.name);
+    earlier.set(step.name, step);
+  }
+  return restored;
+};
+
 const stepsOf = (run: PlanRun, id: string): readonly PreparedStep[] => {
   const skipped = new Set(run.skip);
   const done = new Map(Object.entries(run.resumes?.done ?? {}));
+  const restored = restoredNeeds(run.plan, done);
   return run.plan.steps.map((step) => ({
     step,
+    needs: [...needsOf(step), ...(restored.get(step.name) ?? [])],
     places: new Map(step.targets.map((node, place) => [node, place])),
     firstOrders: step.targets.map((node) => orderKey(node, id, firstOrderOf(step))),
     done: new Set(done.get(step.name)),

@@ -5,10 +5,11 @@
  * A member in doubt gets a probe: an order with the step's check, or one that changes nothing. Only the results of probes decide that a
  * member is down, so every server and every viewer comes to the same conclusion, and a step that has ended stays ended.
  */
-import { orderKey } from '../keys.ts';
-import { isOk, isTakenBack, type Work } from '../order.ts';
+import { orderKey } from '../../../protocol/keys/index.ts';
+import { isOk, isTakenBack } from '../order.ts';
 import { isSigned, type Step } from '../plan.ts';
 import { patchTask } from '../tasks.ts';
+import { type Work } from '../work.ts';
 import type { StateFacts } from './facts.ts';
 import { concurrencyOf } from './rules.ts';
 import type { TargetState } from './target-state.ts';

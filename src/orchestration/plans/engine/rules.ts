@@ -43,19 +43,16 @@ export interface StepEnd {
 /** What an earlier step says about a condition. */
 export type Voice = 'for' | 'against' | 'neither';
 
-/**
- * `failed` is whatever is not ok. If a condition asks about all steps of a sub-plan, each of them counts as it does for the plan: one that
- * catches its errors has not failed.
- */
+/** `failed` is whatever is not ok. A sub-plan is `ok` if it has not failed, and at least one of its steps has run. */
 export const voiceOf = (
-  { steps, is, withCaught = false }: Condition,
-  { catchErrors }: Pick<Step, 'catchErrors'>,
+  { is, caught = [] }: Condition,
+  { name }: Pick<Step, 'name'>,
   { outcome, isLeftOut }: StepEnd,
 ): Voice => {
-  const hasFailed = !isOk(outcome) && !isLeftOut && !(catchErrors && steps.length > 1 && !withCaught);
+  const hasFailed = !isOk(outcome) && !isLeftOut && !caught.includes(name);
   if (is === 'failed') return hasFailed ? 'for' : 'neither';
   if (is === 'ok' && hasFailed) return 'against';
-  return (is === 'ok' ? !isLeftOut : outcome === is) ? 'for' : 'neither';
+  return (is === 'ok' ? outcome !== 'skipped' : outcome === is) ? 'for' : 'neither';
 };
 
 /** A step takes part in a run if all of its conditions hold. */
@@ -64,11 +61,7 @@ export const holds = (voices: readonly Voice[]): boolean =>
 
 /** Whether the step takes part only after something was not ok: it takes back what earlier steps have done, or makes up for it. */
 export const isForTrouble = ({ when }: Step): boolean =>
-  when.some((condition) =>
-    (['changed', 'unchanged'] as const).every(
-      (outcome) => voiceOf(condition, { catchErrors: false }, { outcome, isLeftOut: false }) !== 'for',
-    ),
-  );
+  when.some(({ is }) => is === 'failed' || is === 'skipped');
 
 /**
  * Whether the window of the run lets nobody begin this step any more. A step that makes up for a failure begins nevertheless: a window that

@@ -1,7 +1,7 @@
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
-import { runPartOf, type RunPart } from '../keys.ts';
+import { planPartOf, type RunPart, runPartOf } from '../../../protocol/keys/index.ts';
+import type { Read } from '../../../protocol/schemas/index.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
-import type { Read } from '../records/json-fields.ts';
 import { readPlanResult, readPlanRun } from '../records/plans.ts';
 import type { Approval, RunFacts } from './facts.ts';
 import { OrderRecords, type OrderFutures } from './order-records.ts';
@@ -110,7 +110,7 @@ export class RunRecords {
     return {
       run: read.value,
       plan,
-      id: run.key.slice(run.key.lastIndexOf('/') + 1),
+      id: planPartOf(run.key)?.run ?? '',
       startedAtMs: run.changedAtMs,
       ...(this.#end ??= endOf(result)),
       orders: this.#orders.facts,

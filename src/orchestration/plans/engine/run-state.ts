@@ -14,7 +14,6 @@ import {
   holds,
   isMetBy,
   isShutOut,
-  needsOf,
   outcomeOfStep,
   placeIn,
   voiceOf,
@@ -48,6 +47,8 @@ export interface StepState {
   readonly asks?: string;
   /** The step does not take part in this run: the operator said so, or its condition does not hold. That is no failure. */
   readonly isLeftOut: boolean;
+  /** Its condition is still open. Until then later steps ignore its outcomes, which a resumed run has from the start. */
+  readonly mayBeLeftOut?: boolean;
   /** What this step needs. A step that needs one that is left out needs these instead, so that there is no gap. */
   readonly needs: readonly EarlierStep[];
 }
@@ -76,7 +77,7 @@ const stepStateOf = (
   earlier: ReadonlyMap<string, StepState>,
 ): StepState => {
   const { step, isSkipped } = prepared;
-  const needs = earlierSteps(step, earlier);
+  const needs = earlierSteps(prepared, earlier);
   const leftOut = (reason: string): StepState => ({
     step,
     needs,
@@ -95,15 +96,18 @@ const stepStateOf = (
     step.work.kind === 'approve'
       ? { targets: noTargets, hasQueue: false, ...answerTo(facts, step, step.work.text, gates.of()) }
       : workOf(facts, prepared, gates, (name) => earlier.get(name));
-  return { step, needs, isLeftOut: false, ...own };
+  return { step, needs, isLeftOut: false, mayBeLeftOut: part.kind === 'unknown', ...own };
 };
 
-const earlierSteps = (step: Step, earlier: ReadonlyMap<string, StepState>): readonly EarlierStep[] => {
+const earlierSteps = (
+  { needs }: PreparedStep,
+  earlier: ReadonlyMap<string, StepState>,
+): readonly EarlierStep[] => {
   const found = new Map<StepState, EarlierStep>();
   const add = (need: EarlierStep): void => {
     found.set(need.state, { ...need, ok: need.ok || found.get(need.state)?.ok === true });
   };
-  for (const { step: name, ok } of needsOf(step)) {
+  for (const { step: name, ok } of needs) {
     const state = earlier.get(name);
     if (state?.isLeftOut === true) for (const need of state.needs) add({ ...need, ok: need.ok && ok });
     else if (state !== undefined) add({ state, ok });
@@ -121,7 +125,7 @@ const partOf = ({ when }: Step, earlier: ReadonlyMap<string, StepState>): Part =
   let part: Part = { kind: 'in' };
   for (const condition of when) {
     const asked = condition.steps.flatMap((name) => earlier.get(name) ?? []);
-    const open = asked.find(({ outcome }) => outcome === undefined);
+    const open = asked.find(({ outcome, mayBeLeftOut }) => outcome === undefined || mayBeLeftOut);
     if (open !== undefined) part = { kind: 'unknown', step: open.step.name };
     else if (!holds(asked.map((state) => voiceOf(condition, state.step, endOf(state)))))
       return { kind: 'out', condition };
@@ -164,12 +168,17 @@ class Gates {
 
   /** For the target alone, as far as the earlier steps have it, too. Without a target, for the whole step. */
   of(node?: string): Gate {
-    let found = this.#condition;
+    // The step may still be left out. Until that is known, others must not take it for skipped.
+    if (this.#condition.kind !== 'open') return this.#condition;
+    let found = open;
     for (const { need, whole, ofTarget } of this.#needs) {
       const target = node === undefined ? undefined : need.state.targets.get(node);
       let gate = whole;
       if (node !== undefined && target !== undefined)
-        gate = target.outcome === undefined ? ofTarget : gateAfterTarget(need, node, target.outcome, target);
+        gate =
+          target.outcome === undefined || need.state.mayBeLeftOut === true
+            ? ofTarget
+            : gateAfterTarget(need, node, target.outcome, target);
       // What can never be is said before what may still come.
       if (gate.kind === 'closed') return gate;
       if (found.kind === 'open') found = gate;
@@ -179,8 +188,8 @@ class Gates {
 }
 
 const gateAfterStep = (need: EarlierStep): Gate => {
-  const { step, outcome, reason = '' } = need.state;
-  if (outcome === undefined) return waitsFor(words.waitsForStep(step.name));
+  const { step, outcome, reason = '', mayBeLeftOut = false } = need.state;
+  if (outcome === undefined || mayBeLeftOut) return waitsFor(words.waitsForStep(step.name));
   if (isMetBy(need, outcome)) return open;
   // What was skipped says already who has failed.
   return {

@@ -2,8 +2,9 @@
 import { jsonText } from '../parameter-values.ts';
 import type { ParameterValue } from '../parameter-values.ts';
 import { streamsOf } from '../order.ts';
-import type { OrderResult, Work } from '../order.ts';
+import type { OrderResult } from '../order.ts';
 import type { Comparison, Step, ValuePath } from '../plan.ts';
+import type { Work } from '../work.ts';
 import type { TargetState, TargetStates } from './target-state.ts';
 
 /** By the name of the step. */

@@ -1,9 +1,10 @@
 /** How far one target is with one step, as its orders tell. */
+import { orderKey } from '../../../protocol/keys/index.ts';
 import { reconnectMs } from '../default-limits.ts';
-import { isOk, isTakenBack, type OrderResult, type Outcome, type Work } from '../order.ts';
-import { orderKey } from '../keys.ts';
+import { isOk, isTakenBack, type OrderResult, type Outcome } from '../order.ts';
 import type { Step } from '../plan.ts';
 import type { TargetStatus } from '../view.ts';
+import { type Work } from '../work.ts';
 import type { OrderFacts, StateFacts } from './facts.ts';
 import type { PreparedStep } from './prepared-run.ts';
 import { attemptFailed, checkFailed, machineRestarts, notBegun, othersGoFirst, sentence } from './words.ts';

@@ -2,6 +2,7 @@
  * How targets take the turn of their step. It is the one that ordinary runs of Puppet and `futurestore turn` take: see
  * `protocol/waiting/turns.ts`. So a target stands in the same line, and begins when the node has its turn.
  */
+import { orderKey } from '../../../protocol/keys/index.ts';
 import { isAbandoned, type PlanTurn } from '../../../protocol/waiting/index.ts';
 import {
   hasTurn,
@@ -12,7 +13,6 @@ import {
   whyNoTurn,
   type TurnSeeker,
 } from '../../waits/index.ts';
-import { orderKey } from '../keys.ts';
 import { isOk } from '../order.ts';
 import type { Step, StepTurn } from '../plan.ts';
 import type { OrderFacts, RunFacts, StateFacts } from './facts.ts';

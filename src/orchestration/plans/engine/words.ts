@@ -2,7 +2,7 @@
 import { formatDuration } from '../../../protocol/index.ts';
 import type { PlanTurn } from '../../../protocol/waiting/index.ts';
 import type { Order, Outcome } from '../order.ts';
-import type { Comparison, Condition, PlanResult } from '../plan.ts';
+import { stepsNamedBy, type Comparison, type Condition, type PlanResult } from '../plan.ts';
 
 const causeLengthMax = 500;
 
@@ -81,8 +81,10 @@ export const refused = (reason: string): string =>
   reason.trim() === '' ? 'refused, without a reason' : `refused: ${sentence(reason, 'failed')}`;
 
 export const leftOutByOperator = 'left out, as the operator said';
-export const leftOutByCondition = ({ steps, is }: Condition): string =>
-  `left out, because it is only for the case that ${steps.length === 1 ? steps[0] : `one of ${steps.join(', ')}`} is ${is}`;
+export const leftOutByCondition = (condition: Condition): string => {
+  const steps = stepsNamedBy(condition);
+  return `left out, because it is only for the case that ${steps.length === 1 ? steps[0] : `one of ${steps.join(', ')}`} is ${condition.is}`;
+};
 
 export const nothingToDo = ({ step, path, isEqual, text }: Comparison, said: string | undefined): string => {
   const what = path.length === 0 ? `the output of ${step}` : `${step}.data.${path.join('.')}`;

@@ -7,7 +7,7 @@ import type { TaskValues } from '../task-values.ts';
 import { flatten } from './flatten.ts';
 import { nodesAsNamed } from './nodes.ts';
 import type { FurtherFacts, KnownNode, Wanted } from './nodes.ts';
-import { PlanReader } from './plan-reader.ts';
+import { defaultPlanTimeoutMs, PlanReader } from './plan-reader.ts';
 import type { PlanSources } from './plan-reader.ts';
 import { planProblemText } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
@@ -39,14 +39,14 @@ export const compilePlan = (
   const reader = new PlanReader(sources, nodes, further);
   const given = { values: new Map(Object.entries(parameters)) };
   const found = reader.plan(name, given, []);
-  const steps = flatten({ items: found?.items ?? [], noop: false, catchErrors: false });
+  const steps = flatten(found?.items ?? []);
   const problems = reader.problems.filter(({ isWarning }) => isWarning !== true);
   const { wanted } = reader;
   if (found === undefined || problems.length > 0 || wanted.length > 0)
     return { ok: false, problems: unique(problems), wanted };
   const warnings = unique(reader.problems);
   const { secrets } = reader;
-  const { description, timeoutMs, file } = found;
+  const { description, timeoutMs = defaultPlanTimeoutMs, file } = found;
   const plan: Plan = {
     name,
     ...(description !== undefined && { description }),
@@ -63,7 +63,7 @@ export const compilePlan = (
     writePlanRun({ plan, noop: false, skip: [] });
   } catch (error) {
     if (!(error instanceof FuturestoreError)) throw error;
-    const message = `the plan can not be stored: ${error.message}`;
+    const message = `the plan cannot be stored: ${error.message}`;
     return { ok: false, problems: [{ file, message }], wanted };
   }
   return { ok: true, plan, warnings, secrets };

@@ -1,109 +1,140 @@
-/** Makes one list of steps from a plan and its sub-plans. */
+/**
+ * Compiles a tree of plans to one list of steps. Each item of the tree becomes a block, and its siblings refer only to that block. So
+ * `require`, `when` and `catch_errors` mean the same for a step, a sub-plan and a step without a command.
+ */
+import type { Needs } from '../engine/needs.ts';
+import { fewestNeeds } from '../engine/needs.ts';
 import type { Condition, Step, ValuePath } from '../plan.ts';
-import { fewestNeeds } from './needs.ts';
-import type { Needs } from './needs.ts';
 import { requiredBy } from './outline.ts';
-import type { Group, Item } from './outline.ts';
+import type { Item } from './outline.ts';
+import type { Draft } from './step.ts';
 
-/** What holds for all steps of a sub-plan. */
-interface Surroundings {
-  /** In front of their names: `undo.` */
+/** An item as its siblings see it. */
+interface Block {
+  /** Full names, in the order of the plan. */
+  readonly steps: readonly string[];
+  /** The steps whose failure is a failure of the block. */
+  readonly critical: readonly string[];
+  /** What a step that requires the block waits for. */
+  readonly needs: Needs;
+}
+
+/** What an item inherits from the sub-plans around it. */
+interface Scope {
+  /** For example `undo.` */
   readonly prefix: string;
   readonly needs: Needs;
   readonly when: readonly Condition[];
   readonly noop: boolean;
   readonly catchErrors: boolean;
+  /** The longest that one try of a step can take. */
+  readonly timeoutMs: number;
 }
 
-/** A step as those see it that need it. */
-interface Needed {
-  readonly name: string;
-  /** Its failure stops nobody. */
-  readonly isCaught: boolean;
-}
-
-/** A step that has come from an item of a plan. */
-interface Placed extends Needed {
-  /** If it fails, the item has failed. */
-  readonly failsItem: boolean;
-}
-
-/** Each step stands after those that it needs. */
-export const flatten = (plan: Group): readonly Step[] => {
-  const steps = new Map<string, Step>();
-
-  const addGroup = ({ items, noop }: Group, around: Surroundings): readonly Placed[] => {
-    const placed = new Map<string, readonly Placed[]>();
-    /** What a step needs that requires the item. An item without steps passes on what it needs itself, so that there is no gap. */
-    const standsFor = new Map<string, readonly Needed[]>();
-    for (const item of items) {
-      const needs = new Map(around.needs);
-      const required = new Set(requiredBy(item, items).flatMap((name) => standsFor.get(name) ?? []));
-      for (const { name, isCaught } of required)
-        if (needs.get(name) !== 'ok') needs.set(name, isCaught ? 'ended' : 'ok');
-      const when = item.when.map(({ step, is }) => conditionOn(placed.get(step) ?? [], is, steps));
-      const own = addItem(
-        item,
-        { ...around, needs, when: [...around.when, ...when], noop: around.noop || noop },
-        (step) => placed.get(step)?.[0]?.name ?? step,
-      );
-      placed.set(item.name, own);
-      const ended = when.flatMap((condition) => condition.steps.map((name) => ({ name, isCaught: true })));
-      standsFor.set(item.name, own.length > 0 ? own : [...required, ...ended]);
-    }
-    return [...placed.values()].flat();
-  };
-
-  const addItem = (
-    { name, content, only }: Item,
-    around: Surroundings,
-    fullNameOf: (step: string) => string,
-  ): readonly Placed[] => {
-    const named = <T extends ValuePath>(values: readonly T[] | undefined): readonly T[] =>
-      (values ?? []).map((value) => ({ ...value, step: fullNameOf(value.step) }));
-    const full = `${around.prefix}${name}`;
-    if (content === undefined || content.kind === 'nothing') return [];
-    if (content.kind === 'plan') {
-      const { group } = content;
-      const catchErrors = around.catchErrors || group.catchErrors;
-      const inner = addGroup(group, { ...around, prefix: `${full}.`, catchErrors });
-      return inner.map((step) => ({
-        ...step,
-        isCaught: step.isCaught || group.catchErrors,
-        failsItem: !step.isCaught,
-      }));
-    }
-    const { draft } = content;
-    const { when, noop, catchErrors } = around;
-    const said = {
-      ...(only.length > 0 && { only: named(only) }),
-      ...(draft.values !== undefined && { values: named(draft.values) }),
-    };
-    const step: Step = {
-      name: full,
-      ...draft,
-      ...fewestNeeds(around.needs, { ...draft, ...said }, steps),
-      when,
-      ...said,
-      noop: noop || draft.noop,
-      catchErrors: catchErrors || draft.catchErrors,
-    };
-    steps.set(full, step);
-    return [{ name: full, isCaught: draft.catchErrors, failsItem: true }];
-  };
-
-  addGroup(plan, { prefix: '', needs: new Map(), when: [], noop: false, catchErrors: false });
-  return [...steps.values()];
+/** Where one list needs a step to be ok and another only to have ended, it must be ok. */
+const allOf = (lists: readonly Needs[]): Needs => {
+  const all = new Map<string, 'ok' | 'ended'>();
+  for (const needs of lists)
+    for (const [name, need] of needs) if (all.get(name) !== 'ok') all.set(name, need);
+  return all;
 };
 
-/** A sub-plan fails with any step whose errors are not caught inside it. `catch_errors` on the sub-plan or around it does not change that. */
-const conditionOn = (
-  placed: readonly Placed[],
-  is: Condition['is'],
-  all: ReadonlyMap<string, Step>,
-): Condition => {
-  const counted = is === 'ok' || is === 'failed' ? placed.filter(({ failsItem }) => failsItem) : [];
-  const steps = (counted.length > 0 ? counted : placed).map(({ name }) => name);
-  const withCaught = counted.length > 1 && steps.some((name) => all.get(name)?.catchErrors);
-  return { steps, is, ...(withCaught && { withCaught }) };
+const ended = (steps: Iterable<string>): Needs => new Map([...steps].map((name) => [name, 'ended']));
+
+const ofStep = (name: string): Block => ({ steps: [name], critical: [name], needs: new Map([[name, 'ok']]) });
+
+/** A sub-plan is all of its items. A step without a command is a sub-plan without any. */
+const joined = (blocks: readonly Block[]): Block => ({
+  steps: blocks.flatMap(({ steps }) => steps),
+  critical: blocks.flatMap(({ critical }) => critical),
+  needs: allOf(blocks.map(({ needs }) => needs)),
+});
+
+/** `catch_errors`: its failure stops no later step, and is no failure of the plan around it. */
+const caught = (block: Block): Block =>
+  block.steps.length === 0 ? block : { ...block, critical: [], needs: ended(block.needs.keys()) };
+
+/** A block that cannot fail passes on what it waits for. Otherwise it would hide the failure of a step that it requires. */
+const withoutGap = (block: Block, required: Needs, when: readonly Condition[]): Block => {
+  if (block.critical.length > 0) return block;
+  const asked = block.steps.length === 0 ? when.flatMap(({ steps }) => steps) : [];
+  return { ...block, needs: allOf([block.needs, required, ended(asked)]) };
+};
+
+/** A condition waits for the whole block, and sees its failure even if that is caught outside the block. */
+const conditionOn = ({ steps, critical }: Block, is: Condition['is']): Condition => {
+  const ignored = is === 'ok' || is === 'failed' ? steps.filter((name) => !critical.includes(name)) : [];
+  return { steps, is, ...(ignored.length > 0 && { caught: ignored }) };
+};
+
+const catchesErrors = ({ content }: Item): boolean =>
+  content?.kind === 'step'
+    ? content.draft.catchErrors
+    : content?.kind === 'plan' && content.group.catchErrors;
+
+/** Each step comes after those that it needs. */
+export const flatten = (plan: readonly Item[]): readonly Step[] => {
+  const steps = new Map<string, Step>();
+
+  const addItems = (items: readonly Item[], around: Scope): Block => {
+    /** Before and after the item's own `catch_errors`. */
+    const [inside, outside] = [new Map<string, Block>(), new Map<string, Block>()];
+    for (const item of items) {
+      const required = allOf(requiredBy(item, items).flatMap((name) => outside.get(name)?.needs ?? []));
+      const when = item.when.map(({ step, is }) => conditionOn(inside.get(step) ?? joined([]), is));
+      const scope = {
+        ...around,
+        needs: allOf([around.needs, required]),
+        when: [...around.when, ...when],
+        catchErrors: around.catchErrors || catchesErrors(item),
+      };
+      const block = withoutGap(addItem(item, scope), required, when);
+      inside.set(item.name, block);
+      outside.set(item.name, catchesErrors(item) ? caught(block) : block);
+    }
+    return joined([...outside.values()]);
+  };
+
+  const addItem = ({ name, content, only }: Item, scope: Scope): Block => {
+    if (content === undefined || content.kind === 'nothing') return joined([]);
+    if (content.kind === 'step') return addStep(name, content.draft, only, scope);
+    const { items, noop, timeoutMs = Infinity } = content.group;
+    return addItems(items, {
+      ...scope,
+      prefix: `${scope.prefix}${name}.`,
+      noop: scope.noop || noop,
+      timeoutMs: Math.min(scope.timeoutMs, timeoutMs),
+    });
+  };
+
+  const addStep = (ownName: string, draft: Draft, only: Item['only'], scope: Scope): Block => {
+    const name = scope.prefix + ownName;
+    const inScope = <T extends ValuePath>(paths: readonly T[]): readonly T[] =>
+      paths.map((path) => ({ ...path, step: scope.prefix + path.step }));
+    const results = {
+      ...(only.length > 0 && { only: inScope(only) }),
+      ...(draft.values !== undefined && { values: inScope(draft.values) }),
+    };
+    steps.set(name, {
+      name,
+      ...draft,
+      ...fewestNeeds(scope.needs, { ...draft, ...results }, steps),
+      when: scope.when,
+      ...results,
+      timeoutMs: Math.min(scope.timeoutMs, draft.timeoutMs),
+      noop: scope.noop || draft.noop,
+      catchErrors: scope.catchErrors,
+    });
+    return ofStep(name);
+  };
+
+  addItems(plan, {
+    prefix: '',
+    needs: new Map(),
+    when: [],
+    noop: false,
+    catchErrors: false,
+    timeoutMs: Infinity,
+  });
+  return [...steps.values()];
 };

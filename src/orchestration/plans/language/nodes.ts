@@ -1,6 +1,6 @@
 /** Chooses nodes as people think of them: by name, by what is known of them, or by a name that was given to several. */
 import { factValues, isFactKnown } from '../facts.ts';
-import type { NodeCard } from '../order.ts';
+import type { NodeCard } from '../node-card.ts';
 import { advice, knownNames, listed, shown } from './problems.ts';
 import { isExclusion, parseItems } from './selection.ts';
 import type { Item, Selection } from './selection.ts';
@@ -82,7 +82,7 @@ const fewNames = 5;
 const problemsMax = 10;
 
 /**
- * The nodes that are meant, in the order in which they are named. docs/choose-nodes.md describes the words. Each word must fit a node that is
+ * The nodes that are meant, in the order in which they are named. docs/guides/choose-nodes.md describes the words. Each word must fit a node that is
  * known, so that a typing error is noticed. The words of a group may fit none, because its nodes come and go, and so may an
  * exclusion that is clearly no typing error.
  */
@@ -92,7 +92,7 @@ export const selectNodes = (
   further: FurtherFacts = {},
 ): SelectedNodes => {
   const texts = (typeof spec === 'string' ? [spec] : spec).filter((text) => /[^\s,]/.test(text));
-  if (texts.length === 0) return refused(['no nodes are named: name at least one, or * for all']);
+  if (texts.length === 0) return refused(['no nodes were given: name at least one, or * for all']);
   const selector = new Selector(nodes, further);
   return answerOf(selector, selector.namedBy([...new Set(texts)]));
 };
@@ -115,7 +115,7 @@ const answerOf = (selector: Selector, found: Names): SelectedNodes => {
   }
   const told = [...new Set(problems.slice(0, problemsMax))];
   const more = problems.length - problemsMax;
-  return refused(more > 0 ? [...told, `and ${more} more mistakes`] : told, [...wanted.values()]);
+  return refused(more > 0 ? [...told, `and ${more} more errors`] : told, [...wanted.values()]);
 };
 
 const refused = (problems: readonly string[], wanted: readonly Wanted[] = []): SelectedNodes => ({
@@ -157,13 +157,13 @@ class Selector {
     if (this.#doubt !== undefined) return this.#doubt;
     const silent = this.#nodes.filter(({ card }) => card !== undefined && card.facts === undefined);
     if (!this.#asksForFacts || silent.length === 0) return undefined;
-    return `no fact can choose ${someOf(silent.map(({ name }) => name))}: update the relay there`;
+    return `${someOf(silent.map(({ name }) => name))} cannot be selected by facts: update the relay there`;
   }
 
   get #doubt(): string | undefined {
     return this.#doubtful.size === 0
       ? undefined
-      : `"not" and "!=" choose no node that has not told its facts or classes: ${someOf([...this.#doubtful])}`;
+      : `"not" and "!=" do not select nodes that have not reported their facts or classes: ${someOf([...this.#doubtful])}`;
   }
 
   /** All that the items select, in their order, without all that any item excludes. Exclusions alone start from all nodes. */
@@ -183,7 +183,7 @@ class Selector {
     if (found.length === 0 && this.problems.length === before && this.wanted.size === 0)
       return this.#empty(() => {
         const texts = items.map((item) => (typeof item === 'string' ? item : item.text));
-        return `no node is ${shown(texts.join(', '))}: ${this.#doubt ?? 'all nodes are excluded'}`;
+        return `no node matches ${shown(texts.join(', '))}: ${this.#doubt ?? 'all nodes are excluded'}`;
       });
     return new Set(found);
   }
@@ -202,7 +202,7 @@ class Selector {
     else if (this.#nodes === nodesAsNamed) list.added.push(parsed.items.map((item) => item.text));
     else if (this.#nodes.length === 0)
       this.#problem(
-        `you can see no node, so there is no ${shown(text)}: start a relay on each node, and use a profile that may see them, as the administrator's may`,
+        `no nodes are visible, so nothing matches ${shown(text)}: start a relay on each node, and use a profile with permission to see them, such as the administrator's`,
       );
     else for (const item of parsed.items) this.#addItem(list, item);
   }
@@ -222,10 +222,10 @@ class Selector {
   #addFile(list: List, path: string): void {
     const lines = this.#further.files?.get(path);
     if (this.#within.length > 0 || this.#isInFile)
-      this.#problem(`${shown(`@${path}`)} can't be a part of a group or of another file`);
+      this.#problem(`${shown(`@${path}`)} cannot be used inside a group or another file`);
     else if (lines === undefined) this.#want({ kind: 'file', path });
     else if (lines.length === 0) {
-      this.#empty(() => `${shown(path)} names no nodes: write one on each line`);
+      this.#empty(() => `${shown(path)} lists no nodes: write one per line`);
       list.added.push([]);
     } else {
       this.#isInFile = true;
@@ -249,7 +249,7 @@ class Selector {
     if (this.problems.length === before)
       this.#empty(
         () =>
-          `no node is ${shown(text)}: ${this.#doubt ?? 'each part of it fits some node, but no node fits as a whole'}`,
+          `no node matches ${shown(text)}: ${this.#doubt ?? 'each part matches some node, but no node matches all parts'}`,
       );
     return [];
   }
@@ -328,7 +328,7 @@ class Selector {
   #noNode(name: string): string {
     if (name === 'all') return 'there is no node all: write * for all nodes';
     const hint = /\s/.test(name)
-      ? 'write a comma, and, or or between the names'
+      ? 'separate the names with a comma, "and" or "or"'
       : advice(name, [...this.#names]);
     return `there is no node ${shown(name)}: ${hint}`;
   }
@@ -370,7 +370,7 @@ class Selector {
     if (values.length === 0 && !this.#nodes.some(({ card }) => card?.lacks?.includes(name)))
       return this.#nobody(
         () =>
-          `no relay tells the fact ${shown(name)}: ${advice(name, known)}. The setting "facts" in the profile of a relay says which ones it tells`,
+          `no relay reports the fact ${shown(name)}: ${advice(name, known)}. The setting "facts" in a relay's profile lists the facts that it reports`,
       );
     const problem = (): string =>
       `no node has ${shown(`${factPrefix}${name}=${value}`)}: ${values.length === 0 ? 'no node has this fact now' : advice(value, values)}`;
@@ -391,7 +391,7 @@ class Selector {
       const known = [...new Set([...classes.values()].flat())];
       const hint =
         known.length === 0
-          ? 'the nodes tell their classes after each ordinary run of Puppet with the module futurestore, if the policies let them'
+          ? 'nodes report their classes after each regular Puppet run with the futurestore module, if the policies allow it'
           : advice(name, known);
       return `no node has the class ${shown(written)}: ${hint}`;
     });
@@ -411,15 +411,15 @@ class Selector {
     if (this.#within.includes(name)) {
       const circle = [...this.#within.slice(this.#within.indexOf(name)), name]
         .map(shown)
-        .join(', which has ');
-      this.#problem(`the group ${circle}: a group can't be a part of itself`);
+        .join(', which contains ');
+      this.#problem(`the group ${circle}: a group cannot contain itself`);
       return noNames;
     }
     const before = this.problems.length;
     const found = this.membersOf(name);
     if (found.size > 0 || this.problems.length > before) return found;
     return this.#empty(
-      () => `the group ${shown(name)} has no nodes now: futurestore group show ${shown(name)} says why`,
+      () => `the group ${shown(name)} has no nodes now: futurestore group show ${shown(name)} explains why`,
     );
   }
 
@@ -428,7 +428,7 @@ class Selector {
     if (answer === undefined) return this.#want({ kind: 'answer', query });
     if (typeof answer === 'string') this.#problem(answer);
     else if (answer.length > 0) return new Set(answer);
-    else return this.#nobody(() => `PuppetDB knows no node for ${shown(query)}`);
+    else return this.#nobody(() => `PuppetDB returned no nodes for ${shown(query)}`);
     return noNames;
   }
 

@@ -1,6 +1,6 @@
 /** How the steps of one file follow each other. */
-import { isProgram } from '../order.ts';
 import type { Comparison } from '../plan.ts';
+import { isProgram } from '../work.ts';
 import type { Draft, Question } from './step.ts';
 import type { Part } from './parts.ts';
 import { advice, shown } from './problems.ts';
@@ -27,12 +27,18 @@ export interface Item {
 }
 
 /** A plan that runs as one step of another one. */
-export interface Group {
+interface Group {
   /** Each stands after those that it needs. */
   readonly items: readonly Item[];
   readonly noop: boolean;
   readonly catchErrors: boolean;
+  readonly timeoutMs: number | undefined;
 }
+
+/** It compiles to no step, because none of its commands has a value. */
+const isEmpty = ({ content }: Item): boolean =>
+  content?.kind === 'nothing' ||
+  (content?.kind === 'plan' && content.group.items.length > 0 && content.group.items.every(isEmpty));
 
 /** What must be over before the item begins, apart from what it asks about. */
 export const requiredBy = (item: Item, items: readonly Item[]): readonly string[] => {
@@ -45,14 +51,14 @@ export const requiredBy = (item: Item, items: readonly Item[]): readonly string[
 const checkSpeaker = (asking: Part, { content }: Item, other: Item): void => {
   const speaker = other.content?.kind === 'step' ? other.content.draft : undefined;
   if (speaker === undefined || !isProgram(speaker)) {
-    asking.problem(`step ${other.name} says nothing: only commands, scripts and tasks do`);
+    asking.problem(`step ${other.name} has no result to use: only commands, scripts and tasks have one`);
     return;
   }
   const targets = content?.kind === 'step' ? content.draft.targets : [];
   const stranger = targets.find((node) => !speaker.targets.includes(node));
   if (speaker.targets.length > 1 && stranger !== undefined)
     asking.problem(
-      `${shown(stranger)} is not in step ${other.name}, and ${speaker.targets.length} nodes say something there: it must have only one, or also this one`,
+      `${shown(stranger)} is not a target of step ${other.name}, which has results from ${speaker.targets.length} nodes: add this node to that step, or run that step on one node only`,
     );
 };
 
@@ -64,7 +70,7 @@ const checkNames = (items: readonly Item[]): void => {
     if (first !== undefined && first.index < index)
       part
         .field('name')
-        ?.problem(`the step in line ${first.part.line} has the same name: give it another one`);
+        ?.problem(`the step on line ${first.part.line} has the same name: rename one of them`);
   }
   for (const item of items) {
     const { name, index, part, require = [], when, said } = item;
@@ -78,10 +84,9 @@ const checkNames = (items: readonly Item[]): void => {
       const other = items.find((one) => one.name === step);
       const asking = part.field('when') ?? part;
       if (other === undefined) asking.problem(`there is no step ${shown(step)}: ${advice(step, others)}`);
-      else if (other.index >= index)
-        asking.problem(`step ${step} does not stand above this one: move it there`);
-      else if (other.content?.kind === 'nothing' && item.content?.kind !== 'nothing')
-        asking.problem(`step ${step} is left out, because its command has no value: give it one`);
+      else if (other.index >= index) asking.problem(`step ${step} must come before this step: move it up`);
+      else if (isEmpty(other) && !isEmpty(item))
+        asking.problem(`step ${step} is skipped because its command has no value: set the command`);
       else if (said.includes(step) && other.content !== undefined && other.content.kind !== 'nothing')
         checkSpeaker(asking, item, other);
     }
@@ -122,6 +127,6 @@ const reportCircle = (circle: readonly Item[], items: readonly Item[]): void => 
   });
   const isImplied = circle.some((item) => item.require === undefined && requiredBy(item, items).length > 0);
   first?.part.problem(
-    `these steps wait for each other: ${links.join(', ')}${isImplied ? '. A step without require comes after all steps above it' : ''}`,
+    `these steps wait for each other: ${links.join(', ')}${isImplied ? '. A step without require waits for all steps above it' : ''}`,
   );
 };

@@ -31,7 +31,7 @@ const declaredBy = (part: Part): ReadonlyMap<string, Declared> => {
   for (const [name, one] of part.fields()) {
     const own = one.as({ where: `parameter ${shown(name)}` });
     if (!/^[a-z][a-z0-9_]*$/.test(name)) {
-      own.problem('its name must begin with a small letter and have only a-z, 0-9 and _');
+      own.problem('the name must start with a lowercase letter and contain only a-z, 0-9 and _');
       continue;
     }
     if (own.value !== null && !isMap(own.value)) {
@@ -45,7 +45,7 @@ const declaredBy = (part: Part): ReadonlyMap<string, Declared> => {
     if (text !== undefined && /\bSensitive\b/.test(text))
       own
         .field('type')
-        ?.warning('the value is stored in the clear, except where a task takes it as a sensitive parameter');
+        ?.warning('the value is stored unencrypted, unless it is passed to a sensitive parameter of a task');
     const type = parsed?.ok === true ? parsed.type : anything;
     const byDefault = own.field('default');
     if (byDefault === undefined) {
@@ -63,12 +63,12 @@ const declaredBy = (part: Part): ReadonlyMap<string, Declared> => {
 const warnOfReferences = (byDefault: Part, { value: declared }: Part): void => {
   for (const [written, bare, braced] of JSON.stringify(byDefault.value).matchAll(reference))
     if (isMap(declared) && Object.hasOwn(declared, bare ?? braced ?? ''))
-      byDefault.warning(`${written} stays as it is written: parameters are put in only in steps`);
+      byDefault.warning(`${written} is not expanded: parameters are substituted only in steps`);
 };
 
 /** YAML takes 2.4 for a number. */
 const quoteHint = (value: ParameterValue): string =>
-  typeof value === 'number' || typeof value === 'boolean' ? ', so a text must be in quotation marks' : '';
+  typeof value === 'number' || typeof value === 'boolean' ? ', and a string must be in quotes' : '';
 
 /** Reports what doesn't fit. */
 const valueFor = (type: ParameterType, part: Part): ParameterValue | undefined => {
@@ -87,7 +87,7 @@ const valueOfCommand = (
   const isText = typeof given === 'string';
   if (isText && type === anything && given.toLowerCase() === 'false')
     return told.problem(
-      `${given} would be a text, which Puppet takes for true: declare the type, Boolean or String`,
+      `${given} would be a string, which Puppet treats as true: declare the type as Boolean or String`,
     );
   const value = type.take(isText ? (type.ofText?.(given) ?? given) : given);
   return value === undefined ? told.problem(`must be ${type.what}`) : value;
@@ -163,14 +163,14 @@ export const filled = (
   if (typeof value !== 'string' || !value.includes('$')) return raw;
   const [, step = '', path = ''] = /^\$([a-z0-9][\w-]*)((?:\.[\w-]+)+)$/i.exec(value) ?? [];
   if (steps.has(step) && !declared.includes(step)) return new SaidValue(step, saidPath(path.slice(1)));
-  if (value.includes('$$')) part.warning('$$ is one dollar sign: write ${$}, which nobody can take for two');
+  if (value.includes('$$')) part.warning('$$ stands for a single dollar sign: write ${$} to make that clear');
   const valueOf = (name: string): unknown => {
     if (name === '$') return '$';
     const found = values.get(name);
     // A declared parameter without a value has been reported already.
     if (found === undefined && !declared.includes(name))
       part.problem(
-        `there is no parameter ${shown(name)}: ${declared.length === 0 ? 'declare it in parameters' : knownNames(declared)}; a dollar sign is written \${$}`,
+        `there is no parameter ${shown(name)}: ${declared.length === 0 ? 'declare it in parameters' : knownNames(declared)}; for a literal dollar sign, write \${$}`,
       );
     return found;
   };
@@ -197,7 +197,8 @@ export const filled = (
     else if (isNumber || typeof one === 'string' || typeof one === 'boolean')
       inserted.push({ name, value: String(one), after: '' });
     else {
-      if (one !== undefined) part.problem(`$${name} is no text or number, so it must stand alone`);
+      if (one !== undefined)
+        part.problem(`$${name} is not a string or a number, so it cannot be part of a longer string`);
       isWhole = false;
     }
     // A block scalar ends with a line break, and is still only this parameter.
@@ -208,7 +209,7 @@ export const filled = (
   const result = new Interpolated(first.after, inserted);
   if (isWhole && (comparison.test(value) || (areNumbers && calculation.test(value))))
     part.problem(
-      `nothing is computed here, so this would be the text ${shown(result.text)}: compute it in the class, or write ${shown(value.replaceAll(/\$(\w+)/g, '${$1}'))} if you mean the text`,
+      `expressions are not evaluated, so this would be the string ${shown(result.text)}: compute it in the class, or write ${shown(value.replaceAll(/\$(\w+)/g, '${$1}'))} if you mean the string`,
     );
   return isWhole ? result : missing;
 };

@@ -2,7 +2,7 @@
 import { formatDuration, limits, parseDuration } from '../../../protocol/index.ts';
 import { WholeFloat } from '../parameter-values.ts';
 import type { ParameterValue } from '../parameter-values.ts';
-import { readParameter } from '../records/json-fields.ts';
+import { readParameter } from '../records/task-json.ts';
 import { advice, shown } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
 
@@ -58,9 +58,9 @@ export const isList = (value: unknown): value is readonly unknown[] => Array.isA
 const kindOf = (value: unknown): string => {
   if (value === null || value === undefined) return 'nothing';
   if (isList(value)) return 'a list';
-  if (value instanceof SaidValue) return 'what an earlier step says';
+  if (value instanceof SaidValue) return "an earlier step's result";
   if (isMap(value)) return 'a map';
-  if (typeof value === 'string') return 'a text';
+  if (typeof value === 'string') return 'a string';
   return typeof value === 'number' ? 'a number' : 'true or false';
 };
 
@@ -75,7 +75,7 @@ class Unquoted {
   }
 }
 
-/** Puppet's own files are YAML 1.1, where these words are true and false. Here they are texts, and Puppet takes any text for true. */
+/** Puppet's own files are YAML 1.1, where these words are true and false. Here they are strings, and Puppet treats any string as true. */
 const oldBooleans = new Map([
   ...['yes', 'on'].map((word) => [word, true] as const),
   ...['no', 'off'].map((word) => [word, false] as const),
@@ -174,7 +174,7 @@ export class Part {
       if (known.includes(name)) continue;
       const place = this.#place === '' ? name : `${this.#place}.${name}`;
       const part = new Part(this.#source, undefined, place, this.#where);
-      part.problem(`the word ${shown(name)} is unknown here: ${explain(name) ?? advice(name, known)}`);
+      part.problem(`unknown keyword ${shown(name)}: ${explain(name) ?? advice(name, known)}`);
     }
   }
 
@@ -185,8 +185,8 @@ export class Part {
   text(): string | undefined {
     const { value } = this;
     if (typeof value === 'number' || typeof value === 'boolean')
-      return this.problem(`must be a text, not ${kindOf(value)}: put it in quotation marks`);
-    if (typeof value !== 'string') return this.#wrong('a text');
+      return this.problem(`must be a string, not ${kindOf(value)}: put it in quotes`);
+    if (typeof value !== 'string') return this.#wrong('a string');
     return value.trim() === '' ? this.problem('must not be empty') : value;
   }
 
@@ -202,8 +202,8 @@ export class Part {
     const { value } = this;
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= least) return value;
     return typeof value === 'number'
-      ? this.problem(`must be a whole number of at least ${least}`)
-      : this.#wrong(`a whole number of at least ${least}`);
+      ? this.problem(`must be an integer of at least ${least}`)
+      : this.#wrong(`an integer of at least ${least}`);
   }
 
   duration(leastMs: number): number | undefined {
@@ -211,23 +211,25 @@ export class Part {
     const found = typeof value === 'string' ? parseDuration(value.trim()) : undefined;
     if (found !== undefined && found >= leastMs) return found;
     if (typeof value === 'number')
-      return this.problem('must be a time with its unit: ms, s, m, h or d, as in 30s');
+      return this.problem('must be a duration with a unit (ms, s, m, h or d), such as 30s');
     return this.problem(
-      `must be a time such as 30s, 10m or 1h, and at most ${formatDuration(limits.durationMsMax)}`,
+      `must be a duration such as 30s, 10m or 1h, and at most ${formatDuration(limits.durationMsMax)}`,
     );
   }
 
-  /** The value of a parameter. `isTyped`: the type of the parameter says whether `yes` is a text. */
+  /** The value of a parameter. `isTyped`: the type of the parameter says whether `yes` is a string. */
   data(isTyped = false): ParameterValue | undefined {
     const { raw, value } = this;
     if (value === null || value === undefined) return null;
     if (value instanceof SaidValue)
-      return this.problem('what an earlier step says can only be a whole parameter of a class or a task');
+      return this.problem(
+        "an earlier step's result can only be the entire value of a class or task parameter",
+      );
     if (typeof value === 'number') return this.#number(value);
     if (raw instanceof Unquoted && !isTyped) {
       const { written } = raw;
       const meant = oldBooleans.get(written.toLowerCase());
-      return this.problem(`${written} could be a text or ${meant}: write '${written}' or ${meant}`);
+      return this.problem(`${written} could be a string or ${meant}: write '${written}' or ${meant}`);
     }
     if (typeof value === 'string' || typeof value === 'boolean') return value;
     if (isList(value)) return this.items().map((item) => item.data(isTyped) ?? null);
@@ -240,10 +242,10 @@ export class Part {
     const isFloat = raw instanceof WholeFloat || (raw instanceof Unquoted && raw.written === String(float));
     const data = isFloat ? float : value;
     if (!readParameter(String(data), '').ok)
-      return this.problem('has a number that can not be kept exactly: put it in quotation marks');
+      return this.problem('has a number that cannot be stored exactly: put it in quotes');
     if (isFloat || !(raw instanceof Unquoted)) return data;
     return this.problem(
-      `${raw.written} would become the number ${value}: write '${raw.written}' if it is a text, or else ${value}`,
+      `${raw.written} would become the number ${value}: write '${raw.written}' for a string, or ${value} for the number`,
     );
   }
 }

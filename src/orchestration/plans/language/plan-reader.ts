@@ -1,8 +1,9 @@
 /** Reads a plan with its sub-plans, and collects whatever is wrong with them. */
-import { decodeTextFile, encodingProblem, parseYaml, YamlError } from '../../../protocol/index.ts';
+import { decodeTextFile, encodingProblem, parseYaml, YamlError } from '../../../lib/text/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
-import type { Work } from '../order.ts';
 import type { TaskValues } from '../task-values.ts';
+import type { Work } from '../work.ts';
+import { planKeywords } from './keywords.ts';
 import { selectNodes } from './nodes.ts';
 import type { FurtherFacts, KnownNode, SelectedNodes, Wanted } from './nodes.ts';
 import { inOrder } from './outline.ts';
@@ -32,14 +33,15 @@ export interface PlanSources {
   readonly task?: Programs['taskOf'];
 }
 
-const dayMs = 86_400_000;
+export const defaultPlanTimeoutMs = 86_400_000;
 const stepsMax = 500;
 const nestingMax = 8;
 
 export interface FoundPlan {
   readonly file: string;
   readonly description?: string;
-  readonly timeoutMs: number;
+  /** Undefined if the file sets none. */
+  readonly timeoutMs: number | undefined;
   readonly items: readonly Item[];
 }
 
@@ -65,30 +67,26 @@ export class PlanReader {
   plan(name: string, given: Given, outer: readonly string[]): FoundPlan | undefined {
     const root = this.#file(name, given.part);
     if (root === undefined) return undefined;
-    root.only(['description', 'parameters', 'timeout', 'steps'], (word) =>
-      word === 'return' ? noValues : undefined,
-    );
+    root.only(planKeywords, (word) => (word === 'return' ? noValues : undefined));
     const description = root.field('description')?.text();
-    const timeoutMs = root.field('timeout')?.duration(1) ?? dayMs;
+    const timeoutMs = root.field('timeout')?.duration(1);
     const values = valuesOf(root, given);
     const declared = namesDeclared(root);
     const steps = root.field('steps');
     const parts = steps?.items() ?? [];
-    if (parts.length === 0)
-      (steps ?? root).problem('the plan has no steps: write them below steps, each behind a dash');
+    if (parts.length === 0) (steps ?? root).problem('the plan has no steps: add them as a list under steps');
     const names = new Set(parts.map((part) => part.field('name')?.value));
     const items = parts.flatMap((part, index) => {
       // Said once is enough, and the rest could be very long.
       if (this.#steps > stepsMax) return [];
       const called = part.field('name')?.value;
       const step = part.as({ where: `step ${typeof called === 'string' ? shown(called) : index + 1}` });
-      if (!isMap(step.value))
-        return step.problem('must be a map that begins with its name, as - name: web') ?? [];
+      if (!isMap(step.value)) return step.problem('must be a map with a name, such as - name: web') ?? [];
       warnOfEmptyWords(step);
       const ready = step.as({ value: filled(step, values, declared, names) });
       const item = hasNoCommand(step, ready)
         ? emptyItem(ready, index)
-        : this.#item(ready, index, timeoutMs, [...outer, name]);
+        : this.#item(ready, index, timeoutMs ?? defaultPlanTimeoutMs, [...outer, name]);
       return item ?? [];
     });
     return {
@@ -126,7 +124,7 @@ export class PlanReader {
       const root = new Part({ file, lineOf, problems }, data, '', '');
       if (isMap(root.value)) return root;
       return root.problem(
-        data === undefined ? 'the file is empty' : 'the file is no plan: it must be a map with steps',
+        data === undefined ? 'the file is empty' : 'the file is not a plan: it must be a map with steps',
       );
     } catch (error) {
       if (!(error instanceof YamlError)) throw error;
@@ -139,7 +137,7 @@ export class PlanReader {
     this.#steps += 1;
     if (this.#steps > stepsMax)
       return step.problem(
-        `the plan has more than ${stepsMax} steps, with those of its sub-plans: make it several plans`,
+        `the plan has more than ${stepsMax} steps, including those of its sub-plans: split it into several plans`,
       );
     const name = stepName(step, index + 1);
     const part = name === undefined ? step : step.as({ where: `step ${name}` });
@@ -150,11 +148,9 @@ export class PlanReader {
     const { questions, comparisons } = questionsOf(part.field('when'));
     const values = content?.kind === 'step' ? (content.draft.values ?? []) : [];
     if (kind === 'plan' && comparisons.length > 0)
-      part.field('when')?.problem('what a step says can decide about a step, and not about a whole plan');
+      part.field('when')?.problem('a comparison cannot be used on a sub-plan, only on a step with targets');
     if (kind === 'approve' && comparisons.length > 0)
-      part
-        .field('when')
-        ?.problem('what a step says can decide about a step with nodes, and not whether a person is asked');
+      part.field('when')?.problem('a comparison cannot be used on an approval, only on a step with targets');
     return {
       name,
       index,
@@ -196,12 +192,14 @@ export class PlanReader {
       return undefined;
     if (plans.includes(name))
       return part.problem(
-        `the plans run each other in a circle: ${[...plans.slice(plans.indexOf(name)), name].join(', ')}`,
+        `the plans include each other in a cycle: ${[...plans.slice(plans.indexOf(name)), name].join(', ')}`,
       );
     if (plans.length >= nestingMax)
-      return part.problem(`at most ${nestingMax} plans can be within each other`);
+      return part.problem(`plans can be nested at most ${nestingMax} levels deep`);
     const found = this.plan(name, { values: new Map(parameters), part }, plans);
-    return found && { kind: 'plan', group: { items: found.items, noop, catchErrors } };
+    return (
+      found && { kind: 'plan', group: { items: found.items, noop, catchErrors, timeoutMs: found.timeoutMs } }
+    );
   }
 }
 
@@ -209,7 +207,7 @@ export class PlanReader {
 const warnOfEmptyWords = (written: Part): void => {
   for (const [word, part] of written.fields()) {
     if (['description', 'parameters', 'arguments'].includes(word)) continue;
-    if (part.value === null) part.warning('there is nothing behind it, so it has no effect');
+    if (part.value === null) part.warning('has no value, so it has no effect');
     else if (word !== 'apply' && isMap(part.value)) warnOfEmptyWords(part);
   }
 };

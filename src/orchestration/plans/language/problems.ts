@@ -1,6 +1,6 @@
-/** What is wrong with a plan, in the words of whoever wrote it. */
+/** What is wrong with a plan, in its author's terms. */
 import { nearestKey } from '../../waits/index.ts';
-import { printableJson } from '../../../protocol/index.ts';
+import { printableJson } from '../../../lib/text/index.ts';
 
 export interface PlanProblem {
   readonly file: string;
@@ -38,5 +38,5 @@ const namesMax = 20;
 export const knownNames = (names: readonly string[]): string => {
   if (names.length === 0) return 'there are none';
   const rest = names.length - namesMax;
-  return `known are ${listed(names.slice(0, namesMax))}${rest > 0 ? ` and ${rest} more` : ''}`;
+  return `known names are ${listed(names.slice(0, namesMax))}${rest > 0 ? ` and ${rest} more` : ''}`;
 };

@@ -1,7 +1,7 @@
 /** `run_as` and `env_vars` of a step or a check, as in Bolt. */
 import { isUserName, isVariableName } from '../names.ts';
-import type { ProgramSettings } from '../order.ts';
 import { jsonText } from '../parameter-values.ts';
+import type { ProgramSettings } from '../work.ts';
 import type { Part } from './parts.ts';
 import { shown } from './problems.ts';
 
@@ -22,7 +22,9 @@ const variablesOf = (part: Part | undefined): Readonly<Record<string, string>> =
   Object.fromEntries(
     (part?.fields() ?? []).flatMap(([name, field]) => {
       if (!isVariableName(name))
-        field.problem('the name of a variable has letters, digits and _, and no digit first');
+        field.problem(
+          'a variable name must contain only letters, digits and _, and must not start with a digit',
+        );
       const value = field.data(true) ?? null;
       return value === null ? [] : [[name, typeof value === 'string' ? value : jsonText(value)]];
     }),

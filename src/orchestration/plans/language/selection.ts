@@ -77,7 +77,7 @@ class SelectionReader {
     } while (this.#takeMark(','));
     const rest = this.#text.slice(this.#at);
     if (rest.startsWith(')')) throw this.#wrong('there is a ) without a ( before it');
-    if (rest !== '') throw this.#wrong(`write a comma, and, or or before ${shown(rest)}`);
+    if (rest !== '') throw this.#wrong(`expected a comma, "and" or "or" before ${shown(rest)}`);
     return items;
   }
 
@@ -101,7 +101,7 @@ class SelectionReader {
 
   #one(): Selection {
     this.#depth += 1;
-    if (this.#depth > depthMax) throw this.#wrong('it has too many parentheses within each other');
+    if (this.#depth > depthMax) throw this.#wrong('the parentheses are nested too deeply');
     const found = this.#inner();
     this.#depth -= 1;
     this.#take(spaces);
@@ -123,11 +123,11 @@ class SelectionReader {
     if (query !== undefined) return { kind: 'query', query };
     const [, subject, sign] = this.#take(comparison) ?? [];
     if (subject === undefined)
-      return { kind: 'name', name: this.#value('a name, or a word such as role=web') };
+      return { kind: 'name', name: this.#value('a node name or a condition such as role=web') };
     const equal = {
       kind: 'equal',
       subject,
-      value: this.#value(`a value behind ${shown(subject)}=`),
+      value: this.#value(`a value after ${shown(subject)}=`),
     } as const;
     return sign === '!=' ? { kind: 'not', of: equal } : equal;
   }
@@ -171,6 +171,6 @@ class SelectionReader {
   }
 
   #wrong(what: string, from = 0): SelectionProblem {
-    return new SelectionProblem(`${shown(this.#text.slice(from))} can't be read: ${what}`);
+    return new SelectionProblem(`${shown(this.#text.slice(from))} is not a valid selector: ${what}`);
   }
 }

@@ -126,7 +126,7 @@ export const shellLine = ({ start, values, text }: Interpolated, part: Part): st
     const data = asData(value, context, after);
     if (typeof data !== 'string')
       return part.problem(
-        `the value of $${name} can't be passed as data ${data.where}: pass it in env_vars, and use that variable`,
+        `the value of $${name} cannot be passed as data ${data.where}: pass it in env_vars, and use that variable`,
       );
     if (context.quoting === 'none' && /\*|(?:^|\s)~/.test(value))
       part.warning(`the value of $${name} is passed as data, so the shell does not expand its * or ~`);

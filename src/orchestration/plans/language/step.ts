@@ -1,10 +1,12 @@
-/** The words of one step. */
+/** Reads the keywords of one step. */
 import { formatDuration } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import { defaultBeginWithinMs, defaultTimeoutMs } from '../default-limits.ts';
 import { takesMembersDown } from '../engine/rolling.ts';
-import { knowsKind, settingNames, settingsUsedBy, type ProgramSettings, type Work } from '../order.ts';
+import { knowsKind } from '../node-card.ts';
 import type { Check, Comparison, Condition, GivenValue, Step, StepTurn } from '../plan.ts';
+import { settingNames, settingsUsedBy, type ProgramSettings, type Work } from '../work.ts';
+import { stepKeywords } from './keywords.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { saidPath } from './parameters.ts';
 import { Interpolated, isMap } from './parts.ts';
@@ -14,35 +16,6 @@ import { settingsOf } from './program-settings.ts';
 import { agentWork, applyWork, commandWork, rebootWork, restartWork, scriptWork, taskWork } from './work.ts';
 import type { Programs } from './work.ts';
 
-const common = ['name', 'description', 'require', 'when', 'catch_errors'];
-const onTargets = [
-  ...common,
-  'targets',
-  'wait_for_all',
-  'repeat_on_resume',
-  'turn',
-  'concurrency',
-  'reboot',
-  'check',
-  'max_failures',
-  'tries',
-  'try_sleep',
-  'timeout',
-  'begin_within',
-  'noop',
-];
-/** What a step can do, and the words that it can have then. */
-export const wordsOf = {
-  apply: ['apply', 'parameters', ...onTargets],
-  agent: ['agent', ...onTargets],
-  restart: ['restart', ...onTargets],
-  reboot: onTargets,
-  command: ['command', ...settingNames, ...onTargets],
-  script: ['script', 'arguments', ...settingNames, ...onTargets],
-  task: ['task', 'parameters', 'run_as', ...onTargets],
-  plan: ['plan', 'parameters', 'noop', ...common],
-  approve: ['approve', ...common],
-} as const;
 const kinds = [
   'apply',
   'agent',
@@ -56,18 +29,19 @@ const kinds = [
 ] as const;
 export type StepKind = (typeof kinds)[number];
 
-const noFiles = 'files are not sent by a step of their own: put them into a class, and apply that';
-export const noValues = 'a plan computes nothing: use what a step says as $step.name, or publish a future';
+const noFiles = 'there is no step for copying files: manage them in a class, and apply the class';
+export const noValues =
+  "plans do not evaluate expressions: use a step's result as $step.name, or publish a future";
 /** Of Bolt, and what to do here. */
 const otherWords: Readonly<Record<string, string>> = {
   upload: noFiles,
   download: noFiles,
-  resources: 'resources stand in a class: apply that',
+  resources: 'declare resources in a class, and apply the class',
   run_as: 'only a command, a script or a task can run as another user',
-  env_vars: 'only a command or a script has it; a task or a class gets parameters',
+  env_vars: 'it applies only to a command or a script; pass parameters to a task or a class',
   eval: noValues,
   return: noValues,
-  message: 'write it as description of a step, or ask for an approval with approve',
+  message: "use a step's description, or request an approval with approve",
 };
 
 const isWithoutNodes = (kind: StepKind): boolean => kind === 'plan' || kind === 'approve';
@@ -82,15 +56,15 @@ export const kindOfStep = (step: Part): StepKind | undefined => {
   const found = others.length > 0 && !others.some(isWithoutNodes) ? others : all;
   const [kind] = found;
   if (kind !== undefined && found.length === 1) {
-    step.only(wordsOf[kind], known);
+    step.only(stepKeywords[kind], known);
     if (step.field(kind) !== undefined) return kind;
-    return step.problem(`there is nothing behind ${kind}`);
+    return step.problem(`${kind} has no value`);
   }
-  step.only([...new Set(kinds.flatMap((each) => wordsOf[each]))], known);
+  step.only([...new Set(kinds.flatMap((each) => stepKeywords[each]))], known);
   return step.problem(
     found.length > 1
-      ? `it has ${found.join(' and ')}, but each step does one thing: make it ${found.length} steps`
-      : `it does nothing: give it one of ${kinds.join(', ')}`,
+      ? `has ${found.join(' and ')}, but a step can have only one action: split it into ${found.length} steps`
+      : `has no action: add one of ${kinds.join(', ')}`,
   );
 };
 
@@ -99,11 +73,13 @@ const nameLengthMax = 40;
 
 export const stepName = (step: Part, number: number): string | undefined => {
   const part = step.field('name');
-  if (part === undefined) return step.problem('it has no name: give it one, such as name: web');
+  if (part === undefined) return step.problem('has no name: add one, such as name: web');
   const name = part.as({ where: `step ${number}, name` }).text();
   if (name === undefined) return undefined;
   if (/^[a-z0-9][\w-]*$/i.test(name) && name.length <= nameLengthMax) return name;
-  return part.problem(`must have only letters, digits, _ and -, and at most ${nameLengthMax} of them`);
+  return part.problem(
+    `must contain only letters, digits, _ and -, and be at most ${nameLengthMax} characters long`,
+  );
 };
 
 /** What a step does, without its place among the others. */
@@ -166,7 +142,9 @@ export const draftOf = (
     step
       .field('reboot')
       ?.field('back_within')
-      ?.warning(`the step ends after ${formatDuration(limit.timeoutMs)} already: give it a longer timeout`);
+      ?.warning(
+        `is longer than the step's timeout of ${formatDuration(limit.timeoutMs)}: increase the timeout`,
+      );
   return {
     work,
     targets,
@@ -240,11 +218,11 @@ const turnOf = (turn: Part | undefined): StepTurn | undefined => {
   // An optional parameter of the plan has no value.
   if (isLong && turn.value['name'] === null) return undefined;
   const part = isLong ? turn.field('name') : turn;
-  if (part === undefined) return turn.problem('has no name: use that of the cluster, such as turn: galera');
+  if (part === undefined) return turn.problem("has no name: use the cluster's name, such as turn: galera");
   const name = part.text();
   if (name === undefined) return undefined;
   if (!isSegment(name))
-    return part.problem(`${shown(name)} can not be the name of a turn: use A-Z a-z 0-9 . _ ~ @ : = -`);
+    return part.problem(`${shown(name)} is not a valid turn name: use A-Z a-z 0-9 . _ ~ @ : = -`);
   return { name, atMost: turn.field('at_most')?.count(1) ?? 1 };
 };
 
@@ -263,7 +241,7 @@ const selectorOf = (item: Part): string | undefined => {
 
 const targetsOf = (step: Part, select: Surroundings['select']): readonly string[] | undefined => {
   const part = step.field('targets');
-  if (part === undefined) return step.problem('it has no targets: name the nodes, such as targets: web*');
+  if (part === undefined) return step.problem('has no targets: list the nodes, such as targets: web*');
   const texts = part.items().flatMap((item) => selectorOf(item) ?? []);
   // A wrong item has been reported.
   if (texts.length < part.items().length) return undefined;
@@ -281,7 +259,7 @@ const maxFailuresOf = (part: Part | undefined, targets: number): number | undefi
   const percent = Number(/^(\d{1,3}) ?%$/.exec(part.value.trim())?.[1] ?? NaN);
   return percent <= 100
     ? Math.floor((percent * targets) / 100)
-    : part.problem('must be a number such as 2, or a share of the targets such as 10%');
+    : part.problem('must be a number such as 2, or a percentage of the targets such as 10%');
 };
 
 /** A relay takes only the orders that its profile names. */
@@ -298,7 +276,7 @@ const refuseOthers = (
     const others = older.length > few ? ` and ${older.length - few} more` : '';
     if (older.length > 0)
       step.problem(
-        `the relay of ${listed(older.slice(0, few))}${others} is too old for ${setting}: update it`,
+        `the relay on ${listed(older.slice(0, few))}${others} is too old for ${setting}: update it`,
       );
   }
   for (const kind of new Set(works.map((work) => work.kind))) {
@@ -307,7 +285,7 @@ const refuseOthers = (
     const others = refusing.length > few ? ` and ${refusing.length - few} more` : '';
     const isOld = refusing.some((name) => !knowsKind(cards.get(name), kind));
     step.problem(
-      `${listed(refusing.slice(0, few))}${others} would not do it: ${isOld ? 'update the relay, which is too old for it, and ' : ''}add ${kind} to orders.take in the profile of the relay there`,
+      `${listed(refusing.slice(0, few))}${others} would refuse this step: ${isOld ? 'update the relay, which is too old for it, and ' : ''}add ${kind} to orders.take in the relay's profile`,
     );
   }
 };
@@ -341,7 +319,7 @@ export const questionsOf = (
     if (speaker !== undefined) {
       if (moreThanText.test(value) && !wholeQuoted.test(value))
         item.problem(
-          `${shown(value)} would be compared as one text: write conditions that must all hold as a list, each with == or !=, or put the text in quotation marks`,
+          `${shown(value)} would be compared as one string: write several conditions as a list, each with == or !=, or put the string in quotes`,
         );
       const text = quoted.exec(value)?.[2] ?? value;
       comparisons.push({ step: speaker, path: saidPath(path), isEqual: sign === '=', text });
@@ -349,8 +327,8 @@ export const questionsOf = (
     else
       item.problem(
         /[<=>]/.test(written)
-          ? `${shown(written)} must compare what a step says with a text, as status.data.version != 2.4, or role.output == primary`
-          : `${shown(written)} must be the name of a step and one of ${conditionWords.join(', ')}, as smoke.failed`,
+          ? `${shown(written)} must compare a step's result with a string, such as status.data.version != 2.4, or role.output == primary`
+          : `${shown(written)} must be a step name followed by one of ${conditionWords.join(', ')}, such as smoke.failed`,
       );
   }
   return { questions, comparisons };

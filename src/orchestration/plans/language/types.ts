@@ -1,7 +1,7 @@
 /** Puppet's data types, for the parameters of plans and tasks. */
 import { LongNumber, WholeFloat, WrittenNumber } from '../parameter-values.ts';
 import type { ParameterValue } from '../parameter-values.ts';
-import { readParameter } from '../records/json-fields.ts';
+import { readParameter } from '../records/task-json.ts';
 import { advice, shown } from './problems.ts';
 import { rubyMatcher } from './ruby-regexp.ts';
 import { typeSyntaxOf } from './type-syntax.ts';
@@ -97,7 +97,7 @@ export const typeInScope = (text: string, scope: TypeScope): ParameterType =>
   typeOf(new RuleMaker(scope).parse(text));
 
 const noType = (text: string): string =>
-  `${shown(text)} is no type: write it as String, Integer[1, 10] or Enum['a', 'b']`;
+  `${shown(text)} is not a valid type: write a type such as String, Integer[1, 10] or Enum['a', 'b']`;
 
 class RuleMaker {
   readonly #scope: TypeScope | undefined;
@@ -301,14 +301,14 @@ const pattern = (given: readonly Syntax[]): Rule | undefined => {
     .map((one) => (one.kind === 'type' && one.name === 'Regexp' ? one.given[0] : one))
     .map((one) => (one?.kind === 'regexp' ? one.text : stringIn(one)));
   if (!sources.every((source) => source !== undefined)) return undefined;
-  if (sources.length === 0) return { what: 'a text', fits: isText };
+  if (sources.length === 0) return { what: 'a string', fits: isText };
   const matchers = sources.map((source) => {
     const matcher = rubyMatcher(source);
     if (typeof matcher !== 'string') return matcher;
     throw new TypeProblem(`${shown(matcher)} is not supported in a pattern here`);
   });
   return {
-    what: `a text like ${sources.map((source) => `/${source}/`).join(' or ')}`,
+    what: `a string matching ${sources.map((source) => `/${source}/`).join(' or ')}`,
     fits: (value) => isText(value) && matchers.some((matches) => matches(value)),
   };
 };
@@ -328,9 +328,9 @@ const number =
   (given) =>
     sized(rule, given, '', numberOf);
 
-const scalar = plain({ what: 'a text, a number, true or false', fits: isScalar, isOpen: true });
+const scalar = plain({ what: 'a string, a number, true or false', fits: isScalar, isOpen: true });
 const targets = plain({
-  what: 'the name of a node, a pattern, or a list of these',
+  what: 'a node name, a pattern, or a list of these',
   fits: (value) => isText(value) || (isList(value) && value.every(isText)),
 });
 
@@ -340,7 +340,7 @@ const types: Readonly<Record<string, MakeRule>> = {
     const [written, bounds] = typesAndBounds(given);
     const rules = written.map(ruleOf);
     const [rule = anything] = rules;
-    const what = rule === anything ? 'a list' : `a list, and each item ${rule.what}`;
+    const what = rule === anything ? 'a list' : `a list in which each item is ${rule.what}`;
     return rules.length > 1 ? undefined : sized(listOf(what, rules), bounds, items, countOf);
   },
   Boolean: ([only, ...rest]) => {
@@ -364,12 +364,14 @@ const types: Readonly<Record<string, MakeRule>> = {
     if (written.length !== 0 && written.length !== 2) return undefined;
     const [keys = anything, values = anything] = written.map(ruleOf);
     const what =
-      written.length === 0 ? 'a map' : `a map, each key ${keys.what} and each value ${values.what}`;
+      written.length === 0
+        ? 'a map'
+        : `a map in which each key is ${keys.what} and each value is ${values.what}`;
     const map = mapOf(what, (key) => (keys.fits(key) ? values : undefined), values.isOpen);
     return sized(map, bounds, items, countOf);
   },
   Integer: number({
-    what: 'a whole number',
+    what: 'an integer',
     fits: isInteger,
     convert: (value) => (value instanceof WholeFloat ? value.number : value),
   }),
@@ -386,7 +388,7 @@ const types: Readonly<Record<string, MakeRule>> = {
   ScalarData: scalar,
   Sensitive: around((rule) => rule),
   String: (given) =>
-    sized({ what: 'a text', fits: isText }, given, ' characters', (value) =>
+    sized({ what: 'a string', fits: isText }, given, ' characters', (value) =>
       isText(value) ? Array.from(value).length : undefined,
     ),
   Struct: struct,

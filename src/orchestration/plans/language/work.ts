@@ -1,11 +1,11 @@
 /** What a step does on each of its targets. */
 import { defaultBackWithinMs } from '../default-limits.ts';
 import { isClassName, isClassParameter, isEnvironment, isServiceName, isTag } from '../names.ts';
-import type { ClassSection, ProgramSettings, RebootWork, ScriptWork, Work } from '../order.ts';
 import type { GivenValue } from '../plan.ts';
 import { jsonText, WholeFloat } from '../parameter-values.ts';
 import { taskValues, type TaskValues } from '../task-values.ts';
 import { patchTask, taskWorkOf, type KnownTask } from '../tasks.ts';
+import type { ClassSection, ProgramSettings, RebootWork, ScriptWork, Work } from '../work.ts';
 import { Interpolated, isMap, SaidValue } from './parts.ts';
 import type { Part } from './parts.ts';
 import { shown } from './problems.ts';
@@ -28,10 +28,10 @@ export const applyWork = (
   keepValue?: Programs['keepValue'],
 ): Work | undefined => {
   const items = apply.items();
-  if (items.length === 0) return apply.problem('names no class: name at least one');
+  if (items.length === 0) return apply.problem('is empty: list at least one class');
   if (parameters !== undefined && items.length > 1)
     parameters.problem(
-      'is only for a single class: write the parameters behind the name of each, as - NAME: { … }',
+      "applies only to a single class: write each class's parameters after its name, as - NAME: { … }",
     );
   const own = keepValue === undefined ? parameters : withoutSaid(parameters, keepValue);
   const sections = items.flatMap((item) => section(item, own) ?? []);
@@ -47,17 +47,17 @@ const section = (item: Part, parameters: Part | undefined): ClassSection | undef
   if (first === undefined || others.length > 0)
     return item.problem('each item must be one class: a name, or NAME: { parameter: value }');
   const [name, own] = first;
-  if (parameters !== undefined)
-    return parameters.problem('the class has its parameters behind its name already');
+  if (parameters !== undefined) return parameters.problem('the class already has parameters after its name');
   return classSection(item, name, own);
 };
 
 const classSection = (item: Part, name: string, parameters: Part | undefined): ClassSection | undefined => {
-  if (!isClassName(name)) return item.problem(`${shown(name)} is no name of a class, such as profile::shop`);
+  if (!isClassName(name))
+    return item.problem(`${shown(name)} is not a valid class name, such as profile::shop`);
   const fields = parameters === undefined || parameters.value === null ? [] : parameters.fields();
   for (const [parameter, field] of fields)
     if (!isClassParameter(parameter))
-      field.problem(`${shown(parameter)} is no name of a parameter of a class`);
+      field.problem(`${shown(parameter)} is not a valid name for a class parameter`);
   return {
     kind: 'class',
     name,
@@ -73,9 +73,10 @@ export const agentWork = (agent: Part): Work | undefined => {
   const tags = agent.field('tags');
   const environment = agent.field('environment');
   const name = environment?.text();
-  for (const tag of tags?.texts() ?? []) if (!isTag(tag)) tags?.problem(`${shown(tag)} is no tag of Puppet`);
+  for (const tag of tags?.texts() ?? [])
+    if (!isTag(tag)) tags?.problem(`${shown(tag)} is not a valid Puppet tag`);
   if (name !== undefined && !isEnvironment(name))
-    environment?.problem(`${shown(name)} is no name of an environment`);
+    environment?.problem(`${shown(name)} is not a valid environment name`);
   return { kind: 'agent', tags: tags?.texts() ?? [], ...(name !== undefined && { environment: name }) };
 };
 
@@ -112,7 +113,7 @@ export const scriptWork = (
   const values = (given?.items() ?? []).map((item) => ({ item, value: item.data(true) }));
   for (const { item, value } of values)
     if (value === null || (typeof value === 'object' && !(value instanceof WholeFloat)))
-      item.problem('each argument of a script must be a text or a number');
+      item.problem('each script argument must be a string or a number');
   const texts = values.map(({ value }) => (typeof value === 'string' ? value : jsonText(value)));
   return { kind: 'script', ...found, arguments: texts, ...settings };
 };
@@ -147,7 +148,7 @@ export const taskWork = (
   for (const warning of values.warnings) (parameters ?? task).warning(warning);
   const exposed = said.find((one) => found.facts.parameters?.get(one)?.isSensitive);
   if (exposed !== undefined)
-    all?.problem(`${exposed} is sensitive, and what a step says can be read by all who may see the run`);
+    all?.problem(`${exposed} is sensitive, but a step's result is visible to everyone who can read the run`);
   const work = { ...taskWorkOf(found, values.parameters), ...(runAs !== undefined && { runAs }) };
   if (Object.keys(values.secrets).length > 0) keepSecret(work, values.secrets);
   return work;
@@ -177,5 +178,5 @@ export const restartWork = (restart: Part): Work | undefined => {
   if (service === 'relay') return { kind: 'restart' };
   return isServiceName(service)
     ? { kind: 'restart', service }
-    : restart.problem(`${shown(service)} is no name of a service, such as nginx`);
+    : restart.problem(`${shown(service)} is not a valid service name, such as nginx`);
 };

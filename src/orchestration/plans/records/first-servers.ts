@@ -2,8 +2,8 @@
  * The first servers with plans fail a run that has a word which they do not know, and end what its nodes are doing. So such a run is stored as
  * the description of a plan that they can read, and that only asks a question. As long as one of them leads, the run waits.
  */
-import { settingsUsedBy } from '../order.ts';
 import type { Plan, PlanRun, Step } from '../plan.ts';
+import { settingsUsedBy } from '../work.ts';
 
 const knownKinds: ReadonlySet<string> = new Set(['apply', 'agent', 'restart', 'update', 'approve']);
 
@@ -21,7 +21,7 @@ const isKnownStep = ({
   knownKinds.has(work.kind) &&
   (work.kind !== 'apply' || work.environment === undefined) &&
   knownKinds.has(check?.work.kind ?? 'apply') &&
-  when.every(({ withCaught }) => withCaught === undefined) &&
+  when.every((condition) => !('withCaught' in condition)) &&
   [reboot, turn, waitForAll, repeatOnResume, only, values].every((word) => word === undefined);
 
 export const isKnownToFirstServers = ({ plan, untilMs }: PlanRun): boolean =>

@@ -1,8 +1,13 @@
-/** JSON as Bolt reads it, in the parameters of a task on the command line and in what a task prints. */
+/** JSON that people type as parameters, and JSON as Bolt reads it: in a task's parameters and in what a task prints. */
+import * as v from 'valibot';
 import { parseJson } from '../../../protocol/index.ts';
+import type { Read } from '../../../protocol/schemas/index.ts';
 import { writtenNumbersIn } from '../parameter-values.ts';
 import type { ParameterValue } from '../parameter-values.ts';
-import { exactDataOf } from './json-fields.ts';
+import { data, exactData, readJson } from './json.ts';
+
+/** The value of a parameter, as somebody has typed it. `what` names it in problems. */
+export const readParameter = (text: string, what: string): Read<ParameterValue> => readJson(text, what, data);
 
 /** The limit of Ruby's parser. */
 const depthMax = 100;
@@ -36,7 +41,7 @@ export const readTaskJson = (written: string): ParameterValue | undefined => {
   const text = asStandardJson(written);
   try {
     const limits = { depthMax, valuesMax: Infinity, allowsRepeats: true };
-    return exactDataOf('it', parseJson(text, limits, writtenNumbersIn(text)));
+    return v.parse(exactData, parseJson(text, limits, writtenNumbersIn(text)));
   } catch {
     return undefined;
   }

@@ -1,9 +1,9 @@
 /**
  * Writes the audit: who was refused what, and who changed the cluster. No line has a value in it, and their number is
- * limited, so that nobody can flood the log. docs/monitoring.md lists all lines.
+ * limited, so that nobody can flood the log. docs/guides/monitoring.md lists all lines.
  */
 import type { AnswerBody, Failure } from '../../../protocol/index.ts';
-import { LogBudget } from '../../../protocol/index.ts';
+import { LogBudget } from '../../../lib/admission/index.ts';
 import {
   askedFields,
   auditedName,

@@ -1,6 +1,6 @@
 /** Policies as YAML. Only the main thread reads them, so gateway threads need not load a parser. */
-import { parseYaml, YamlError } from '../../../protocol/index.ts';
-import type { YamlFile } from '../../../protocol/index.ts';
+import { parseYaml, YamlError } from '../../../lib/text/index.ts';
+import type { YamlFile } from '../../../lib/text/index.ts';
 import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
 import { checkPolicyDocument, invalidPolicyFile } from './policy-form.ts';
 

@@ -1,7 +1,8 @@
 /** The form of a policy document, whether it comes from a file or from an administrator's request. */
 import * as v from 'valibot';
-import { FuturestoreError, nearestName, placeOfPath } from '../../../protocol/index.ts';
-import type { YamlFile } from '../../../protocol/index.ts';
+import { nearestName, placeOfPath } from '../../../lib/text/index.ts';
+import { FuturestoreError } from '../../../protocol/index.ts';
+import type { YamlFile } from '../../../lib/text/index.ts';
 import { problemsText, tlsIdentities, type PolicyDocument } from '../../../protocol/scopes/index.ts';
 
 const text = v.pipe(v.string(), v.nonEmpty('must not be empty'));

@@ -1,17 +1,16 @@
 /** Tries new policies on this server, with this server's own files, before they are applied to the cluster. */
+import { pathProblems } from '../../../lib/certificates/index.ts';
 import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
 import type { PolicyTrial } from '../../server/index.ts';
 import { parseAuthorities } from '../identity/authorities.ts';
 import { checkRealms } from '../identity/identity.ts';
-import { revocationListReader } from '../identity/revocation-list-reader.ts';
-import { RevocationLists } from '../identity/revocation-lists.ts';
+import { listsIn, readRevocationLists, revokedText } from '../identity/revocation-lists.ts';
+import type { RevocationLists } from '../identity/revocation-lists.ts';
 import type { FileReader } from '../watched-files.ts';
 
 interface TrialSetting {
   readonly inForce: PolicyDocument;
   readonly files: FileReader;
-  /** The thread that reads long revocation lists. */
-  readonly thread: URL | undefined;
   readonly wallMs: number;
 }
 
@@ -23,7 +22,7 @@ const textOf = (error: unknown): string => (error instanceof Error ? error.messa
  */
 export const policyTrialProblem = async (
   { document, author }: PolicyTrial,
-  { inForce, files, thread, wallMs }: TrialSetting,
+  { inForce, files, wallMs }: TrialSetting,
 ): Promise<string | undefined> => {
   let realms: PolicyDocument['realms'];
   try {
@@ -40,17 +39,9 @@ export const policyTrialProblem = async (
     if (files.version(tls.crl) === undefined)
       return unusable(`the revocation list ${tls.crl} does not exist, or the server may not open its folder`);
     const authorities = parseAuthorities(name, tls.issuer);
-    let read;
+    let read: RevocationLists;
     try {
-      read = await revocationListReader(thread)({
-        text: files.read(tls.crl),
-        source: tls.crl,
-        authorities: authorities.map(({ fingerprint, certificate }) => ({
-          fingerprint,
-          certificate: certificate.raw,
-        })),
-        wallMs,
-      });
+      read = await readRevocationLists({ text: files.read(tls.crl), source: tls.crl, authorities, wallMs });
     } catch (error) {
       return unusable(textOf(error));
     }
@@ -59,9 +50,12 @@ export const policyTrialProblem = async (
       return `the certificates of ${JSON.stringify(unlisted.certificate.subject)} would be refused, since ${tls.crl} has no list of that authority: add its list, or remove it from the realm ${name}`;
     const issuer = authorities.find(({ fingerprint }) => fingerprint === author?.issuer);
     if (author?.realm !== name || issuer === undefined) continue;
-    const found = new RevocationLists(read).problem(issuer, author.serial, wallMs, 'fresh');
-    if (found !== undefined)
-      return `your own certificate would be refused (${found.text}): apply them with another certificate, or use force`;
+    const own = { serial: author.serial, fromMs: -Infinity, untilMs: Infinity };
+    const revoked = pathProblems(own, issuer.path, wallMs, listsIn(read)).find(
+      (one) => one.kind === 'revoked',
+    );
+    if (revoked !== undefined)
+      return `your own certificate would be refused (${revokedText(revoked)}): apply them with another certificate, or use force`;
   }
   return undefined;
 };

@@ -1,5 +1,6 @@
 /** The requests of one connection that are in flight, from their admission until their answer has been sent. */
-import { TransientMap, type RequestBody } from '../../../protocol/index.ts';
+import { TransientMap } from '../../../lib/collections/index.ts';
+import { type RequestBody } from '../../../protocol/index.ts';
 import { keyRequestBytes, requestBytes, requestOverheadBytes } from '../quotas/held-memory.ts';
 import type { HeldMemory } from '../quotas/held-memory.ts';
 

@@ -1,15 +1,16 @@
 /** Reads a client's certificate, whose signature has been verified, into plain data. */
 import type { X509Certificate } from 'node:crypto';
-// Node 20: after toLegacyObject, a first import of node:tls would get a module without createSecureContext.
-import 'node:tls';
 import {
   certificateParts,
   clientCertificateProblem,
+  commonNamesOf,
   dnsNamesIn,
   extensionText,
-} from '../../../protocol/index.ts';
-import type { CertificateExtension } from '../../../protocol/index.ts';
-import { isSegment, parseSerial } from '../../../protocol/scopes/index.ts';
+  hasNameConstraints,
+  serialOf,
+} from '../../../lib/certificates/index.ts';
+import type { CertificateExtension } from '../../../lib/certificates/index.ts';
+import { isSegment } from '../../../protocol/scopes/index.ts';
 import type { TlsIdentity } from '../../../protocol/scopes/index.ts';
 
 export interface CertificateFacts {
@@ -30,11 +31,6 @@ export type CertificateVerdict =
   | { readonly ok: true; readonly facts: CertificateFacts }
   /** For the client, and for the log. */
   | { readonly ok: false; readonly problem: string };
-
-const nameConstraints = '2.5.29.30';
-
-/** In the form that revocations use. */
-export const serialOf = (hex: string): string => parseSerial(hex) ?? hex;
 
 /**
  * Checks everything but the signature and the dates. `leaf` was signed by a pinned issuer. `identity`: where the
@@ -70,7 +66,7 @@ const verdictOn = (leaf: X509Certificate, identity: TlsIdentity): CertificateVer
   const facts: CertificateFacts = {
     name: name.name,
     namedBy: identity,
-    serial: serialOf(leaf.serialNumber),
+    serial: serialOf(leaf),
     issuedAtMs: Date.parse(leaf.validFrom),
     expiresAtMs: Date.parse(leaf.validTo),
     extensions: texts,
@@ -82,10 +78,9 @@ const verdictOn = (leaf: X509Certificate, identity: TlsIdentity): CertificateVer
 export const authorityProblem = (certificate: X509Certificate): string | undefined => {
   if (!certificate.ca) return "does not belong to an authority: give the authority's own certificate";
   try {
-    const constrained = certificateParts(certificate.raw).extensions.some(
-      ({ oid }) => oid === nameConstraints,
-    );
-    return constrained ? 'has name constraints, which are not checked here: pin one without them' : undefined;
+    return hasNameConstraints(certificate)
+      ? 'has name constraints, which are not checked here: pin one without them'
+      : undefined;
   } catch {
     return 'is not in DER, the strict form of X.509: have it issued again';
   }
@@ -127,17 +122,16 @@ const dnsNameOf = (extensions: readonly CertificateExtension[]): NameVerdict => 
 };
 
 const commonNameOf = (leaf: X509Certificate): NameVerdict => {
-  // The legacy object lists every attribute of the subject. The text form would have to be parsed.
-  const names: unknown = leaf.toLegacyObject().subject?.CN;
-  if (names === undefined) {
+  const [name, ...others] = commonNamesOf(leaf);
+  if (name === undefined) {
     const problem = 'the certificate has no common name (CN): issue one with the name of the agent';
     return { ok: false, problem };
   }
-  if (typeof names !== 'string') {
+  if (others.length > 0) {
     const problem = 'the certificate has more than one common name (CN): issue one with exactly one';
     return { ok: false, problem };
   }
-  return segmentProblem('common name', names) ?? { ok: true, name: names };
+  return segmentProblem('common name', name) ?? { ok: true, name };
 };
 
 /** The name becomes one segment of a key, so it must be a valid one. */

@@ -4,16 +4,17 @@
  * these change, only the second step is repeated.
  */
 import type { X509Certificate } from 'node:crypto';
-import { closeCodes, FuturestoreError, skewMs } from '../../../protocol/index.ts';
+import type { PathProblem } from '../../../lib/certificates/index.ts';
+import { isIssuedBy, pathProblems } from '../../../lib/certificates/index.ts';
+import { closeCodes, FuturestoreError } from '../../../protocol/index.ts';
 import { encodeAuthor, parseVariableSource } from '../../../protocol/scopes/index.ts';
 import type { Credential, Principal, RealmDocument } from '../../../protocol/scopes/index.ts';
-import { chainOf, hasIssued, parseAuthorities, refuseSharedKeys } from './authorities.ts';
-import type { Authority } from './authorities.ts';
+import { parseAuthorities, refuseSharedKeys } from './authorities.ts';
+import type { PinnedAuthority } from './authorities.ts';
 import { readCertificate } from './certificates.ts';
 import type { CertificateFacts } from './certificates.ts';
-import { revocationListReader } from './revocation-list-reader.ts';
-import type { ReadRevocationLists } from './revocation-list-reader.ts';
-import { RevocationLists } from './revocation-lists.ts';
+import { listsIn, newerOfEach, readRevocationLists, revokedText } from './revocation-lists.ts';
+import type { RevocationLists } from './revocation-lists.ts';
 import { tokenIssuer, TokenRealm } from './tokens.ts';
 import type { ProvenToken } from './tokens.ts';
 import type { FileReader } from '../watched-files.ts';
@@ -62,7 +63,7 @@ interface IdentityLogger {
 interface Realm {
   readonly name: string;
   readonly document: RealmDocument;
-  readonly authorities: readonly Authority[];
+  readonly authorities: readonly PinnedAuthority[];
   readonly token: TokenRealm | undefined;
   /** The version of the file that was read last, whether it could be used or not. 'unread' before that. */
   listVersion: string | undefined;
@@ -83,7 +84,6 @@ const provedMax = 20_000;
 /** Judges certificates and tokens by the realms of a policy document. */
 export class Realms {
   readonly #files: FileReader;
-  readonly #readRevocationLists: ReadRevocationLists;
   readonly #logger: IdentityLogger;
   readonly #changed: () => void;
   #table: Table;
@@ -102,11 +102,9 @@ export class Realms {
     documents: RealmDocuments,
     files: FileReader,
     logger: IdentityLogger,
-    readLists: ReadRevocationLists = revocationListReader(undefined),
     changed: () => void = () => undefined,
   ) {
     this.#files = files;
-    this.#readRevocationLists = readLists;
     this.#logger = logger;
     this.#changed = changed;
     this.#table = tableOf(documents);
@@ -182,7 +180,7 @@ export class Realms {
 
   #proveAnew(leaf: X509Certificate): Proved<ProvenCertificate> | undefined {
     for (const realm of this.#table.values()) {
-      const issuer = realm.authorities.find((authority) => hasIssued(authority, leaf));
+      const issuer = realm.authorities.find(({ certificate }) => isIssuedBy(leaf, certificate));
       if (issuer === undefined) continue;
       const read = readCertificate(leaf, realm.document.tls?.identity ?? 'cn');
       if (!read.ok) return refused(read.problem);
@@ -277,26 +275,15 @@ export class Realms {
       const text = `the realm takes names from another part of certificates (${realm.document.tls?.identity}): connect again`;
       return refused(text, closeCodes.authenticationExpired);
     }
-    if (!(certificate.expiresAtMs > wallMs))
-      return refused(`the certificate expired at ${instant(certificate.expiresAtMs)}: renew it`);
-    if (!(certificate.issuedAtMs <= wallMs + skewMs))
-      return refused(
-        `the certificate is not valid before ${instant(certificate.issuedAtMs)}: check the clocks`,
-      );
-    const dead = chainOf(issuer).find(({ expiresAtMs }) => !(expiresAtMs > wallMs));
-    if (dead !== undefined)
-      return refused(
-        `the CA ${JSON.stringify(dead.certificate.subject)} of the realm expired at ${instant(dead.expiresAtMs)}`,
-      );
-    if (realm.document.tls?.crl === undefined) return undefined;
-    if (realm.lists === undefined) {
-      const text =
-        "it is not known whether the certificate is revoked (the realm's revocation list cannot be used): see the server's log";
-      return refused(text, closeCodes.identityUnavailable);
-    }
-    const found = realm.lists.problem(issuer, certificate.serial, wallMs, freshness);
-    if (found === undefined) return undefined;
-    return refused(found.text, found.revoked ? closeCodes.revoked : closeCodes.identityUnavailable);
+    const { serial, issuedAtMs: fromMs, expiresAtMs: untilMs } = certificate;
+    const refusals = pathProblems(
+      { serial, fromMs, untilMs },
+      issuer.path,
+      wallMs,
+      listsIn(realm.lists),
+    ).flatMap((problem) => pathRefusal(problem, certificate, realm, freshness) ?? []);
+    // A client whose certificate is revoked must not be asked to come back.
+    return refusals.find(({ closeCode }) => closeCode !== closeCodes.identityUnavailable) ?? refusals.at(-1);
   }
 
   #versionChanged(): void {
@@ -309,15 +296,9 @@ export class Realms {
     if (path === undefined) return;
     const version = this.#files.version(path);
     try {
-      const authorities = realm.authorities.map(({ fingerprint, certificate }) => ({
-        fingerprint,
-        certificate: certificate.raw,
-      }));
       const text = this.#files.read(path);
-      const read = new RevocationLists(
-        await this.#readRevocationLists({ text, source: path, authorities, wallMs }),
-      );
-      realm.lists = realm.lists === undefined ? read : read.withNewerOf(realm.lists);
+      const read = await readRevocationLists({ text, source: path, authorities: realm.authorities, wallMs });
+      realm.lists = newerOfEach(read, realm.lists);
       realm.listProblem = undefined;
       realm.listVersion = version;
       // New realms get their lists before they are in force.
@@ -371,6 +352,46 @@ const ofPrincipal = (
   proved === undefined ? refusal : { ...refusal, principal: `${proved.realm}:${proved.name}` };
 
 const instant = (ms: number): string => (Number.isNaN(ms) ? 'no time' : new Date(ms).toISOString());
+
+/** Undefined for what a server tolerates. A list that is missing or expired never means "not revoked". */
+const pathRefusal = (
+  problem: PathProblem,
+  { issuedAtMs, expiresAtMs }: ProvenCertificate,
+  { document, lists }: Realm,
+  freshness: 'fresh' | 'any_age',
+): RefusedIdentity | undefined => {
+  const name = (): string =>
+    'authority' in problem ? JSON.stringify(problem.authority.certificate.subject) : '';
+  const unknown = (why: string, advice = "update the server's revocation list"): RefusedIdentity =>
+    refused(
+      `it is not known whether the certificate is revoked (${why}): ${advice}`,
+      closeCodes.identityUnavailable,
+    );
+  switch (problem.kind) {
+    case 'expired':
+      return refused(`the certificate expired at ${instant(expiresAtMs)}: renew it`);
+    case 'not_valid_yet':
+      return refused(`the certificate is not valid before ${instant(issuedAtMs)}: check the clocks`);
+    case 'authority_expired':
+      return refused(`the CA ${name()} of the realm expired at ${instant(problem.authority.untilMs)}`);
+    case 'authority_not_valid_yet':
+      // Only the latest certificate of an authority is kept. A renewal that starts tomorrow must not lock out the realm.
+      return undefined;
+    case 'revoked':
+      return refused(revokedText(problem), closeCodes.revoked);
+    case 'list_missing':
+      if (document.tls?.crl === undefined) return undefined;
+      return lists === undefined
+        ? unknown("the realm's revocation list cannot be used", "see the server's log")
+        : unknown(`there is no list of ${name()}`);
+    case 'list_expired':
+      return freshness === 'fresh'
+        ? unknown(`the list of ${name()} expired at ${instant(problem.untilMs)}`)
+        : undefined;
+    default:
+      return problem satisfies never;
+  }
+};
 
 const tokenRefusal = (realm: Realm, token: ProvenToken, wallMs: number): RefusedIdentity | undefined => {
   if (!(token.expiresAtMs > wallMs)) {

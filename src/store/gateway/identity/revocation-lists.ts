@@ -1,61 +1,118 @@
-/** The certificate revocation lists of one realm. A list that is missing or expired never counts as "not revoked". */
-import { chainOf } from './authorities.ts';
-import type { Authority } from './authorities.ts';
+/** The certificate revocation lists of one realm, and what a server demands of them. */
+import { setImmediate } from 'node:timers/promises';
+import { readPemText, revocationListsIn, skewMs } from '../../../lib/certificates/index.ts';
+import type {
+  Authority,
+  PathProblem,
+  RevocationList,
+  RevokedSerials,
+} from '../../../lib/certificates/index.ts';
 
-/** The list of one authority. */
-export interface RevocationList {
-  readonly serials: ReadonlySet<string>;
+interface VerifiedList extends RevokedSerials {
   /** Milliseconds since 1970. */
   readonly fromMs: number;
-  readonly untilMs: number;
 }
 
-interface ListProblem {
-  /** If false, it is not known whether the certificate is revoked. */
-  readonly revoked: boolean;
+/** By the fingerprint of the authority. */
+export type RevocationLists = ReadonlyMap<string, VerifiedList>;
+
+interface ListFile {
   readonly text: string;
+  /** The name of the file, for errors. */
+  readonly source: string;
+  readonly authorities: readonly Authority[];
+  readonly wallMs: number;
 }
 
-export class RevocationLists {
-  /** By the fingerprint of the authority. */
-  readonly #lists: ReadonlyMap<string, RevocationList>;
+/** About 85,000 entries of a Puppet CA. */
+const charactersMax = 4 * 1024 * 1024;
+/** A few milliseconds of work, after which the server gets to answer requests. */
+const serialsPerSlice = 4096;
 
-  constructor(lists: ReadonlyMap<string, RevocationList>) {
-    this.#lists = lists;
-  }
+const crlNumber = '2.5.29.20';
+const authorityKeyIdentifier = '2.5.29.35';
 
-  /** Why the certificate with this serial, signed by this authority, is refused; undefined if it is accepted. */
-  problem(
-    authority: Authority,
-    serial: string,
-    wallMs: number,
-    freshness: 'fresh' | 'any_age',
-  ): ListProblem | undefined {
-    let outdated: string | undefined;
-    // The last authority of the chain is pinned, so it needs no list above it.
-    let below = serial;
-    for (const signer of chainOf(authority)) {
-      const list = this.#lists.get(signer.fingerprint);
-      const of = JSON.stringify(signer.certificate.subject);
-      if (list?.serials.has(below) === true)
-        return { revoked: true, text: `the certificate with serial ${below} was revoked by ${of}` };
-      if (list === undefined) outdated = `there is no list of ${of}`;
-      else if (list.untilMs <= wallMs && freshness === 'fresh')
-        outdated = `the list of ${of} expired at ${new Date(list.untilMs).toISOString()}`;
-      below = signer.serial;
-    }
-    if (outdated === undefined) return undefined;
-    const text = `it is not known whether the certificate is revoked (${outdated}): update the server's revocation list`;
-    return { revoked: false, text };
+/**
+ * Reads a file with one or several lists. Rejects with an Error if any of them cannot be used. Lists of authorities that are not pinned
+ * are ignored.
+ */
+export const readRevocationLists = async ({
+  text,
+  source,
+  authorities,
+  wallMs,
+}: ListFile): Promise<RevocationLists> => {
+  if (text.length > charactersMax)
+    throw new Error(`${source} has ${text.length} characters, at most ${charactersMax} are read`);
+  // Lets sockets send what was just written: a revoked connection with unsent data is cut without a reason.
+  await setImmediate();
+  const lists = new Map<string, VerifiedList>();
+  for (const list of parsed(text, source)) {
+    const named = authorities.filter(({ certificate }) => list.namesIssuer(certificate));
+    if (named.length === 0) continue;
+    const unusable = (problem: string): Error =>
+      new Error(`${source}: the list of ${JSON.stringify(list.issuer)} ${problem}`);
+    const signer = named.find(({ certificate }) => list.isSignedBy(certificate) === true);
+    if (signer === undefined) throw unusable('was not signed by the pinned authority of that name');
+    const unknown = list.extensions.find(
+      ({ oid, critical }) => critical && oid !== crlNumber && oid !== authorityKeyIdentifier,
+    );
+    if (unknown !== undefined) throw unusable(`is a partial one (critical extension ${unknown.oid})`);
+    const { fromMs, untilMs } = list;
+    if (untilMs === undefined) throw unusable('has no date of its next update');
+    if (fromMs > wallMs + skewMs)
+      throw unusable(`is dated ${new Date(fromMs).toISOString()}, in the future: check the clocks`);
+    if (untilMs <= wallMs) throw unusable(`expired at ${new Date(untilMs).toISOString()}`);
+    if (fromMs > (lists.get(signer.fingerprint)?.fromMs ?? -Infinity))
+      lists.set(signer.fingerprint, { serials: await serialsOf(list, source), fromMs, untilMs });
   }
+  if (lists.size === 0) throw new Error(`${source} has no list of an authority that the realm pins`);
+  return lists;
+};
 
-  /** Takes the newer list of each authority: an old file that was put back must not make revoked certificates valid. */
-  withNewerOf(before: RevocationLists): RevocationLists {
-    const lists = new Map(this.#lists);
-    for (const [fingerprint, old] of before.#lists) {
-      const now = lists.get(fingerprint);
-      if (now === undefined || now.fromMs < old.fromMs) lists.set(fingerprint, old);
-    }
-    return new RevocationLists(lists);
+const damaged = (source: string, cause: unknown): Error =>
+  new Error(`${source}: a list cannot be read`, { cause });
+
+const parsed = (text: string, source: string): readonly RevocationList[] => {
+  let pem: string;
+  try {
+    pem = readPemText(text, 'revocation list');
+  } catch (error) {
+    throw new Error(`${source} ${error instanceof Error ? error.message : String(error)}`, { cause: error });
   }
-}
+  try {
+    return revocationListsIn(pem);
+  } catch (error) {
+    throw damaged(source, error);
+  }
+};
+
+const serialsOf = async (list: RevocationList, source: string): Promise<ReadonlySet<string>> => {
+  const serials = new Set<string>();
+  try {
+    for (const serial of list.serials())
+      if (serials.add(serial).size % serialsPerSlice === 0) await setImmediate();
+  } catch (error) {
+    throw damaged(source, error);
+  }
+  return serials;
+};
+
+/** Takes the newer list of each authority: an old file that was put back must not make revoked certificates valid. */
+export const newerOfEach = (read: RevocationLists, before: RevocationLists | undefined): RevocationLists => {
+  const kept = [...(before ?? [])].filter(
+    ([fingerprint, { fromMs }]) => fromMs > (read.get(fingerprint)?.fromMs ?? -Infinity),
+  );
+  return new Map([...read, ...kept]);
+};
+
+/** In the form that `pathProblems` takes. */
+export const listsIn =
+  (lists: RevocationLists | undefined) =>
+  ({ fingerprint }: Authority): readonly RevokedSerials[] => {
+    const list = lists?.get(fingerprint);
+    return list === undefined ? [] : [list];
+  };
+
+export const revokedText = ({ serial, authority }: Extract<PathProblem, { kind: 'revoked' }>): string =>
+  `the certificate with serial ${serial} was revoked by ${JSON.stringify(authority.certificate.subject)}`;

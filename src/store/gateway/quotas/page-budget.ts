@@ -1,4 +1,4 @@
-import { Counts } from '../../../protocol/index.ts';
+import { Counts } from '../../../lib/collections/index.ts';
 
 /**
  * Limits the pages of lists that a gateway prepares for one principal, over all of its connections. A page counts

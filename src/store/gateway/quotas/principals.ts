@@ -1,5 +1,5 @@
 /** Counts the connections of each principal, over all gateways of one server. */
-import { Counts } from '../../../protocol/index.ts';
+import { Counts } from '../../../lib/collections/index.ts';
 import { LocalMemory } from './principal-memory.ts';
 import type { PrincipalMemory } from './principal-memory.ts';
 

@@ -4,7 +4,7 @@
  * PROXY header with the agent's address. After that a socket waits in a queue for its handshake.
  */
 import type { Socket } from 'node:net';
-import { Networks, UnidentifiedSockets } from '../../../protocol/index.ts';
+import { Networks, UnidentifiedSockets } from '../../../lib/admission/index.ts';
 import { HandshakeQueue } from './handshake-queue.ts';
 import { readProxyHeader } from './proxy-protocol.ts';
 import type { GatewayLimits, RefusalStage } from '../settings.ts';

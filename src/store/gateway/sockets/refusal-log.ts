@@ -1,5 +1,5 @@
 /** Counts refused connections, and logs them at a limited rate so that an attacker cannot flood the log. */
-import { LogBudget } from '../../../protocol/index.ts';
+import { LogBudget } from '../../../lib/admission/index.ts';
 import type {
   GatewayClock,
   GatewayLimits,

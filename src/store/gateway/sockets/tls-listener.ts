@@ -32,7 +32,6 @@ import type {
   SharedSocket,
 } from './listener.ts';
 import { Realms } from '../identity/identity.ts';
-import { revocationListReader } from '../identity/revocation-list-reader.ts';
 import type { IdentityVerdict, Proof, ProvenCertificate } from '../identity/identity.ts';
 import { AgentWebSocket } from './agent-web-socket.ts';
 import { PendingHandshakes } from './pending-handshakes.ts';
@@ -94,7 +93,6 @@ export class TlsListener implements AgentListener {
       options.policies.document.realms,
       options.files ?? fileReader,
       setup.logger,
-      revocationListReader(options.revocationListThread),
       identitiesChanged,
     );
     this.#certificate = { cert: options.cert, key: options.key };

@@ -1,6 +1,6 @@
 /** A gateway in a thread of its own. It reaches its server through a message channel. */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { Counts } from '../../../protocol/index.ts';
+import { Counts } from '../../../lib/collections/index.ts';
 import { compilePolicies } from '../../../protocol/scopes/index.ts';
 import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
 import type { GatewayEvent, ServerStanding } from '../../server/index.ts';
@@ -27,7 +27,7 @@ import type { CallName, Calls } from './calls.ts';
 export type ThreadListenOptions = Pick<
   GatewayOptions,
   'listen' | 'cert' | 'key' | 'origins' | 'proxies' | 'advertise'
-> & { readonly revocationListThread?: string };
+>;
 
 /** What a thread is started with. It is cloned on its way there. */
 export interface GatewayThreadData {
@@ -178,10 +178,8 @@ class GatewayThread {
     const server = new RemoteServer(port);
     this.#server = server;
     this.#principals = new RemotePrincipals(server, data.principalMemory);
-    const { revocationListThread, ...door } = data.gateway;
     this.#gateway = createGateway({
-      ...door,
-      ...(revocationListThread !== undefined && { revocationListThread: new URL(revocationListThread) }),
+      ...data.gateway,
       policies: compilePolicies(data.policies),
       port: {
         submit: (requests) => server.submit(requests),

@@ -7,7 +7,7 @@
  * it has been started since.
  */
 import { lineageMax, type PeerPresence } from '../../peers/index.ts';
-import { TransientMap } from '../../../protocol/index.ts';
+import { TransientMap } from '../../../lib/collections/index.ts';
 import type { Message } from '../../raft/index.ts';
 import type { PeerWrite } from '../../disk/index.ts';
 import type { Environment } from '../environment.ts';

@@ -7,7 +7,8 @@
  * twice. The second one has no effect: a write is recognised by its session's sequence number, any other command by what
  * it names.
  */
-import { FuturestoreError, TransientMap } from '../../../protocol/index.ts';
+import { TransientMap } from '../../../lib/collections/index.ts';
+import { FuturestoreError } from '../../../protocol/index.ts';
 import type { Operation } from '../../../protocol/index.ts';
 import type { Dropped, Proposal, Raft, Token } from '../../raft/index.ts';
 import {

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import type { Feed } from '../../feed/index.ts';
-import { Counts, FuturestoreError, limits } from '../../../protocol/index.ts';
+import { Counts } from '../../../lib/collections/index.ts';
+import { FuturestoreError, limits } from '../../../protocol/index.ts';
 import type { AnswerBody, ClusterStatus, RequestOf, RequestWith } from '../../../protocol/index.ts';
 import type { LogIndex } from '../../raft/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';

@@ -1,6 +1,6 @@
 /** The table of requests that have not been answered yet, with their connections and deadlines. */
 import type { Waiting } from '../../feed/index.ts';
-import { Deadlines, TransientMap } from '../../../protocol/index.ts';
+import { Deadlines, TransientMap } from '../../../lib/collections/index.ts';
 import type { Subject } from '../../state/index.ts';
 import type { GatewayRequest, ConnectionId } from '../port.ts';
 

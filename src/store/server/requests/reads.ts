@@ -3,7 +3,7 @@
  * answered from the local state as soon as it has applied the index in the leader's reply.
  */
 import type { LogIndex, Raft, Token } from '../../raft/index.ts';
-import { TransientMap } from '../../../protocol/index.ts';
+import { TransientMap } from '../../../lib/collections/index.ts';
 import type { InFlight } from './in-flight.ts';
 
 export class Reads {

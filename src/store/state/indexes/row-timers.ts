@@ -1,4 +1,4 @@
-import { Deadlines } from '../../../protocol/index.ts';
+import { Deadlines } from '../../../lib/collections/index.ts';
 import { assert } from '../assert.ts';
 import { NumberColumn } from './columns.ts';
 

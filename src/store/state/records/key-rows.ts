@@ -5,7 +5,7 @@
  * with an object of its own, while an entry that changes it is applied, and as long as something refers to that object: a
  * session, the memory of a deletion, or a group of expiries. A key that changes often is awake until its record is written.
  */
-import { TransientMap } from '../../../protocol/index.ts';
+import { TransientMap } from '../../../lib/collections/index.ts';
 import { assert } from '../assert.ts';
 import { RecordMemory, type RecordPlace } from '../indexes/record-memory.ts';
 import { charactersAt, compareTexts, type SortableKeys } from '../indexes/row-keys.ts';

@@ -3,7 +3,7 @@
  * Pending futures can be tied to a session and are rejected when it ends. A session without a connection is detached. It
  * ends when its grace is over, by a command in the log and never by a server's own clock.
  */
-import { Counts } from '../../../protocol/index.ts';
+import { Counts } from '../../../lib/collections/index.ts';
 import { assert } from '../assert.ts';
 import type { KeyRecord } from './key-record.ts';
 import { OrderedRows } from '../indexes/ordered-rows.ts';

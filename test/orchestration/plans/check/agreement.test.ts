@@ -1,14 +1,13 @@
 /** The check plays folded plans, and not in every order. It must find the same as the engine in all runs of the whole plan. */
-import process from 'node:process';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { soundnessOfPlan, type Plan } from '../../../../src/orchestration/plans/index.ts';
 import { smallPlans } from '../support/small-plans.ts';
 import { everyRun } from './support/every-run.ts';
 import { knownValues } from './support/known-values.ts';
+import { seedOr, shortOrLong } from '../../../support/length.ts';
 
-/** PLANS=100000 compares as many. */
-const count = Number(process.env['PLANS'] ?? 200);
+const count = shortOrLong(200, 10_000);
 const options = { memoryBytes: 2 ** 30, timeUsed: () => 0 };
 
 interface Work {
@@ -60,7 +59,7 @@ test('the check finds what can happen, and nothing else', { timeout: 100_000 + 2
         found[never.length > 0 ? 'neverRun' : 'sound'] += 1;
       }
     }),
-    { numRuns: count, seed: 20_261_220 },
+    { numRuns: count, seed: seedOr(20_261_220) },
   );
   for (const kind of Object.values(found)) expect(kind).toBeGreaterThan(count / 50);
 });

@@ -98,6 +98,6 @@ test('other files are refused', () => {
   expect(readCatalog('{"a":1')).toMatchObject({ ok: false });
   expect(readCatalog('{"a":1}')).toMatchObject({
     ok: false,
-    problem: expect.stringContaining('no catalog') as string,
+    problem: expect.stringContaining('not a catalog') as string,
   });
 });

@@ -36,7 +36,7 @@ test('a release says what each failure leads to', () => {
     ifFails: [
       {
         step: 'primary',
-        effect: 'replica fails, too; web and smoke are skipped; undo runs; the plan has failed',
+        effect: 'replica also fails; web and smoke are skipped; undo runs; the plan has failed',
       },
       { step: 'replica', effect: 'the plan is ok' },
       { step: 'web', effect: 'smoke is skipped; undo runs; the plan has failed' },
@@ -69,7 +69,7 @@ describe('a plan that gets stuck says who waits for what', () => {
       trouble: {
         because: [
           'db1 in step primary waits at File[/etc/token] for token, which ca1 in step tokens publishes',
-          'ca1 in step tokens begins only after step primary',
+          'ca1 in step tokens starts only after step primary',
         ],
       },
     });
@@ -87,7 +87,7 @@ describe('a plan that gets stuck says who waits for what', () => {
         way: ['a in step etcd begins', 'a in step etcd publishes a'],
         because: [
           'a in step etcd waits at File[/etc/b] for b, which b in step etcd publishes',
-          'b in step etcd begins only after a',
+          'b in step etcd starts only after a',
         ],
       });
     expect(soundnessOfPlan(plan(step('etcd', peers)), known, options).isSound).toBe(true);
@@ -100,7 +100,7 @@ describe('a plan that gets stuck says who waits for what', () => {
     const turn = { name: 'galera', atMost: 1 };
     expect(checked({ turn }, { turn }).trouble?.because).toEqual([
       'a in step one waits at File[/etc/x] for x, which b in step two publishes',
-      "b in step two can't begin while a in step one has the turn galera",
+      'b in step two cannot start while a in step one holds the turn galera',
     ]);
     expect(checked({ turn }, { turn: { name: 'etcd', atMost: 1 } }).isSound).toBe(true);
     expect(checked({ turn }, { turn, noop: true }).isSound).toBe(true);
@@ -117,7 +117,7 @@ describe('a plan that gets stuck says who waits for what', () => {
     expect(soundnessOfPlan(busy, known, options).trouble?.because).toEqual([
       'a in step one waits at File[/etc/x] for x, which b in step two publishes',
       'b in step two waits at File[/etc/y] for y, which a in step three publishes',
-      "a in step three can't begin while a is busy in step one",
+      'a in step three cannot start while a is busy in step one',
     ]);
   });
 });

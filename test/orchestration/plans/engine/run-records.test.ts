@@ -138,8 +138,9 @@ test('keys say what they have to do with a run', () => {
     step: 'sure',
   });
   const key = orderAt('web1');
-  expect(runPartOf(key)).toEqual({ kind: 'order', run: 'r1', order: key });
-  expect(runPartOf(orderResultKey(key))).toEqual({ kind: 'order_result', run: 'r1', order: key });
+  const order = { run: 'r1', node: 'web1', name: 'web.1', order: key };
+  expect(runPartOf(key)).toEqual({ kind: 'order', ...order });
+  expect(runPartOf(orderResultKey(key))).toEqual({ kind: 'order_result', ...order });
   for (const other of [
     'plans/release',
     'plans/release/runs/r1/result/x',

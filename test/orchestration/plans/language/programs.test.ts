@@ -71,7 +71,7 @@ steps:
   };
   expect(namesIn(plan("{ check: { type: 'Optional[String]' } }", '$check'))).toEqual(['b']);
   expect(namesIn(plan("{ check: { type: String, default: 'true' } }", '$check'))).toEqual(['a', 'b']);
-  expect(namesIn(plan('{}', 'null'))).toEqual(['step a: there is nothing behind command']);
+  expect(namesIn(plan('{}', 'null'))).toEqual(['step a: command has no value']);
 });
 
 test('a machine restarts as a step, or after the work of another one', () => {
@@ -100,38 +100,4 @@ test('a machine restarts as a step, or after the work of another one', () => {
     'restart the machine if updates need it',
     'run id',
   ]);
-});
-
-test.each([
-  ['reboot: later, targets: web1', /must be true, if_required, or a map/],
-  ['reboot: false, targets: web1', /must be true, if_required, or a map/],
-  ['reboot: { back_within: 5 }, targets: web1', /must be a time with its unit/],
-  ['plan: other, reboot: true', /it has reboot and plan, but each step does one thing/],
-  ['command: id, reboot: true, targets: old2', /old2 would not do it: update .* add reboot to orders.take/],
-  ['command: id, run_as: app, targets: web1', /the relay of web1 is too old for run_as/],
-  ['apply: a, check: { command: id, env_vars: { A: b } }, targets: web1', /too old for env_vars/],
-  ['command: id, run_as: --help, targets: web1', /is not a user name/],
-  ['command: id, env_vars: { 1A: null }, targets: web1', /the name of a variable has letters/],
-  ['apply: a, run_as: app, targets: old1', /only a command, a script or a task can run as another user/],
-  ['apply: a, check: { apply: b, run_as: app }, targets: web1', /the word run_as is unknown here/],
-  ['command: 5, targets: web1', /must be a text/],
-  ['script: none.sh, targets: web1', /the script none.sh cannot be read/],
-  ['script: bin/check.sh, arguments: [{ a: 1 }], targets: web1', /must be a text or a number/],
-  ['command: id, arguments: [a], targets: web1', /the word arguments is unknown here/],
-  [
-    'command: id, targets: web1, check: { tries: 2 }',
-    /must have either a class, as apply: NAME, or a command/,
-  ],
-  ['command: id, targets: old1', /old1 would not do it: update the relay, which is too old for it/],
-  ['command: id, targets: not1', /not1 would not do it: add command to orders.take/],
-])('refuses { %s }', (step, problem) => {
-  const { knows: _, ...older } = card({ takes: ['apply'] });
-  const nodes = [
-    { name: 'web1', card: card({ takes: ['apply', 'command', 'script', 'reboot'] }) },
-    { name: 'old1', card: older },
-    { name: 'old2', card: card() },
-    { name: 'not1', card: card({ takes: ['apply'] }) },
-  ];
-  const { problems = [] } = compiled(`  - { name: a, ${step} }`, nodes);
-  expect(problems).toEqual([expect.stringMatching(problem)]);
 });

@@ -34,7 +34,7 @@ const written = (template: string): string => template.replaceAll('$', () => '${
 const lineOf = (template: string, value: string): string | undefined => {
   const result = compiled({ main: { command: written(template), targets: 'web1' } }, value);
   if (!result.ok)
-    expect(result.problems[0]?.message).toMatch(/can't be passed as data .*: pass it in env_vars/);
+    expect(result.problems[0]?.message).toMatch(/cannot be passed as data .*: pass it in env_vars/);
   return commandsIn(result)[0];
 };
 

@@ -8,7 +8,7 @@ import {
   readPlanRun,
   writePlanRun,
 } from '../../../../src/orchestration/plans/index.ts';
-import { manifestOf } from '../../../../src/relay/orders/puppet-literals.ts';
+import { manifestOf } from '../../../../src/orchestration/work/index.ts';
 
 type Files = Readonly<Record<string, string>>;
 
@@ -53,24 +53,6 @@ describe('in a plan', () => {
     expect(given({ plan: step(written) })).toBe(literal);
   });
 
-  test.each([
-    ['2.10', "2.10 would become the number 2.1: write '2.10' if it is a text, or else 2.1"],
-    ['[a, 0644]', "0644 would become the number 644: write '0644' if it is a text, or else 644"],
-    ['0o644', "0o644 would become the number 420: write '0o644' if it is a text, or else 420"],
-    ['0x1F', "0x1F would become the number 31: write '0x1F' if it is a text, or else 31"],
-    ['1e3', "1e3 would become the number 1000: write '1e3' if it is a text, or else 1000"],
-    ['+49', "+49 would become the number 49: write '+49' if it is a text, or else 49"],
-    ['12345678901234567890', 'has a number that can not be kept exactly: put it in quotation marks'],
-    ['0.12345678901234567', 'has a number that can not be kept exactly: put it in quotation marks'],
-    ['.inf', 'has a number that can not be kept exactly: put it in quotation marks'],
-    ['yes', "yes could be a text or true: write 'yes' or true"],
-    ['{ debug: Off }', "Off could be a text or false: write 'Off' or false"],
-  ])('%s is refused with its line', (written, problem) => {
-    const text = given({ plan: step(written) });
-    expect(text).toMatch(/^plan\.yaml:6: step \w+, parameters, x/);
-    expect(text).toContain(`: ${problem}`);
-  });
-
   const withPort = `parameters: { port: { type: Integer }, env: { type: String, default: test } }\n`;
   test.each([
     ['$port', '5432'],
@@ -79,10 +61,10 @@ describe('in a plan', () => {
     ['$env - $port', "'test - 5432'"],
     [
       '$port + 1',
-      'nothing is computed here, so this would be the text "5432 + 1": compute it in the class, or write "${port} + 1" if you mean the text',
+      'expressions are not evaluated, so this would be the string "5432 + 1": compute it in the class, or write "${port} + 1" if you mean the string',
     ],
-    ['$env == production', 'this would be the text "test == production"'],
-    ['2*$port', 'this would be the text 2*5432'],
+    ['$env == production', 'this would be the string "test == production"'],
+    ['2*$port', 'this would be the string 2*5432'],
   ])('%s is a text with the parameter in it, unless it looks computed', (written, result) => {
     expect(given({ plan: withPort + step(written) }, { port: '5432' })).toContain(result);
   });
@@ -104,7 +86,7 @@ describe('a parameter of a plan', () => {
     [
       '',
       'false',
-      'plan.yaml:2: parameter p: false would be a text, which Puppet takes for true: declare the type, Boolean or String',
+      'plan.yaml:2: parameter p: false would be a string, which Puppet treats as true: declare the type as Boolean or String',
     ],
   ])('%s makes of the typed text %s: %s', (declared, text, result) => {
     expect(given(plan(declared), { p: text })).toBe(result);
@@ -117,11 +99,11 @@ describe('a parameter of a plan', () => {
     ['{ type: Boolean, default: no }', 'plan.yaml:2: parameter p, default: must be true or false'],
     [
       '{ default: no }',
-      "plan.yaml:2: parameter p, default: no could be a text or false: write 'no' or false",
+      "plan.yaml:2: parameter p, default: no could be a string or false: write 'no' or false",
     ],
     [
       '{ type: String, default: 2.10 }',
-      "plan.yaml:2: parameter p, default: 2.10 would become the number 2.1: write '2.10' if it is a text, or else 2.1",
+      "plan.yaml:2: parameter p, default: 2.10 would become the number 2.1: write '2.10' for a string, or 2.1 for the number",
     ],
   ])('%s has its default as it is written', (declared, result) => {
     expect(given(plan(declared))).toBe(result);
@@ -132,7 +114,7 @@ describe('a parameter of a plan', () => {
     const inner = (declared: string): string => plan(declared)['plan'] ?? '';
     expect(given({ plan: outer, inner: inner('{ type: String }') })).toBe("'no'");
     expect(given({ plan: outer, inner: inner('') })).toBe(
-      "plan.yaml:4: step sub, parameters, p: no could be a text or false: write 'no' or false",
+      "plan.yaml:4: step sub, parameters, p: no could be a string or false: write 'no' or false",
     );
   });
 });

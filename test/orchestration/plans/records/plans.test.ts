@@ -118,8 +118,8 @@ describe('the record of a run', () => {
     expect(stored).toEqual({ plan, noop: false, skip: [] });
     const old = { ...run, plan: { ...run.plan, steps: [{ ...ask, after: [], when: [] }] }, skip: [] };
     expect(JSON.parse(new TextDecoder().decode(writePlanRun(old)))).toEqual(old);
-    const when = [{ steps: ['a', 'b'], is: 'failed', withCaught: true } as const];
-    const asked = ['a', 'b'].map((name) => ({ ...ask, name, after: [], when: [] }));
+    const when = [{ steps: ['a', 'b'], is: 'failed' } as const];
+    const asked = ['a', 'b'].map((name) => ({ ...ask, name, after: [], when: [], catchErrors: true }));
     const asking = { ...old, plan: { ...old.plan, steps: [...asked, { ...ask, after: [], when }] } };
     expect(new TextDecoder().decode(writePlanRun(asking))).toContain('newer_servers');
   });

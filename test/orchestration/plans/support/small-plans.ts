@@ -28,10 +28,13 @@ const words = ['ok', 'changed', 'unchanged', 'failed', 'skipped'] as const;
 const stepAfter = (earlier: readonly string[], name: string, most: number): fc.Arbitrary<Step> => {
   const some = fc.subarray([...earlier], { maxLength: Math.min(2, earlier.length) });
   const condition = (): fc.Arbitrary<Condition> =>
-    fc.record({
-      steps: fc.subarray([...earlier], { minLength: 1, maxLength: Math.min(2, earlier.length) }),
-      is: fc.constantFrom(...words),
-    });
+    fc
+      .record({
+        steps: fc.subarray([...earlier], { minLength: 1, maxLength: Math.min(2, earlier.length) }),
+        is: fc.constantFrom(...words),
+        caught: fc.nat(2),
+      })
+      .map(({ steps, is, caught }) => ({ steps, is, caught: steps.slice(0, caught) }));
   return fc
     .record({
       targets: fc.subarray(nodes.slice(0, most)),

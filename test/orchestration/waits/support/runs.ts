@@ -1,10 +1,6 @@
-import process from 'node:process';
+import { seedOr, shortOrLong } from '../../../support/length.ts';
 
-/** ORCHESTRATION_TIMES=100 makes a hundred times as many runs, and ORCHESTRATION_SEED makes others. */
-const times = Number(process.env['ORCHESTRATION_TIMES'] ?? 1);
-const seed = Number(process.env['ORCHESTRATION_SEED'] ?? 20_261_220);
-
-export const runs = (usual: number): { readonly numRuns: number; readonly seed: number } => ({
-  numRuns: usual * times,
-  seed,
+export const runs = (short: number): { readonly numRuns: number; readonly seed: number } => ({
+  numRuns: shortOrLong(short, short * 30),
+  seed: seedOr(20_261_220),
 });

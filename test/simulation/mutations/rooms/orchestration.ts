@@ -46,8 +46,8 @@ export const orchestrationMutations: readonly Mutation[] = [
     name: 'targets-without-patience',
     rule: 'No target begins before what it requires.',
     file: 'orchestration/plans/engine/run-state.ts',
-    find: 'gate = target.outcome === undefined ? ofTarget',
-    replace: 'gate = target.outcome === undefined ? open',
+    find: '? ofTarget\n',
+    replace: '? open\n',
     relays: true,
   },
   {

@@ -45,7 +45,7 @@ export const turnMutations: readonly Mutation[] = [
   {
     name: 'turn-ends-before-its-processes',
     rule: 'A turn is in use as long as a process of its holder is running.',
-    file: 'relay/turns/processes.ts',
+    file: 'orchestration/processes/turn-processes.ts',
     find: 'return this.#isAlive({ pid: Number(pid), startedAt });',
     replace: 'return !this.#isAlive({ pid: Number(pid), startedAt });',
     relays: true,

@@ -3,6 +3,7 @@ import * as fc from 'fast-check';
 import { listCluster } from './cluster.ts';
 import type { ScriptedCluster } from './cluster.ts';
 import type { ListMachine } from './machine.ts';
+import { seedOr, shortOrLong } from '../../../support/length.ts';
 
 export type Cluster = ScriptedCluster<ListMachine>;
 
@@ -214,8 +215,8 @@ export const script = fc.record({
 });
 
 /** The number of runs, and the first seed. */
-export const runs = Number(process.env['RAFT_RANDOM_RUNS'] ?? 300);
-export const seed = Number(process.env['RAFT_RANDOM_SEED'] ?? 20_261_122);
+export const runs = shortOrLong(150, 10_000);
+export const seed = seedOr(20_261_122);
 
 interface Script {
   readonly voters: number;

@@ -1,13 +1,13 @@
 # frozen_string_literal: true
 
-# Chooses one of several nodes: the first one that claims the key gets it, and all get the name of that node. Use it as a Deferred.
+# Elects one node: returns the name of the first node that claimed the key. Use it as a Deferred.
 #
 # @example
 #   $primary = Deferred('futurestore::claim', ['shared/database/primary'])
 Puppet::Functions.create_function(:'futurestore::claim', Puppet::Functions::InternalFunction) do
   # @param key The key. The policies must let the nodes `get` and `resolve` it.
-  # @param options `ttl`: how long the claim holds, if the node doesn't claim it again. Without it, until the key is deleted.
-  # @return [String] the name of the node that has the key
+  # @param options `ttl`: how long the claim lasts unless the node renews it. Default: until the key is deleted.
+  # @return [String] the name of the node that holds the claim
   dispatch :claim do
     scope_param
     param 'String[1]', :key

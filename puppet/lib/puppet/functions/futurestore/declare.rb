@@ -1,15 +1,15 @@
 # frozen_string_literal: true
 
-# Declares a future that another program on this node will publish, for example one that the run starts. If the run ends
-# without the value, the nodes that wait for it are told. Use it as a Deferred.
+# Declares a future that another program on this node will publish, such as one that Puppet starts. If the Puppet run
+# finishes without the value, waiting nodes are notified. Use it as a Deferred.
 #
 # @example
 #   notify { 'the ticket is on its way': message => Deferred('futurestore::declare', ['nodes/web1/out/ticket', { deadline => '10m' }]) }
 Puppet::Functions.create_function(:'futurestore::declare', Puppet::Functions::InternalFunction) do
   # @param key The key.
   # @param options
-  #   `deadline` (seconds, or '90s', '10m'): the value may come after the run, within this time. Without a deadline the future
-  #   is rejected if there is no value when the run ends.
+  #   `deadline` (seconds, or '90s', '10m'): the value may arrive after the Puppet run, until this deadline. Without one, the
+  #   future is rejected if it has no value when the Puppet run finishes.
   # @return [String] the key
   dispatch :declare do
     scope_param

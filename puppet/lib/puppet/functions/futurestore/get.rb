@@ -1,13 +1,13 @@
 # frozen_string_literal: true
 
-# Returns the value that a future has now, without waiting. Use it as a Deferred.
+# Returns a future's current value, without waiting. Use it as a Deferred.
 #
 # @example
 #   content => Deferred('futurestore::get', ['shared/motd', { default => 'Welcome.' }])
 Puppet::Functions.create_function(:'futurestore::get', Puppet::Functions::InternalFunction) do
   # @param key The key.
   # @param options `default`: the value if there is none. Without it a missing value is an error.
-  # @return [Any] a text, or data if the future is JSON
+  # @return [Any] a string, or data if the future is JSON
   dispatch :get do
     scope_param
     param 'String[1]', :key

@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
-# A level of Hiera that is a future with a map, so that ordinary runs keep what an order has set. Whoever may publish the future sets the
-# data. So only the keys that hiera.yaml names are taken from it.
+# Reads a Hiera level from a future, so that regular Puppet runs keep what an order has set. Anyone who may publish the future
+# controls the data, so only the keys listed in hiera.yaml are used.
 #
 # @example hiera.yaml
 #   - name: What releases have set
@@ -9,8 +9,8 @@
 #     uri: nodes/%{trusted.certname}/out/release
 #     options: { keys: ['profile::shop::version'] }
 Puppet::Functions.create_function(:'futurestore::hiera') do
-  # @param options `uri`: the key of the future. `keys`: those of Hiera that it may set. `socket`: that of the Puppet server's relay.
-  #   Default: the one that futurestore.yaml in Puppet's confdir names
+  # @param options `uri`: the key of the future. `keys`: the Hiera keys that it may set. `socket`: the relay's socket on the
+  #   Puppet server, by default the one in futurestore.yaml in Puppet's confdir.
   dispatch :hiera do
     param "Struct[{uri => String[1], keys => Array[String[1], 1], Optional['socket'] => String[1]}]", :options
     param 'Puppet::LookupContext', :context

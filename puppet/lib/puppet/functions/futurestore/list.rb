@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
-# Waits until enough keys that match a pattern have values, and returns all that have one then. Use it as a Deferred. In the
-# pattern, `*` stands for one segment of a key, and `**` at the end for one or more.
+# Waits until enough matching keys have values, and returns all matching keys that have one. Use it as a Deferred. In the
+# pattern, `*` matches one segment of a key, and a final `**` matches one or more.
 #
 # @example
 #   $web = Deferred('futurestore::list', ['nodes/*/out/web/address', { at_least => 10 }])
@@ -9,8 +9,8 @@
 Puppet::Functions.create_function(:'futurestore::list', Puppet::Functions::InternalFunction) do
   # @param pattern The pattern.
   # @param options `at_least`: how many values are enough (default 1). `timeout`: how long to wait once nothing else is left to do.
-  #   `default`: the result if there are too few by then.
-  # @return [Hash[String, Any]] the keys and their values, in the order of the keys
+  #   `default`: the result after a timeout.
+  # @return [Hash[String, Any]] the keys and their values, sorted by key
   dispatch :list do
     scope_param
     param 'String[1]', :pattern

@@ -1,12 +1,12 @@
 # frozen_string_literal: true
 
-# Lets nodes get the classes that they are ordered to apply from this Puppet server. In ordinary runs it does nothing. It must be
-# called before anything is declared: in a manifest of its own that comes first, or at the top of site.pp.
+# Lets this Puppet server compile the classes that nodes are ordered to apply. It does nothing in regular Puppet runs. Call it
+# before anything is declared: in the first manifest, or at the top of site.pp.
 #
 # @example manifests/00-futurestore.pp
 #   futurestore::orders()
 Puppet::Functions.create_function(:'futurestore::orders', Puppet::Functions::InternalFunction) do
-  # @param socket That of the relay on the Puppet server. Default: the one that futurestore.yaml in Puppet's confdir names.
+  # @param socket The relay's socket on the Puppet server. Default: the one in futurestore.yaml in Puppet's confdir.
   dispatch :orders do
     scope_param
     optional_param 'String[1]', :socket

@@ -1,0 +1,6 @@
+# @summary Pretends to restart a web server.
+class demo::restart {
+  exec { 'restart the web server':
+    command => '/bin/sleep 2',
+  }
+}

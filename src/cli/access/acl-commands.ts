@@ -1,0 +1,592 @@
+/** The commands acl apply, recover, get, check, test, diff, revoke, revocations and restore. */
+import type { Command } from 'commander';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { isAbsolute, resolve } from 'node:path';
+import { stringify } from 'yaml';
+import { FuturestoreError } from '../../protocol/index.ts';
+import type { AccessState, Revocation } from '../../protocol/index.ts';
+import {
+  PolicyError,
+  bindingNameProblems,
+  canonicalJson,
+  checkExpectations,
+  compilePolicies,
+  parsePrincipal,
+  parseSerial,
+  policyChanges,
+  upgradedPolicies,
+} from '../../protocol/scopes/index.ts';
+import type {
+  Decision,
+  Policies,
+  PolicyChange,
+  PolicyDocument,
+  Principal,
+} from '../../protocol/scopes/index.ts';
+import { driftWarningStart } from './drift.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import {
+  clientCommand,
+  collect,
+  failure,
+  timeoutOf,
+  wholeNumber,
+  withClient,
+  writeJson,
+} from '../command/command-options.ts';
+import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
+import { EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
+import { Table, visible } from '../command/output.ts';
+import {
+  parsedPolicies,
+  policyProblem,
+  readPolicyDocument,
+  readServerConfiguration,
+} from '../daemons/server-files.ts';
+import { askServer } from './recovery-requests.ts';
+import { upgradedFile } from './policy-file-edits.ts';
+import { readExpectations } from './expectations-file.ts';
+import { forgetCertificates } from './revoked-certificates.ts';
+
+interface PolicySource extends ClientOptions {
+  /** A policy file instead of the cluster's policies. */
+  readonly policy?: string;
+}
+
+const noneApplied =
+  'no policies have been applied, so each server uses its own policy file: name one with --policy, or apply it with futurestore acl apply';
+
+const documentOf = async ({ document, revision }: AccessState): Promise<PolicyDocument> => {
+  if (revision === 0) throw await failure('NOT_FOUND', noneApplied);
+  return JSON.parse(Buffer.from(document).toString('utf8')) as PolicyDocument;
+};
+
+const compiled = async (document: PolicyDocument, what: string): Promise<Policies> => {
+  try {
+    return compilePolicies(document);
+  } catch (error) {
+    if (error instanceof PolicyError)
+      throw await failure('CONFIGURATION_INVALID', `${what}: ${error.message}`);
+    throw error;
+  }
+};
+
+const readFile = (file: string): PolicyDocument => {
+  const document = readPolicyDocument(file);
+  const problems = bindingNameProblems(document);
+  if (problems.length > 0) throw policyProblem(new PolicyError(problems), file);
+  return document;
+};
+
+const compiledFile = (file: string): Policies => {
+  const document = readFile(file);
+  try {
+    return compilePolicies(document);
+  } catch (error) {
+    if (error instanceof PolicyError) throw policyProblem(error, file);
+    throw error;
+  }
+};
+
+/** For the whole cluster: a relative path in it would mean something else on each server. */
+const readFileToApply = (file: string): PolicyDocument => {
+  const document = readFile(file);
+  for (const [name, { tls }] of Object.entries(parsedPolicies(file).realms)) {
+    if (tls?.crl === undefined || isAbsolute(tls.crl)) continue;
+    throw new FuturestoreError(
+      'CONFIGURATION_INVALID',
+      `${file}: realms.${name}.tls.crl is ${tls.crl}: write its absolute path, which must be the same on all servers`,
+    );
+  }
+  return document;
+};
+
+/** The policies of the file that `--policy` names, else the cluster's. */
+const policiesFor = async (environment: CommandEnvironment, options: PolicySource): Promise<Policies> => {
+  if (options.policy !== undefined) return compiledFile(options.policy);
+  const timeoutMs = await timeoutOf(options);
+  let state: AccessState | undefined;
+  await withClient(environment, options, async (client) => {
+    state = await client.access({ timeoutMs });
+  });
+  if (state === undefined) throw new Error('the server gave no answer');
+  return compiled(await documentOf(state), 'the policies of the cluster');
+};
+
+// ---- differences ----
+
+const short = (part: unknown): string => {
+  const text = JSON.stringify(part, (name, value: unknown) => {
+    // Certificates and key sets are too long for one line.
+    const isLong = (name === 'issuer' || name === 'keys') && typeof value === 'string' && value.length > 80;
+    return isLong ? `(${value.length} characters)` : value;
+  });
+  return visible(text);
+};
+
+const writeChanges = (environment: CommandEnvironment, changes: readonly PolicyChange[]): void => {
+  for (const change of changes) {
+    if (change.kind !== 'added') environment.stdout.write(`- ${change.place} ${short(change.before)}\n`);
+    if (change.kind !== 'removed') environment.stdout.write(`+ ${change.place} ${short(change.after)}\n`);
+  }
+};
+
+const emptyDocument: PolicyDocument = { realms: {}, policies: {}, bindings: [] };
+
+const changesTo = async (state: AccessState, after: PolicyDocument): Promise<readonly PolicyChange[]> => {
+  return policyChanges(state.revision === 0 ? emptyDocument : await documentOf(state), after);
+};
+
+const diff = async (environment: CommandEnvironment, file: string, options: ClientOptions): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const after = readFile(file);
+  compiledFile(file);
+  await withClient(environment, options, async (client) => {
+    const state = await client.access({ timeoutMs });
+    const changes = await changesTo(state, after);
+    if (options.json === true) await writeJson(environment, { revision: state.revision, changes });
+    else if (changes.length === 0) environment.stdout.write('no differences\n');
+    else writeChanges(environment, changes);
+  });
+};
+
+interface ApplyOptions extends ClientOptions {
+  readonly force?: true;
+  readonly ifRevision?: string;
+}
+
+const apply = async (environment: CommandEnvironment, file: string, options: ApplyOptions): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const asked =
+    options.ifRevision === undefined ? undefined : wholeNumber('--if-revision', options.ifRevision, 0);
+  const after = readFileToApply(file);
+  compiledFile(file);
+  await withClient(environment, options, async (client) => {
+    const state = await client.access({ timeoutMs });
+    const changes = await changesTo(state, after);
+    if (options.json !== true) writeChanges(environment, changes);
+    const { revision, unchanged } = await client.applyPolicies(Buffer.from(canonicalJson(after)), {
+      // Refused if the policies have changed since the differences were printed.
+      ifRevision: asked ?? state.revision,
+      force: options.force === true,
+      timeoutMs,
+    });
+    if (options.json === true) await writeJson(environment, { revision, unchanged, changes });
+    else if (unchanged)
+      environment.stdout.write(`the cluster already has these policies (revision ${state.revision})\n`);
+    else environment.stdout.write(`all servers now use these policies (revision ${revision})\n`);
+    await warnOfDrift(environment, client, timeoutMs);
+  });
+};
+
+/** The policies have been applied, so a status that cannot be read is no error. */
+const warnOfDrift = async (
+  environment: CommandEnvironment,
+  client: CommandClient,
+  timeoutMs: number,
+): Promise<void> => {
+  let status;
+  try {
+    status = await client.status({ timeoutMs });
+  } catch {
+    return;
+  }
+  // What the other servers report is up to a second old.
+  const server = status.members.find(({ name }) => name === client.state.server?.serverName);
+  const warning = server?.warnings?.find((text) => text.startsWith(driftWarningStart));
+  if (warning !== undefined)
+    environment.stderr.write(`futurestore: ${visible(`${server?.name}: ${warning}`)}\n`);
+};
+
+interface RecoverOptions {
+  readonly config: string;
+  readonly check?: true;
+  readonly json?: true;
+}
+
+const recover = async (environment: CommandEnvironment, options: RecoverOptions): Promise<void> => {
+  const configuration = readServerConfiguration(resolve(environment.workingDirectory, options.config));
+  const { changes, revision } = await askServer(
+    configuration,
+    options.check === true ? 'compare' : 'recover',
+  );
+  const file = visible(configuration.policyFile);
+  const differs = revision === undefined && changes.length > 0;
+  if (options.json === true) await writeJson(environment, { revision: revision ?? null, changes });
+  else {
+    writeChanges(environment, changes);
+    if (revision !== undefined)
+      environment.stdout.write(`all servers now use ${file} (revision ${revision})\n`);
+    else
+      environment.stdout.write(
+        differs
+          ? `other policies were applied, so ${file} is ignored\n`
+          : `no applied policies differ from ${file}\n`,
+      );
+  }
+  if (differs) throw new EndedWith(exitCodes.conflict);
+};
+
+const upgrade = async (environment: CommandEnvironment, options: PolicySource): Promise<void> => {
+  const report = async (about: object, changes: readonly PolicyChange[], done: string): Promise<void> => {
+    const unchanged = changes.length === 0;
+    if (options.json === true) {
+      await writeJson(environment, { ...about, unchanged, changes });
+      return;
+    }
+    writeChanges(environment, changes);
+    environment.stdout.write(
+      `${unchanged ? 'the policies have everything that this version needs' : done}\n`,
+    );
+  };
+  const { policy: file } = options;
+  if (file !== undefined) {
+    const before = parsedPolicies(file);
+    const changes = policyChanges(before, upgradedPolicies(before));
+    if (changes.length > 0) writeFileSync(file, upgradedFile(readFileSync(file, 'utf8'), before));
+    await report(
+      { file },
+      changes,
+      `${visible(file)} is changed: restart the servers, or use futurestore acl apply`,
+    );
+    return;
+  }
+  const timeoutMs = await timeoutOf(options);
+  await withClient(environment, options, async (client) => {
+    const state = await client.access({ timeoutMs });
+    const before = await documentOf(state);
+    const after = upgradedPolicies(before);
+    const changes = policyChanges(before, after);
+    const document = Buffer.from(canonicalJson(after));
+    const { revision } =
+      changes.length === 0
+        ? state
+        : await client.applyPolicies(document, { ifRevision: state.revision, timeoutMs });
+    await report({ revision }, changes, `all servers now use these policies (revision ${revision})`);
+  });
+};
+
+const get = async (environment: CommandEnvironment, options: ClientOptions): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withClient(environment, options, async (client) => {
+    const state = await client.access({ timeoutMs });
+    const document = await documentOf(state);
+    if (options.json === true) {
+      await writeJson(environment, { revision: state.revision, document });
+      return;
+    }
+    environment.stdout.write(`# revision ${state.revision}\n${stringify(document)}`);
+  });
+};
+
+// ---- who may do what ----
+
+interface CheckOptions extends PolicySource {
+  readonly as: string;
+  readonly var?: readonly string[];
+}
+
+const variablesOf = (texts: readonly string[]): Readonly<Record<string, string>> =>
+  Object.fromEntries(
+    texts.map((text) => {
+      const at = text.indexOf('=');
+      if (at < 1) throw new UsageError(`--var ${JSON.stringify(text)} is not a variable: write name=value`);
+      return [text.slice(0, at), text.slice(at + 1)];
+    }),
+  );
+
+const reasonOf = ({ allowed, rule }: Decision): string => {
+  if (rule === undefined) return 'no policy allows it';
+  const pattern = rule.pattern === '' ? '' : ` on ${rule.pattern}`;
+  return `policies.${rule.policy}[${rule.index}] ${allowed ? 'allows' : 'denies'} it${pattern}`;
+};
+
+const check = async (
+  environment: CommandEnvironment,
+  verb: string,
+  on: string | undefined,
+  options: CheckOptions,
+): Promise<void> => {
+  const variables = variablesOf(options.var ?? []);
+  const policies = await policiesFor(environment, options);
+  let results;
+  try {
+    const expectation = { as: options.as, variables, verb, expect: 'allow' as const };
+    results = checkExpectations(policies, [on === undefined ? expectation : { ...expectation, on }]);
+  } catch (error) {
+    if (!(error instanceof PolicyError)) throw error;
+    throw new UsageError(error.problems.map(({ problem }) => problem).join('; '));
+  }
+  const decision = results[0]?.decision ?? { allowed: false };
+  if (options.json === true) {
+    await writeJson(environment, { ...decision });
+    return;
+  }
+  const what = on === undefined ? verb : `${verb} ${on}`;
+  environment.stdout.write(
+    `${options.as} ${decision.allowed ? 'may' : 'may not'} ${what}: ${reasonOf(decision)}\n`,
+  );
+};
+
+const test = async (environment: CommandEnvironment, file: string, options: PolicySource): Promise<void> => {
+  const expectations = readExpectations(file);
+  const policies = await policiesFor(environment, options);
+  let results;
+  try {
+    results = checkExpectations(policies, expectations);
+  } catch (error) {
+    if (!(error instanceof PolicyError)) throw error;
+    throw await failure('CONFIGURATION_INVALID', `${file}: ${error.message}`);
+  }
+  const unmet = results.filter(({ met }) => !met);
+  if (options.json === true) await writeJson(environment, { results });
+  else {
+    for (const { expectation, decision } of unmet) {
+      const { as, verb, on = '', expect } = expectation;
+      const line = `${as} ${verb} ${on}`.trimEnd();
+      environment.stdout.write(`${line}: expected ${expect}, but ${reasonOf(decision)}\n`);
+    }
+    environment.stdout.write(`${results.length - unmet.length} of ${results.length} expectations are met\n`);
+  }
+  if (unmet.length > 0) throw new Error(`${unmet.length} of ${results.length} expectations are not met`);
+};
+
+// ---- revocations ----
+
+interface RevocationOptions extends ClientOptions {
+  readonly serial?: string;
+  readonly token?: string;
+  readonly issuedBefore?: string;
+}
+
+interface RevokeOptions extends RevocationOptions {
+  readonly until?: string;
+}
+
+/**
+ * A time zone is required. JavaScript itself would also take '5', and would read a time without a zone as local time.
+ */
+const instantPattern = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
+
+const instantOf = (name: string, text: string): number => {
+  const instant = instantPattern.test(text) ? Date.parse(text) : Number.NaN;
+  if (Number.isSafeInteger(instant) && instant > 0) return instant;
+  throw new UsageError(`${name} ${JSON.stringify(text)} is not a time: write it like 2026-11-22T18:00:00Z`);
+};
+
+/** Certificates and tokens name whole seconds. So 'now' does not revoke what was issued in this second. */
+const secondOf = (ms: number): number => Math.floor(ms / 1000) * 1000;
+
+const issuedBeforeOf = (text: string, nowMs: number): number =>
+  text === 'now' ? secondOf(nowMs) : instantOf('--issued-before', text);
+
+const revocationOf = async (who: string, options: RevocationOptions, nowMs: number): Promise<Revocation> => {
+  const { serial, token, issuedBefore } = options;
+  if ([serial, token, issuedBefore].filter((option) => option !== undefined).length > 1)
+    throw new UsageError('give one of --serial, --token and --issued-before');
+  const principal: Principal | undefined = parsePrincipal(who);
+  if (issuedBefore !== undefined) {
+    const atMs = issuedBeforeOf(issuedBefore, nowMs);
+    if (principal === undefined) return { kind: 'issued_before', realm: who, atMs };
+    return { kind: 'issued_before', ...principal, atMs };
+  }
+  if (serial === undefined && token === undefined) {
+    if (principal !== undefined) return { kind: 'principal', ...principal };
+    throw new UsageError(
+      `${who} is not a principal: write realm:name, or give --serial, --token or --issued-before`,
+    );
+  }
+  if (principal !== undefined)
+    throw new UsageError(`${who} is a principal: with --serial and --token, give only the realm`);
+  if (token !== undefined) return { kind: 'token', realm: who, tokenId: token };
+  const parsed = parseSerial(serial ?? '');
+  if (parsed === undefined)
+    throw new UsageError(
+      `--serial ${JSON.stringify(serial)} is not a serial number: write it in hexadecimal`,
+    );
+  return { kind: 'certificate', realm: who, serial: parsed };
+};
+
+const textOf = (revocation: Revocation): string => {
+  const { realm } = revocation;
+  switch (revocation.kind) {
+    case 'certificate':
+      return `certificate ${revocation.serial} of ${realm}`;
+    case 'principal':
+      return `${realm}:${revocation.name}`;
+    case 'token':
+      return `token ${revocation.tokenId} of ${realm}`;
+    case 'issued_before': {
+      const whose = revocation.name === undefined ? realm : `${realm}:${revocation.name}`;
+      return `all of ${whose} issued before ${new Date(revocation.atMs).toISOString()}`;
+    }
+    default:
+      return revocation satisfies never;
+  }
+};
+
+const change = async (
+  environment: CommandEnvironment,
+  revocation: Revocation,
+  options: ClientOptions,
+  ask: (client: CommandClient, timeoutMs: number) => Promise<{ revision: number; unchanged: boolean }>,
+  said: { readonly changed: string; readonly unchanged: string },
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withClient(environment, options, async (client) => {
+    const { revision, unchanged } = await ask(client, timeoutMs);
+    if (options.json === true) await writeJson(environment, { revocation, revision, unchanged });
+    else
+      environment.stdout.write(
+        `${visible(textOf(revocation))} ${unchanged ? said.unchanged : `${said.changed} (revision ${revision})`}\n`,
+      );
+  });
+};
+
+/** People who revoke everything issued before a time usually issue new certificates at once. */
+const warnOfComing = (environment: CommandEnvironment, revocation: Revocation): void => {
+  if (revocation.kind !== 'issued_before' || revocation.atMs <= secondOf(environment.now())) return;
+  const instant = new Date(revocation.atMs).toISOString();
+  environment.stderr.write(
+    `futurestore: ${instant} is in the future: certificates that are issued until then are revoked from the start, also those that futurestore cert makes now\n`,
+  );
+};
+
+/** The servers accept a revocation for any realm, so a wrong one would pass for a success. */
+const warnOfOtherRealm = (
+  environment: CommandEnvironment,
+  revocation: Revocation,
+  [node]: readonly Principal[],
+): void => {
+  const isOfWholeRealm = revocation.kind === 'issued_before' && revocation.name === undefined;
+  if (node === undefined || isOfWholeRealm) return;
+  const name = visible(node.name);
+  environment.stderr.write(
+    `futurestore: the node ${name} is known as ${visible(node.realm)}:${name}, which this does not revoke: if you mean that node, name its realm\n`,
+  );
+};
+
+const revoke = async (
+  environment: CommandEnvironment,
+  who: string,
+  options: RevokeOptions,
+): Promise<void> => {
+  const revocation = await revocationOf(who, options, environment.now());
+  warnOfComing(environment, revocation);
+  const until = options.until === undefined ? {} : { untilMs: instantOf('--until', options.until) };
+  await change(
+    environment,
+    revocation,
+    options,
+    async (client, timeoutMs) => {
+      const answer = await client.revoke(revocation, { ...until, timeoutMs });
+      warnOfOtherRealm(environment, revocation, await forgetCertificates(client, revocation, timeoutMs));
+      return answer;
+    },
+    { changed: 'is revoked', unchanged: 'was already revoked' },
+  );
+};
+
+const restore = async (
+  environment: CommandEnvironment,
+  who: string,
+  options: RevocationOptions,
+): Promise<void> => {
+  const revocation = await revocationOf(who, options, environment.now());
+  await change(
+    environment,
+    revocation,
+    options,
+    (client, timeoutMs) => client.restore(revocation, { timeoutMs }),
+    {
+      changed: 'is no longer revoked',
+      unchanged: 'was not revoked, so nothing has changed: see futurestore acl revocations',
+    },
+  );
+};
+
+const revocations = async (environment: CommandEnvironment, options: ClientOptions): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withClient(environment, options, async (client) => {
+    const { revocations: records } = await client.access({ timeoutMs });
+    if (options.json === true) {
+      await writeJson(environment, { revocations: records });
+      return;
+    }
+    const rows = records.map(({ revocation, revision, untilMs }) => [
+      visible(textOf(revocation)),
+      String(revision),
+      untilMs === undefined ? '-' : new Date(untilMs).toISOString(),
+    ]);
+    new Table(environment.stdout, ['REVOKED', 'REVISION', 'UNTIL']).write(rows);
+  });
+};
+
+const withCredential = (command: Command): Command =>
+  command
+    .argument('<who>', 'realm:name; with one of the options, the realm alone also works')
+    .option('--serial <hex>', 'the certificate with this serial number')
+    .option('--token <id>', 'the token with this id (jti)')
+    .option(
+      '--issued-before <instant>',
+      "everything issued before this time (or 'now'), to the principal or to the whole realm",
+    );
+
+const backdatingHelp = `
+A certificate's issue time is the start of its validity (notBefore). Some CAs backdate it; Puppet's does so by a day.
+For such a CA, move --issued-before back by the same amount, or revoke with --serial. Otherwise the certificates that
+it issues next are revoked too.`;
+
+const withPolicy = (command: Command): Command =>
+  command.option('--policy <file>', "use this policy file instead of the cluster's policies");
+
+export const addAclCommands = (program: Command, environment: CommandEnvironment): void => {
+  const acl = program.command('acl').description('manage access policies and revocations');
+  clientCommand(acl, 'apply')
+    .description("replace the cluster's policies")
+    .argument('<file>', 'the policy file')
+    .option('--if-revision <n>', 'only if the policies have this revision (default: the current one)')
+    .option('--force', 'apply even if you would lose permission to change policies')
+    .action((file: string, options: ApplyOptions) => apply(environment, file, options));
+  acl
+    .command('recover')
+    .description("apply a server's policy file to the cluster; run it on that server, no profile needed")
+    .option('--config <file>', "the server's configuration", '/etc/futurestore/server.yaml')
+    .option('--check', 'only print how the applied policies differ from the file')
+    .option('--json', 'print JSON')
+    .action((options: RecoverOptions) => recover(environment, options));
+  withPolicy(clientCommand(acl, 'upgrade'))
+    .description('add the rules that this version needs, after upgrading the servers')
+    .action((options: PolicySource) => upgrade(environment, options));
+  clientCommand(acl, 'get')
+    .description("print the cluster's policies")
+    .action((options: ClientOptions) => get(environment, options));
+  withPolicy(clientCommand(acl, 'check'))
+    .description('print whether a principal may do something, and which rule decides')
+    .requiredOption('--as <principal>', 'the principal: realm:name')
+    .option('--var <name=value>', 'a variable of the principal; can be repeated', collect)
+    .argument('<verb>', 'get, await, list, …')
+    .argument('[key]', 'the key or pattern, if the verb is about keys')
+    .action((verb: string, key: string | undefined, options: CheckOptions) =>
+      check(environment, verb, key, options),
+    );
+  withPolicy(clientCommand(acl, 'test'))
+    .description('test the policies against a file of expected decisions')
+    .argument('<file>', 'a list of: as, verb, on, expect (allow or deny)')
+    .action((file: string, options: PolicySource) => test(environment, file, options));
+  clientCommand(acl, 'diff')
+    .description('print what applying a policy file would change')
+    .argument('<file>', 'the policy file')
+    .action((file: string, options: ClientOptions) => diff(environment, file, options));
+  withCredential(clientCommand(acl, 'revoke'))
+    .description('revoke a credential: close its connections and refuse new ones')
+    .option('--until <instant>', 'drop the revocation at this time, such as when the credential expires')
+    .addHelpText('after', backdatingHelp)
+    .action((who: string, options: RevokeOptions) => revoke(environment, who, options));
+  clientCommand(acl, 'revocations')
+    .description('list all revocations')
+    .action((options: ClientOptions) => revocations(environment, options));
+  withCredential(clientCommand(acl, 'restore'))
+    .description('undo a revocation')
+    .action((who: string, options: RevocationOptions) => restore(environment, who, options));
+};

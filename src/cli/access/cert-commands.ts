@@ -1,0 +1,219 @@
+/** The commands cert, cert list and cert renew. They work on files, and need no running server. */
+import { isIP } from 'node:net';
+import { relative, resolve } from 'node:path';
+import type { Command } from 'commander';
+import type { FoundCredential } from './certificate-inventory.ts';
+import type { RenewedFile } from './certificate-renewal.ts';
+import type { ValidityState } from '../../lib/certificates/index.ts';
+import { writeJson } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { roughly, Table, visible } from '../command/output.ts';
+import { defaultDirectory } from '../command/profile-places.ts';
+import { issueAgentCertificate } from '../cluster/cluster-directory.ts';
+import { leafDays } from '../../lib/issuing/index.ts';
+import { findCredentials } from './certificate-inventory.ts';
+import { validityState } from '../../lib/certificates/index.ts';
+import { renewCredentials } from './certificate-renewal.ts';
+
+interface IssueOptions {
+  readonly dir: string;
+  readonly forceReissue?: true;
+  readonly json?: true;
+}
+
+const issue = async (environment: CommandEnvironment, name: string, options: IssueOptions): Promise<void> => {
+  const issued = await issueAgentCertificate({
+    directory: resolve(environment.workingDirectory, options.dir),
+    name,
+    reissue: options.forceReissue === true,
+    nowMs: environment.now(),
+  });
+  if (options.json === true) await writeJson(environment, issued);
+  else {
+    environment.stdout.write(
+      `${name} has a certificate, valid for ${leafDays(name)} days. Copy these to where it runs, and give its profile with --profile:\n` +
+        issued.files.map((file) => `  ${file}\n`).join(''),
+    );
+  }
+};
+
+/** A name or an address for a certificate; a name may begin with a wildcard. */
+export const checkedAlternativeName = (name: string): string => {
+  if (/^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_.-]{0,248}[A-Za-z0-9])?$/.test(name) || isIP(name) !== 0) return name;
+  throw new UsageError(
+    `--san ${JSON.stringify(name)} is not a host name or IP address: write it without port or brackets, such as agents.example.com`,
+  );
+};
+
+interface DirectoryOptions {
+  readonly dir: string;
+  readonly json?: true;
+}
+
+/** The command cert takes the options that it shares with its subcommands, wherever they stand. */
+const optionsOf = (command: Command): IssueOptions & RenewOptions => ({
+  ...command.parent?.opts(),
+  ...command.opts<IssueOptions & RenewOptions>(),
+});
+
+const instant = (ms: number): string => new Date(ms).toISOString();
+
+const stateCell = (state: ValidityState, { fromMs, untilMs }: FoundCredential, nowMs: number): string => {
+  switch (state) {
+    case 'valid':
+      return `in ${roughly(untilMs - nowMs)}`;
+    case 'ends soon':
+      return `in ${roughly(untilMs - nowMs)}: renew it`;
+    case 'expired':
+      return `${roughly(nowMs - untilMs)} ago: renew it`;
+    case 'not valid yet':
+      return `begins in ${roughly(fromMs - nowMs)}: check the clock`;
+    default:
+      return state satisfies never;
+  }
+};
+
+const filesCell = (files: readonly string[], directory: string): string => {
+  const [first = '', ...others] = files.map((file) => {
+    const inside = relative(directory, file);
+    return inside.startsWith('..') ? file : inside;
+  });
+  return others.length === 0 ? visible(first) : `${visible(first)} and ${others.length} more`;
+};
+
+const list = async (
+  environment: CommandEnvironment,
+  paths: readonly string[],
+  options: DirectoryOptions,
+): Promise<void> => {
+  const directory = resolve(environment.workingDirectory, options.dir);
+  const places = paths.map((path) => resolve(environment.workingDirectory, path));
+  const { found, problems } = await findCredentials(places.length === 0 ? [directory] : places);
+  for (const problem of problems) environment.stderr.write(`futurestore: ${problem}\n`);
+  const nowMs = environment.now();
+  if (options.json === true) {
+    const lines = found.map(({ fromMs, untilMs, ...rest }) => ({
+      ...rest,
+      serial: rest.serial ?? null,
+      from: instant(fromMs),
+      until: instant(untilMs),
+      state: validityState({ fromMs, untilMs }, nowMs),
+    }));
+    await writeJson(environment, lines);
+    return;
+  }
+  const base = places.length === 0 ? directory : environment.workingDirectory;
+  new Table(environment.stdout, ['ENDS', 'FROM', 'UNTIL', 'ROLE', 'NAME', 'FILE', 'NAMES']).write(
+    found.map((one) => [
+      stateCell(validityState(one, nowMs), one, nowMs),
+      instant(one.fromMs).slice(0, 10),
+      instant(one.untilMs).slice(0, 10),
+      one.role,
+      visible(one.name),
+      filesCell(one.files, base),
+      visible(one.names.join(' ')),
+    ]),
+  );
+};
+
+interface RenewOptions extends DirectoryOptions {
+  readonly san?: string[];
+  readonly newKey?: true;
+}
+
+/** What people do with the renewed files. */
+const nextSteps = (renewed: readonly RenewedFile[]): string => {
+  const has = (kind: RenewedFile['kind']): boolean => renewed.some((one) => one.kind === kind);
+  const steps = [
+    'Copy these files to where they are used. Running servers and relays take them up by themselves.',
+    ...(has('authority')
+      ? [
+          'Servers and agents need the new authority before the old one ends; what it has signed stays valid. Where policies',
+          'were applied to the whole cluster, apply them again with it (futurestore acl apply).',
+        ]
+      : []),
+  ];
+  return steps.map((line) => `${line}\n`).join('');
+};
+
+const renew = async (
+  environment: CommandEnvironment,
+  subjects: readonly string[],
+  options: RenewOptions,
+): Promise<void> => {
+  const hosts = (options.san ?? []).map(checkedAlternativeName);
+  if (subjects.length === 0 && (hosts.length > 0 || options.newKey === true))
+    throw new UsageError('name the servers or agents whose certificates are to change');
+  const { renewed, outside } = await renewCredentials({
+    directory: resolve(environment.workingDirectory, options.dir),
+    workingDirectory: environment.workingDirectory,
+    subjects,
+    hosts,
+    newKey: options.newKey === true,
+    nowMs: environment.now(),
+  });
+  if (options.json === true) {
+    await writeJson(environment, {
+      renewed: renewed.map(({ untilMs, key, ...rest }) => ({
+        ...rest,
+        key: key ?? null,
+        until: instant(untilMs),
+      })),
+      outside,
+    });
+    return;
+  }
+  const lines = renewed.flatMap(({ file, key, untilMs }) => [
+    `  ${file}  until ${instant(untilMs).slice(0, 10)}${key === undefined ? '' : ', with a new key:'}\n`,
+    ...(key === undefined ? [] : [`  ${key}\n`]),
+  ]);
+  const foreign = outside
+    .map((file) => `not renewed, since an outside authority signed it: ${file}\n`)
+    .join('');
+  environment.stdout.write(
+    (renewed.length === 0
+      ? 'nothing had to be renewed\n'
+      : `renewed:\n${lines.join('')}${nextSteps(renewed)}`) + foreign,
+  );
+};
+
+const withDirectory = (command: Command): Command =>
+  command
+    .option('--dir <dir>', `the cluster directory that init created (default: "${defaultDirectory}")`)
+    .option('--json', 'print JSON');
+
+export const addCertCommands = (program: Command, environment: CommandEnvironment): void => {
+  const cert = program
+    .command('cert')
+    .description("issue an agent's certificate and profile; list and renew certificates")
+    .usage('[options] <name> | list | renew')
+    .argument('<name>', 'the agent: one segment of a key, such as web1.example.com')
+    .option('--dir <dir>', 'the cluster directory that init created', defaultDirectory)
+    .option('--force-reissue', 'replace the existing certificate')
+    .option('--json', 'print JSON')
+    .action((name: string, options: IssueOptions) => issue(environment, name, options));
+  withDirectory(cert.command('issue'))
+    .description('same as cert <name>, but also works for an agent named like a subcommand')
+    .argument('<name>')
+    .option('--force-reissue', 'replace the existing certificate')
+    .action((name: string, _: unknown, command: Command) => issue(environment, name, optionsOf(command)));
+  withDirectory(cert.command('list'))
+    .description('list certificates and revocation lists, earliest expiry first')
+    .argument('[path...]', 'folders, certificates or server.yaml files (default: the cluster directory)')
+    .action((paths: string[], _: unknown, command: Command) => list(environment, paths, optionsOf(command)));
+  withDirectory(cert.command('renew'))
+    .description('renew server and agent certificates, CAs and revocation lists')
+    .argument(
+      '[what...]',
+      'servers, agents, or files such as ca/servers.pem (default: everything that expires soon)',
+    )
+    .option('--san <name...>', "additional names or addresses, such as a load balancer's")
+    .option(
+      '--new-key',
+      'generate new private keys (default: keep the keys, so only certificates need copying)',
+    )
+    .action((subjects: string[], _: unknown, command: Command) =>
+      renew(environment, subjects, optionsOf(command)),
+    );
+};

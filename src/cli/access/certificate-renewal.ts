@@ -1,0 +1,270 @@
+/**
+ * Renews certificates, authorities and revocation lists in the directory that `init` made, for `cert renew`. What is
+ * renewed keeps its file, its names and, unless told otherwise, its key.
+ */
+import { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readdir, readFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { FuturestoreError } from '../../protocol/index.ts';
+import { certificateFacts, isIssuedBy, RevocationList, validityState } from '../../lib/certificates/index.ts';
+import { renewAuthority, renewLeaf, renewRevocationList } from '../../lib/issuing/index.ts';
+import type { Credentials, Renewal } from '../../lib/issuing/index.ts';
+import { administratorName } from '../../protocol/scopes/index.ts';
+import {
+  readClusterFile,
+  serverDirectoryOf,
+  serverIdsIn,
+  writePrivate,
+  writePublic,
+} from '../cluster/cluster-files.ts';
+import { findCredentials } from './certificate-inventory.ts';
+import { shellWord } from '../command/output.ts';
+
+export interface RenewalRequest extends Renewal {
+  readonly directory: string;
+  /** Where relative paths begin. */
+  readonly workingDirectory: string;
+  /** Names of servers and agents, or paths of files. Empty: all that ends soon or has ended. */
+  readonly subjects: readonly string[];
+  readonly nowMs: number;
+}
+
+export interface RenewedFile {
+  readonly file: string;
+  /** The new private key; undefined if the old one stays. */
+  readonly key: string | undefined;
+  readonly kind: 'certificate' | 'authority' | 'revocation list';
+  readonly untilMs: number;
+}
+
+const refuse = (message: string): FuturestoreError => new FuturestoreError('CONFIGURATION_INVALID', message);
+
+/** An authority of the directory. Its key may be kept elsewhere. */
+interface OwnAuthority {
+  readonly file: string;
+  readonly certificate: string;
+  readonly keyFile: string;
+}
+
+const ownAuthorities = async (directory: string): Promise<OwnAuthority[]> => {
+  const ca = join(directory, 'ca');
+  // Its error says what a directory of a cluster is.
+  await readClusterFile(join(ca, 'servers.pem'));
+  const own: OwnAuthority[] = [];
+  for (const name of (await readdir(ca)).filter((one) => one.endsWith('.pem')).sort()) {
+    const file = join(ca, name);
+    const keyFile = file.replace(/\.pem$/, '.key');
+    // The folder also has revocation lists, and certificates of outside authorities such as Puppet's.
+    if (name !== 'servers.pem' && name !== 'agents.pem' && !existsSync(keyFile)) continue;
+    own.push({ file, certificate: await readClusterFile(file), keyFile });
+  }
+  return own;
+};
+
+/** Reads the certificate again, since it may just have been renewed. */
+const credentialsOf = async ({ file, keyFile }: OwnAuthority): Promise<Credentials> => {
+  if (existsSync(keyFile))
+    return { certificate: await readClusterFile(file), privateKey: await readFile(keyFile, 'utf8') };
+  throw refuse(`the authority's private key is not here (${keyFile}): run this where the key is kept`);
+};
+
+/** The certificates in a server's directory: `init` names them server.pem and peer.pem. */
+interface ServerFiles {
+  readonly files: readonly string[];
+  /** The common names in these files. */
+  readonly names: readonly string[];
+}
+
+/** The highest id comes first: a replacement has the name of the old server, whose directory may still be there. */
+const serversIn = async (directory: string): Promise<ServerFiles[]> => {
+  const servers: ServerFiles[] = [];
+  for (const id of await serverIdsIn(directory)) {
+    const folder = serverDirectoryOf(directory, id);
+    const files = (await readdir(folder))
+      .filter((file) => file.endsWith('.pem'))
+      .map((file) => join(folder, file));
+    const names = await Promise.all(files.map(commonNameIn));
+    servers.push({
+      files: files.filter((_, index) => names[index] !== undefined),
+      names: names.filter((name) => name !== undefined),
+    });
+  }
+  return servers;
+};
+
+const filesOfServer = async (directory: string, name: string): Promise<readonly string[]> =>
+  (await serversIn(directory)).find(({ names }) => names.includes(name))?.files ?? [];
+
+/** Copied to the host, these certificates would not fit the keys of the replacement. */
+const filesOfReplacedServers = async (directory: string): Promise<string[]> => {
+  const servers = await serversIn(directory);
+  const isReplaced = ({ names }: ServerFiles, index: number): boolean =>
+    servers.slice(0, index).some((later) => names.every((name) => later.names.includes(name)));
+  return servers.filter(isReplaced).flatMap(({ files }) => files);
+};
+
+const commonNameIn = async (file: string): Promise<string | undefined> => {
+  try {
+    return certificateFacts(await readFile(file, 'utf8')).name;
+  } catch {
+    return undefined;
+  }
+};
+
+const listingAll = (directory: string): string =>
+  `futurestore cert list --dir ${shellWord(directory)} names them all`;
+
+const filesOf = async (request: RenewalRequest, subject: string): Promise<readonly string[]> => {
+  const { directory, workingDirectory } = request;
+  if (subject.includes('/')) {
+    const candidates = [resolve(workingDirectory, subject), resolve(directory, subject)];
+    const file = candidates.find((candidate) => existsSync(candidate));
+    if (file === undefined) throw refuse(`there is no file ${subject}: ${listingAll(directory)}`);
+    return [file];
+  }
+  if (subject === administratorName) return [join(directory, `${administratorName}.pem`)];
+  const agent = join(directory, 'agents', `${subject}.pem`);
+  const server = await filesOfServer(directory, subject);
+  if (existsSync(agent)) {
+    if (server.length === 0) return [agent];
+    throw refuse(`${subject} is a server and an agent: name the file, such as ${agent}`);
+  }
+  if (server.length > 0) return server;
+  throw refuse(
+    `${directory} has no certificate of a server or agent ${JSON.stringify(subject)}: ${listingAll(directory)}`,
+  );
+};
+
+/** What ends soon or has ended. */
+const dueFiles = async ({ directory, nowMs }: RenewalRequest): Promise<string[]> => {
+  const { found } = await findCredentials([directory]);
+  const replaced = await filesOfReplacedServers(directory);
+  return found
+    .filter((one) => ['ends soon', 'expired'].includes(validityState(one, nowMs)))
+    .flatMap(({ files }) => {
+      // Agents' profiles have copies of the authority, which follow the original.
+      const original = files.find((file) => file.startsWith(join(directory, 'ca', '/'))) ?? files[0];
+      return original === undefined || replaced.includes(original) ? [] : [original];
+    });
+};
+
+const certificatePattern = /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----\n?/;
+const listPattern = /-----BEGIN X509 CRL-----[\s\S]*?-----END X509 CRL-----\n?/g;
+
+/** One certificate, or one of the lists of a file. */
+interface Part {
+  readonly file: string;
+  readonly pem: string;
+  readonly kind: RenewedFile['kind'];
+  readonly authority: OwnAuthority;
+}
+
+/** The parts of the file that an authority of this directory has signed. Of a chain, only its first certificate counts. */
+const ownParts = async (file: string, own: readonly OwnAuthority[]): Promise<Part[]> => {
+  const text = await readFile(file, 'utf8');
+  const pem = certificatePattern.exec(text)?.[0];
+  if (pem !== undefined) {
+    const certificate = new X509Certificate(pem);
+    const authority = own.find((one) => isIssuedBy(certificate, new X509Certificate(one.certificate)));
+    return authority === undefined
+      ? []
+      : [{ file, pem, kind: certificate.ca ? 'authority' : 'certificate', authority }];
+  }
+  const parts: Part[] = [];
+  for (const [list] of text.matchAll(listPattern)) {
+    const parsed = new RevocationList(list);
+    for (const authority of own) {
+      if (parsed.isSignedBy(new X509Certificate(authority.certificate)) === true)
+        parts.push({ file, pem: list, kind: 'revocation list', authority });
+    }
+  }
+  return parts;
+};
+
+const renewPart = async (part: Part, request: RenewalRequest): Promise<RenewedFile> => {
+  const { file, pem, kind } = part;
+  const { nowMs } = request;
+  const credentials = await credentialsOf(part.authority);
+  const replaceWith = async (renewed: string): Promise<void> =>
+    writePublic(
+      file,
+      (await readFile(file, 'utf8')).replace(pem, () => renewed),
+    );
+  switch (kind) {
+    case 'revocation list': {
+      const list = await renewRevocationList(credentials, pem, nowMs);
+      await replaceWith(list);
+      return {
+        file,
+        key: undefined,
+        kind,
+        untilMs: new RevocationList(list).untilMs ?? nowMs,
+      };
+    }
+    case 'authority': {
+      const before = await readFile(file, 'utf8');
+      const certificate = await renewAuthority(credentials, nowMs);
+      await replaceWith(certificate);
+      await renewCopies(request.directory, before, await readFile(file, 'utf8'));
+      return { file, key: undefined, kind, untilMs: endOf(certificate) };
+    }
+    case 'certificate': {
+      const { certificate, privateKey } = await renewLeaf(credentials, pem, request, nowMs);
+      const key = privateKey === undefined ? undefined : file.replace(/(\.[a-z]+)?$/, '.key');
+      if (key !== undefined && privateKey !== undefined) await writePrivate(key, privateKey);
+      await replaceWith(certificate);
+      return { file, key, kind, untilMs: endOf(certificate) };
+    }
+    default:
+      return kind satisfies never;
+  }
+};
+
+const endOf = (certificate: string): number => certificateFacts(certificate).untilMs;
+
+/** Agents' profiles have the servers' authority as agents/NAME.ca, and the agents' authority at the end of agents/NAME.pem. */
+const renewCopies = async (directory: string, old: string, renewed: string): Promise<void> => {
+  const agents = join(directory, 'agents');
+  if (!existsSync(agents)) return;
+  for (const name of (await readdir(agents)).filter((one) => /\.(ca|pem)$/.test(one))) {
+    const file = join(agents, name);
+    const text = await readFile(file, 'utf8');
+    if (text.endsWith(old)) await writePublic(file, text.slice(0, -old.length) + renewed);
+  }
+};
+
+export interface RenewalResult {
+  readonly renewed: readonly RenewedFile[];
+  /** Certificates and lists that outside authorities have signed, and have to renew. */
+  readonly outside: readonly string[];
+}
+
+/**
+ * Renews what the request names. Throws CONFIGURATION_INVALID, before anything is changed, if something is not there, if
+ * an authority's key is not here, or if outside authorities have signed all of it.
+ */
+export const renewCredentials = async (request: RenewalRequest): Promise<RenewalResult> => {
+  const { directory, subjects, hosts } = request;
+  const own = await ownAuthorities(directory);
+  const named = await Promise.all(subjects.map((subject) => filesOf(request, subject)));
+  const files = [...new Set(subjects.length === 0 ? await dueFiles(request) : named.flat())];
+  const found = await Promise.all(files.map(async (file) => ({ file, parts: await ownParts(file, own) })));
+  const outside = found.filter(({ parts }) => parts.length === 0).map(({ file }) => file);
+  // Authorities first: no certificate outlives the one that signs it.
+  const parts = found
+    .flatMap((one) => one.parts)
+    .sort((a, b) => Number(b.kind === 'authority') - Number(a.kind === 'authority'));
+  if (subjects.length > 0 && parts.length === 0) {
+    throw refuse(
+      `no authority of ${directory} has signed ${outside.join(', ')}: have it renewed by the authority that did`,
+    );
+  }
+  const nameless = parts.find(({ kind }) => kind !== 'certificate');
+  if (hosts.length > 0 && nameless !== undefined)
+    throw refuse(`${nameless.file} is no certificate of a server or agent, so it can have no further names`);
+  for (const { authority } of parts) await credentialsOf(authority);
+  const renewed: RenewedFile[] = [];
+  for (const part of parts) renewed.push(await renewPart(part, request));
+  return { renewed, outside };
+};

@@ -1,0 +1,42 @@
+/** Makes the changes of `acl upgrade` and `user` in the text of a policy file. Comments stay. */
+import { isScalar, isSeq, parseDocument } from 'yaml';
+import { isBindingOf, missingPatterns, roleRules, withRole } from '../../protocol/scopes/index.ts';
+import type { PolicyDocument, Principal, Role } from '../../protocol/scopes/index.ts';
+
+/** Like `upgradedPolicies`. `document` is the content of the file. */
+export const upgradedFile = (text: string, document: PolicyDocument): string => {
+  const file = parseDocument(text);
+  for (const [name, rules] of Object.entries(document.policies))
+    for (const [index, rule] of rules.entries()) {
+      const missing = missingPatterns(rule);
+      if (missing.length === 0) continue;
+      const path = ['policies', name, index, 'on'];
+      const on = file.getIn(path, true);
+      if (isScalar(on)) file.setIn(path, [on.value, ...missing]);
+      else if (isSeq(on)) for (const pattern of missing) on.add(file.createNode(pattern));
+    }
+  return file.toString({ lineWidth: 0 });
+};
+
+/** Like `withRole`. `before` is the content of the file. */
+export const fileWithRole = (
+  text: string,
+  before: PolicyDocument,
+  user: Principal,
+  role: Role | undefined,
+): string => {
+  const file = parseDocument(text);
+  if (role !== undefined && before.policies[role] === undefined)
+    file.setIn(
+      ['policies', role],
+      roleRules[role].map((rule) => file.createNode(rule, { flow: true })),
+    );
+  const bindings = file.get('bindings', true);
+  if (!isSeq(bindings)) throw new Error('the bindings of the policy file are not a plain list');
+  const others = bindings.items.filter(
+    (_, index) => !before.bindings.slice(index, index + 1).some((binding) => isBindingOf(binding, user)),
+  );
+  const own = withRole(before, user, role).bindings.filter((binding) => isBindingOf(binding, user));
+  bindings.items = [...others, ...own.map((binding) => file.createNode(binding, { flow: true }))];
+  return file.toString({ lineWidth: 0 });
+};

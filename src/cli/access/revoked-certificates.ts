@@ -1,0 +1,38 @@
+/** Takes revoked certificates out of the store, so that nobody seals values for them any more. */
+import { isRevokedBy, publisherOf } from '../../client/sealed/index.ts';
+import { listAll } from '../../orchestration/operations/index.ts';
+import { hasErrorCode } from '../../protocol/index.ts';
+import type { Revocation } from '../../protocol/index.ts';
+import { certificateKey } from '../../protocol/keys/index.ts';
+import type { Principal } from '../../protocol/scopes/index.ts';
+import type { VerbClient } from '../command/environment.ts';
+
+/**
+ * The revocation itself holds already. So this does nothing where the policies don't allow it. Returns the nodes that
+ * the revocation would be for if it named their realm.
+ */
+export const forgetCertificates = async (
+  client: VerbClient,
+  revocation: Revocation,
+  timeoutMs: number,
+): Promise<readonly Principal[]> => {
+  if (revocation.kind === 'token') return [];
+  const ofOtherRealms: Principal[] = [];
+  const pattern = certificateKey(revocation.kind === 'principal' ? revocation.name : '*');
+  for (const future of await listAll(client, pattern, { timeoutMs, values: true })) {
+    if (!isRevokedBy(future, revocation)) continue;
+    const node = publisherOf(future);
+    if (node !== undefined && node.realm !== revocation.realm) {
+      ofOtherRealms.push(node);
+      continue;
+    }
+    const preconditions = { ifRevision: future.revision };
+    try {
+      await client.batch([{ kind: 'delete', key: future.key, preconditions }], { timeoutMs });
+    } catch (error) {
+      if (!['PERMISSION_DENIED', 'PRECONDITION_FAILED'].some((code) => hasErrorCode(error, code)))
+        throw error;
+    }
+  }
+  return ofOtherRealms;
+};

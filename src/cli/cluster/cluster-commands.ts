@@ -1,0 +1,133 @@
+/** The commands init and dev. */
+import { isIP } from 'node:net';
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import { wholeNumber, writeJson } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { defaultDirectory } from '../command/profile-places.ts';
+import { checkedAlternativeName } from '../access/cert-commands.ts';
+import { basePortMax, initCluster, serversMax } from './cluster-directory.ts';
+import { authorityDays, leafDaysMax, leafDaysMin } from '../../lib/issuing/index.ts';
+import { readPuppetCa } from './puppet-ca.ts';
+import { runDevelopmentCluster } from './dev.ts';
+
+export interface PlanOptions {
+  readonly servers?: string;
+  readonly host?: string[];
+  readonly san?: string[];
+  readonly port: string;
+}
+
+const defaultServers = 3;
+
+export const plannedCluster = (environment: CommandEnvironment, directory: string, options: PlanOptions) => {
+  const servers =
+    options.servers === undefined ? defaultServers : wholeNumber('--servers', options.servers, 1, serversMax);
+  const hosts = (options.host ?? []).map(checkedHost);
+  // A single server may have several names.
+  if (servers > 1 && hosts.length > 1 && hosts.length !== servers)
+    throw new UsageError(
+      `--host names ${hosts.length} hosts for ${servers} servers: name one for each server, or one for all`,
+    );
+  return {
+    directory: resolve(environment.workingDirectory, directory),
+    servers,
+    hosts,
+    furtherNames: (options.san ?? []).map(checkedAlternativeName),
+    basePort: wholeNumber('--port', options.port, 1, basePortMax),
+    nowMs: environment.now(),
+  };
+};
+
+export const checkedHost = (host: string): string => {
+  if (/^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$/.test(host) || isIP(host) !== 0) return host;
+  throw new UsageError(
+    `--host ${JSON.stringify(host)} is not a host name or IP address: write it without port or brackets`,
+  );
+};
+
+interface InitCommandOptions extends PlanOptions {
+  readonly puppetCa?: string;
+  readonly puppetCrl?: string;
+  readonly json?: true;
+}
+
+const init = async (
+  environment: CommandEnvironment,
+  directory: string,
+  options: InitCommandOptions,
+): Promise<void> => {
+  const absolute = (file: string): string => resolve(environment.workingDirectory, file);
+  if (options.puppetCrl !== undefined && options.puppetCa === undefined)
+    throw new UsageError('--puppet-crl is the list of a CA: name the CA, too, with --puppet-ca FILE');
+  const puppetCa =
+    options.puppetCa &&
+    readPuppetCa(absolute(options.puppetCa), options.puppetCrl && absolute(options.puppetCrl));
+  const planned = plannedCluster(environment, directory, options);
+  const made = await initCluster({ ...planned, ...(puppetCa && { puppetCa }) });
+  if (options.json === true) {
+    await writeJson(environment, made);
+    return;
+  }
+  const servers = made.serverConfigurations.map((file) => `  futurestore server --config ${file}\n`).join('');
+  environment.stdout.write(
+    `made cluster ${made.clusterId}: its certificates are valid for ${leafDaysMin} to ${leafDaysMax} days, its authorities for ${authorityDays}\n` +
+      `start its servers:\n${servers}` +
+      `then, with the administrator's profile:\n  futurestore status --profile ${made.adminProfile}\n`,
+  );
+  if (puppetCa === undefined || puppetCa === '') return;
+  environment.stdout.write(
+    puppetCa.list === undefined
+      ? `nodes that Puppet's CA revokes are still let in, because there is no list of them: give it with --puppet-crl FILE\n`
+      : `ca/puppet-crl.pem is a copy of the list of revoked nodes: replace it every hour on each server (docs/guides/identity.md)\n`,
+  );
+};
+
+/** Each demo node is a relay process, and runs Puppet at the same time as the others. */
+const demoNodesMax = 20;
+
+interface DevOptions extends PlanOptions {
+  readonly dir: string;
+  readonly nodes?: string;
+}
+
+const dev = async (environment: CommandEnvironment, options: DevOptions): Promise<void> => {
+  const planned = plannedCluster(environment, options.dir, options);
+  await runDevelopmentCluster(environment, planned, {
+    countChosen: options.servers !== undefined,
+    ...(options.nodes !== undefined && { nodes: wholeNumber('--nodes', options.nodes, 2, demoNodesMax) }),
+  });
+};
+
+export const withPlan = (command: Command): Command =>
+  command
+    .option('--servers <n>', `number of servers (default: ${defaultServers})`)
+    .option(
+      '--host <name...>',
+      'host names or addresses: one per server, or one for all (default: 127.0.0.1)',
+    )
+    .option('--san <name...>', "additional names for the server certificates, such as a load balancer's")
+    .option(
+      '--port <n>',
+      'client port of the first server; each further server adds 1; peer ports are 10 higher, admin ports 20',
+      '7421',
+    );
+
+export const addClusterCommands = (program: Command, environment: CommandEnvironment): void => {
+  withPlan(program.command('init'))
+    .description("create a cluster's certificates, server configurations and admin profile")
+    .argument('<dir>')
+    .option(
+      '--puppet-ca <file>',
+      "accept node certificates from this Puppet CA: its ca_crt.pem, or any agent's ca.pem",
+    )
+    .option('--puppet-crl <file>', "the Puppet CA's revocation list (default: ca_crl.pem next to ca_crt.pem)")
+    .option('--json', 'print JSON')
+    .action((directory: string, options: InitCommandOptions) => init(environment, directory, options));
+  withPlan(program.command('dev'))
+    .description('run a development cluster on this machine, creating it on first use')
+    .option('--dir <dir>', 'the cluster directory', defaultDirectory)
+    .option('--nodes <n>', `also run 2 to ${demoNodesMax} demo nodes, and print a plan to try on them`)
+    .action((options: DevOptions) => dev(environment, options));
+};

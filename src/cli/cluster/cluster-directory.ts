@@ -1,0 +1,285 @@
+/** Makes the directory of a new cluster (`init`), and adds certificates of agents to it (`cert`). */
+import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { isIPv6 } from 'node:net';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+import { administratorName, keyProblem } from '../../protocol/scopes/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import { formatHostAndPort } from '../configuration/scalars.ts';
+import { commonNameLengthMax, createAuthority, issueLeaf } from '../../lib/issuing/index.ts';
+import type { Credentials } from '../../lib/issuing/index.ts';
+import {
+  adminProfileOf,
+  makeDirectory,
+  readClusterFile,
+  serverDirectoryOf,
+  writeCredentials,
+  writePublic,
+} from './cluster-files.ts';
+import { issueServerCertificates, writeServerDirectory } from './server-directory.ts';
+import type { PlannedServer } from './yaml-text.ts';
+import { policyText, profileText } from './yaml-text.ts';
+import type { PuppetCa } from './puppet-ca.ts';
+
+export interface InitOptions {
+  readonly directory: string;
+  /** 1–9. */
+  readonly servers: number;
+  /**
+   * Names or addresses of the servers: one for each, in order, or one for all. Empty: 127.0.0.1. All of them go into
+   * every server's certificates.
+   */
+  readonly hosts: readonly string[];
+  /** Further names and addresses for every server's certificates, such as a load balancer's. */
+  readonly furtherNames?: readonly string[];
+  /** Nodes with certificates of this CA get in, too. */
+  readonly puppetCa?: PuppetCa | undefined;
+  /** The directory of another cluster, whose authorities are used. Otherwise there are new ones. */
+  readonly authoritiesOf?: string;
+  /**
+   * The first server's port for agents; the next servers count up. Ports for servers are 10 higher, for operators 20.
+   */
+  readonly basePort: number;
+  /** The time of issue of the certificates, in milliseconds since 1970. */
+  readonly nowMs: number;
+}
+
+export interface InitializedCluster {
+  readonly clusterId: string;
+  readonly adminProfile: string;
+  /** The path of each server's server.yaml. */
+  readonly serverConfigurations: readonly string[];
+}
+
+/** The distance between the three ranges of ports. It also limits the number of servers. */
+export const portStride = 10;
+export const serversMax = portStride - 1;
+export const basePortMax = 65_535 - 3 * portStride;
+
+const refuse = (message: string): FuturestoreError => new FuturestoreError('CONFIGURATION_INVALID', message);
+
+/** The files in the directory that `init` would overwrite. */
+const presentParts = async (directory: string): Promise<string[]> => {
+  if (!existsSync(directory)) return [];
+  const names = await readdir(directory);
+  return names.filter((name) => /^(ca|admin\.(yaml|pem|key)|policy\.yaml|agents|server-[0-9]+)$/.test(name));
+};
+
+/** Whether `init` has been completed in the directory. */
+export const isInitialized = (directory: string): boolean => existsSync(adminProfileOf(directory));
+
+/** The address to listen on so that a server can be reached under this host from elsewhere. */
+export const anyAddressFor = (host: string): string => (isIPv6(host) ? '::' : '0.0.0.0');
+
+const plan = (options: InitOptions): PlannedServer[] => {
+  const { hosts } = options;
+  const oneEach = hosts.length === options.servers;
+  // Without hosts, the cluster is for this machine only, and listens on a loopback address.
+  return Array.from({ length: options.servers }, (_, index) => {
+    const host = (oneEach ? hosts[index] : hosts[0]) ?? '127.0.0.1';
+    const listenHost = hosts.length === 0 ? '127.0.0.1' : anyAddressFor(host);
+    const at = (offset: number): number => options.basePort + offset * portStride + index;
+    return {
+      id: index + 1,
+      name: `server-${index + 1}`,
+      peers: formatHostAndPort({ host, port: at(1) }),
+      agentsUrl: `wss://${formatHostAndPort({ host, port: at(0) })}`,
+      agentsListen: formatHostAndPort({ host: listenHost, port: at(0) }),
+      peersListen: formatHostAndPort({ host: listenHost, port: at(1) }),
+      adminListen: formatHostAndPort({ host: '127.0.0.1', port: at(2) }),
+    };
+  });
+};
+
+const refuseIfPresent = async (directory: string): Promise<void> => {
+  const present = await presentParts(directory);
+  if (present.length === 0) return;
+  if (isInitialized(directory)) {
+    throw refuse(
+      `${directory} already contains a cluster: choose another directory, or move this one away first`,
+    );
+  }
+  throw refuse(
+    `${directory} contains parts of a cluster (${present.join(', ')}) but no admin.yaml, probably from an interrupted init: ` +
+      `remove them and run init again`,
+  );
+};
+
+/**
+ * Makes authorities, certificates, configurations and the administrator's profile. Private keys get mode 0600,
+ * directories 0700. Throws CONFIGURATION_INVALID if the directory already contains a cluster or parts of one.
+ */
+export const initCluster = async (options: InitOptions): Promise<InitializedCluster> => {
+  const { directory, nowMs } = options;
+  await refuseIfPresent(directory);
+  const clusterId = randomBytes(16).toString('hex');
+  const short = clusterId.slice(0, 8);
+  const authorityFor = (whom: 'servers' | 'agents'): Promise<Credentials> =>
+    options.authoritiesOf === undefined
+      ? createAuthority(`Futurestore ${short} ${whom} CA`, nowMs)
+      : readAuthority(options.authoritiesOf, whom);
+  const authorities = { servers: await authorityFor('servers'), agents: await authorityFor('agents') };
+  await makeDirectory(directory);
+  const ca = join(directory, 'ca');
+  await makeDirectory(ca);
+  await writeCredentials(ca, 'servers', authorities.servers);
+  await writeCredentials(ca, 'agents', authorities.agents);
+  const { puppetCa } = options;
+  if (puppetCa !== undefined) await writePublic(join(ca, 'puppet.pem'), puppetCa.authorities);
+  if (puppetCa?.list !== undefined) await writePublic(join(ca, 'puppet-crl.pem'), puppetCa.list);
+  const realm = puppetCa && { hasList: puppetCa.list !== undefined, server: puppetCa.server };
+  await writePublic(join(directory, 'policy.yaml'), policyText(realm));
+  const servers = plan(options);
+  const names = [...options.hosts, ...(options.furtherNames ?? [])];
+  const serverConfigurations: string[] = [];
+  for (const self of servers) {
+    const file = await writeServerDirectory({
+      path: serverDirectoryOf(directory, self.id),
+      clusterId,
+      certificates: await issueServerCertificates(authorities.servers, self.name, names, nowMs),
+      members: servers,
+      self,
+      join: false,
+    });
+    serverConfigurations.push(file);
+  }
+  await makeDirectory(join(directory, 'agents'));
+  // The administrator's profile is written last, so its presence shows that init was completed.
+  const endpoints = servers.map(({ agentsUrl }) => agentsUrl);
+  await writeAdmin(directory, endpoints, authorities.agents, nowMs);
+  return { clusterId, adminProfile: adminProfileOf(directory), serverConfigurations };
+};
+
+/** Throws CONFIGURATION_INVALID if the directory has no such authority. */
+export const readAuthority = async (directory: string, whom: 'servers' | 'agents'): Promise<Credentials> => ({
+  certificate: await readClusterFile(join(directory, 'ca', `${whom}.pem`)),
+  privateKey: await readClusterFile(join(directory, 'ca', `${whom}.key`)),
+});
+
+const writeAdmin = async (
+  directory: string,
+  endpoints: readonly string[],
+  agents: Credentials,
+  nowMs: number,
+): Promise<void> => {
+  const leaf = { commonName: administratorName, hosts: [], server: false, client: true };
+  await writeCredentials(directory, administratorName, await issueLeaf(agents, leaf, nowMs));
+  await writePublic(
+    adminProfileOf(directory),
+    profileText({
+      endpoints,
+      ca: 'ca/servers.pem',
+      cert: 'admin.pem',
+      key: 'admin.key',
+      owner: 'the administrator',
+    }),
+  );
+};
+
+export interface CertificateRequest {
+  readonly directory: string;
+  readonly name: string;
+  /** Also if the name already has a certificate, or is the administrator's. */
+  readonly reissue: boolean;
+  readonly nowMs: number;
+}
+
+export interface IssuedAgent {
+  readonly name: string;
+  readonly profile: string;
+  readonly files: readonly string[];
+}
+
+/** Throws INVALID_ARGUMENT if this cannot be a principal's name in a certificate. */
+export const checkName = (name: string): void => {
+  const problem = name.includes('/') ? 'has more than one segment' : keyProblem(name);
+  if (problem !== undefined) {
+    throw new FuturestoreError(
+      'INVALID_ARGUMENT',
+      `the name ${JSON.stringify(name)} ${problem}: an agent's name is one segment of a key, such as web1 or web1.example.com`,
+    );
+  }
+  if (name.length > commonNameLengthMax) {
+    throw new FuturestoreError(
+      'INVALID_ARGUMENT',
+      `the name has ${name.length} characters: a certificate's common name has at most ${commonNameLengthMax}`,
+    );
+  }
+};
+
+/** The endpoints in the administrator's profile. Throws CONFIGURATION_INVALID if there are none. */
+export const readEndpoints = async (directory: string): Promise<string[]> => {
+  const profile = adminProfileOf(directory);
+  const content: unknown = parse(await readClusterFile(profile));
+  const endpoints: unknown =
+    typeof content === 'object' && content !== null && 'endpoints' in content ? content.endpoints : undefined;
+  const texts = Array.isArray(endpoints) ? endpoints.filter((endpoint) => typeof endpoint === 'string') : [];
+  if (texts.length === 0)
+    throw refuse(`${profile} has no endpoints: list the servers' wss:// addresses there`);
+  return texts;
+};
+
+/**
+ * Issues an agent's certificate as four files, `agents/NAME.{yaml,pem,key,ca}`, which are copied together to the agent.
+ *
+ * Throws INVALID_ARGUMENT if the name is not a segment of a key, or (unless `reissue`) is the administrator's or
+ * already has a certificate. Throws CONFIGURATION_INVALID if the directory contains no cluster.
+ */
+export const issueAgentCertificate = async (request: CertificateRequest): Promise<IssuedAgent> => {
+  const { directory, name, nowMs } = request;
+  checkName(name);
+  const ca = join(directory, 'ca');
+  const authority = await readAuthority(directory, 'agents');
+  const endpoints = await readEndpoints(directory);
+  if (name === administratorName) return reissueAdmin(request, endpoints, authority);
+  const agents = join(directory, 'agents');
+  const profile = join(agents, `${name}.yaml`);
+  if (!request.reissue && existsSync(profile)) {
+    throw new FuturestoreError(
+      'INVALID_ARGUMENT',
+      `${name} already has a certificate (${profile}): use it, choose another name, or replace it with --force-reissue`,
+    );
+  }
+  await makeDirectory(agents);
+  const leaf = { commonName: name, hosts: [], server: false, client: true };
+  const issued = await issueLeaf(authority, leaf, nowMs);
+  // With the authority behind it, the agent can tell for whom it seals values.
+  const certificate = `${issued.certificate}${authority.certificate}`;
+  await writeCredentials(agents, name, { ...issued, certificate });
+  await writePublic(join(agents, `${name}.ca`), await readClusterFile(join(ca, 'servers.pem')));
+  await writePublic(
+    profile,
+    profileText({
+      endpoints,
+      ca: `${name}.ca`,
+      cert: `${name}.pem`,
+      key: `${name}.key`,
+      owner: `the agent ${name}`,
+    }),
+  );
+  return {
+    name,
+    profile,
+    files: ['yaml', 'pem', 'key', 'ca'].map((ending) => join(agents, `${name}.${ending}`)),
+  };
+};
+
+const reissueAdmin = async (
+  request: CertificateRequest,
+  endpoints: readonly string[],
+  authority: Credentials,
+): Promise<IssuedAgent> => {
+  if (!request.reissue) {
+    throw new FuturestoreError(
+      'INVALID_ARGUMENT',
+      `the name ${administratorName} is reserved, since policy.yaml gives it all rights. Choose another name, or renew the administrator's own certificate with --force-reissue`,
+    );
+  }
+  await writeAdmin(request.directory, endpoints, authority, request.nowMs);
+  const files = ['yaml', 'pem', 'key'].map((ending) =>
+    join(request.directory, `${administratorName}.${ending}`),
+  );
+  return { name: administratorName, profile: adminProfileOf(request.directory), files };
+};

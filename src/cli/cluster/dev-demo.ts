@@ -1,0 +1,79 @@
+/** Runs the relays of the demo nodes, and prints what to try on them. */
+import { relative } from 'node:path';
+import { nodeCardKey } from '../../orchestration/plans/index.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { oneLine } from '../command/exit-codes.ts';
+import { shellWord } from '../command/output.ts';
+import type { DaemonProcess, Machine } from './dev-machine.ts';
+import type { Demo, DemoNode } from './dev-nodes.ts';
+
+/** A relay registers within a second; twenty on a busy machine may need a minute. */
+const registeredTimeoutMs = 120_000;
+
+export interface RunningNode extends DemoNode {
+  readonly process: DaemonProcess;
+}
+
+export const launchRelays = (
+  { variables }: CommandEnvironment,
+  machine: Machine,
+  demo: Demo,
+): readonly RunningNode[] =>
+  demo.nodes.map((node) => ({
+    ...node,
+    process: machine.launch(node.args, { ...variables, ...node.variables }, node.logFile),
+  }));
+
+/** Resolves when all nodes have registered, or on interruption. Rejects if a relay exits before that. */
+export const whenNodesReady = async (
+  environment: CommandEnvironment,
+  machine: Machine,
+  nodes: readonly RunningNode[],
+  profile: string,
+  signal: AbortSignal,
+): Promise<void> => {
+  const exits = nodes.map(async ({ name, process, logFile }): Promise<never> => {
+    const how = await process.ended;
+    const last = oneLine(machine.lastLine(logFile) ?? '');
+    throw new Error(`the relay of ${name} exited with ${how}: ${last} (full log: ${logFile})`);
+  });
+  const firstExit = Promise.race(exits);
+  // Relays also exit when the demo is stopped.
+  firstExit.catch(() => undefined);
+  const client = await environment.connect(profile);
+  try {
+    const keys = nodes.map(({ name }) => nodeCardKey(name));
+    await Promise.race([
+      client.await({ anyOf: [keys] }, { timeoutMs: registeredTimeoutMs, signal }),
+      firstExit,
+    ]);
+    if ((await client.access({ timeoutMs: registeredTimeoutMs })).revision > 0)
+      environment.stderr.write(
+        'futurestore: this cluster uses applied policies. If they lack the policy "demo", apply its policy.yaml again with futurestore acl apply\n',
+      );
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  } finally {
+    await client.close();
+  }
+};
+
+/** `profile` is the option that commands need to find the cluster. */
+export const describeDemo = (
+  { stdout, workingDirectory }: CommandEnvironment,
+  { nodes, plan, puppetPlan }: Demo,
+  profile: string,
+): void => {
+  const run = (file: string): string => {
+    const near = relative(workingDirectory, file);
+    return `  npx futurestore plan run ${shellWord(near.startsWith('..') ? file : near)}${profile}\n`;
+  };
+  stdout.write(
+    `\nDemo nodes: ${nodes.map(({ name }) => name).join(', ')}. They run commands on this machine, as your user.\n` +
+      `In another terminal, run a plan on them:\n${run(plan)}` +
+      (puppetPlan === undefined
+        ? 'If you install Puppet and restart, you can also run this plan with Puppet classes.\n'
+        : `The same plan with Puppet classes:\n${run(puppetPlan)}`) +
+      '\nCtrl-C stops all nodes and servers.\n',
+  );
+};

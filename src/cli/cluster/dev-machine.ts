@@ -1,0 +1,93 @@
+/** What `dev` needs of this machine: processes, ports and time. Tests replace it. */
+import { spawn } from 'node:child_process';
+import { closeSync, openSync, readFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { extname } from 'node:path';
+import process from 'node:process';
+import { fileURLToPath } from 'node:url';
+import { openDashboard } from '../../dashboard/index.ts';
+import type { HostAndPort } from '../configuration/scalars.ts';
+
+export interface DaemonProcess {
+  readonly pid: number;
+  /** Resolves when the process has ended, with 'exit code 1' or 'signal SIGKILL'. */
+  readonly ended: Promise<string>;
+  signal(name: 'SIGTERM' | 'SIGKILL'): void;
+}
+
+export interface OpenedDashboard {
+  newLink(): string;
+  close(): Promise<void>;
+}
+
+export interface Machine {
+  /** Runs `futurestore` with these arguments and environment variables, and appends its output to the log file. */
+  launch(args: readonly string[], variables: NodeJS.ProcessEnv, logFile: string): DaemonProcess;
+  /** No process listens on this address. */
+  isFree(address: HostAndPort): Promise<boolean>;
+  /** Resolves after this time, or when the signal is aborted. */
+  pause(ms: number, signal: AbortSignal): Promise<void>;
+  /** Serves the dashboard as the owner of this profile. */
+  openDashboard(profile: string, advice: string): Promise<OpenedDashboard>;
+  /** The last non-empty line of a file; undefined if there is none. */
+  lastLine(file: string): string | undefined;
+}
+
+/** The command line that runs this program: either the built file or its source. */
+export const ownCommand = (): readonly [string, ...string[]] => [
+  process.execPath,
+  ...process.execArgv,
+  fileURLToPath(new URL(`../futurestore${extname(import.meta.url)}`, import.meta.url)),
+];
+
+const launch: Machine['launch'] = (args, variables, logFile) => {
+  const [program, ...options] = ownCommand();
+  const log = openSync(logFile, 'a', 0o600);
+  const child = spawn(program, [...options, ...args], {
+    // The child exits when this channel closes, which happens when this process dies.
+    stdio: ['ignore', log, log, 'ipc'],
+    env: variables,
+    // In its own process group, so that Ctrl-C reaches only this process, which then stops the servers in good order.
+    detached: true,
+  });
+  closeSync(log);
+  const ended = new Promise<string>((resolve) => {
+    child.once('error', (error) => resolve(error.message));
+    child.once('exit', (code, signal) =>
+      resolve(signal === null ? `exit code ${code ?? 'unknown'}` : `signal ${signal}`),
+    );
+  });
+  return { pid: child.pid ?? 0, ended, signal: (name) => void child.kill(name) };
+};
+
+const isFree = ({ host, port }: HostAndPort): Promise<boolean> =>
+  new Promise((resolve) => {
+    const probe = createServer();
+    probe.once('error', () => resolve(false));
+    probe.listen({ host, port, exclusive: true }, () => probe.close(() => resolve(true)));
+  });
+
+const pause = (ms: number, signal: AbortSignal): Promise<void> =>
+  new Promise((resolve) => {
+    if (signal.aborted) return resolve();
+    const done = (): void => {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', done);
+      resolve();
+    };
+    const timer = setTimeout(done, ms);
+    signal.addEventListener('abort', done);
+  });
+
+const lastLine = (file: string): string | undefined =>
+  readFileSync(file, 'utf8')
+    .split('\n')
+    .findLast((line) => line.trim() !== '');
+
+export const thisMachine: Machine = {
+  launch,
+  isFree,
+  pause,
+  openDashboard: (profile, advice) => openDashboard({ profile, advice }),
+  lastLine,
+};

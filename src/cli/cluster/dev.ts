@@ -1,0 +1,323 @@
+/** `futurestore dev` runs a whole cluster of real server processes on this machine. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join, relative } from 'node:path';
+import type { ClusterStatus } from '../../protocol/index.ts';
+import type { InitOptions } from './cluster-directory.ts';
+import { initCluster, isInitialized } from './cluster-directory.ts';
+import { adminProfileOf } from './cluster-files.ts';
+import { formatHostAndPort } from '../configuration/scalars.ts';
+import type { HostAndPort } from '../configuration/scalars.ts';
+import type { ServerConfiguration } from '../configuration/server-configuration.ts';
+import { parseServerConfiguration } from '../configuration/server-configuration.ts';
+import { thisMachine } from './dev-machine.ts';
+import type { Machine, DaemonProcess, OpenedDashboard } from './dev-machine.ts';
+import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
+import { oneLine } from '../command/exit-codes.ts';
+import { leaderOf, shellWord, Table } from '../command/output.ts';
+import { defaultDirectory } from '../command/profile-places.ts';
+import { endsRemoved } from '../daemons/logger.ts';
+import { serverMemory } from '../daemons/server-memory.ts';
+import { describeDemo, launchRelays, whenNodesReady, type RunningNode } from './dev-demo.ts';
+import { prepareDemo, type Demo } from './dev-nodes.ts';
+
+/** Three servers start in about a second, and in ten on a busy machine. */
+const readyTimeoutMs = 30_000;
+const pollIntervalMs = 200;
+const pollTimeoutMs = 2000;
+/** A stop takes little more than the 5 s in which agents leave. A server that takes this long hangs. */
+const stopTimeoutMs = 30_000;
+
+interface RunningServer {
+  readonly configuration: ServerConfiguration;
+  readonly logFile: string;
+  readonly process: DaemonProcess;
+}
+
+const readServers = (directory: string): ServerConfiguration[] => {
+  const names = readdirSync(directory).filter((name) => /^server-[0-9]+$/.test(name));
+  if (names.length === 0)
+    throw new Error(`${directory} has an admin.yaml but no server-N: move it away and run dev again`);
+  return names
+    .map((name) => join(directory, name, 'server.yaml'))
+    .map((file) => parseServerConfiguration(readFileSync(file, 'utf8'), file))
+    .sort((a, b) => a.self.id - b.self.id);
+};
+
+const tellRemoved = (
+  environment: CommandEnvironment,
+  { self, file }: ServerConfiguration,
+  why = '',
+): void => {
+  environment.stderr.write(
+    `futurestore: ${self.name} (server ${self.id}) is no longer a member of the cluster${why}: ${dirname(file)} is no longer used, remove it\n`,
+  );
+};
+
+/**
+ * Leaves out replaced servers: those whose address belongs to a server with a higher id. The cluster gives a member's
+ * address to a new member only when the old one leaves. If both were started, only one of them could listen.
+ */
+const withoutReplaced = (
+  environment: CommandEnvironment,
+  servers: readonly ServerConfiguration[],
+): ServerConfiguration[] =>
+  servers.filter((server) => {
+    const address = formatHostAndPort(server.self.peers);
+    const successor = servers.findLast(({ self }) => formatHostAndPort(self.peers) === address);
+    if (successor === undefined || successor === server) return true;
+    tellRemoved(environment, server, `, server ${successor.self.id} has its address`);
+    return false;
+  });
+
+/** Undefined if no server answers. The connection is only for this question. */
+const askStatus = async (
+  environment: CommandEnvironment,
+  profile: string,
+): Promise<ClusterStatus | undefined> => {
+  const client: CommandClient = await environment.connect(profile);
+  try {
+    return await client.status({ timeoutMs: pollTimeoutMs });
+  } catch {
+    return undefined;
+  } finally {
+    await client.close();
+  }
+};
+
+const refuseIfTaken = async (
+  environment: CommandEnvironment,
+  machine: Machine,
+  directory: string,
+  servers: readonly ServerConfiguration[],
+): Promise<void> => {
+  const taken: string[] = [];
+  for (const { self, agents, peers, adminListen } of servers) {
+    const addresses: readonly (readonly [string, HostAndPort])[] = [
+      ['agents', agents.listen],
+      ['peers', peers.listen],
+      ['admin', adminListen],
+    ];
+    for (const [what, address] of addresses) {
+      if (!(await machine.isFree(address)))
+        taken.push(`${formatHostAndPort(address)} (${what} of ${self.name})`);
+    }
+  }
+  if (taken.length === 0) return;
+  const profile = adminProfileOf(directory);
+  const status = await askStatus(environment, profile);
+  if (status?.clusterId === servers[0]?.clusterId) {
+    throw new Error(
+      `the cluster in ${directory} is already running: see futurestore status --profile ${profile}`,
+    );
+  }
+  throw new Error(
+    `cannot listen on ${taken.join(', ')}: stop what uses it (perhaps this very cluster, started before), ` +
+      `or make a cluster on other ports with futurestore dev --dir OTHER --port N`,
+  );
+};
+
+/**
+ * Waits until a leader is known and all servers are reachable. After `readyTimeoutMs`, a leader alone is enough.
+ */
+const whenReady = async (
+  environment: CommandEnvironment,
+  machine: Machine,
+  running: readonly RunningServer[],
+  profile: string,
+  interruption: AbortSignal,
+): Promise<ClusterStatus | undefined> => {
+  const deaths: string[] = [];
+  for (const { configuration, process, logFile } of running) {
+    void process.ended.then((how) => {
+      const last = machine.lastLine(logFile);
+      if (endsRemoved(last)) return;
+      deaths.push(
+        `${configuration.self.name} ended with ${how}${last === undefined ? '' : `: ${oneLine(last)}`} (the whole log: ${logFile})`,
+      );
+    });
+  }
+  const untilMs = environment.now() + readyTimeoutMs;
+  let status: ClusterStatus | undefined;
+  while (!interruption.aborted) {
+    const [death] = deaths;
+    if (death !== undefined) throw new Error(`the cluster did not start: ${death}`);
+    status = (await askStatus(environment, profile)) ?? status;
+    const everybody = status?.members.every(({ role }) => role !== '' && role !== 'unreachable') === true;
+    if (status !== undefined && leaderOf(status) !== undefined && everybody) return status;
+    if (environment.now() > untilMs) break;
+    await machine.pause(pollIntervalMs, interruption);
+  }
+  if (interruption.aborted || (status !== undefined && leaderOf(status) !== undefined)) return status;
+  throw new Error(
+    `the cluster has no leader after ${readyTimeoutMs / 1000} s: see the log files ${running.map(({ logFile }) => logFile).join(', ')}`,
+  );
+};
+
+/** For commands in another terminal, which may be in another directory. */
+const profileOption = (workingDirectory: string, directory: string): string =>
+  directory === join(workingDirectory, defaultDirectory)
+    ? ''
+    : ` --profile ${shellWord(adminProfileOf(directory))}`;
+
+const describe = (
+  environment: CommandEnvironment,
+  directory: string,
+  running: readonly RunningServer[],
+  status: ClusterStatus,
+  dashboard: OpenedDashboard | undefined,
+  demo: Demo | undefined,
+): void => {
+  const { stdout, workingDirectory } = environment;
+  new Table(stdout, ['SERVER', 'ROLE', 'AGENTS', 'ADMIN', 'PID', 'LOG']).write(
+    running.map(({ configuration: { self, adminListen }, process, logFile }) => [
+      self.name,
+      status.members.find(({ id }) => id === self.id)?.role ?? 'not a member',
+      self.agents,
+      `http://${formatHostAndPort(adminListen)}`,
+      String(process.pid),
+      relative(workingDirectory, logFile),
+    ]),
+  );
+  const profile = profileOption(workingDirectory, directory);
+  if (dashboard !== undefined)
+    stdout.write(`\nWhat is wrong now, and what to do about it:\n  ${dashboard.newLink()}\n`);
+  if (demo !== undefined) return describeDemo(environment, demo, profile);
+  stdout.write(
+    `\nIn another terminal, wait for a value, give it, and look at the cluster:\n` +
+      `  npx futurestore await nodes/web1/out/url${profile}\n` +
+      `  npx futurestore resolve nodes/web1/out/url http://web1:8080${profile}\n` +
+      `  npx futurestore status${profile}\n\nCtrl-C stops all servers.\n`,
+  );
+};
+
+const stopAll = async (
+  environment: CommandEnvironment,
+  machine: Machine,
+  running: readonly { readonly process: DaemonProcess }[],
+): Promise<void> => {
+  if (running.length === 0) return;
+  for (const { process } of running) process.signal('SIGTERM');
+  const giveUp = new AbortController();
+  const all = Promise.all(running.map(({ process }) => process.ended));
+  const stopped = await Promise.race([
+    all.then(() => true),
+    machine.pause(stopTimeoutMs, giveUp.signal).then(() => false),
+  ]);
+  giveUp.abort();
+  if (stopped) return;
+  environment.stderr.write(
+    `futurestore: some processes did not stop within ${stopTimeoutMs / 1000} s and are killed\n`,
+  );
+  for (const { process } of running) process.signal('SIGKILL');
+  await all;
+};
+
+/** Resolves when the command is interrupted. Rejects when all servers have ended. */
+const whileRunning = async (
+  environment: CommandEnvironment,
+  machine: Machine,
+  running: readonly RunningServer[],
+  interruption: AbortSignal,
+): Promise<void> => {
+  let stopping = false;
+  const deaths = running.map(async ({ configuration, process, logFile }) => {
+    const how = await process.ended;
+    if (stopping) return;
+    if (endsRemoved(machine.lastLine(logFile))) tellRemoved(environment, configuration);
+    else
+      environment.stderr.write(`futurestore: ${configuration.self.name} ended with ${how}: see ${logFile}\n`);
+  });
+  const interrupted = new Promise<'interrupted'>((resolve) => {
+    if (interruption.aborted) resolve('interrupted');
+    interruption.addEventListener('abort', () => resolve('interrupted'));
+  });
+  const end = await Promise.race([interrupted, Promise.all(deaths)]);
+  stopping = true;
+  if (end !== 'interrupted')
+    throw new Error('all servers have ended: see their log files, then run dev again');
+};
+
+/** The cluster is useful without a dashboard, too. */
+const openDashboard = async (
+  environment: CommandEnvironment,
+  machine: Machine,
+  directory: string,
+): Promise<OpenedDashboard | undefined> => {
+  try {
+    return await machine.openDashboard(
+      adminProfileOf(directory),
+      `Run futurestore dashboard${profileOption(environment.workingDirectory, directory)} for a new link.`,
+    );
+  } catch (error) {
+    const why = error instanceof Error ? error.message : String(error);
+    environment.stderr.write(`futurestore: there is no dashboard: ${oneLine(why)}\n`);
+    return undefined;
+  }
+};
+
+export interface DevChoices {
+  /** The user has given the number of servers. */
+  readonly countChosen: boolean;
+  /** How many demo nodes to run. */
+  readonly nodes?: number;
+}
+
+/** Runs until it is interrupted, then stops all relays and servers. */
+export const runDevelopmentCluster = async (
+  environment: CommandEnvironment,
+  plan: InitOptions,
+  { countChosen, nodes: count }: DevChoices,
+  machine: Machine = thisMachine,
+): Promise<void> => {
+  const { directory } = plan;
+  const interruption = environment.interruption();
+  if (!isInitialized(directory)) {
+    const made = await initCluster(plan);
+    environment.stdout.write(`Made cluster ${made.clusterId} in ${directory}.\n`);
+  }
+  const servers = withoutReplaced(environment, readServers(directory));
+  if (countChosen && servers.length !== plan.servers) {
+    environment.stderr.write(
+      `futurestore: the cluster in ${directory} has ${servers.length} servers, not ${plan.servers}: use another --dir for another cluster\n`,
+    );
+  }
+  await refuseIfTaken(environment, machine, directory, servers);
+  const sockets = mkdtempSync(join(tmpdir(), 'futurestore-dev-'));
+  let running: readonly RunningServer[] = [];
+  let nodes: readonly RunningNode[] = [];
+  let dashboard: OpenedDashboard | undefined;
+  try {
+    const { variables } = environment;
+    const searchPath = variables['PATH'] ?? '/usr/bin:/bin';
+    const demo =
+      count === undefined
+        ? undefined
+        : await prepareDemo({ directory, count, sockets, searchPath, nowMs: environment.now() });
+    running = servers.map((configuration): RunningServer => {
+      const logFile = join(dirname(configuration.file), 'server.log');
+      const args = ['server', '--config', configuration.file];
+      return {
+        configuration,
+        logFile,
+        process: machine.launch(args, { ...serverMemory, ...variables }, logFile),
+      };
+    });
+    const profile = adminProfileOf(directory);
+    const status = await whenReady(environment, machine, running, profile, interruption);
+    if (demo !== undefined && !interruption.aborted) {
+      nodes = launchRelays(environment, machine, demo);
+      await whenNodesReady(environment, machine, nodes, profile, interruption);
+    }
+    if (status !== undefined && !interruption.aborted) {
+      dashboard = await openDashboard(environment, machine, directory);
+      describe(environment, directory, running, status, dashboard, demo);
+    }
+    await whileRunning(environment, machine, running, interruption);
+  } finally {
+    await dashboard?.close();
+    await stopAll(environment, machine, nodes);
+    await stopAll(environment, machine, running);
+    rmSync(sockets, { recursive: true, force: true });
+  }
+};

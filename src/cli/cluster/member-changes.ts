@@ -1,0 +1,96 @@
+/** What the commands about members share: finding the member that is meant, and waiting for a change. */
+import { hasErrorCode } from '../../protocol/index.ts';
+import type { Member, MemberList } from '../../protocol/index.ts';
+import { failure } from '../command/command-options.ts';
+import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { visible } from '../command/output.ts';
+import { withProgress } from '../command/progress.ts';
+import type { Progress } from '../command/progress.ts';
+
+const pollIntervalMs = 200;
+
+export const titleOf = ({ id, name }: Pick<Member, 'id' | 'name'>): string =>
+  name === '' ? `server ${id}` : `server ${id} (${visible(name)})`;
+
+/** `who` is an id or a name. Throws UsageError if no member has it, or several do. */
+export const memberCalled = ({ members }: MemberList, who: string): Member => {
+  const byId = /^[0-9]{1,10}$/.test(who) ? members.find(({ id }) => id === Number(who)) : undefined;
+  if (byId !== undefined) return byId;
+  const named = members.filter(({ name }) => name === who);
+  const [first] = named;
+  if (first !== undefined && named.length === 1) return first;
+  if (first !== undefined) {
+    throw new UsageError(
+      `${named.length} servers are called ${visible(who)}: say which by its id, ${named.map(({ id }) => id).join(' or ')}`,
+    );
+  }
+  throw new UsageError(
+    `no server is called ${visible(who)}: there are ${members.map((member) => `${member.id} (${visible(member.name)})`).join(', ')}`,
+  );
+};
+
+/** The time limit of one command, over all its requests. */
+export class Deadline {
+  readonly #environment: CommandEnvironment;
+  readonly #atMs: number;
+  readonly timeoutMs: number;
+
+  constructor(environment: CommandEnvironment, timeoutMs: number) {
+    this.#environment = environment;
+    this.timeoutMs = timeoutMs;
+    this.#atMs = environment.now() + timeoutMs;
+  }
+
+  get passed(): boolean {
+    return this.#environment.now() >= this.#atMs;
+  }
+
+  /** The time limit for the next request. At least 1 ms, so that a late request fails with TIMED_OUT. */
+  get left(): { readonly timeoutMs: number } {
+    return { timeoutMs: Math.max(1, this.#atMs - this.#environment.now()) };
+  }
+
+  async pause(): Promise<void> {
+    await this.#environment.pause(Math.min(pollIntervalMs, this.left.timeoutMs));
+  }
+}
+
+/** Asks for the members until `isSo`. TIMED_OUT with what `describe` says of the last answer. */
+export const waitForMembers = (
+  environment: CommandEnvironment,
+  client: CommandClient,
+  deadline: Deadline,
+  isSo: (list: MemberList) => boolean,
+  describe: (list: MemberList) => string,
+): Promise<void> =>
+  withProgress(environment, (progress) => pollMembers(client, deadline, isSo, describe, progress));
+
+const pollMembers = async (
+  client: CommandClient,
+  deadline: Deadline,
+  isSo: (list: MemberList) => boolean,
+  describe: (list: MemberList) => string,
+  progress: Progress,
+): Promise<void> => {
+  let list: MemberList | undefined;
+  for (;;) {
+    try {
+      list = await client.members(deadline.left);
+    } catch (error) {
+      if (!hasErrorCode(error, 'TIMED_OUT') || list === undefined) throw error;
+    }
+    if (list !== undefined) {
+      if (isSo(list)) return;
+      const present = list;
+      progress.show(() => describe(present));
+    }
+    if (deadline.passed) break;
+    await deadline.pause();
+  }
+  const now = list === undefined ? '' : `: ${describe(list)}`;
+  throw await failure(
+    'TIMED_OUT',
+    `the change is in the log, but was not carried out within ${deadline.timeoutMs} ms${now}; this happens as soon as a majority agrees, see futurestore member list`,
+  );
+};

@@ -1,0 +1,424 @@
+/** The commands member list, add, promote, remove and replace, and transfer-leader. */
+import { dirname, join, resolve } from 'node:path';
+import type { Command } from 'commander';
+import { hasErrorCode } from '../../protocol/index.ts';
+import type { Member, MemberList } from '../../protocol/index.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import {
+  clientCommand,
+  failure,
+  timeoutOf,
+  wholeNumber,
+  withClient,
+  writeJson,
+} from '../command/command-options.ts';
+import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { Deadline, memberCalled, titleOf, waitForMembers } from './member-changes.ts';
+import type { Joined, JoinRequest, Place } from './member-join.ts';
+import { writeMembers } from '../command/output.ts';
+import type { Progress } from '../command/progress.ts';
+import { withProgress } from '../command/progress.ts';
+import { locateProfile } from '../command/profile-location.ts';
+import { addressesOnSite, hasAddressesOfSite, isPuppetSite, serversInHiera } from './puppet-site.ts';
+import { basePortMax } from './cluster-directory.ts';
+import { checkedHost } from './cluster-commands.ts';
+import { joinServer } from './member-join.ts';
+import { removeAdminEndpoint } from './server-directory.ts';
+import { uselessDirectoryOf } from './cluster-files.ts';
+import { replacedBefore } from './interrupted-replace.ts';
+
+const list = async (environment: CommandEnvironment, options: ClientOptions): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withClient(environment, options, async (client) => {
+    const answer = await client.members({ timeoutMs });
+    const answeredBy = client.state.server?.serverName;
+    if (options.json === true) {
+      const leader = answer.leader ?? null;
+      await writeJson(environment, { ...answer, leader, answeredBy: answeredBy ?? null });
+    } else writeMembers(environment.stdout, answer, answeredBy);
+  });
+};
+
+interface PlaceOptions extends ClientOptions {
+  readonly dir?: string;
+  readonly host?: string;
+  readonly port?: string;
+  readonly peers?: string;
+  readonly agents?: string;
+}
+
+interface ChangeOptions extends ClientOptions {
+  /** false: `--no-wait`. */
+  readonly wait: boolean;
+}
+
+const placeOf = (environment: CommandEnvironment, options: PlaceOptions): Place => {
+  const { peers, agents, dir, host, port } = options;
+  if (peers === undefined && agents === undefined) {
+    return {
+      kind: 'directory',
+      // init puts the administrator's profile into the cluster's directory.
+      directory:
+        dir === undefined
+          ? dirname(locateProfile(options.profile, environment))
+          : resolve(environment.workingDirectory, dir),
+      ...(host === undefined ? {} : { host: checkedHost(host) }),
+      ...(port === undefined ? {} : { port: wholeNumber('--port', port, 1, basePortMax) }),
+    };
+  }
+  if (peers === undefined || agents === undefined || (dir ?? host ?? port) !== undefined) {
+    throw new UsageError(
+      'give --dir (with --host and --port) to have the files of the server made, or --peers and --agents if you make them yourself',
+    );
+  }
+  return { kind: 'elsewhere', peersAddress: peers, agentsUrl: agents };
+};
+
+/** Uses the administrator's profile in the cluster's directory, if there is one. */
+const withClientOf = (
+  environment: CommandEnvironment,
+  options: ClientOptions,
+  place: Place,
+  use: (client: CommandClient) => Promise<void>,
+): Promise<void> =>
+  withClient(
+    environment,
+    options,
+    use,
+    place.kind === 'directory' ? join(place.directory, 'admin.yaml') : undefined,
+  );
+
+/** On a Puppet site the module makes the server, unless the options ask for something that the module would not do. */
+const placeOnSite = async (
+  environment: CommandEnvironment,
+  client: CommandClient,
+  options: PlaceOptions,
+  { name, place, list, timeoutMs }: Omit<JoinRequest, 'replaced'>,
+): Promise<Place> => {
+  const { dir, host, port } = options;
+  const isUsual =
+    place.kind === 'directory' ? (dir ?? host ?? port) === undefined : hasAddressesOfSite({ ...place, name });
+  if (!isUsual) return place;
+  const profile = locateProfile(options.profile, environment);
+  const isSite = await isPuppetSite(client, { members: list.members, profile, timeoutMs });
+  return isSite ? { kind: 'puppet', ...addressesOnSite(name) } : place;
+};
+
+const joinedAsJson = ({ member, name, peersAddress, agentsUrl, directory }: Joined) => ({
+  member,
+  name,
+  peersAddress,
+  agentsUrl,
+  directory: directory ?? null,
+});
+
+const writeInstructions = (environment: CommandEnvironment, { instructions }: Joined): void => {
+  environment.stdout.write(instructions.map((line) => `${line}\n`).join(''));
+};
+
+const add = async (environment: CommandEnvironment, name: string, options: PlaceOptions): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const place = placeOf(environment, options);
+  await withClientOf(environment, options, place, async (client) => {
+    const present = await client.members({ timeoutMs });
+    const request = { name, place, replaced: undefined, list: present, timeoutMs };
+    const joined = await joinServer(environment, client, {
+      ...request,
+      place: await placeOnSite(environment, client, options, request),
+    });
+    if (options.json === true) {
+      await writeJson(environment, joinedAsJson(joined));
+      return;
+    }
+    environment.stdout.write(
+      `${titleOf({ id: joined.member, name })} was added as a learner: it gets all data, and does not vote\n`,
+    );
+    writeInstructions(environment, joined);
+    environment.stdout.write(
+      `when it runs, make it a voter:\n  futurestore member promote ${joined.member}\n`,
+    );
+  });
+};
+
+const isVoter = (current: MemberList, member: number): boolean =>
+  current.members.some(({ id, standing }) => id === member && standing === 'voter');
+
+const isGone = (current: MemberList, member: number): boolean =>
+  !current.members.some(({ id }) => id === member);
+
+const standingIn = (current: MemberList, member: number): string => {
+  const found = current.members.find(({ id }) => id === member);
+  if (found === undefined) return `server ${member} is not a member`;
+  const { standing, lag, reachable } = found;
+  return `${titleOf(found)} is ${standing}, ${reachable ? `${lag} entries behind` : 'and not reachable'}`;
+};
+
+const writeDone = async (
+  environment: CommandEnvironment,
+  options: ClientOptions,
+  data: { readonly member: number; readonly name: string; readonly done: boolean },
+  text: string,
+): Promise<void> => {
+  if (options.json === true) await writeJson(environment, data);
+  else environment.stdout.write(`${text}\n`);
+};
+
+/** Tries again while the server is still starting or catching up. */
+const promoteWhenReady = async (
+  client: CommandClient,
+  member: number,
+  deadline: Deadline,
+  wait: boolean,
+  progress: Progress,
+): Promise<void> => {
+  for (;;) {
+    try {
+      await client.promoteMember(member, deadline.left);
+      return;
+    } catch (error) {
+      if (!wait || !hasErrorCode(error, 'MEMBERSHIP_REFUSED') || deadline.passed) throw error;
+      const current = await client.members(deadline.left);
+      const found = current.members.find(({ id }) => id === member);
+      const isComing =
+        found?.standing === 'joining' ||
+        (found?.standing === 'learner' && (!found.reachable || found.lag > 0));
+      if (!isComing) throw error;
+      progress.show(() => standingIn(current, member));
+    }
+    await deadline.pause();
+  }
+};
+
+const promote = async (
+  environment: CommandEnvironment,
+  who: string,
+  options: ChangeOptions,
+): Promise<void> => {
+  const deadline = new Deadline(environment, await timeoutOf(options));
+  await withClient(environment, options, async (client) => {
+    const target = memberCalled(await client.members(deadline.left), who);
+    await withProgress(environment, (progress) =>
+      promoteWhenReady(client, target.id, deadline, options.wait, progress),
+    );
+    if (options.wait) {
+      await waitForMembers(
+        environment,
+        client,
+        deadline,
+        (current) => isVoter(current, target.id),
+        (current) => standingIn(current, target.id),
+      );
+    }
+    const text = options.wait
+      ? `${titleOf(target)} is a voter now`
+      : `${titleOf(target)} will become a voter`;
+    await writeDone(environment, options, { member: target.id, name: target.name, done: options.wait }, text);
+  });
+};
+
+/**
+ * If the answer was lost, the repeated request is refused although the first one succeeded. So the members are checked.
+ */
+const removeOnce = async (client: CommandClient, member: number, deadline: Deadline): Promise<void> => {
+  try {
+    await client.removeMember(member, deadline.left);
+  } catch (error) {
+    if (!hasErrorCode(error, 'MEMBERSHIP_REFUSED')) throw error;
+    if (!isGone(await client.members(deadline.left), member)) throw error;
+  }
+};
+
+const remove = async (
+  environment: CommandEnvironment,
+  who: string,
+  options: ChangeOptions,
+): Promise<void> => {
+  const deadline = new Deadline(environment, await timeoutOf(options));
+  await withClient(environment, options, async (client) => {
+    const present = await client.members(deadline.left);
+    const target = memberCalled(present, who);
+    const profile = locateProfile(options.profile, environment);
+    const isSite = await isPuppetSite(client, { members: present.members, profile, ...deadline.left });
+    await removeOnce(client, target.id, deadline);
+    if (options.wait) {
+      await waitForMembers(
+        environment,
+        client,
+        deadline,
+        (current) => isGone(current, target.id),
+        (current) => standingIn(current, target.id),
+      );
+    }
+    const unused = uselessPart(dirname(profile), target.id);
+    const left = options.wait ? await leaveEndpoint(profile, target, present) : '';
+    const others = present.members.filter(({ id, wanted }) => id !== target.id && wanted !== 'removed');
+    const hiera = isSite ? `\nPuppet manages this cluster. Write in Hiera:\n${serversInHiera(others)}` : '';
+    const text = options.wait
+      ? `${titleOf(target)} is no longer a member, and its process ends by itself\nnever start it again${unused}${left}${hiera}`
+      : `${titleOf(target)} will be removed${hiera}`;
+    await writeDone(environment, options, { member: target.id, name: target.name, done: options.wait }, text);
+  });
+};
+
+/**
+ * Removes the endpoint of a server that has left from the administrator's profile. Returns a hint for the user if the profile
+ * could not be changed, otherwise ''.
+ */
+const leaveEndpoint = async (
+  profile: string,
+  { id, agentsUrl }: Member,
+  list: MemberList,
+): Promise<string> => {
+  // A server that replaces this one may have the same address. Then the endpoint stays.
+  if (list.members.some((other) => other.id !== id && other.agentsUrl === agentsUrl)) return '';
+  try {
+    await removeAdminEndpoint(profile, agentsUrl);
+    return '';
+  } catch (error) {
+    const why = error instanceof Error ? error.message : String(error);
+    return `\ntake ${agentsUrl} out of the endpoints of ${profile}, which could not be changed: ${why}`;
+  }
+};
+
+/** The end of the line that reports a server's departure: which directory the user can remove. '' if there is none. */
+const uselessPart = (directory: string, member: number): string => {
+  const path = uselessDirectoryOf(directory, member);
+  return path === undefined ? '' : `: ${path} is no longer used, remove it`;
+};
+
+const writeReplaced = (
+  environment: CommandEnvironment,
+  target: Member,
+  joined: Joined,
+  unused: string,
+): void => {
+  const { stdout } = environment;
+  stdout.write(`${titleOf({ id: joined.member, name: joined.name })} replaces ${titleOf(target)}\n`);
+  writeInstructions(environment, joined);
+  stdout.write(`never start ${titleOf(target)} again${unused}\n`);
+};
+
+/** If the command is repeated, the name already belongs to the new server, which must not be replaced by accident. */
+const stillToCome = (target: Member): string =>
+  `${titleOf(target)} was added, perhaps by an earlier replace, and has not started yet: start it; ` +
+  `if it is lost too, replace it by its id with futurestore member replace ${target.id}`;
+
+const replace = async (
+  environment: CommandEnvironment,
+  who: string,
+  newName: string | undefined,
+  options: PlaceOptions & ChangeOptions,
+): Promise<void> => {
+  const deadline = new Deadline(environment, await timeoutOf(options));
+  const place = placeOf(environment, options);
+  await withClientOf(environment, options, place, async (client) => {
+    const present = await client.members(deadline.left);
+    const begun =
+      place.kind === 'directory' ? await replacedBefore(place.directory, present, who, newName) : undefined;
+    const target = begun ?? memberCalled(present, who);
+    if (!target.joined && who !== String(target.id))
+      throw await failure('MEMBERSHIP_REFUSED', stillToCome(target));
+    const request = {
+      name: newName ?? target.name,
+      place,
+      replaced: target,
+      list: present,
+      ...deadline.left,
+    };
+    const where = await placeOnSite(environment, client, options, request);
+    const joined = await joinServer(environment, client, { ...request, place: where });
+    if (options.json !== true) {
+      const unused = where.kind === 'directory' ? uselessPart(where.directory, target.id) : '';
+      writeReplaced(environment, target, joined, unused);
+    }
+    if (options.wait) {
+      await waitForMembers(
+        environment,
+        client,
+        deadline,
+        (current) => isVoter(current, joined.member) && isGone(current, target.id),
+        (current) => `${standingIn(current, joined.member)}, ${standingIn(current, target.id)}`,
+      );
+    }
+    if (options.json === true) {
+      await writeJson(environment, { ...joinedAsJson(joined), replaces: target.id, done: options.wait });
+    } else if (options.wait) {
+      environment.stdout.write(
+        `${titleOf({ id: joined.member, name: joined.name })} is a voter now, and ${titleOf(target)} is no longer a member\n`,
+      );
+    }
+  });
+};
+
+const transferLeader = async (
+  environment: CommandEnvironment,
+  who: string | undefined,
+  options: ClientOptions,
+): Promise<void> => {
+  const deadline = new Deadline(environment, await timeoutOf(options));
+  await withClient(environment, options, async (client) => {
+    const present = await client.members(deadline.left);
+    const target = who === undefined ? undefined : memberCalled(present, who);
+    const isLeading = target !== undefined && present.leader === target.id;
+    const leader = isLeading
+      ? target.id
+      : await client.transferLeader({
+          ...deadline.left,
+          ...(target === undefined ? {} : { to: target.id }),
+        });
+    const name = present.members.find(({ id }) => id === leader)?.name ?? '';
+    if (options.json === true) await writeJson(environment, { leader, name });
+    else
+      environment.stdout.write(`${titleOf({ id: leader, name })} leads ${isLeading ? 'already' : 'now'}\n`);
+  });
+};
+
+const whoHelp = 'the server: its id or its name';
+
+const withPlace = (command: Command): Command =>
+  command
+    .option('--dir <dir>', "the cluster directory, with ca/servers.key (default: the profile's directory)")
+    .option('--host <name>', 'the name or address of the new server')
+    .option('--port <n>', 'its client port; the peer port is 10 higher, the admin port 20')
+    .option(
+      '--peers <address>',
+      'peer address as host:port, if you create the files yourself instead of using --dir',
+    )
+    .option(
+      '--agents <url>',
+      'client URL as wss://host:port, if you create the files yourself instead of using --dir',
+    );
+
+const withWait = (command: Command): Command =>
+  command.option('--no-wait', 'do not wait for the change to complete');
+
+export const addMemberCommands = (program: Command, environment: CommandEnvironment): void => {
+  const member = program.command('member').description("list, add, remove and replace the cluster's servers");
+  clientCommand(member, 'list')
+    .description('list the servers and their membership status')
+    .action((options: ClientOptions) => list(environment, options));
+  withPlace(clientCommand(member, 'add'))
+    .description('add a server as a learner, and create its directory')
+    .argument('<name>', 'the name of the new server, which is the CN of its certificate for other servers')
+    .action((name: string, options: PlaceOptions) => add(environment, name, options));
+  withWait(clientCommand(member, 'promote'))
+    .description('promote a learner to a voter once it has caught up')
+    .argument('<who>', whoHelp)
+    .action((who: string, options: ChangeOptions) => promote(environment, who, options));
+  withWait(clientCommand(member, 'remove'))
+    .description('remove a server from the cluster')
+    .argument('<who>', whoHelp)
+    .action((who: string, options: ChangeOptions) => remove(environment, who, options));
+  withWait(withPlace(clientCommand(member, 'replace')))
+    .description('replace a lost server with a new, empty one')
+    .argument('<who>', 'the lost server: its id or its name')
+    .argument('[name]', 'the name of the new server (default: the same)')
+    .action((who: string, name: string | undefined, options: PlaceOptions & ChangeOptions) =>
+      replace(environment, who, name, options),
+    );
+  clientCommand(program, 'transfer-leader')
+    .description('make another server the leader')
+    .argument('[who]', `${whoHelp} (default: the most up-to-date one)`)
+    .action((who: string | undefined, options: ClientOptions) => transferLeader(environment, who, options));
+};

@@ -1,0 +1,287 @@
+/** Adds a new server to a running cluster: gets its id from the cluster, and makes its directory beside the others. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Member, MemberList } from '../../protocol/index.ts';
+import { isAgentsUrl, isMemberName, isPeersAddress } from '../../protocol/index.ts';
+import { anyAddressFor, readEndpoints, serversMax } from './cluster-directory.ts';
+import { serverDirectoryOf } from './cluster-files.ts';
+import type { ServerCertificates, ServerDirectory } from './server-directory.ts';
+import {
+  issueServerCertificates,
+  readServersAuthority,
+  refuseIfUsed,
+  updateAdminEndpoints,
+  writeServerDirectory,
+} from './server-directory.ts';
+import { advertisedHosts, findSettings } from './taken-settings.ts';
+import type { PlannedMember } from './yaml-text.ts';
+import { memberLine } from './yaml-text.ts';
+import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { addressesFor, isLoopback } from './member-addresses.ts';
+import type { ServerAddresses } from './member-addresses.ts';
+import { titleOf } from './member-changes.ts';
+import { puppetSteps } from './puppet-site.ts';
+
+/** Who makes the files of the new server. */
+export type Place =
+  | {
+      readonly kind: 'directory';
+      /** The cluster's directory that `init` made, with the authorities. */
+      readonly directory: string;
+      readonly host?: string;
+      readonly port?: number;
+    }
+  /** The user makes the files, or the Puppet module does. */
+  | { readonly kind: 'elsewhere' | 'puppet'; readonly peersAddress: string; readonly agentsUrl: string };
+
+export interface JoinRequest {
+  readonly name: string;
+  readonly place: Place;
+  readonly replaced: Member | undefined;
+  readonly list: MemberList;
+  readonly timeoutMs: number;
+}
+
+export interface Joined {
+  readonly member: number;
+  readonly name: string;
+  readonly peersAddress: string;
+  readonly agentsUrl: string;
+  /** Where its files are; undefined if the user makes them. */
+  readonly directory: string | undefined;
+  /** What the user has to do next, line by line. */
+  readonly instructions: readonly string[];
+}
+
+const checkedName = (name: string): string => {
+  if (isMemberName(name)) return name;
+  throw new UsageError(
+    `${JSON.stringify(name)} is not a name for a server: write 1 to 64 letters, digits, '.', '_' or '-', beginning with a letter or digit`,
+  );
+};
+
+/** The members that will stay. */
+const remaining = ({ members }: MemberList, replaced: Member | undefined): Member[] =>
+  members.filter(({ id, wanted }) => wanted !== 'removed' && id !== replaced?.id);
+
+const planned = ({ id, name, peersAddress, agentsUrl }: Member): PlannedMember => ({
+  id,
+  name,
+  peers: peersAddress,
+  agentsUrl,
+});
+
+const refuseIfFull = (others: readonly Member[]): void => {
+  if (others.length < serversMax) return;
+  throw new UsageError(
+    `the cluster has ${others.length} servers, which is the limit: remove or replace one instead`,
+  );
+};
+
+/** Adds the server to the cluster, and makes the files with which it can be started. */
+export const joinServer = async (
+  environment: CommandEnvironment,
+  client: CommandClient,
+  request: JoinRequest,
+): Promise<Joined> => {
+  checkedName(request.name);
+  // An interrupted command may have added the server already.
+  refuseIfFull(remaining(request.list, request.replaced).filter(({ name }) => name !== request.name));
+  return request.place.kind === 'directory'
+    ? joinFromDirectory(environment, client, request, request.place)
+    : joinFromElsewhere(client, request, request.place);
+};
+
+const ask = (
+  client: CommandClient,
+  { name, replaced, timeoutMs }: JoinRequest,
+  { peersAddress, agentsUrl }: { readonly peersAddress: string; readonly agentsUrl: string },
+): Promise<number> =>
+  client.addMember(
+    { name, peersAddress, agentsUrl, ...(replaced === undefined ? {} : { replaces: replaced.id }) },
+    { timeoutMs },
+  );
+
+const joinFromElsewhere = async (
+  client: CommandClient,
+  request: JoinRequest,
+  place: Exclude<Place, { readonly kind: 'directory' }>,
+): Promise<Joined> => {
+  const { peersAddress, agentsUrl } = place;
+  if (!isPeersAddress(peersAddress))
+    throw new UsageError(`--peers ${JSON.stringify(peersAddress)} is not an address: write host:port`);
+  if (!isAgentsUrl(agentsUrl))
+    throw new UsageError(`--agents ${JSON.stringify(agentsUrl)} is not an address: write wss://host:port`);
+  const { name } = request;
+  const member = await ask(client, request, place);
+  const members = [
+    ...remaining(request.list, request.replaced)
+      .filter(({ id }) => id !== member)
+      .map(planned),
+    { id: member, name, peers: peersAddress, agentsUrl },
+  ];
+  const lines = members.map((one) => memberLine(one).trimEnd());
+  return {
+    member,
+    name,
+    peersAddress,
+    agentsUrl,
+    directory: undefined,
+    instructions:
+      place.kind === 'puppet'
+        ? puppetSteps(members, name, request.replaced)
+        : [
+            `make its certificates (the one for other servers has the CN ${name}) and a server.yaml like that of the others, with`,
+            'cluster:',
+            '  members:',
+            ...lines,
+            `member: ${member}`,
+            'join: true',
+            'then start it on an empty data directory:',
+            '  futurestore server --config server.yaml --join',
+          ],
+  };
+};
+
+/** The server, if an interrupted command has already added it. Asked again, the cluster gives the same id. */
+const begunBefore = (members: readonly Member[], name: string): Member | undefined =>
+  members.find((member) => member.name === name && member.wanted !== 'removed');
+
+const joinFromDirectory = async (
+  environment: CommandEnvironment,
+  client: CommandClient,
+  request: JoinRequest,
+  place: Extract<Place, { readonly kind: 'directory' }>,
+): Promise<Joined> => {
+  const { name, replaced, list, timeoutMs } = request;
+  const { directory, host, port } = place;
+  const others = remaining(list, replaced);
+  const takenOver = begunBefore(others, name) ?? replaced;
+  const addresses = addressesFor(list.members, {
+    ...(host === undefined ? {} : { host }),
+    ...(port === undefined ? {} : { port }),
+    ...(takenOver === undefined ? {} : { takenOver }),
+  });
+  const { clusterId } = await client.status({ timeoutMs });
+  // The steps that can fail come first, so that no server gets an id but no directory.
+  const authority = await readServersAuthority(directory, clusterId);
+  const present = others.map(({ id }) => id);
+  const settings = await findSettings(
+    directory,
+    replaced === undefined ? present : [replaced.id, ...present],
+  );
+  const names = settings === undefined ? [] : [...settings.names, ...advertisedHosts(settings)];
+  const certificates = await issueServerCertificates(
+    authority,
+    name,
+    [addresses.host, ...names],
+    environment.now(),
+  );
+  const member = await ask(client, request, addresses);
+  const samePlace =
+    replaced !== undefined &&
+    replaced.agentsUrl === addresses.agentsUrl &&
+    replaced.peersAddress === addresses.peersAddress;
+  try {
+    const path = await writeDirectory({
+      directory,
+      clusterId,
+      certificates,
+      member,
+      name,
+      addresses,
+      others,
+      replaced,
+      taken: settings && { from: settings, samePlace },
+    });
+    return {
+      member,
+      name,
+      peersAddress: addresses.peersAddress,
+      agentsUrl: addresses.agentsUrl,
+      directory: path,
+      instructions: [
+        ...(settings === undefined ? [] : [`its other settings are those of ${settings.file}`]),
+        ...startInstructions(directory, path, addresses.host, member, samePlace ? replaced?.id : undefined),
+      ],
+    };
+  } catch (error) {
+    const why = error instanceof Error ? error.message : String(error);
+    const again =
+      replaced === undefined ? 'run the command again' : `replace it: futurestore member replace ${member}`;
+    throw new Error(
+      `${titleOf({ id: member, name })} was added, but its directory could not be made (${why}): solve this, then ${again}`,
+      { cause: error },
+    );
+  }
+};
+
+const writeDirectory = async (made: {
+  readonly directory: string;
+  readonly clusterId: string;
+  readonly certificates: ServerCertificates;
+  readonly member: number;
+  readonly name: string;
+  readonly addresses: ServerAddresses;
+  readonly others: readonly Member[];
+  readonly replaced: Member | undefined;
+  readonly taken: ServerDirectory['taken'];
+}): Promise<string> => {
+  const { directory, clusterId, certificates, member, name, addresses, taken } = made;
+  const path = serverDirectoryOf(directory, member);
+  refuseIfUsed(path);
+  const others = made.others.filter(({ id }) => id !== member);
+  // A server on a loopback address listens only there, any other on all addresses.
+  const listenHost = isLoopback(addresses.host) ? addresses.host : anyAddressFor(addresses.host);
+  const listen = (host: string, port: number): string =>
+    host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+  const self = {
+    id: member,
+    name,
+    peers: addresses.peersAddress,
+    agentsUrl: addresses.agentsUrl,
+    agentsListen: listen(listenHost, addresses.agentsPort),
+    peersListen: listen(listenHost, addresses.peersPort),
+    adminListen: listen('127.0.0.1', addresses.adminPort),
+  };
+  const members = [...others.map(planned), self];
+  await writeServerDirectory({ path, clusterId, certificates, members, self, join: true, taken });
+  const endpoints = members.map(({ agentsUrl }) => agentsUrl);
+  // A profile that names no server goes through a load balancer, and `cert` copies its endpoints for agents.
+  const named = await readEndpoints(directory).catch(() => []);
+  if (named.some((url) => endpoints.includes(url) || url === made.replaced?.agentsUrl))
+    await updateAdminEndpoints(directory, endpoints);
+  return path;
+};
+
+/** What each server needs beside its own directory. The keys of the authorities are not among it. */
+const sharedFiles = (directory: string): string => {
+  const certificates = readdirSync(join(directory, 'ca')).filter((name) => name.endsWith('.pem'));
+  return [...certificates.sort().map((name) => `ca/${name}`), 'policy.yaml'].join('  ');
+};
+
+/** `inPlaceOf`: the id of the server whose addresses this one has. */
+const startInstructions = (
+  directory: string,
+  path: string,
+  host: string,
+  member: number,
+  inPlaceOf: number | undefined,
+): string[] => {
+  if (isLoopback(host))
+    return ['start it:', `  futurestore server --config ${join(path, 'server.yaml')} --join`];
+  if (inPlaceOf !== undefined) {
+    return [
+      `copy the files in ${path} to ${host}, over those of server ${inPlaceOf}, and start it as you started that one`,
+      'a new machine also needs, in the directory above:',
+      `  ${sharedFiles(directory)}`,
+    ];
+  }
+  return [
+    `copy these from ${directory} to ${host}, into one directory:`,
+    `  server-${member}/  ${sharedFiles(directory)}`,
+    'and start it there:',
+    `  futurestore server --config server-${member}/server.yaml --join`,
+  ];
+};

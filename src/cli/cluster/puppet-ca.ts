@@ -1,0 +1,30 @@
+/** Reads the authority of a Puppet server, so that its nodes get in with the certificates that they have. */
+import { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { FuturestoreError } from '../../protocol/index.ts';
+import { readPemFile, readText } from '../daemons/server-files.ts';
+
+export interface PuppetCa {
+  /** PEM: the intermediate and the root. */
+  readonly authorities: string;
+  /** PEM. Undefined: there is none. */
+  readonly list: string | undefined;
+  /** The certname of the Puppet server, which its CA is named for by default. */
+  readonly server: string | undefined;
+}
+
+/** `listFile`: by default the one that Puppet's CA keeps beside its certificate. An agent's copy grows old. */
+export const readPuppetCa = (file: string, listFile?: string): PuppetCa => {
+  const authorities = readPemFile(file, "the certificate of Puppet's CA", 'certificate');
+  const beside = join(dirname(file), 'ca_crl.pem');
+  const found = listFile ?? (existsSync(beside) ? beside : undefined);
+  const list = found === undefined ? undefined : readText(found, "the revocation list of Puppet's CA");
+  if (list?.includes('-----BEGIN X509 CRL-----') === false)
+    throw new FuturestoreError(
+      'CONFIGURATION_INVALID',
+      `${found} is no revocation list: give the ca_crl.pem of Puppet's CA`,
+    );
+  const server = /^CN=Puppet CA: ([a-z0-9._-]+)$/m.exec(new X509Certificate(authorities).subject)?.[1];
+  return { authorities, list, server };
+};

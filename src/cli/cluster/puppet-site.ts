@@ -1,0 +1,55 @@
+/** A cluster whose servers the Puppet module has set up. Its members are changed in Hiera, not with files. */
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import type { Member } from '../../protocol/index.ts';
+import type { CommandClient } from '../command/environment.ts';
+
+type Addresses = Pick<Member, 'peersAddress' | 'agentsUrl'>;
+
+/** As `futurestore::server` has them. */
+export const addressesOnSite = (name: string): Addresses => ({
+  peersAddress: `${name}:7431`,
+  agentsUrl: `wss://${name}:7421`,
+});
+
+export const hasAddressesOfSite = (server: Addresses & Pick<Member, 'name'>): boolean => {
+  const { peersAddress, agentsUrl } = addressesOnSite(server.name);
+  return server.peersAddress === peersAddress && server.agentsUrl === agentsUrl;
+};
+
+/** That of `futurestore::server` if the cluster has the default name. */
+const usualClusterId = createHash('sha256').update('futurestore futurestore').digest('hex').slice(0, 32);
+
+export const isPuppetSite = async (
+  client: CommandClient,
+  {
+    members,
+    profile,
+    timeoutMs,
+  }: { readonly members: readonly Member[]; readonly profile: string; readonly timeoutMs: number },
+): Promise<boolean> => {
+  if (!members.every(hasAddressesOfSite)) return false;
+  const text = readFileSync(profile, 'utf8');
+  // With `futurestore::ca`, Puppet manages only the relays.
+  if (text.startsWith('# Puppet writes this file.')) return !/^ca: servers\.pem$/m.test(text);
+  return (await client.status({ timeoutMs })).clusterId === usualClusterId;
+};
+
+/** The line for Hiera. */
+export const serversInHiera = (servers: readonly Pick<Member, 'id' | 'name'>[]): string =>
+  `  futurestore::servers: { ${servers.map(({ id, name }) => `${name}: ${id}`).join(', ')} }`;
+
+/** What to do after `name` was added to the cluster. */
+export const puppetSteps = (
+  servers: readonly Pick<Member, 'id' | 'name'>[],
+  name: string,
+  replaced: Member | undefined,
+): readonly string[] => [
+  'Puppet manages this cluster. Write in Hiera:',
+  serversInHiera(servers),
+  `then, on ${name}:`,
+  ...(replaced?.name === name
+    ? ['  systemctl stop futurestore-server', '  rm -rf /var/lib/futurestore-server/data']
+    : []),
+  '  puppet agent --test',
+];

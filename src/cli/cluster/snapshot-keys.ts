@@ -1,0 +1,107 @@
+/** The keys of encrypted snapshots, in the files of `age-keygen`: a key in each line, and comments after #. */
+import { readFile } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { Decrypter, Encrypter, generateX25519Identity, identityToRecipient } from 'age-encryption';
+import { decodeTextFile } from '../../lib/text/index.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+
+const secretKeyStart = 'AGE-SECRET-KEY-';
+
+const readKeys = async (environment: CommandEnvironment, name: string): Promise<readonly string[]> => {
+  const file = resolve(environment.workingDirectory, name);
+  let bytes: Buffer;
+  try {
+    bytes = await readFile(file);
+  } catch (error) {
+    throw new UsageError(
+      `cannot read the keys in ${file}: ${error instanceof Error ? error.message : String(error)}`,
+    );
+  }
+  // An encrypted file is binary behind its first lines.
+  const text = decodeTextFile(bytes) ?? bytes.toString();
+  if (text.startsWith('age-encryption.org/') || text.startsWith('-----BEGIN AGE'))
+    throw new UsageError(
+      `${file} is encrypted itself: decrypt it with age -d ${file}, and give /dev/stdin in its place`,
+    );
+  return text
+    .split('\n')
+    .map((line) => line.trim())
+    .filter((line) => line !== '' && !line.startsWith('#'));
+};
+
+const publicKeyOf = (secretKey: string): Promise<string | undefined> => {
+  return identityToRecipient(secretKey).catch(() => undefined);
+};
+
+/** Public keys, each as it is or in a file. No message shows a line of a file, since it could be a secret. */
+export const publicKeysOf = async (
+  environment: CommandEnvironment,
+  given: readonly string[],
+): Promise<readonly string[]> => {
+  const keys: string[] = [];
+  for (const one of given) {
+    if (one.startsWith(secretKeyStart))
+      throw new UsageError(
+        '--to-key takes the public key, which begins with age1, and a secret key was given',
+      );
+    const found = one.startsWith('age1') ? [one] : await readKeys(environment, one);
+    const secret = found.find((key) => key.startsWith(secretKeyStart));
+    if (secret !== undefined) {
+      const publicKey = (await publicKeyOf(secret)) ?? 'age1…';
+      throw new UsageError(`${one} has a secret key, which saving does not need: use --to-key ${publicKey}`);
+    }
+    if (found.length === 0) throw new UsageError(`there is no key in ${one}`);
+    keys.push(...found);
+  }
+  const problem = await publicKeysProblem(keys, '--to-key');
+  if (problem !== undefined) throw new UsageError(problem);
+  return [...new Set(keys)];
+};
+
+/** `source`: the option or setting that has the keys. */
+export const publicKeysProblem = async (
+  keys: readonly string[],
+  source: string,
+): Promise<string | undefined> => {
+  const encrypter = new Encrypter();
+  for (const [at, key] of keys.entries()) {
+    try {
+      encrypter.addRecipient(key);
+    } catch {
+      return key.startsWith('age1')
+        ? `key ${at + 1} of ${source} is cut off or mistyped: copy it again`
+        : `key ${at + 1} of ${source} is no public key of age, which begins with age1: make one with futurestore snapshot new-key`;
+    }
+  }
+  return undefined;
+};
+
+export const secretKeysIn = async (
+  environment: CommandEnvironment,
+  name: string,
+): Promise<readonly string[]> => {
+  const decrypter = new Decrypter();
+  const keys = await readKeys(environment, name);
+  for (const [at, key] of keys.entries()) {
+    try {
+      decrypter.addIdentity(key);
+    } catch {
+      throw new UsageError(
+        `key ${at + 1} in ${name} is no secret key of age, which begins with ${secretKeyStart}`,
+      );
+    }
+  }
+  if (keys.length === 0) throw new UsageError(`there is no key in ${name}`);
+  return keys;
+};
+
+/** Returns the public key, and the text of the file with the secret one. */
+export const makeKey = async (
+  nowMs: number,
+): Promise<{ readonly publicKey: string; readonly text: string }> => {
+  const secretKey = await generateX25519Identity();
+  const publicKey = await identityToRecipient(secretKey);
+  const created = new Date(nowMs).toISOString();
+  return { publicKey, text: `# created: ${created}\n# public key: ${publicKey}\n${secretKey}\n` };
+};

@@ -1,0 +1,201 @@
+/** What all client commands share: their options, how these are read, and the connection. */
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import type { CommandClient, CommandEnvironment, VerbClient } from './environment.ts';
+import { printableJson } from '../../lib/text/index.ts';
+import { FuturestoreError, parseDuration } from '../../protocol/index.ts';
+import type { ErrorCode } from '../../protocol/index.ts';
+import { badOption } from './exit-codes.ts';
+import { shellWord, visible } from './output.ts';
+import { locateProfile, withSocketAdvice } from './profile-location.ts';
+import { profileVariable, socketVariable } from './profile-places.ts';
+
+export interface ClientOptions {
+  readonly profile?: string;
+  readonly tokenFile?: string;
+  readonly timeout?: string;
+  readonly json?: true;
+}
+
+/**
+ * Where the cluster is, for printed commands. So these work when they are copied into another terminal, which may be in another directory.
+ * Stands before all arguments.
+ */
+export const clusterOptions = (
+  { profile, tokenFile }: ClientOptions,
+  { workingDirectory }: Pick<CommandEnvironment, 'workingDirectory'>,
+): string =>
+  [
+    ['--profile', profile],
+    ['--token-file', tokenFile],
+  ]
+    .map(([name, file]) =>
+      file === undefined ? '' : `${name} ${shellWord(resolve(workingDirectory, file))} `,
+    )
+    .join('');
+
+/** Long enough for an election and a reconnect. */
+export const defaultTimeout = '30s';
+
+export const timeoutHelp = {
+  bounded: `the time limit, such as 500ms, 30s or 5m (default: ${defaultTimeout})`,
+  endless: 'how long to wait, such as 500ms, 30s or 5m (default: no limit)',
+  start: `the time limit for the first answer (default: ${defaultTimeout})`,
+  request: `the time limit for each request; the plan has its own (default: ${defaultTimeout})`,
+  work: 'how long the work may take on each node, such as 30s or 5m (default: 1h; 2m for a restart of relays)',
+  part: `the time limit for each part of about 256 KiB (default: ${defaultTimeout})`,
+} as const;
+
+/** How all commands choose nodes. */
+export const nodesHelp =
+  'names, patterns such as "web*", selectors such as role=web or "group=web and not web1", or @FILE';
+
+/** Makes a command that talks to the cluster, with the common options. */
+export const clientCommand = (
+  program: Command,
+  name: string,
+  timeout: keyof typeof timeoutHelp = 'bounded',
+): Command =>
+  program
+    .command(name)
+    .option(
+      '--profile <file>',
+      `the client's profile (default: $${profileVariable}, else .futurestore/admin.yaml)`,
+    )
+    .option('--token-file <file>', 'a file with a token (JWT), instead of the one in the profile')
+    .option('--timeout <duration>', timeoutHelp[timeout])
+    .option('--json', 'print JSON');
+
+/** Milliseconds. */
+export const durationOption = async (name: string, text: string): Promise<number> => {
+  const parsed = parseDuration(text);
+  if (parsed !== undefined && parsed > 0) return parsed;
+  const problem = 'not a duration: write a whole number above 0 with its unit, such as 500ms, 30s, 5m or 24h';
+  throw badOption(name, text, problem);
+};
+
+/** The option as an object to spread, which is empty if the option was not given. */
+export const optionalDuration = async <const Name extends string>(
+  property: Name,
+  name: string,
+  text: string | undefined,
+): Promise<{ readonly [key in Name]?: number }> => {
+  if (text === undefined) return {};
+  const result: { [key in Name]?: number } = {};
+  result[property] = await durationOption(name, text);
+  return result;
+};
+
+export const timeoutOf = (options: ClientOptions): Promise<number> =>
+  durationOption('--timeout', options.timeout ?? defaultTimeout);
+
+export const wholeNumber = (
+  name: string,
+  text: string,
+  least: number,
+  most = Number.MAX_SAFE_INTEGER,
+): number => {
+  const parsed = /^[0-9]{1,16}$/.test(text) ? Number(text) : Number.NaN;
+  if (parsed >= least && parsed <= most) return parsed;
+  const range = most === Number.MAX_SAFE_INTEGER ? `of at least ${least}` : `from ${least} to ${most}`;
+  throw badOption(name, text, `not a whole number ${range}`);
+};
+
+/** Connects, and closes the connection in any case. `administrators`: see `locateProfile`. */
+export const withClient = async (
+  environment: CommandEnvironment,
+  options: ClientOptions,
+  use: (client: CommandClient) => Promise<void>,
+  administrators?: string,
+): Promise<void> => {
+  const profile = locateProfile(options.profile, environment, administrators);
+  const client = await environment.connect(profile, options.tokenFile).catch((error: unknown) => {
+    throw withSocketAdvice(error, profile);
+  });
+  try {
+    await use(client);
+  } finally {
+    await client.close();
+  }
+};
+
+/**
+ * The socket of the relay, if the command is to use one. The variable names it, unless `--profile` is given; otherwise
+ * the profile may. With a relay, the command needs neither a certificate nor the servers' addresses.
+ */
+const relaySocket = async (
+  environment: CommandEnvironment,
+  options: ClientOptions,
+): Promise<string | undefined> => {
+  const named = environment.variables[socketVariable];
+  if (options.profile === undefined && named !== undefined && named !== '')
+    return resolve(environment.workingDirectory, named);
+  const profile = locateProfile(options.profile, environment);
+  return environment.relayOf(profile).catch((error: unknown) => {
+    throw withSocketAdvice(error, profile);
+  });
+};
+
+/** For commands about futures: uses the relay of this machine if one is configured, else connects like `withClient`. */
+export const withVerbs = async (
+  environment: CommandEnvironment,
+  options: ClientOptions,
+  use: (client: VerbClient) => Promise<void>,
+): Promise<void> => {
+  const socket = await relaySocket(environment, options);
+  if (socket !== undefined) {
+    if (options.tokenFile !== undefined)
+      warningTo(environment)('--token-file has no effect through a relay: name a profile with --profile');
+    return use(await environment.connectToRelay(socket));
+  }
+  await withClient(environment, options, async (client) => {
+    try {
+      await use(client);
+    } catch (error) {
+      throw (await missingMajority(client, error)) ?? error;
+    }
+  });
+};
+
+/** How long the cluster may take to show that it is there, after a request has timed out. */
+const majorityTimeoutMs = 3_000;
+
+/**
+ * A request also times out if no majority of the servers can be reached. Then it does not help to wait longer, so this is another
+ * error. Undefined: the error has another reason.
+ */
+export const missingMajority = async (client: VerbClient, error: unknown): Promise<Error | undefined> => {
+  if (!(error instanceof Error && 'code' in error && error.code === 'TIMED_OUT')) return undefined;
+  // By name, since the error's class would load the client.
+  if (client.state.lastError?.name === 'IdentityUnavailableError') {
+    const advice =
+      "put a valid list on the servers, or correct a server's policy file and run futurestore acl recover there";
+    return failure('UNAVAILABLE', `${error.message}; ${advice}`);
+  }
+  try {
+    await client.clock?.({ timeoutMs: majorityTimeoutMs });
+    return undefined;
+  } catch {
+    const text = `${error.message}, because no majority of the servers answers: see futurestore status`;
+    return failure('UNAVAILABLE', text);
+  }
+};
+
+export const writeJson = async (environment: CommandEnvironment, data: unknown): Promise<void> => {
+  environment.stdout.write(`${printableJson(data)}\n`);
+};
+
+export const warningTo =
+  ({ stderr }: CommandEnvironment) =>
+  (text: string): void =>
+    void stderr.write(`futurestore: ${visible(text)}\n`);
+
+export const failure = async (code: ErrorCode, message: string): Promise<Error> => {
+  return new FuturestoreError(code, message);
+};
+
+/** For options that can be repeated. */
+export const collect = (value: string, before: readonly string[] | undefined): readonly string[] => [
+  ...(before ?? []),
+  value,
+];

@@ -1,0 +1,166 @@
+/** What a command uses besides files and the network. The process provides it, or a test. */
+import type {
+  AccessState,
+  Change,
+  ClusterStatus,
+  DrainStanding,
+  Future,
+  MemberList,
+  Operation,
+  OperationResult,
+  Rebalanced,
+  Revocation,
+  SnapshotReadPart,
+  WaitsPage,
+  WriteResult,
+} from '../../protocol/index.ts';
+
+export interface OutputStream {
+  /** Bytes are written as they are. */
+  write(data: string | Uint8Array): unknown;
+  readonly isTTY?: boolean;
+  /** The size of the terminal. It changes with the window. */
+  readonly columns?: number;
+  readonly rows?: number;
+}
+
+type Resolve = Extract<Operation, { readonly kind: 'resolve' }>;
+
+interface RequestOptions {
+  /** Absent: no limit. */
+  readonly timeoutMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+interface CommandListPage {
+  readonly futures: readonly Future[];
+  readonly next: string | undefined;
+}
+
+export type SubscriptionEvent = Change | { readonly kind: 'reset' } | { readonly kind: 'caught_up' };
+
+interface AccessChange {
+  readonly revision: number;
+  readonly unchanged: boolean;
+}
+
+/** What the commands about futures need of a client: either the library's, or the one for a relay. */
+interface AwaitOptions extends RequestOptions {
+  readonly leastGeneration?: number;
+  readonly blocking?: { readonly what: string; readonly owes: readonly string[] };
+}
+
+export interface VerbClient {
+  /** `lastError` is the reason why no server can be reached, `server` the one that answers. */
+  readonly state: {
+    readonly kind: string;
+    readonly lastError?: Error;
+    readonly server?: { readonly serverName: string; readonly principal?: string };
+  };
+  /** `stale`: one server, or the relay, answers alone, perhaps from the past. */
+  get(key: string, options: RequestOptions & { readonly stale?: boolean }): Promise<Future | undefined>;
+  list(
+    pattern: string,
+    options: RequestOptions & { readonly after?: string; readonly limit?: number; readonly values?: boolean },
+  ): Promise<CommandListPage>;
+  await(
+    alternatives: { readonly anyOf: readonly (readonly string[])[] },
+    options: AwaitOptions,
+  ): Promise<{ readonly futures: readonly Future[] }>;
+  awaitMany(
+    pattern: string,
+    options: AwaitOptions & { readonly atLeast: number },
+  ): Promise<readonly Future[]>;
+  awaitMany(
+    alternatives: { readonly anyOf: readonly string[] },
+    options: AwaitOptions & { readonly atLeast: number },
+  ): Promise<readonly { readonly futures: readonly Future[] }[]>;
+  claim(
+    key: string,
+    options: RequestOptions & { readonly as?: string; readonly ttlMs?: number },
+  ): Promise<{ readonly won: boolean; readonly winner: string }>;
+  batch(operations: readonly Operation[], options: RequestOptions): Promise<WriteResult>;
+  /** Only these readers can open the value: names of nodes, and choices such as role=web. */
+  resolveSealed(
+    operation: Resolve,
+    sealedFor: readonly string[],
+    options: RequestOptions,
+  ): Promise<OperationResult & { readonly sealedFor: readonly string[] }>;
+  /** Encrypts something that is larger than a value for the certificates of these nodes. A relay does not offer it. */
+  sealPackage?(content: Uint8Array, nodes: readonly string[], options: RequestOptions): Promise<Uint8Array>;
+  /** Cluster time, which takes a majority of the servers. A relay does not offer it. */
+  clock?(options: RequestOptions): Promise<number>;
+  /** Only of a relay: its principal, as 'realm:name'. Undefined if it has never reached a server. */
+  identify?(): Promise<string | undefined>;
+  /** Only of a relay: POST /v1/turn. Relays of earlier releases answer NOT_FOUND. */
+  turn?(body: Readonly<Record<string, unknown>>, options: AwaitOptions): Promise<unknown>;
+  subscribe(
+    patterns: readonly string[],
+    options: { readonly from: 'present' | 'new'; readonly signal: AbortSignal },
+  ): AsyncIterable<SubscriptionEvent>;
+  waits(
+    pattern: string,
+    options: RequestOptions & { readonly after?: string; readonly limit?: number },
+  ): Promise<WaitsPage>;
+  status(options: RequestOptions): Promise<ClusterStatus>;
+  close(): Promise<void>;
+}
+
+/** What the commands about the cluster need in addition. */
+export interface CommandClient extends VerbClient {
+  members(options: RequestOptions): Promise<MemberList>;
+  /** Gives the new server's id. */
+  addMember(
+    member: {
+      readonly name: string;
+      readonly peersAddress: string;
+      readonly agentsUrl: string;
+      readonly replaces?: number;
+    },
+    options: RequestOptions,
+  ): Promise<number>;
+  promoteMember(member: number, options: RequestOptions): Promise<void>;
+  removeMember(member: number, options: RequestOptions): Promise<void>;
+  /** Gives the new leader's id. */
+  transferLeader(options: RequestOptions & { readonly to?: number }): Promise<number>;
+  drainServer(
+    member: number,
+    options: RequestOptions & { readonly graceMs?: number; readonly end?: boolean },
+  ): Promise<DrainStanding>;
+  rebalance(options: RequestOptions & { readonly graceMs?: number }): Promise<Rebalanced>;
+  access(options: RequestOptions): Promise<AccessState>;
+  applyPolicies(
+    document: Uint8Array,
+    options: RequestOptions & { readonly ifRevision?: number; readonly force?: boolean },
+  ): Promise<AccessChange>;
+  revoke(
+    revocation: Revocation,
+    options: RequestOptions & { readonly untilMs?: number },
+  ): Promise<AccessChange>;
+  restore(revocation: Revocation, options: RequestOptions): Promise<AccessChange>;
+  readSnapshot(options: RequestOptions): AsyncIterable<SnapshotReadPart>;
+}
+
+export interface CommandEnvironment {
+  readonly stdout: OutputStream;
+  readonly stderr: OutputStream;
+  readonly stdin: AsyncIterable<Uint8Array> & { readonly isTTY?: boolean; readonly fd?: number };
+  readonly variables: Readonly<Record<string, string | undefined>>;
+  readonly workingDirectory: string;
+  /** Milliseconds since 1970. */
+  now(): number;
+  pause(ms: number): Promise<void>;
+  /** Connects in the background, with this profile. */
+  connect(profileFile: string, tokenFile?: string): Promise<CommandClient>;
+  /** From now on, SIGHUP calls the listener instead of ending the process. */
+  onHangup(listener: () => void): void;
+  /** The socket of the relay that this profile names; undefined if it names none. */
+  relayOf(profileFile: string): Promise<string | undefined>;
+  /** The client opens a connection for each request. */
+  connectToRelay(socket: string): Promise<VerbClient>;
+  /**
+   * Aborted when the process is asked to end (SIGINT, SIGTERM, SIGHUP). Until this is called, these signals end it at
+   * once.
+   */
+  interruption(): AbortSignal;
+}

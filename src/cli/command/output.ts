@@ -1,0 +1,268 @@
+/** Formats output: futures as JSON, tables, and text that is safe on a terminal. */
+import { visible } from '../../lib/text/index.ts';
+import type {
+  ClusterStatus,
+  Future,
+  MemberList,
+  MemberStatus,
+  OperationResult,
+} from '../../protocol/index.ts';
+import type { OutputStream } from './environment.ts';
+
+export { amountOfBytes, visible } from '../../lib/text/index.ts';
+
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** The bytes as UTF-8 text; undefined if they are not UTF-8. */
+export const asText = (bytes: Uint8Array): string | undefined => {
+  try {
+    return utf8.decode(bytes);
+  } catch {
+    return undefined;
+  }
+};
+
+const valueAsJson = (value: Uint8Array): { value: string } | { valueBase64: string } => {
+  const text = asText(value);
+  return text === undefined ? { valueBase64: Buffer.from(value).toString('base64') } : { value: text };
+};
+
+const instant = (ms: number): string => new Date(ms).toISOString();
+
+/** A future as JSON. `reveal`: with its value even if it is sensitive. */
+export const futureAsJson = (future: Future, reveal: boolean): Record<string, unknown> => {
+  const value = future.value !== undefined && (reveal || !future.sensitive) ? valueAsJson(future.value) : {};
+  return {
+    key: future.key,
+    state: future.state,
+    generation: future.generation,
+    revision: future.revision,
+    ...value,
+    ...(future.state === 'resolved' ? { contentType: future.contentType } : {}),
+    sensitive: future.sensitive,
+    ...(future.sealed === undefined ? {} : { sealedFor: future.sealed.for }),
+    // Its value is still the sealed one.
+    ...(future.sealed?.problem === undefined ? {} : { sealedProblem: future.sealed.problem }),
+    ...(future.rejection === undefined ? {} : { rejection: future.rejection }),
+    producer: future.producer,
+    changedAt: instant(future.changedAtMs),
+    ...(future.expiresAtMs === undefined ? {} : { expiresAt: instant(future.expiresAtMs) }),
+    ...(future.deadlineAtMs === undefined ? {} : { deadlineAt: instant(future.deadlineAtMs) }),
+    ...(future.producerGoneSinceMs === undefined
+      ? {}
+      : { producerGoneSince: instant(future.producerGoneSinceMs) }),
+    ...(future.producerLostAtMs === undefined ? {} : { producerLostAt: instant(future.producerLostAtMs) }),
+  };
+};
+
+export const writtenAsJson = (
+  key: string,
+  result: OperationResult & { readonly sealedFor?: readonly string[] },
+): Record<string, unknown> => ({
+  key,
+  state: result.state,
+  generation: result.generation,
+  revision: result.revision,
+  unchanged: result.unchanged,
+  ...(result.sealedFor && { sealedFor: result.sealedFor }),
+});
+
+/** A value for a table: on one line, without control characters, shortened. */
+export const valueAsCell = (future: Future, lengthMax = 200): string => {
+  if (future.sensitive) return '(sensitive)';
+  if (future.value === undefined) return '';
+  const text = asText(future.value);
+  if (text === undefined) return `(${future.value.byteLength} bytes)`;
+  const escaped = visible(text);
+  return escaped.length > lengthMax ? `${escaped.slice(0, lengthMax - 3)}...` : escaped;
+};
+
+/** Whatever can end a line or act on a terminal. A tab cannot. */
+const breaksLine = /[^\P{Cc}\t]|[\p{Zl}\p{Zp}]/u;
+
+/**
+ * The whole value at the end of a line. No value can look like another line. A value of one line is printed as it is,
+ * with its backslashes and tabs, because scripts read it.
+ */
+export const valueAsLine = ({ value = new Uint8Array() }: Future): string => {
+  const text = asText(value);
+  if (text === undefined) return `(base64 ${Buffer.from(value).toString('base64')})`;
+  // Whatever `echo` and editors write ends with a newline, and is still one line.
+  const line = text.endsWith('\n') ? text.slice(0, -1) : text;
+  return breaksLine.test(line) ? visible(text) : line;
+};
+
+/** For a command that people copy: quoted if anything in the text could mean something else to a shell. */
+export const shellWord = (text: string): string =>
+  /^[A-Za-z0-9_./:@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+
+const units: readonly (readonly [string, number])[] = [
+  ['d', 24 * 3600 * 1000],
+  ['h', 3600 * 1000],
+  ['m', 60 * 1000],
+  ['s', 1000],
+];
+
+/** A time span in its largest unit, rounded down: '3h', '12s'. A negative one, from clocks that differ, is '0s'. */
+export const roughly = (ms: number): string => {
+  for (const [unit, size] of units) if (ms >= size) return `${Math.floor(ms / size)}${unit}`;
+  return '0s';
+};
+
+/**
+ * A table that can be written in parts. Each column is as wide as the widest cell so far, so later parts can be wider.
+ * The last column is not padded.
+ */
+export class Table {
+  readonly #output: OutputStream;
+  readonly #widths: number[];
+  #headings: readonly string[] | undefined;
+
+  constructor(output: OutputStream, headings: readonly string[]) {
+    this.#output = output;
+    this.#headings = headings;
+    this.#widths = headings.map((heading) => heading.length);
+  }
+
+  write(rows: readonly (readonly string[])[]): void {
+    for (const row of rows) {
+      row.forEach(
+        (cell, column) => (this.#widths[column] = Math.max(this.#widths[column] ?? 0, cell.length)),
+      );
+    }
+    if (this.#headings !== undefined) {
+      this.#output.write(this.#line(this.#headings));
+      this.#headings = undefined;
+    }
+    if (rows.length > 0) this.#output.write(rows.map((row) => this.#line(row)).join(''));
+  }
+
+  #line(row: readonly string[]): string {
+    const cells = row.map((cell, column) => cell.padEnd(this.#widths[column] ?? 0));
+    return `${cells.join('  ').trimEnd()}\n`;
+  }
+}
+
+/** The row of a future in `list`. */
+export const futureRow = (future: Future, nowMs: number, withValue: boolean): string[] => [
+  future.key,
+  future.state,
+  String(future.generation),
+  String(future.revision),
+  roughly(nowMs - future.changedAtMs),
+  endOf(future, nowMs),
+  ...(withValue
+    ? [future.rejection === undefined ? valueAsCell(future) : visible(rejectionCell(future.rejection))]
+    : []),
+];
+
+const rejectionCell = ({ code, message }: { readonly code: string; readonly message: string }): string =>
+  `${code}: ${message}`;
+
+const endOf = (future: Future, nowMs: number): string => {
+  if (future.state === 'expired') return 'expired';
+  const { deadlineAtMs, producerLostAtMs = Infinity } = future;
+  if (producerLostAtMs < (deadlineAtMs ?? Infinity))
+    return `${untilThen(producerLostAtMs, nowMs)} (producer gone)`;
+  const atMs = future.state === 'pending' ? deadlineAtMs : future.expiresAtMs;
+  return atMs === undefined ? '-' : untilThen(atMs, nowMs);
+};
+
+const untilThen = (atMs: number, nowMs: number): string =>
+  atMs <= nowMs ? 'now' : `in ${roughly(atMs - nowMs)}`;
+
+export const futureHeadings = (withValue: boolean): string[] => [
+  'KEY',
+  'STATE',
+  'GENERATION',
+  'REVISION',
+  'AGE',
+  'ENDS',
+  ...(withValue ? ['VALUE'] : []),
+];
+
+/** The leader, as far as the answering server knows. */
+export const leaderOf = (status: ClusterStatus): MemberStatus | undefined =>
+  status.members.find(({ role }) => role === 'leader');
+
+/** When the member was last heard. Some versions do not report this for the answering server itself. */
+const heardCell = ({ id, heardMsAgo }: MemberStatus, answering: number): string => {
+  if (heardMsAgo === undefined) return id === answering ? 'now' : 'never';
+  return heardMsAgo < 1000 ? 'now' : `${roughly(heardMsAgo)} ago`;
+};
+
+const drainedCell = ({ draining }: { readonly draining?: true }): string =>
+  draining === true ? ', draining' : '';
+
+const backupCell = ({ backupAtMs }: { readonly backupAtMs?: number }, nowMs: number): string =>
+  backupAtMs === undefined ? 'none' : `${roughly(nowMs - backupAtMs)} ago`;
+
+/** Prints the output of `status`. */
+export const writeStatus = (output: OutputStream, status: ClusterStatus, nowMs: number): void => {
+  const hasBackups = status.members.some(({ backupAtMs }) => backupAtMs !== undefined);
+  const answering =
+    status.members.find(({ id }) => id === status.serverId)?.name ?? `server ${status.serverId}`;
+  output.write(
+    `cluster ${status.clusterId}  revision ${status.revision}  leader ${leaderOf(status)?.name ?? 'none'}  answered by ${answering}\n`,
+  );
+  const headings = [
+    'NAME',
+    'ROLE',
+    'TERM',
+    'COMMIT',
+    'APPLIED',
+    'LAG',
+    'KEYS',
+    'CONNECTIONS',
+    'HEARD',
+    ...(hasBackups ? ['BACKUP'] : []),
+    'VERSION',
+    'AGENTS',
+  ];
+  new Table(output, headings).write(
+    status.members.map((member) => [
+      visible(member.name),
+      member.role === '' ? 'unknown' : `${visible(member.role)}${drainedCell(member)}`,
+      String(member.term),
+      String(member.commitIndex),
+      String(member.appliedIndex),
+      String(member.lag),
+      String(member.keys),
+      String(member.connections),
+      heardCell(member, status.serverId),
+      ...(hasBackups ? [backupCell(member, nowMs)] : []),
+      visible(member.version),
+      visible(member.agentsUrl),
+    ]),
+  );
+  for (const { name, warnings = [] } of status.members)
+    for (const warning of warnings) output.write(`${visible(name)}: ${visible(warning)}\n`);
+};
+
+/** Prints the output of `member list`. `answeredBy`: the server whose view it is, if that is known. */
+export const writeMembers = (
+  output: OutputStream,
+  { members, changePending, leader }: MemberList,
+  answeredBy: string | undefined,
+): void => {
+  const leading = members.find(({ id }) => id === leader)?.name;
+  const change = changePending ? '  a change is under way' : '';
+  const answering = answeredBy === undefined ? '' : `  answered by ${visible(answeredBy)}`;
+  output.write(`leader ${leading === undefined ? 'none' : visible(leading)}${answering}${change}\n`);
+  const headings = ['ID', 'NAME', 'STANDING', 'WANTED', 'REACHABLE', 'LAG', 'PEERS', 'AGENTS'];
+  new Table(output, headings).write(
+    members.map((member) => [
+      String(member.id),
+      visible(member.name),
+      `${member.standing}${drainedCell(member)}`,
+      member.wanted,
+      member.reachable ? 'yes' : 'no',
+      String(member.lag),
+      visible(member.peersAddress),
+      visible(member.agentsUrl),
+    ]),
+  );
+  const silent = members.filter(({ reachable }) => !reachable).map(({ name }) => visible(name));
+  if (silent.length > 0 && answeredBy !== undefined)
+    output.write(`${visible(answeredBy)} does not hear ${silent.join(', ')}; other servers may\n`);
+};

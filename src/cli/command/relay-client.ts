@@ -1,0 +1,479 @@
+/** The client for commands that go through this machine's relay: HTTP with JSON over its Unix socket. */
+import { once } from 'node:events';
+import { request as httpRequest } from 'node:http';
+import type { ClientRequest, IncomingMessage } from 'node:http';
+import { createInterface } from 'node:readline';
+import { FutureRejectedError } from '../../client/index.ts';
+import { FuturestoreError, isErrorCode, timerMsMax } from '../../protocol/index.ts';
+import type {
+  ClusterStatus,
+  Future,
+  MemberStatus,
+  OpenAwait,
+  Operation,
+  OperationResult,
+  SilentServer,
+  WaitsPage,
+  WriteResult,
+} from '../../protocol/index.ts';
+import type { SubscriptionEvent, VerbClient } from './environment.ts';
+
+/** How much longer than the request's own time limit the relay may take to answer. */
+const slackMs = 5_000;
+
+interface Asked {
+  readonly method: 'GET' | 'POST';
+  readonly path: string;
+  readonly body?: Readonly<Record<string, unknown>>;
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** The relay puts it into its queue, which outlasts the connection. */
+  readonly writes?: boolean;
+}
+
+interface AwaitManyOptions {
+  readonly atLeast: number;
+  readonly timeoutMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+interface JsonFuture {
+  readonly key: string;
+  readonly state: Future['state'];
+  readonly generation: number;
+  readonly revision: number;
+  readonly value?: string;
+  readonly valueBase64?: string;
+  readonly contentType?: string;
+  readonly sensitive: boolean;
+  readonly sealedFor?: readonly string[];
+  readonly sealedProblem?: string;
+  readonly rejection?: { readonly code: string; readonly message: string };
+  readonly producer: string;
+  readonly changedAt: string;
+  readonly expiresAt?: string;
+  readonly deadlineAt?: string;
+  readonly producerGoneSince?: string;
+  readonly producerLostAt?: string;
+}
+
+type SealedResult = OperationResult & { readonly sealedFor: readonly string[] };
+
+interface JsonError {
+  readonly code: string;
+  readonly message: string;
+  readonly details?: Readonly<Record<string, unknown>>;
+}
+
+const valueOf = ({ value, valueBase64 }: JsonFuture): { value?: Uint8Array } => {
+  if (value !== undefined) return { value: Buffer.from(value) };
+  return valueBase64 === undefined ? {} : { value: Buffer.from(valueBase64, 'base64') };
+};
+
+/** The inverse of `futureAsJson`, with which the relay writes futures. */
+const futureFromJson = (json: JsonFuture): Future => ({
+  key: json.key,
+  generation: json.generation,
+  state: json.state,
+  revision: json.revision,
+  ...valueOf(json),
+  contentType: json.contentType ?? '',
+  sensitive: json.sensitive,
+  ...(json.sealedFor === undefined
+    ? {}
+    : {
+        sealed: {
+          for: json.sealedFor,
+          ...(json.sealedProblem === undefined ? {} : { problem: json.sealedProblem }),
+        },
+      }),
+  ...(json.rejection === undefined ? {} : { rejection: json.rejection }),
+  producer: json.producer,
+  changedAtMs: Date.parse(json.changedAt),
+  ...(json.expiresAt === undefined ? {} : { expiresAtMs: Date.parse(json.expiresAt) }),
+  ...(json.deadlineAt === undefined ? {} : { deadlineAtMs: Date.parse(json.deadlineAt) }),
+  ...(json.producerGoneSince === undefined
+    ? {}
+    : { producerGoneSinceMs: Date.parse(json.producerGoneSince) }),
+  ...(json.producerLostAt === undefined ? {} : { producerLostAtMs: Date.parse(json.producerLostAt) }),
+});
+
+const errorOf = ({ code, message, details = {} }: JsonError): FuturestoreError => {
+  if (code === 'FUTURE_REJECTED') {
+    const { key, generation, producer } = details;
+    const rejection = { code: String(details['code']), message: String(details['message']) };
+    return new FutureRejectedError(String(key), rejection, Number(generation), String(producer));
+  }
+  return new FuturestoreError(isErrorCode(code) ? code : 'INTERNAL', message);
+};
+
+/** The usual advice for its code is about profiles and servers, which are not to blame. */
+export class SocketError extends FuturestoreError {
+  readonly hasAdvice = true;
+}
+
+/** The relay has closed the connection: it was stopped or killed, or has too many connections. */
+const isHangUp = (error: unknown): boolean =>
+  error instanceof Error && 'code' in error && (error.code === 'ECONNRESET' || error.code === 'EPIPE');
+
+const unreachable = (socket: string, error: NodeJS.ErrnoException, writes: boolean): FuturestoreError => {
+  const why = error.code ?? error.message;
+  if (writes && isHangUp(error)) {
+    const text = `the relay at ${socket} has hung up without an answer (${why}), and the write may still be sent: check that the relay runs, then read the key`;
+    return new SocketError('UNAVAILABLE', text, { cause: error });
+  }
+  if (error.code === 'EACCES' || error.code === 'EPERM') {
+    const text = `this user may not use the relay at ${socket} (${why}): join the socket's group (see --group in futurestore relay --help)`;
+    return new SocketError('PERMISSION_DENIED', text, { cause: error });
+  }
+  const text = `the relay at ${socket} cannot be reached (${why}): check that it runs, or give --profile to connect without it`;
+  return new SocketError('UNAVAILABLE', text, { cause: error });
+};
+
+const bodyOf = ({ preconditions, ...operation }: Operation): Readonly<Record<string, unknown>> => {
+  const { ifRevision, ifGeneration, ifAbsent } = preconditions;
+  const conditions = { if_revision: ifRevision, if_generation: ifGeneration, if_absent: ifAbsent };
+  switch (operation.kind) {
+    case 'resolve': {
+      const { key, value, contentType, sensitive, ttlMs, supersede } = operation;
+      const encoded = Buffer.from(value).toString('base64');
+      const settled = { sensitive, ttl_ms: ttlMs, supersede };
+      return { key, value_base64: encoded, content_type: contentType, ...settled, ...conditions };
+    }
+    case 'reject': {
+      const { key, rejection, ttlMs, supersede } = operation;
+      return { key, ...rejection, ttl_ms: ttlMs, supersede, ...conditions };
+    }
+    case 'declare': {
+      const { key, deadlineMs, renew, tied } = operation;
+      return { key, deadline_ms: deadlineMs, renew, tied, ...conditions };
+    }
+    case 'touch':
+      return { key: operation.key, ttl_ms: operation.ttlMs, ...conditions };
+    case 'delete':
+      return { key: operation.key, ...conditions };
+    default:
+      return operation satisfies never;
+  }
+};
+
+export class RelayClient implements VerbClient {
+  readonly #socket: string;
+  #state: VerbClient['state'] = { kind: 'connected' };
+  #lifeline: Promise<string> | undefined;
+
+  constructor(socket: string) {
+    this.#socket = socket;
+  }
+
+  get state(): VerbClient['state'] {
+    return this.#state;
+  }
+
+  async get(
+    key: string,
+    { timeoutMs, stale }: { readonly timeoutMs?: number; readonly stale?: boolean },
+  ): Promise<Future | undefined> {
+    const path = `/v1/futures/${encodeURIComponent(key)}${queryOf({ timeout_ms: timeoutMs, stale })}`;
+    try {
+      const { future } = (await this.#json({ method: 'GET', path, timeoutMs })) as { future: JsonFuture };
+      return futureFromJson(future);
+    } catch (error) {
+      if (error instanceof FuturestoreError && error.code === 'NOT_FOUND') return undefined;
+      throw error;
+    }
+  }
+
+  async list(
+    pattern: string,
+    options: {
+      readonly after?: string;
+      readonly limit?: number;
+      readonly values?: boolean;
+      readonly timeoutMs?: number;
+    },
+  ): Promise<{ readonly futures: readonly Future[]; readonly next: string | undefined }> {
+    const { after, limit, values, timeoutMs } = options;
+    const query = queryOf({
+      pattern,
+      after: after === '' ? undefined : after,
+      limit,
+      values,
+      timeout_ms: timeoutMs,
+    });
+    const page = await this.#json({ method: 'GET', path: `/v1/futures${query}`, timeoutMs });
+    const { futures, next } = page as { futures: readonly JsonFuture[]; next?: string };
+    return { futures: futures.map(futureFromJson), next };
+  }
+
+  async await(
+    { anyOf }: { readonly anyOf: readonly (readonly string[])[] },
+    options: {
+      readonly timeoutMs?: number;
+      readonly signal?: AbortSignal;
+      readonly leastGeneration?: number;
+    },
+  ): Promise<{ readonly futures: readonly Future[] }> {
+    const { timeoutMs, signal, leastGeneration } = options;
+    const body = { any_of: anyOf, timeout_ms: timeoutMs, least_generation: leastGeneration };
+    const answer = await this.#json({ method: 'POST', path: '/v1/await', body, timeoutMs, signal });
+    const { futures } = answer as { futures: readonly JsonFuture[] };
+    return { futures: futures.map(futureFromJson) };
+  }
+
+  awaitMany(pattern: string, options: AwaitManyOptions): Promise<readonly Future[]>;
+  awaitMany(
+    alternatives: { readonly anyOf: readonly string[] },
+    options: AwaitManyOptions,
+  ): Promise<readonly { readonly futures: readonly Future[] }[]>;
+  async awaitMany(
+    what: string | { readonly anyOf: readonly string[] },
+    { atLeast, timeoutMs, signal }: AwaitManyOptions,
+  ): Promise<readonly Future[] | readonly { readonly futures: readonly Future[] }[]> {
+    const asked = typeof what === 'string' ? { pattern: what } : { keys: what.anyOf };
+    const body = { ...asked, at_least: atLeast, timeout_ms: timeoutMs };
+    const answer = await this.#json({ method: 'POST', path: '/v1/await', body, timeoutMs, signal });
+    const futures = (answer as { futures: readonly JsonFuture[] }).futures.map(futureFromJson);
+    return typeof what === 'string' ? futures : futures.map((future) => ({ futures: [future] }));
+  }
+
+  async claim(
+    key: string,
+    options: { readonly as?: string; readonly ttlMs?: number; readonly timeoutMs?: number },
+  ): Promise<{ readonly won: boolean; readonly winner: string }> {
+    const { as, ttlMs, timeoutMs } = options;
+    const body = { key, as, ttl_ms: ttlMs, timeout_ms: timeoutMs };
+    const answer = await this.#json({ method: 'POST', path: '/v1/claim', body, timeoutMs, writes: true });
+    return answer as { readonly won: boolean; readonly winner: string };
+  }
+
+  /** One operation: the relay has no batches. */
+  async batch(
+    operations: readonly Operation[],
+    { timeoutMs }: { readonly timeoutMs?: number },
+  ): Promise<WriteResult> {
+    const [operation, ...more] = operations;
+    if (operation === undefined || more.length > 0)
+      throw new FuturestoreError('INVALID_ARGUMENT', 'the relay takes one operation at a time');
+    // The relay's own session would outlive this process.
+    const lifeline = operation.kind === 'declare' && operation.tied ? await this.#ownLifeline() : undefined;
+    const body = { ...bodyOf(operation), lifeline, timeout_ms: timeoutMs };
+    const path = `/v1/${operation.kind}`;
+    const answer = await this.#json({ method: 'POST', path, body, timeoutMs, writes: true });
+    const { result, message } = answer as { result?: OperationResult; message?: string };
+    // The relay has queued the write, since the servers did not answer in time.
+    if (result === undefined) throw new FuturestoreError('TIMED_OUT', message ?? 'the write is queued');
+    return { revision: result.revision, results: [result] };
+  }
+
+  async resolveSealed(
+    operation: Extract<Operation, { readonly kind: 'resolve' }>,
+    sealedFor: readonly string[],
+    { timeoutMs }: { readonly timeoutMs?: number },
+  ): Promise<SealedResult> {
+    const body = { ...bodyOf(operation), sealed_for: sealedFor, timeout_ms: timeoutMs };
+    const answer = await this.#json({ method: 'POST', path: '/v1/resolve', body, timeoutMs, writes: true });
+    const { result, message } = answer as { result?: SealedResult; message?: string };
+    if (result === undefined) throw new FuturestoreError('TIMED_OUT', message ?? 'the write is queued');
+    return result;
+  }
+
+  async waits(
+    pattern: string,
+    options: { readonly after?: string; readonly limit?: number; readonly timeoutMs?: number },
+  ): Promise<WaitsPage> {
+    const { after, limit, timeoutMs } = options;
+    const query = queryOf({ pattern, after: after === '' ? undefined : after, limit, timeout_ms: timeoutMs });
+    const page = await this.#json({ method: 'GET', path: `/v1/waits${query}`, timeoutMs });
+    const { awaits, next, silent } = page as {
+      awaits: readonly (Omit<OpenAwait, 'sinceMs'> & { readonly since: string })[];
+      next?: string;
+      silent: readonly SilentServer[];
+    };
+    return {
+      awaits: awaits.map(({ since, ...open }) => ({ ...open, sinceMs: Date.parse(since) })),
+      next,
+      silent,
+    };
+  }
+
+  async *subscribe(
+    patterns: readonly string[],
+    { from, signal }: { readonly from: 'present' | 'new'; readonly signal: AbortSignal },
+  ): AsyncGenerator<SubscriptionEvent, void, undefined> {
+    await this.#noteState();
+    const query = new URLSearchParams([
+      ['from', from],
+      ...patterns.map((one) => ['pattern', one] as [string, string]),
+    ]);
+    try {
+      const response = await this.#open({ method: 'GET', path: `/v1/watch?${query.toString()}`, signal });
+      for await (const line of createInterface({ input: response, crlfDelay: Infinity })) {
+        const event = eventFromJson(JSON.parse(line) as JsonEvent);
+        if (event !== undefined) yield event;
+      }
+    } catch (error) {
+      // Node.js has errors of its own for both.
+      if (!signal.aborted && !isHangUp(error)) throw error;
+    }
+    if (signal.aborted) throw new FuturestoreError('CANCELLED', 'the watch was interrupted');
+    throw new FuturestoreError(
+      'UNAVAILABLE',
+      `the relay at ${this.#socket} has ended the watch: watch again`,
+    );
+  }
+
+  async status({ timeoutMs }: { readonly timeoutMs?: number }): Promise<ClusterStatus> {
+    const path = `/v1/cluster${queryOf({ timeout_ms: timeoutMs })}`;
+    const answer = await this.#json({ method: 'GET', path, timeoutMs });
+    const { members, ...rest } = answer as Omit<ClusterStatus, 'members'> & {
+      members: readonly (Omit<MemberStatus, 'heardMsAgo'> & { heardMsAgo: number | null })[];
+    };
+    return { ...rest, members: members.map((one) => ({ ...one, heardMsAgo: one.heardMsAgo ?? undefined })) };
+  }
+
+  close(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  async identify(): Promise<string | undefined> {
+    const status = await this.#json({ method: 'GET', path: '/v1/status', timeoutMs: slackMs });
+    return (status as { readonly principal: string | null }).principal ?? undefined;
+  }
+
+  async turn(
+    body: Readonly<Record<string, unknown>>,
+    { timeoutMs, signal }: { readonly timeoutMs?: number; readonly signal?: AbortSignal },
+  ): Promise<unknown> {
+    // A relay in another container cannot see this process.
+    const lifeline = body['action'] === 'acquire' ? await this.#ownLifeline() : undefined;
+    return this.#json({ method: 'POST', path: '/v1/turn', body: { ...body, lifeline }, timeoutMs, signal });
+  }
+
+  /** A connection that lasts as long as this process. With its end, the relay rejects what was declared with it. */
+  async #ownLifeline(): Promise<string> {
+    this.#lifeline ??= this.#openLifeline();
+    return this.#lifeline;
+  }
+
+  async #openLifeline(): Promise<string> {
+    const forget = (): void => {
+      this.#lifeline = undefined;
+    };
+    try {
+      const response = await this.#open({ method: 'POST', path: '/v1/lifeline', body: {} });
+      response.once('close', forget);
+      // It must not keep the process from ending.
+      response.socket.unref();
+      const [line] = (await once(response, 'data')) as [Buffer];
+      return (JSON.parse(line.toString()) as { readonly lifeline: string }).lifeline;
+    } catch (error) {
+      forget();
+      throw error;
+    }
+  }
+
+  /** Remembers why the relay is not connected, so that a watch without events can tell. */
+  async #noteState(): Promise<void> {
+    const status = (await this.#json({ method: 'GET', path: '/v1/status', timeoutMs: slackMs })) as {
+      readonly connected: boolean;
+      readonly last_error?: JsonError;
+    };
+    if (!status.connected && status.last_error !== undefined)
+      this.#state = { kind: 'waiting', lastError: errorOf(status.last_error) };
+  }
+
+  async #json(asked: Asked): Promise<unknown> {
+    const chunks: Buffer[] = [];
+    for await (const chunk of await this.#open(asked)) chunks.push(chunk as Buffer);
+    return JSON.parse(Buffer.concat(chunks).toString()) as unknown;
+  }
+
+  /** The response, if its status is one of success. Throws the error that it contains otherwise. */
+  async #open(asked: Asked): Promise<IncomingMessage> {
+    const response = await this.#send(asked);
+    const status = response.statusCode ?? 0;
+    if (status >= 200 && status < 300) return response;
+    const chunks: Buffer[] = [];
+    for await (const chunk of response) chunks.push(chunk as Buffer);
+    throw errorOf(failureIn(Buffer.concat(chunks).toString(), this.#socket, status));
+  }
+
+  #send({ method, path, body, timeoutMs, signal, writes = false }: Asked): Promise<IncomingMessage> {
+    return new Promise((resolve, reject) => {
+      const text = body === undefined ? undefined : JSON.stringify(body);
+      const request: ClientRequest = httpRequest({
+        socketPath: this.#socket,
+        method,
+        path,
+        agent: false,
+        headers:
+          text === undefined
+            ? {}
+            : {
+                // Tells the relay that this is not the command of the first release, which knows fewer answers.
+                'user-agent': 'futurestore',
+                'content-type': 'application/json',
+                'content-length': Buffer.byteLength(text),
+              },
+        ...(signal !== undefined && { signal }),
+        ...(timeoutMs !== undefined && { timeout: Math.min(timeoutMs + slackMs, timerMsMax) }),
+      });
+      request.once('response', resolve);
+      request.once('timeout', () => {
+        const late = `the relay at ${this.#socket} did not answer within ${timeoutMs ?? 0} ms`;
+        request.destroy(new FuturestoreError('TIMED_OUT', late));
+      });
+      request.once('error', (error) => {
+        reject(
+          error instanceof FuturestoreError || signal?.aborted === true
+            ? error
+            : unreachable(this.#socket, error, writes),
+        );
+      });
+      request.end(text);
+    });
+  }
+}
+
+const queryOf = (parameters: Readonly<Record<string, string | number | boolean | undefined>>): string => {
+  const given = Object.entries(parameters).flatMap(([name, value]) =>
+    value === undefined ? [] : [[name, String(value)] as [string, string]],
+  );
+  return given.length === 0 ? '' : `?${new URLSearchParams(given).toString()}`;
+};
+
+const failureIn = (text: string, socket: string, status: number): JsonError => {
+  try {
+    const { error } = JSON.parse(text) as { readonly error: JsonError };
+    if (typeof error.code === 'string') return error;
+  } catch {
+    // Not JSON: reported below.
+  }
+  const message = `the process that answers at ${socket} is not a relay: it gave HTTP status ${status}`;
+  return { code: 'VERSION_NOT_SUPPORTED', message };
+};
+
+type JsonEvent =
+  | ({ readonly kind: 'future' } & JsonFuture)
+  | { readonly kind: 'deleted'; readonly key: string; readonly revision: number }
+  | { readonly kind: 'reset' | 'caught_up' | 'progress' }
+  | { readonly kind: 'ended'; readonly error: JsonError };
+
+/** Undefined for events that a watch does not show. */
+const eventFromJson = (event: JsonEvent): SubscriptionEvent | undefined => {
+  switch (event.kind) {
+    case 'future':
+      return { kind: 'future', key: event.key, revision: event.revision, future: futureFromJson(event) };
+    case 'deleted':
+    case 'reset':
+    case 'caught_up':
+      return event as SubscriptionEvent;
+    case 'progress':
+      return undefined;
+    case 'ended':
+      throw errorOf(event.error);
+    default:
+      return event satisfies never;
+  }
+};

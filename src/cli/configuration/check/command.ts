@@ -1,0 +1,85 @@
+/** The command check-config: is this file right, and what counts of it? */
+import { basename, resolve } from 'node:path';
+import type { Command } from 'commander';
+import { Option } from 'commander';
+import { writeJson } from '../../command/command-options.ts';
+import type { CommandEnvironment } from '../../command/environment.ts';
+import { Table, visible } from '../../command/output.ts';
+import { fileKinds } from './findings.ts';
+import type { FileKind, FileToCheck, Findings } from './findings.ts';
+import { recognise } from './file-kinds.ts';
+import { checkProfile, checkServer } from './settings-check.ts';
+import { checkExpectations, checkPolicy } from './policy-check.ts';
+import {
+  checkCertificate,
+  checkKeySet,
+  checkPrivateKey,
+  checkRevocationList,
+  checkToken,
+} from './credentials-check.ts';
+import { checkNet, checkSnapshot } from './data-check.ts';
+
+interface CheckOptions {
+  readonly kind?: FileKind;
+  readonly json?: true;
+}
+
+const check = async (kind: FileKind, asked: FileToCheck): Promise<Findings> => {
+  switch (kind) {
+    case 'server':
+      return checkServer(asked);
+    case 'profile':
+      return checkProfile(asked);
+    case 'policy':
+      return checkPolicy(asked);
+    case 'expectations':
+      return checkExpectations(asked);
+    case 'certificate':
+      return checkCertificate(asked);
+    case 'private-key':
+      return checkPrivateKey(asked);
+    case 'revocation-list':
+      return checkRevocationList(asked);
+    case 'token':
+      return checkToken(asked);
+    case 'key-set':
+      return checkKeySet(asked);
+    case 'net':
+      return checkNet(asked);
+    case 'snapshot':
+      return checkSnapshot(asked);
+    default:
+      return kind satisfies never;
+  }
+};
+
+const checkConfig = async (
+  environment: CommandEnvironment,
+  name: string,
+  options: CheckOptions,
+): Promise<void> => {
+  const file = resolve(environment.workingDirectory, name);
+  const kind = options.kind ?? recognise(file);
+  const { what, tables, warnings, data } = await check(kind, { file, nowMs: environment.now() });
+  if (options.json === true) {
+    await writeJson(environment, { file, kind, warnings, ...data });
+    return;
+  }
+  environment.stdout.write(`${visible(basename(file))} is right: ${visible(what)}\n`);
+  for (const { headings, rows } of tables) {
+    environment.stdout.write('\n');
+    new Table(environment.stdout, headings).write(rows.map((row) => row.map(visible)));
+  }
+  if (warnings.length > 0) environment.stdout.write('\n');
+  for (const warning of warnings) environment.stdout.write(`warning: ${visible(warning)}\n`);
+};
+
+export const addCheckConfigCommand = (program: Command, environment: CommandEnvironment): void => {
+  program
+    .command('check-config')
+    .description('validate a file that Futurestore reads, and print the effective values')
+    .argument('<file>', 'server.yaml, a profile, policies, a certificate, a key, a token, a snapshot, …')
+    .addOption(new Option('--kind <kind>', "the file's type, if it is not detected").choices(fileKinds))
+    .option('--json', 'print JSON')
+    .action((file: string, options: CheckOptions) => checkConfig(environment, file, options));
+};

@@ -1,0 +1,157 @@
+/** Checks certificates, private keys, revocation lists, tokens and key sets. Nothing of a secret is in what it returns. */
+import { createPrivateKey } from 'node:crypto';
+import { statSync } from 'node:fs';
+import { decodeJwt } from 'jose';
+import { checkRealms } from '../../../store/index.ts';
+import { readTokenText } from '../../../lib/text/index.ts';
+import { FuturestoreError } from '../../../protocol/index.ts';
+import type { FoundCredential } from '../../access/certificate-inventory.ts';
+import { findCredentials } from '../../access/certificate-inventory.ts';
+import { validityState } from '../../../lib/certificates/index.ts';
+import { staleListProblem } from '../../daemons/stale-lists.ts';
+import { readBytes, readPemFile, readText } from '../../daemons/server-files.ts';
+import type { FileToCheck, Findings, FoundTable } from './findings.ts';
+
+const invalid = (message: string, cause?: unknown): FuturestoreError =>
+  new FuturestoreError('CONFIGURATION_INVALID', message, { cause });
+
+const instant = (ms: number): string => new Date(ms).toISOString();
+
+/** The certificates and revocation lists of these files, what ends first at the top. */
+export const credentialsIn = async (files: readonly string[]): Promise<readonly FoundCredential[]> => {
+  const { found, problems } = await findCredentials(files);
+  const [problem] = problems;
+  if (problem !== undefined) throw invalid(problem);
+  return found;
+};
+
+export const credentialTable = (found: readonly FoundCredential[]): FoundTable => ({
+  headings: ['CERTIFICATE OF', 'ROLE', 'NAMES', 'ISSUER', 'VALID UNTIL', 'FILE'],
+  rows: found.map(({ name, role, names, issuer, untilMs, files }) => [
+    name,
+    role,
+    names.join(', ') || '-',
+    issuer,
+    instant(untilMs),
+    files.join(', '),
+  ]),
+});
+
+/** Throws CONFIGURATION_INVALID for the first one that is not valid now. Returns what ends soon. */
+export const endingSoon = (found: readonly FoundCredential[], nowMs: number): string[] =>
+  found.flatMap((credential) => {
+    const { name, role, fromMs, untilMs, files } = credential;
+    const what = role === 'revocation list' ? 'the revocation list' : 'the certificate';
+    const state = validityState(credential, nowMs);
+    if (state === 'expired')
+      throw invalid(`${files[0]}: ${what} of ${name} expired at ${instant(untilMs)}: renew it`);
+    if (state === 'not valid yet')
+      throw invalid(
+        `${files[0]}: ${what} of ${name} is not valid before ${instant(fromMs)}: check the clock`,
+      );
+    if (state === 'ends soon') return [`${what} of ${name} ends soon, at ${instant(untilMs)}: renew it`];
+    const stale = staleListProblem(files[0] ?? '', credential, nowMs);
+    return stale === undefined ? [] : [`${what} of ${name} ${stale}`];
+  });
+
+const ofCredentials = async (what: string, { file, nowMs }: FileToCheck): Promise<Findings> => {
+  const found = await credentialsIn([file]);
+  return {
+    what,
+    tables: [credentialTable(found)],
+    warnings: endingSoon(found, nowMs),
+    data: { certificates: found },
+  };
+};
+
+export const checkCertificate = (asked: FileToCheck): Promise<Findings> => {
+  readPemFile(asked.file, 'the certificate', 'certificate');
+  return ofCredentials('a certificate', asked);
+};
+
+export const checkRevocationList = (asked: FileToCheck): Promise<Findings> => {
+  readPemFile(asked.file, 'the revocation list', 'revocation list');
+  return ofCredentials('a revocation list', asked);
+};
+
+const othersMayRead = (file: string): string[] =>
+  (statSync(file).mode & 0o004) === 0
+    ? []
+    : [`every user of this machine can read ${file}: chmod o-r ${file}`];
+
+export const checkPrivateKey = ({ file }: FileToCheck): Findings => {
+  const pem = readPemFile(file, 'the private key', 'private key');
+  let type: string;
+  try {
+    const { asymmetricKeyType = 'unknown', asymmetricKeyDetails } = createPrivateKey(pem);
+    type = [asymmetricKeyType, asymmetricKeyDetails?.namedCurve, asymmetricKeyDetails?.modulusLength]
+      .filter((part) => part !== undefined)
+      .join(' ');
+  } catch (error) {
+    throw invalid(`the private key ${file} is damaged: copy it again`, error);
+  }
+  return {
+    what: 'a private key',
+    tables: [{ headings: ['KIND'], rows: [[type]] }],
+    warnings: othersMayRead(file),
+    data: { type },
+  };
+};
+
+/** What a token says of itself, which its issuer's key has not proved here. Throws CONFIGURATION_INVALID. */
+export const tokenClaims = (file: string, nowMs: number): Readonly<Record<string, string>> => {
+  const bytes = readBytes(file, 'the token');
+  let claims: ReturnType<typeof decodeJwt>;
+  try {
+    claims = decodeJwt(readTokenText(bytes));
+  } catch (error) {
+    const isOurs = error instanceof Error && error.constructor === Error;
+    throw invalid(`the token ${file} ${isOurs ? error.message : 'cannot be read: get a new one'}`, error);
+  }
+  const { iss = 'none', aud = 'none', sub = 'none', exp } = claims;
+  if (exp === undefined) throw invalid(`the token ${file} has no end (exp), so no server accepts it`);
+  if (exp * 1000 <= nowMs)
+    throw invalid(`the token ${file} expired at ${instant(exp * 1000)}: get a new one`);
+  return { issuer: iss, audience: [aud].flat().join(', '), subject: sub, 'valid until': instant(exp * 1000) };
+};
+
+export const checkToken = ({ file, nowMs }: FileToCheck): Findings => {
+  const claims = tokenClaims(file, nowMs);
+  return {
+    what: 'a token',
+    tables: [{ headings: ['CLAIM', 'VALUE'], rows: Object.entries(claims) }],
+    warnings: othersMayRead(file),
+    data: { claims },
+  };
+};
+
+export const checkKeySet = ({ file }: FileToCheck): Findings => {
+  const keys = readText(file, 'the key set');
+  try {
+    // Only the keys matter here. The other settings are those of a realm that would use them.
+    const jwt = { issuer: 'any', audience: 'any', algorithms: ['ES256'], keys, identity: 'sub' };
+    checkRealms({ any: { jwt } });
+  } catch (error) {
+    if (!(error instanceof FuturestoreError)) throw error;
+    throw invalid(`${file}: ${error.message.replace(/^realm any: /, '')}`, error);
+  }
+  const { keys: list } = JSON.parse(keys) as {
+    readonly keys: readonly Readonly<Record<string, string | undefined>>[];
+  };
+  const shown = list.map(({ kid, kty, crv, alg, use }) => ({ kid, kty, crv, alg, use }));
+  return {
+    what: 'a set of public keys',
+    tables: [
+      {
+        headings: ['ID', 'TYPE', 'ALGORITHM'],
+        rows: shown.map(({ kid, kty, crv, alg }) => [
+          kid ?? '-',
+          [kty, crv].filter((part) => part !== undefined).join(' '),
+          alg ?? '-',
+        ]),
+      },
+    ],
+    warnings: [],
+    data: { keys: shown },
+  };
+};

@@ -1,0 +1,123 @@
+/**
+ * Watches the ends of the certificates and revocation lists that a process uses. It warns weeks before, since an expired
+ * certificate ends all connections at once.
+ */
+import type { FileReader } from '../../store/index.ts';
+import { validityProblem } from '../access/certificate-advice.ts';
+import type { CredentialFacts } from '../../lib/certificates/index.ts';
+import { staleListProblem } from './stale-lists.ts';
+
+/** Where certificates or lists are: in a file, or as text in a policy document. */
+export interface CredentialSource {
+  /** What the process uses it for: a label of the metrics. */
+  readonly use: string;
+  /** For people, such as 'the certificate for agents'. */
+  readonly title: string;
+  readonly realm?: string;
+  readonly file?: string;
+  readonly text?: string;
+}
+
+export interface CredentialInUse {
+  readonly source: CredentialSource;
+  readonly facts: CredentialFacts;
+}
+
+interface ReadSource {
+  readonly version: string;
+  readonly facts: readonly CredentialFacts[];
+}
+
+interface CertificateWatchParts {
+  /** May throw while a file is being replaced. */
+  readonly sources: () => readonly CredentialSource[];
+  /** For sources that are files. */
+  readonly files?: FileReader;
+  /** Finds the certificates in a text. May throw. */
+  readonly factsIn: (text: string) => readonly CredentialFacts[];
+  readonly logger: { warn(fields: object, message: string): void };
+  /** Milliseconds since 1970. */
+  readonly now: () => number;
+}
+
+const dayMs = 24 * 3600 * 1000;
+export const certificateWatchMs = 60_000;
+
+export class CertificateWatch {
+  readonly #parts: CertificateWatchParts;
+  /** What a source contained, by its file's version or its text: most looks find nothing new. */
+  #read: ReadonlyMap<string, ReadSource> = new Map();
+  /** When each warning was last logged. */
+  readonly #loggedMs = new Map<string, number>();
+  #inUse: readonly CredentialInUse[] = [];
+  #warnings: readonly string[] = [];
+
+  constructor(parts: CertificateWatchParts) {
+    this.#parts = parts;
+  }
+
+  /** As of the last look. */
+  get inUse(): readonly CredentialInUse[] {
+    return this.#inUse;
+  }
+
+  /** One text for each that needs attention. */
+  get warnings(): readonly string[] {
+    return this.#warnings;
+  }
+
+  /** To be called every `certificateWatchMs`. Logs each problem when it appears, and then once a day. */
+  look(): void {
+    const nowMs = this.#parts.now();
+    const read = new Map<string, ReadSource>();
+    this.#inUse = this.#sources().flatMap((source) => {
+      const { facts, ...rest } = this.#readSource(source);
+      read.set(source.file ?? source.text ?? '', { facts, ...rest });
+      return facts.map((one) => ({ source, facts: one }));
+    });
+    this.#read = read;
+    const warnings = new Set<string>();
+    for (const { source, facts } of this.#inUse) {
+      const { use, realm, file } = source;
+      const problem =
+        validityProblem(facts, nowMs) ??
+        (file === undefined ? undefined : staleListProblem(file, facts, nowMs));
+      if (problem === undefined) continue;
+      const text = `${source.title} (${file ?? facts.name}) ${problem}`;
+      // A file can have several lists.
+      if (warnings.has(text)) continue;
+      warnings.add(text);
+      const key = `${use} ${realm} ${file} ${facts.name} ${facts.untilMs}`;
+      if (nowMs - (this.#loggedMs.get(key) ?? -Infinity) < dayMs) continue;
+      this.#loggedMs.set(key, nowMs);
+      const until = new Date(facts.untilMs).toISOString();
+      this.#parts.logger.warn(
+        { use, realm, file, name: facts.name, until, problem },
+        'a certificate needs attention',
+      );
+    }
+    this.#warnings = [...warnings];
+  }
+
+  #sources(): readonly CredentialSource[] {
+    try {
+      return this.#parts.sources();
+    } catch {
+      // The policy file cannot be read now. Whoever uses it reports that.
+      return [...new Set(this.#inUse.map(({ source }) => source))];
+    }
+  }
+
+  #readSource({ file, text = '' }: CredentialSource): ReadSource {
+    const { files, factsIn } = this.#parts;
+    const version = file === undefined ? '' : (files?.version(file) ?? 'none');
+    const known = this.#read.get(file ?? text);
+    if (known?.version === version) return known;
+    try {
+      return { version, facts: factsIn(file === undefined ? text : (files?.read(file) ?? '')) };
+    } catch {
+      // A missing or damaged file is reported by whoever uses it.
+      return { version, facts: [] };
+    }
+  }
+}

@@ -1,0 +1,17 @@
+/** The entry point of a server's gateway threads. */
+import { parentPort, workerData } from 'node:worker_threads';
+import { runGatewayThread } from '../../store/gateway/index.ts';
+import type { GatewayThreadData } from '../../store/gateway/index.ts';
+import { createLogger } from './logger.ts';
+import type { LogOptions } from './logger.ts';
+
+/** The thread's `workerData`. */
+export interface ThreadStart {
+  readonly gateway: GatewayThreadData;
+  readonly log: LogOptions;
+}
+
+if (parentPort === null) throw new Error('this file runs only in a thread of a server');
+const { gateway, log } = workerData as ThreadStart;
+// Each thread has its own connection numbers, so log lines name the thread, too.
+runGatewayThread(parentPort, gateway, createLogger(log).child({ thread: gateway.place }));

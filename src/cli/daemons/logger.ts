@@ -1,0 +1,132 @@
+/** The log of a server, of each of its threads, and of a relay: lines of JSON on standard output. */
+import { writeSync } from 'node:fs';
+import { pino } from 'pino';
+import type { DestinationStream, Logger } from 'pino';
+import type { ClientLogger } from '../../client/index.ts';
+import { withoutUnprintable } from '../../lib/text/index.ts';
+import type { ServerConfiguration } from '../configuration/server-configuration.ts';
+import { withSources } from '../command/stack-sources.ts';
+
+/** Values, keys and tokens are kept out of the log, whatever a room passes to its logger. */
+const redactedFields = [
+  'value',
+  '*.value',
+  '*.*.value',
+  '*.*.*.value',
+  'valueBase64',
+  '*.valueBase64',
+  'privateKey',
+  '*.privateKey',
+  'pem',
+  '*.pem',
+  'token',
+  '*.token',
+];
+
+export interface LogOptions {
+  readonly level: ServerConfiguration['logLevel'];
+  /** The server's name, which stands in each line; absent for a relay. */
+  readonly server?: string;
+}
+
+const standardOutput = 1;
+
+/** How long to wait for a reader that is slower than the log. */
+const busyMs = 10;
+
+/**
+ * Each line is written at once and whole, so that threads can share the process's output. A line that cannot be written is
+ * lost: a full disk for logs, or a reader that has ended, must not end a server.
+ */
+export const fileOutput = (descriptor: number): DestinationStream => {
+  /** Only a part of the last line was written. */
+  let cut = false;
+  return {
+    write: (line) => {
+      const bytes = Buffer.from(cut ? `\n${line}` : line);
+      let written = 0;
+      while (written < bytes.length) {
+        try {
+          written += writeSync(descriptor, bytes, written);
+        } catch (error) {
+          if (!isBusy(error)) break;
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, busyMs);
+        }
+      }
+      cut = written > 0 ? written < bytes.length : cut;
+    },
+  };
+};
+
+/** Counts the errors that are logged. */
+export const countingErrors = (
+  logger: Logger,
+  count: () => void,
+): Pick<Logger, 'info' | 'warn'> & { readonly error: (fields: object, message: string) => void } => ({
+  info: logger.info.bind(logger),
+  warn: logger.warn.bind(logger),
+  error: (fields, message) => {
+    count();
+    logger.error(fields, message);
+  },
+});
+
+const isBusy = (error: unknown): boolean =>
+  error instanceof Error && 'code' in error && (error.code === 'EAGAIN' || error.code === 'EBUSY');
+
+const describeError = (error: Error): unknown => {
+  const described: unknown = pino.stdSerializers.err(error);
+  if (typeof described !== 'object' || described === null || !('stack' in described)) return described;
+  return { ...described, stack: withSources(String(described.stack)) };
+};
+
+export const createLogger = (
+  { level, server }: LogOptions,
+  output: DestinationStream = fileOutput(standardOutput),
+): Logger =>
+  pino(
+    {
+      level,
+      base: server === undefined ? null : { server },
+      timestamp: pino.stdTimeFunctions.isoTime,
+      serializers: { err: describeError },
+      formatters: { level: (label) => ({ level: label }) },
+      redact: { paths: redactedFields, censor: '(redacted)' },
+    },
+    {
+      write: (line) => {
+        output.write(withoutUnprintable(line));
+      },
+    },
+  );
+
+/** The last line in the log of a server that was removed from its cluster. */
+export const removedText = 'stopped: this server is no longer a member of the cluster';
+
+/** Whether the last line of a server's log tells that it was removed. */
+export const endsRemoved = (lastLine: string | undefined): boolean =>
+  lastLine?.includes(removedText) === true;
+
+/** A machine can be offline for days, so the warning about it is repeated only at this interval. */
+const repeatMs = 60_000;
+
+/** What the client library says, in the log of a daemon. */
+export const clientLogger = (logger: Logger): ClientLogger => {
+  let warnedAtMs = -Infinity;
+  return {
+    debug: (details, message) => logger.debug(details, message),
+    info: (details, message) => {
+      warnedAtMs = -Infinity;
+      logger.info(details, message);
+    },
+    warn: (details, message) => {
+      const nowMs = performance.now();
+      if (nowMs - warnedAtMs < repeatMs) {
+        logger.debug(details, message);
+        return;
+      }
+      warnedAtMs = nowMs;
+      logger.warn(details, message);
+    },
+  };
+};

@@ -1,0 +1,68 @@
+/** Lets a server's orchestrator work in a thread of its own, so that neither its work nor its errors reach the loop that runs Raft. */
+import { extname } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import type { Logger } from 'pino';
+import { superviseOrchestrator } from '../../orchestration/orchestrator/index.ts';
+import type { Supervisor } from '../../orchestration/orchestrator/index.ts';
+import type { PolicyDocument } from '../../protocol/scopes/index.ts';
+import { nodeEnvironment, RemoteGateway } from '../../store/index.ts';
+import type { GatewayEvent, RunningMember } from '../../store/index.ts';
+import { countingErrors } from './logger.ts';
+import type { LogOptions } from './logger.ts';
+import type { OrchestratorThreadStart } from './orchestrator-thread.ts';
+
+export interface OrchestratorThreadsOptions {
+  readonly member: RunningMember;
+  /** Those of the policy file. */
+  readonly policies: PolicyDocument;
+  readonly logger: Logger;
+  /** For the log of the thread. */
+  readonly log: LogOptions;
+}
+
+/** Each result of an order passes through the thread. Its buffer is freed by the next scavenge, which a small young generation brings sooner. */
+const maxYoungGenerationSizeMb = 12;
+
+const noBytes = new Uint8Array(0);
+
+/** Only gateways need a change as it is sent to agents. It would double what is copied to the thread. */
+const withoutEncodings = (event: GatewayEvent): GatewayEvent =>
+  event.kind === 'push'
+    ? { ...event, changes: event.changes.map(({ change }) => ({ change, encoded: noBytes })) }
+    : event;
+
+/** There is a thread only where the server leads, and something is to be done. */
+export const orchestrateInThreads = ({
+  member,
+  policies,
+  logger,
+  log,
+}: OrchestratorThreadsOptions): Supervisor => {
+  const countError = member.addCounter(
+    'orchestrator_failures_total',
+    'Errors in the orchestrator, which executes plans and resolves deadlocks',
+  );
+  return superviseOrchestrator<GatewayEvent>({
+    attach: (listener) => member.attachGateway(listener),
+    policies,
+    environment: nodeEnvironment,
+    logger: countingErrors(logger, countError),
+    start: ({ port, ...options }, ended) => {
+      const pulse = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+      const workerData: OrchestratorThreadStart = { ...options, log, pulse };
+      const script = new URL(`./orchestrator-thread${extname(import.meta.url)}`, import.meta.url);
+      const worker = new Worker(script, { workerData, resourceLimits: { maxYoungGenerationSizeMb } });
+      const thread = new RemoteGateway(worker, port, countError);
+      worker.on('error', ended);
+      worker.on('exit', (code) => ended(new Error(`its thread has ended with code ${code}`)));
+      return {
+        deliver: (events) => thread.deliver(events.map(withoutEncodings)),
+        pulse: () => Atomics.load(pulse, 0),
+        stop: () => {
+          thread.close();
+          void worker.terminate();
+        },
+      };
+    },
+  });
+};

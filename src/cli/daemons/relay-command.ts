@@ -1,0 +1,124 @@
+/** The command relay: its options and default paths. */
+import { homedir } from 'node:os';
+import { join, resolve } from 'node:path';
+import process from 'node:process';
+import type { Command } from 'commander';
+import { durationOption } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
+import { locateProfile } from '../command/profile-location.ts';
+import { profileVariable, socketVariable } from '../command/profile-places.ts';
+import { staySmall } from './relay-memory.ts';
+import { runChosenVersion } from './relay-update/versions.ts';
+
+interface RelayCommandOptions {
+  readonly profile?: string;
+  readonly socket?: string;
+  readonly readOnlySocket?: string;
+  readonly group?: string;
+  readonly state?: string;
+  readonly sessionGrace: string;
+  readonly logLevel: string;
+}
+
+const logLevels = ['trace', 'debug', 'info', 'warn', 'error'] as const;
+
+const help = `
+Purpose:
+  One relay runs on each machine and holds its only connection to the servers. Local programs use it through a Unix
+  socket, with HTTP and JSON: curl --unix-socket SOCKET http://relay/v1/status. Futurestore's own commands use it if
+  ${socketVariable} is set, or if the profile has "relay: SOCKET". GET /v1/openapi.yaml describes the interface,
+  GET /metrics is for Prometheus.
+
+Access:
+  Any user who can open the socket (mode 0660, see --group) has all the permissions of the relay's profile.
+  The read-only socket serves only get, await, available, list, watch, prefetch, status and metrics.
+
+While no server is reachable:
+  Fresh values that were read before are served from the cache. Writes are queued on disk, and sent in order, each once,
+  when a server is back. With "wait":"queued" a request returns immediately; with "wait":"committed" it waits.
+
+Files:
+  --state holds queued writes, including sensitive values (files of mode 0600 in a directory of mode 0700), and cached
+  values that are not sensitive. Its default is $STATE_DIRECTORY, else /var/lib/futurestore-relay for root, else
+  $XDG_STATE_HOME/futurestore-relay or ~/.local/state/futurestore-relay. The socket's default is relay.sock in
+  $RUNTIME_DIRECTORY, else /run/futurestore-relay for root, else $XDG_RUNTIME_DIR/futurestore-relay.
+
+Signals:
+  SIGTERM and SIGINT stop it. Queued writes stay on disk. Its session at the servers lasts for --session-grace, so
+  futures that were declared through it survive a restart. Under systemd (Type=notify) it reports when it is ready.`;
+
+/** The directory from systemd, else the system's one for root, else the user's own. */
+const defaultDirectory = (
+  { variables }: Pick<CommandEnvironment, 'variables'>,
+  names: { readonly systemd: string; readonly system: string; readonly user: string; readonly home?: string },
+): string => {
+  const given = variables[names.systemd]?.split(':')[0];
+  if (given !== undefined && given !== '') return given;
+  if (process.getuid?.() === 0) return join(names.system, 'futurestore-relay');
+  const own = variables[names.user];
+  if (own !== undefined && own !== '') return join(own, 'futurestore-relay');
+  if (names.home !== undefined) return join(homedir(), names.home, 'futurestore-relay');
+  throw new UsageError('this user has no default directory for the socket: name one with --socket PATH');
+};
+
+const runRelay = async (environment: CommandEnvironment, options: RelayCommandOptions): Promise<void> => {
+  const logLevel = logLevels.find((level) => level === options.logLevel);
+  if (logLevel === undefined)
+    throw new UsageError(
+      `--log-level ${JSON.stringify(options.logLevel)} is not one of ${logLevels.join(', ')}`,
+    );
+  const absolute = (path: string): string => resolve(environment.workingDirectory, path);
+  const runtime = { systemd: 'RUNTIME_DIRECTORY', system: '/run', user: 'XDG_RUNTIME_DIR' };
+  const kept = {
+    systemd: 'STATE_DIRECTORY',
+    system: '/var/lib',
+    user: 'XDG_STATE_HOME',
+    home: '.local/state',
+  };
+  const socket = options.socket ?? join(defaultDirectory(environment, runtime), 'relay.sock');
+  const sessionGraceMs = await durationOption('--session-grace', options.sessionGrace);
+  const stateDirectory = absolute(options.state ?? defaultDirectory(environment, kept));
+  if (await runChosenVersion(stateDirectory))
+    throw new EndedWith(
+      Object.values(exitCodes).find((code) => code === process.exitCode) ?? exitCodes.other,
+    );
+  staySmall();
+  // Loaded only now: it may not be the chosen version, and V8's settings must be in place first.
+  const { serveRelay } = await import('./serve-relay.ts');
+  await serveRelay(
+    {
+      profile: locateProfile(options.profile, environment),
+      socket: absolute(socket),
+      ...(options.readOnlySocket !== undefined && { readOnlySocket: absolute(options.readOnlySocket) }),
+      ...(options.group !== undefined && { group: options.group }),
+      stateDirectory,
+      sessionGraceMs,
+      logLevel,
+      notifySocket: environment.variables['NOTIFY_SOCKET'],
+    },
+    environment.interruption(),
+  );
+};
+
+export const addRelayCommand = (program: Command, environment: CommandEnvironment): void => {
+  program
+    .command('relay')
+    .description("run the node's relay, which serves local programs over a Unix socket")
+    .option(
+      '--profile <file>',
+      `the relay's profile (default: $${profileVariable}, else .futurestore/admin.yaml)`,
+    )
+    .option('--socket <path>', 'the socket for local programs (default: see below)')
+    .option('--read-only-socket <path>', 'a second socket, for read-only requests (default: none)')
+    .option('--group <name>', "the group whose members may connect (default: this process's group)")
+    .option('--state <dir>', 'the directory for queued writes and cached values (default: see below)')
+    .option(
+      '--session-grace <duration>',
+      "how long its session's futures survive while the relay is offline: 1s to 24h",
+      '10m',
+    )
+    .option('--log-level <level>', logLevels.join(', '), 'info')
+    .addHelpText('after', help)
+    .action((options: RelayCommandOptions) => runRelay(environment, options));
+};

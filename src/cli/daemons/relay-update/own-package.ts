@@ -1,0 +1,110 @@
+/**
+ * The files of this program with all packages that it needs, as they are on this machine. So a node needs no registry for them, and
+ * an operator's signature covers them all.
+ */
+import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { dirname, extname, join } from 'node:path';
+import type { Files } from './archive.ts';
+
+/** What runs, and what is read while it runs. The rest is documentation, types and sources. */
+const neededKinds = new Set([
+  '.js',
+  '.cjs',
+  '.mjs',
+  '.json',
+  '.node',
+  '.sh',
+  '.yaml',
+  '.proto',
+  '.html',
+  '.css',
+  '.svg',
+]);
+
+/** The program's other dependencies are bundled into `dist`. */
+const unbundled = ['classic-level', 'preact'];
+
+interface Placed {
+  readonly source: string;
+  /** In the archive: '' for the program itself, or a path that ends with a slash. */
+  readonly place: string;
+}
+
+interface Manifest {
+  readonly dependencies?: Readonly<Record<string, string>>;
+  readonly optionalDependencies?: Readonly<Record<string, string>>;
+}
+
+const manifestIn = (directory: string): Manifest =>
+  JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as Manifest;
+
+/** Where Node.js finds a package that a file in the directory imports. */
+const findPackage = (name: string, directory: string): string | undefined => {
+  const found = join(directory, 'node_modules', name);
+  if (existsSync(join(found, 'package.json'))) return realpathSync(found);
+  const parent = dirname(directory);
+  return parent === directory ? undefined : findPackage(name, parent);
+};
+
+/** The packages as seen from a place in the archive: those in its own `node_modules`, and in those above. */
+const placesOf = (name: string, place: string): readonly string[] => {
+  const own = `${place}node_modules/${name}/`;
+  if (place === '') return [own];
+  const above = place.slice(0, place.lastIndexOf('node_modules/'));
+  return [own, ...placesOf(name, above)];
+};
+
+/** The program, and all packages that it needs. One is nearer to its user only if two versions of it are needed. */
+const placeAll = (root: string): readonly Placed[] => {
+  const placed = new Map<string, string>([['', root]]);
+  // The map grows while it is walked.
+  for (const [place, source] of placed) {
+    const { dependencies = {}, optionalDependencies = {} } = manifestIn(source);
+    const names = place === '' ? unbundled : Object.keys({ ...dependencies, ...optionalDependencies }).sort();
+    for (const name of names) {
+      const needed = findPackage(name, source);
+      if (needed === undefined) {
+        if (Object.hasOwn(optionalDependencies, name)) continue;
+        throw new Error(`${name} is missing on this machine: install futurestore again`);
+      }
+      const seen = placesOf(name, place);
+      const there = seen.map((one) => placed.get(one)).find((one) => one !== undefined);
+      const free = there === undefined ? seen.at(-1) : seen[0];
+      if (there !== needed && free !== undefined) placed.set(free, needed);
+    }
+  }
+  return [...placed].map(([place, source]) => ({ place, source }));
+};
+
+/** Programs for other systems than Linux are left out. */
+const isForOthers = (directory: string, name: string): boolean =>
+  directory.endsWith('/prebuilds') && !name.startsWith('linux');
+
+const addFiles = (files: Map<string, Uint8Array>, source: string, place: string): void => {
+  for (const entry of readdirSync(source, { withFileTypes: true })) {
+    const { name } = entry;
+    const path = join(source, name);
+    if (entry.isDirectory()) {
+      if (name !== 'node_modules' && !isForOthers(source, name)) addFiles(files, path, `${place}${name}/`);
+    } else if (entry.isFile() && neededKinds.has(extname(name)))
+      files.set(`${place}${name}`, readFileSync(path));
+  }
+};
+
+/** `root`: the directory with the program's package.json. */
+export const ownFiles = (root: string): Files => {
+  const files = new Map<string, Uint8Array>();
+  for (const { place, source } of placeAll(root)) {
+    if (place !== '') {
+      addFiles(files, source, place);
+      continue;
+    }
+    files.set('package.json', readFileSync(join(source, 'package.json')));
+    // Of the module for Puppet, the tasks and plans that are there without it.
+    for (const part of ['dist', 'proto', 'puppet/orchestration', 'puppet/tasks'])
+      addFiles(files, join(source, part), `${part}/`);
+  }
+  // `npm run package` writes there.
+  const own = [...files].filter(([path]) => !path.startsWith('dist/packages/'));
+  return new Map(own.sort(([one], [other]) => (one < other ? -1 : 1)));
+};

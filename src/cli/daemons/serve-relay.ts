@@ -1,0 +1,119 @@
+/** Runs one relay process, and tells systemd when it is ready. */
+import { mkdirSync } from 'node:fs';
+import { dirname } from 'node:path';
+import process from 'node:process';
+import type { Logger } from 'pino';
+import { connectWithProfile, loadProfile } from '../../client/index.ts';
+import {
+  ownCertificate,
+  ownNames,
+  processRunners,
+  readFactNames,
+  readOrderSettings,
+  startRelay,
+} from '../../relay/index.ts';
+import { certificateBlocks, certificateFacts } from '../../lib/certificates/index.ts';
+import { CertificateWatch, certificateWatchMs } from './certificate-watch.ts';
+import { EndedWith, exitCodes } from '../command/exit-codes.ts';
+import { clientLogger, createLogger } from './logger.ts';
+import type { LogOptions } from './logger.ts';
+import { futureAsJson } from '../command/output.ts';
+import { strangersIn } from './own-directory.ts';
+import { packageVersion } from '../package-version.ts';
+import { versionsOf } from './relay-update/versions.ts';
+import { notifySystemd } from './systemd-notify.ts';
+
+export interface ServeRelayOptions {
+  readonly profile: string;
+  readonly socket: string;
+  readonly readOnlySocket?: string;
+  readonly group?: string;
+  readonly stateDirectory: string;
+  readonly sessionGraceMs: number;
+  readonly logLevel: LogOptions['level'];
+  /** The value of NOTIFY_SOCKET. Absent or empty: systemd does not wait for a message. */
+  readonly notifySocket: string | undefined;
+}
+
+const whenAborted = (signal: AbortSignal): Promise<void> =>
+  new Promise((resolve) => {
+    if (signal.aborted) resolve();
+    signal.addEventListener('abort', () => resolve());
+  });
+
+const watchCertificates = (profile: string, logger: Logger): CertificateWatch => {
+  const watch = new CertificateWatch({
+    sources: () => {
+      const { cert, ca } = loadProfile(profile, true);
+      return [
+        ...(cert === undefined ? [] : [{ use: 'client', title: "this relay's certificate", text: cert }]),
+        { use: 'servers_ca', title: "the servers' authority", text: ca },
+      ];
+    },
+    factsIn: (text) => certificateBlocks(text).map(certificateFacts),
+    logger,
+    now: () => Date.now(),
+  });
+  watch.look();
+  setInterval(() => watch.look(), certificateWatchMs).unref();
+  return watch;
+};
+
+/** Rejects if the relay cannot start. A fatal error later ends the process with code 1. */
+export const serveRelay = async (options: ServeRelayOptions, interruption: AbortSignal): Promise<void> => {
+  const logger = createLogger({ level: options.logLevel });
+  const onFatal = (error: unknown): void => {
+    logger.fatal({ err: error }, 'fatal error: the relay ends; accepted writes are on disk');
+    process.exit(1);
+  };
+  process.on('uncaughtException', onFatal);
+  process.on('unhandledRejection', onFatal);
+  // Made before the mask is set, because the socket's group must be able to enter this directory.
+  mkdirSync(dirname(options.socket), { recursive: true, mode: 0o755 });
+  // LevelDB's files may contain sensitive values, and only the mask limits their mode.
+  process.umask(0o077);
+  const clientLog = clientLogger(logger);
+  const certificates = watchCertificates(options.profile, logger);
+  const settings = readOrderSettings(options.profile);
+  const restarting = new AbortController();
+  const relay = await startRelay({
+    ...options,
+    node: {
+      settings,
+      facts: readFactNames(options.profile),
+      ownNames: settings === undefined ? [] : ownNames(options.profile, settings),
+      certificate: () => ownCertificate(options.profile),
+      runners: processRunners(),
+      restart: () => restarting.abort(),
+      versions: versionsOf(options.stateDirectory),
+      strangers: () => strangersIn(options.stateDirectory),
+    },
+    makeClient: (clientOptions) =>
+      connectWithProfile(options.profile, {
+        ...clientOptions,
+        name: 'futurestore-relay',
+        logger: clientLog,
+        rememberServersIn: options.stateDirectory,
+      }),
+    formatFuture: futureAsJson,
+    version: packageVersion(),
+    certificates: () =>
+      certificates.inUse.map(({ source: { use }, facts }) => ({
+        use,
+        subject: facts.name,
+        untilMs: facts.untilMs,
+      })),
+    logger,
+    onFatal,
+  });
+  const { socket, readOnlySocket, stateDirectory } = options;
+  logger.info({ version: packageVersion(), socket, readOnlySocket, state: stateDirectory }, 'listening');
+  notifySystemd('--ready', options.notifySocket, logger);
+  await whenAborted(AbortSignal.any([interruption, restarting.signal]));
+  logger.info(restarting.signal.aborted ? 'stopping, to be started again' : 'stopping');
+  notifySystemd('STOPPING=1', options.notifySocket, logger);
+  await relay.close();
+  logger.info('stopped');
+  // A unit with Restart=on-failure, too, must start it again.
+  if (restarting.signal.aborted) throw new EndedWith(exitCodes.other);
+};

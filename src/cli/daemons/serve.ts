@@ -1,0 +1,210 @@
+/** Runs one server process: reads its files, starts this member of the cluster and the orchestrator, and stops them. */
+import { extname } from 'node:path';
+import process from 'node:process';
+import { Worker } from 'node:worker_threads';
+import type { Logger } from 'pino';
+import type { Supervisor } from '../../orchestration/orchestrator/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import { bindingNameProblems } from '../../protocol/scopes/index.ts';
+import { fileReader, lookEveryMs, startMember } from '../../store/index.ts';
+import type { RunningMember } from '../../store/index.ts';
+import { PolicyFileKeeper } from '../access/policy-file-keeper.ts';
+import { recoveryActions } from '../access/recovery-requests.ts';
+import { CertificateReload } from './certificate-reload.ts';
+import { formatHostAndPort } from '../configuration/scalars.ts';
+import type { ServerConfiguration } from '../configuration/server-configuration.ts';
+import type { ThreadStart } from './gateway-thread.ts';
+import { leaveMarks, refuseIfDataIsMissing } from './data-marks.ts';
+import { letHelperThreadsYield } from './helper-threads.ts';
+import { createLogger, removedText } from './logger.ts';
+import type { LogOptions } from './logger.ts';
+import { orchestrateInThreads } from './orchestrator-threads.ts';
+import { packageVersion } from '../package-version.ts';
+import { readServerConfiguration, readServerFiles } from './server-files.ts';
+import { ServerWarnings } from './server-warnings.ts';
+import { collectGarbageOfLoading, keepObjectsYoung, keepStoredBytes, letHeapGrow } from './server-memory.ts';
+import { notifySystemd } from './systemd-notify.ts';
+import { Backups } from './upkeep/backups.ts';
+import { JobThreads } from './upkeep/job-threads.ts';
+import { addSurveyMetrics } from './upkeep/survey-metrics.ts';
+
+/** Explains an error of `listen`. Other errors are passed on. */
+const startError = (error: unknown, { file, agents, peers, adminListen }: ServerConfiguration): unknown => {
+  if (!(error instanceof Error) || !('code' in error) || !('syscall' in error) || error.syscall !== 'listen')
+    return error;
+  const port = 'port' in error ? error.port : undefined;
+  const listens = { agents: agents.listen, peers: peers.listen, admin: adminListen };
+  const [name, address] = Object.entries(listens).find(([, listen]) => listen.port === port) ?? [
+    '',
+    undefined,
+  ];
+  const where = address === undefined ? 'an address' : `${formatHostAndPort(address)} (${name}.listen)`;
+  const why = error.code === 'EADDRINUSE' ? 'another process uses it' : String(error.code);
+  return new Error(`cannot listen on ${where}: ${why}; stop what uses it or change ${file}`, {
+    cause: error,
+  });
+};
+
+const logOptionsOf = ({ logLevel, self }: ServerConfiguration): LogOptions => ({
+  level: logLevel,
+  server: self.name,
+});
+
+/** Returns the function that ends it. */
+const startReloading = (
+  { gateway, transport }: RunningMember,
+  configuration: ServerConfiguration,
+  logger: Logger,
+  onHangup: ServeOptions['onHangup'],
+): (() => void) => {
+  const now = (): number => Date.now();
+  const reload = new CertificateReload({ configuration, gateway, transport, files: fileReader, logger, now });
+  const timer = setInterval(() => void reload.look(), lookEveryMs);
+  onHangup?.(() => {
+    logger.info({}, 'SIGHUP: reloading certificates and revocation lists');
+    void reload.takeAll();
+  });
+  return () => clearInterval(timer);
+};
+
+/** If a stop takes this much longer than its grace, it hangs. */
+const stopTimeoutMs = 15_000;
+
+export interface ServeOptions {
+  /** With an empty data directory, get the data from the running cluster instead of founding a new one. */
+  readonly join?: boolean;
+  /** Where a relative `data` in the file begins. */
+  readonly dataIn?: string | undefined;
+  /** Registers a listener for SIGHUP, which asks to reload files. */
+  readonly onHangup?: (listener: () => void) => void;
+  /** The value of NOTIFY_SOCKET, if systemd waits until the server is ready. */
+  readonly notifySocket?: string | undefined;
+}
+
+const startGatewayThread = (start: ThreadStart): Worker =>
+  new Worker(new URL(`./gateway-thread${extname(import.meta.url)}`, import.meta.url), { workerData: start });
+
+const whenAborted = (signal: AbortSignal): Promise<void> =>
+  new Promise((resolve) => {
+    if (signal.aborted) resolve();
+    signal.addEventListener('abort', () => resolve());
+  });
+
+/**
+ * Runs the server of this configuration file until it is interrupted or removed from its cluster, then stops it
+ * cleanly.
+ *
+ * Rejects if the server cannot start: CONFIGURATION_INVALID, DATA_DAMAGED, DATA_FOREIGN, DATA_OUTDATED, DATA_IN_USE, or
+ * an address that is in use. Also rejects with DATA_OUTDATED if the cluster finds out later that the data is outdated.
+ * Any other fatal error of a running server ends the process with code 1.
+ */
+export const serve = async (
+  file: string,
+  interruption: AbortSignal,
+  { join = false, dataIn, onHangup, notifySocket }: ServeOptions = {},
+): Promise<void> => {
+  letHeapGrow();
+  keepObjectsYoung();
+  letHelperThreadsYield();
+  keepStoredBytes();
+  const configuration = readServerConfiguration(file, dataIn);
+  const files = readServerFiles(configuration, Date.now());
+  const logger = createLogger(logOptionsOf(configuration));
+  // The server starts all the same, as the first release did with such a file.
+  for (const { place, problem } of bindingNameProblems(files.policies.document))
+    logger.warn({ place }, `${configuration.policyFile}: ${place}: ${problem}`);
+  const ending = new AbortController();
+  let outdatedData: FuturestoreError | undefined;
+  const onFatal = (error: unknown): void => {
+    if (error instanceof FuturestoreError && error.code === 'DATA_OUTDATED') {
+      logger.error({ code: error.code }, error.message);
+      outdatedData = error;
+      return ending.abort();
+    }
+    logger.fatal({ err: error }, 'fatal error: the server ends, because its state may be wrong');
+    process.exit(1);
+  };
+  process.on('uncaughtException', onFatal);
+  process.on('unhandledRejection', onFatal);
+  const warnings = new ServerWarnings(configuration, logger);
+  const policyFile = new PolicyFileKeeper(configuration, logger);
+  const backups = configuration.backup && new Backups(configuration.backup, configuration, logger);
+  const removal = new AbortController();
+  let member: RunningMember | undefined;
+  let orchestrator: Supervisor | undefined;
+  let jobs: JobThreads | undefined;
+  let stopReloading: (() => void) | undefined;
+  /** Stops what has been started. */
+  const stopAll = async (graceMs: number): Promise<void> => {
+    stopReloading?.();
+    orchestrator?.stop();
+    jobs?.stop();
+    await member?.stop(graceMs);
+    warnings.close();
+  };
+  try {
+    refuseIfDataIsMissing(configuration);
+    const running = await startMember({
+      settings: configuration,
+      files,
+      version: packageVersion(),
+      join: join || configuration.join,
+      logger,
+      warnings: () => [...policyFile.warnings, ...(backups?.warnings ?? []), ...warnings.texts],
+      backupAtMs: () => backups?.newestAtMs,
+      adminActions: recoveryActions(configuration, policyFile),
+      credentials: () => warnings.credentials,
+      startGatewayThread: (gateway) => startGatewayThread({ gateway, log: logOptionsOf(configuration) }),
+      onData: () => leaveMarks(configuration),
+      onLoaded: collectGarbageOfLoading,
+      onRemoved: () => removal.abort(),
+      onFatal,
+    });
+    member = running;
+    warnings.watch(running);
+    policyFile.watch(running);
+    running.addGauge({
+      name: 'policy_drift',
+      help: "Whether this server's managed policy file differs from the active policies",
+      read: () => Number(policyFile.warnings.length > 0),
+    });
+    jobs = new JobThreads(running);
+    backups?.start(running, jobs);
+    addSurveyMetrics(running, jobs, logger);
+    orchestrator = orchestrateInThreads({
+      member: running,
+      policies: files.policies.document,
+      logger,
+      log: logOptionsOf(configuration),
+    });
+    stopReloading = startReloading(running, configuration, logger, onHangup);
+  } catch (error) {
+    // The first error is the one to report. Further ones only follow from it.
+    await stopAll(0).catch(() => undefined);
+    throw startError(error, configuration);
+  }
+  const { self, agents, peers, adminListen } = configuration;
+  logger.info(
+    {
+      version: packageVersion(),
+      cluster: configuration.clusterId,
+      member: self.id,
+      agents: formatHostAndPort(agents.listen),
+      peers: formatHostAndPort(peers.listen),
+      admin: formatHostAndPort(adminListen),
+      data: configuration.dataDirectory,
+    },
+    'listening',
+  );
+  notifySystemd('--ready', notifySocket, logger);
+  await whenAborted(AbortSignal.any([interruption, removal.signal, ending.signal]));
+  // With outdated data the server cannot serve its agents, so they need no time to leave.
+  const graceMs = outdatedData === undefined ? configuration.stopGraceMs : 0;
+  logger.info({ graceMs }, 'stopping');
+  notifySystemd('STOPPING=1', notifySocket, logger);
+  const hung = setTimeout(() => onFatal(new Error('the stop hangs')), graceMs + stopTimeoutMs);
+  await stopAll(graceMs);
+  clearTimeout(hung);
+  if (outdatedData !== undefined) throw outdatedData;
+  logger.info(removal.signal.aborted ? removedText : 'stopped');
+};

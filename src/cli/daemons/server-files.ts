@@ -1,0 +1,205 @@
+/** Reads and checks the files that a server's configuration names: certificates, keys and policies. */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { parsePolicyFile } from '../../store/index.ts';
+import type { PemKind } from '../../lib/certificates/index.ts';
+import { credentialsIn, readPem } from '../../lib/certificates/index.ts';
+import { decodeTextFile, encodingProblem, parseYaml } from '../../lib/text/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import type { Policies, PolicyDocument, RealmDocument } from '../../protocol/scopes/index.ts';
+import { compilePolicies, PolicyError, problemsText } from '../../protocol/scopes/index.ts';
+import { validityProblem } from '../access/certificate-advice.ts';
+import type { ServerConfiguration } from '../configuration/server-configuration.ts';
+import { parseServerConfiguration } from '../configuration/server-configuration.ts';
+
+const invalid = (message: string, cause?: unknown): FuturestoreError =>
+  new FuturestoreError('CONFIGURATION_INVALID', message, { cause });
+
+const systemText = (error: unknown): string => {
+  const code = error instanceof Error && 'code' in error ? error.code : undefined;
+  if (code === 'ENOENT') return 'it does not exist';
+  if (code === 'EACCES') return 'this user may not read it';
+  if (code === 'EISDIR') return 'it is a directory';
+  return error instanceof Error ? error.message : String(error);
+};
+
+export const readBytes = (file: string, what: string): Uint8Array => {
+  try {
+    return readFileSync(file);
+  } catch (error) {
+    throw invalid(`cannot read ${what} ${file}: ${systemText(error)}`, error);
+  }
+};
+
+export const readText = (file: string, what: string): string => {
+  const bytes = readBytes(file, what);
+  const text = decodeTextFile(bytes);
+  if (text === undefined) throw invalid(`${what} ${file} ${encodingProblem(bytes)}`);
+  return text;
+};
+
+/** The PEM blocks of this kind. `what`: such as 'the private key'. Throws CONFIGURATION_INVALID. */
+export const readPemFile = (file: string, what: string, kind: PemKind): string => {
+  const bytes = readBytes(file, what);
+  try {
+    return readPem(bytes, kind);
+  } catch (error) {
+    throw invalid(`${what} ${file} ${error instanceof Error ? error.message : String(error)}`, error);
+  }
+};
+
+/** `dataIn`: see `parseServerConfiguration`. */
+export const readServerConfiguration = (file: string, dataIn?: string): ServerConfiguration =>
+  parseServerConfiguration(readText(file, 'the configuration'), file, dataIn);
+
+interface KeyPair {
+  readonly cert: string;
+  readonly key: string;
+}
+
+const parseCertificate = (pem: string, file: string): X509Certificate => {
+  try {
+    return new X509Certificate(pem);
+  } catch (error) {
+    throw invalid(`${file} is not a certificate in PEM form: give the file that init made`, error);
+  }
+};
+
+const expiredText = (cert: string, nowMs: number): string => {
+  const facts = credentialsIn(cert)[0]?.facts;
+  return (facts && validityProblem(facts, nowMs)) ?? 'has expired: have it renewed';
+};
+
+/** Reads a certificate and its key. Errors are found here and not at the first handshake. */
+const readKeyPair = (
+  place: string,
+  files: KeyPair,
+  nowMs: number,
+): KeyPair & { readonly leaf: X509Certificate } => {
+  const cert = readPemFile(files.cert, `the certificate of ${place}`, 'certificate');
+  const key = readPemFile(files.key, `the private key of ${place}`, 'private key');
+  const leaf = parseCertificate(cert, files.cert);
+  if (Date.parse(leaf.validTo) <= nowMs) throw invalid(`${files.cert} ${expiredText(cert, nowMs)}`);
+  const fits = ((): boolean => {
+    try {
+      return leaf.checkPrivateKey(createPrivateKey(key));
+    } catch (error) {
+      throw invalid(
+        `${files.key} is not a usable private key in PEM form: give the key that belongs to ${files.cert}`,
+        error,
+      );
+    }
+  })();
+  if (!fits)
+    throw invalid(`${files.key} is not the private key of ${files.cert}: give the two that belong together`);
+  return { cert, key, leaf };
+};
+
+export interface ServerFiles {
+  readonly agents: KeyPair;
+  readonly peers: KeyPair & { readonly ca: string };
+  readonly policies: Policies;
+}
+
+/** The paths of the files with certificates and keys of realms, which are watched for changes. */
+export const realmFiles = ({ policyFile }: ServerConfiguration): readonly string[] =>
+  Object.values(parsedPolicies(policyFile).realms).flatMap(({ tls, jwt }) => [
+    ...(tls === undefined || isPem(tls.issuer) ? [] : [resolve(dirname(policyFile), tls.issuer)]),
+    ...(jwt === undefined || isJson(jwt.keys) ? [] : [resolve(dirname(policyFile), jwt.keys)]),
+  ]);
+
+/** The document of a policy file, with the content of the files that it names. Throws CONFIGURATION_INVALID. */
+export const readPolicyDocument = (file: string): PolicyDocument => {
+  const document = parsedPolicies(file);
+  const realms = Object.entries(document.realms).map(([name, realm]): [string, RealmDocument] => [
+    name,
+    withTexts(name, realm, dirname(file)),
+  ]);
+  return { ...document, realms: Object.fromEntries(realms) };
+};
+
+/** A server reads the file several times at its start, and then every minute. */
+let lastParsed: { readonly text: string; readonly document: PolicyDocument } | undefined;
+
+/** The document as it is in the file, with the paths of other files. */
+export const parsedPolicies = (file: string): PolicyDocument => {
+  const text = readText(file, 'the policy');
+  if (lastParsed?.text !== text) lastParsed = { text, document: parsePolicyFile(text, file) };
+  return lastParsed.document;
+};
+
+const isPem = (text: string): boolean => text.includes('-----BEGIN ');
+const isJson = (text: string): boolean => text.trimStart().startsWith('{');
+
+const withTexts = (name: string, realm: RealmDocument, directory: string): RealmDocument => {
+  const { tls, jwt } = realm;
+  return {
+    ...realm,
+    ...(tls && {
+      tls: {
+        ...tls,
+        issuer: isPem(tls.issuer)
+          ? tls.issuer
+          : readPemFile(resolve(directory, tls.issuer), `the issuer of realm ${name}`, 'certificate'),
+        // Only the path, because this file is reloaded while the server runs.
+        ...(tls.crl !== undefined && { crl: resolve(directory, tls.crl) }),
+      },
+    }),
+    ...(jwt && {
+      jwt: {
+        ...jwt,
+        keys: isJson(jwt.keys)
+          ? jwt.keys
+          : readText(resolve(directory, jwt.keys), `the keys of realm ${name}`),
+      },
+    }),
+  };
+};
+
+/** Throws CONFIGURATION_INVALID. */
+export const readPolicies = (file: string): Policies => {
+  try {
+    return compilePolicies(readPolicyDocument(file));
+  } catch (error) {
+    if (error instanceof PolicyError) throw policyProblem(error, file);
+    throw error;
+  }
+};
+
+/** The problems of a policy file whose form is right, each with its line. */
+export const policyProblem = (error: PolicyError, file: string): FuturestoreError => {
+  const { located } = parseYaml(readText(file, 'the policy'));
+  const problems = error.problems.map(({ place, problem }) => `${located(place)}: ${problem}`);
+  return invalid(`${file}: ${problemsText(problems)}`, error);
+};
+
+const commonNameOf = (leaf: X509Certificate): unknown => leaf.toLegacyObject().subject?.CN;
+
+/** The certificate for connections of agents. Throws CONFIGURATION_INVALID. `nowMs`: milliseconds since 1970. */
+export const readAgentsFiles = ({ agents }: ServerConfiguration, nowMs: number): ServerFiles['agents'] => {
+  const { cert, key } = readKeyPair('agents', agents, nowMs);
+  return { cert, key };
+};
+
+/** The certificate for connections between servers, and the CA that checks them. Throws CONFIGURATION_INVALID. */
+export const readPeersFiles = ({ peers, self }: ServerConfiguration, nowMs: number): ServerFiles['peers'] => {
+  const { leaf, ...pair } = readKeyPair('peers', peers, nowMs);
+  const commonName = commonNameOf(leaf);
+  if (commonName !== self.name) {
+    throw invalid(
+      `${peers.cert} has the CN ${JSON.stringify(commonName)}, but this server is ${self.name}: ` +
+        `the other servers would refuse it; give the certificate whose CN is the server's name`,
+    );
+  }
+  const ca = readPemFile(peers.ca, 'the CA of peers', 'certificate');
+  parseCertificate(ca, peers.ca);
+  return { ...pair, ca };
+};
+
+/** Throws CONFIGURATION_INVALID with the file and its problem. `nowMs`: milliseconds since 1970. */
+export const readServerFiles = (configuration: ServerConfiguration, nowMs: number): ServerFiles => ({
+  peers: readPeersFiles(configuration, nowMs),
+  agents: readAgentsFiles(configuration, nowMs),
+  policies: readPolicies(configuration.policyFile),
+});

@@ -1,0 +1,108 @@
+/** Settings for the memory of a server process. */
+import process from 'node:process';
+import { setFlagsFromString } from 'node:v8';
+import { takeMemoryFrom } from '../../protocol/index.ts';
+import { collectGarbage } from './collect-garbage.ts';
+
+/**
+ * Environment variables for malloc, which save about 10 KiB for each agent. glibc reads them only when a process
+ * starts.
+ *
+ * Node's TLS keeps two buffers for each connection, of 64 and 16 KiB, and a waiting agent uses little of them. By
+ * default, malloc takes them from pages that handshakes have used, so they are in memory as a whole. With these
+ * variables, everything above 20 KiB gets untouched pages of its own. The threshold must stay above the 17 KiB that
+ * OpenSSL allocates for each read, since mapping pages costs half as much as the read itself. Linux allows a process
+ * 65,530 mappings, far more than one for each connection.
+ */
+export const serverMemory: Readonly<Record<string, string>> = {
+  MALLOC_MMAP_THRESHOLD_: '20480',
+  MALLOC_TOP_PAD_: '0',
+};
+
+/**
+ * Lets V8's heap double before the next full garbage collection, instead of growing by half. With many futures, these
+ * collections take a sixth of a server's work for writes. Together with LevelDB's larger write buffer, this saves 12 %
+ * of the processor time of a settle: 106 instead of 120 µs, with 1,000 in flight. (A heap that may triple would save 4
+ * % more.) Call it before the heap has grown.
+ */
+export const letHeapGrow = (): void => {
+  setFlagsFromString('--heap-growing-percent=100');
+};
+
+/**
+ * Stops V8 from making objects in its old generation at once. It does so where most objects have lived long, as those of a
+ * request do if an earlier collection came at a bad time. Later ones are then garbage that only a full collection frees. Call it
+ * before requests are served.
+ */
+export const keepObjectsYoung = (): void => {
+  setFlagsFromString('--no-allocation-site-pretenuring');
+};
+
+/** Fewer leave less than a megabyte of garbage, and the collection would be a twelfth of the whole start. */
+const keysWorthCollecting = 10_000;
+
+export const collectGarbageOfLoading = (keys: number): void => {
+  if (keys >= keysWorthCollecting) collectGarbage();
+};
+
+const mebibyte = 1024 * 1024;
+/** V8 starts a full collection when this much has been added in array buffers. */
+const noticedBytes = 80 * mebibyte;
+/** Stored bytes may grow by this much, or by half if that is more, before garbage is collected. */
+const growthBytesMin = 128 * mebibyte;
+/** Memory grows unseen between two looks: by 50 MB if 200 MB of values are written each second. */
+const checkMs = 250;
+/** Less new memory than this is not worth a look, which takes as long as a few heartbeats. */
+const lookedAtBytesMin = 16 * mebibyte;
+
+/** Undefined if it cannot be measured now: Node.js opens a file for it, and the process may have too many open. */
+const storedBytes = (): number | undefined => {
+  try {
+    return process.memoryUsage().arrayBuffers;
+  } catch {
+    return undefined;
+  }
+};
+
+/**
+ * Keeps values and log entries in shared array buffers, and decides itself when V8 collects their garbage.
+ *
+ * V8 starts a full collection after every 64 MiB of new array buffers, however large the heap is. With a million
+ * futures, this halved the rate of writes. V8 does not count shared buffers, but then it also does not notice their
+ * garbage. So this function watches their total size. When it has grown enough, it allocates one large normal buffer:
+ * V8 counts that and starts a collection. Nobody touches the buffer, so it takes no real memory.
+ */
+export const keepStoredBytes = (): void => {
+  /** Since the last look. */
+  let newBytes = 0;
+  /** Only while there is enough to look at: an idle server is not woken up. */
+  let timer: NodeJS.Timeout | undefined;
+  const lookSoon = (): void => {
+    timer ??= setTimeout(look, checkMs).unref();
+  };
+  takeMemoryFrom((bytes) => {
+    newBytes += bytes;
+    if (newBytes >= lookedAtBytesMin) lookSoon();
+    return new SharedArrayBuffer(bytes);
+  });
+  /** The smallest size since the last collection, which frees memory little by little. */
+  let leastBytes = Infinity;
+  const collections = new FinalizationRegistry<undefined>(() => {
+    leastBytes = Infinity;
+    collections.register({}, undefined);
+  });
+  collections.register({}, undefined);
+  const look = (): void => {
+    timer = undefined;
+    const bytes = storedBytes();
+    if (bytes === undefined) {
+      lookSoon();
+      return;
+    }
+    newBytes = 0;
+    leastBytes = Math.min(leastBytes, bytes);
+    if (bytes - leastBytes < Math.max(growthBytesMin, leastBytes / 2)) return;
+    leastBytes = bytes;
+    void new ArrayBuffer(noticedBytes);
+  };
+};

@@ -1,0 +1,147 @@
+/** What the operators of a server should see to: certificates near their end, and a clock that is wrong. */
+import { fileReader } from '../../store/index.ts';
+import type { StartMemberOptions } from '../../store/index.ts';
+import type { PolicyDocument } from '../../protocol/scopes/index.ts';
+import { credentialsIn } from '../../lib/certificates/index.ts';
+import { CertificateWatch, certificateWatchMs } from './certificate-watch.ts';
+import type { CredentialSource } from './certificate-watch.ts';
+import type { ServerConfiguration } from '../configuration/server-configuration.ts';
+import { readPolicyDocument } from './server-files.ts';
+
+interface WarningsLogger {
+  warn(fields: object, message: string): void;
+}
+
+/** What is known once the server runs. */
+interface RunningServer {
+  /** See `ServerStatus`. */
+  status(): {
+    readonly clockAheadMs: number;
+    readonly clusterTimeAheadMs?: number;
+    readonly policies: PolicyDocument | undefined;
+  };
+}
+
+/** Tokens are accepted with a difference of half a minute, and new certificates with one of five. */
+const clockDifferenceMsMax = 60_000;
+const repeatMs = 24 * 3600 * 1000;
+
+const sourcesOf = (
+  { agents, peers }: ServerConfiguration,
+  { realms }: PolicyDocument,
+): CredentialSource[] => [
+  { use: 'agents', title: 'the certificate for agents', file: agents.cert },
+  { use: 'peers', title: 'the certificate for other servers', file: peers.cert },
+  { use: 'peers_ca', title: "the servers' authority", file: peers.ca },
+  ...Object.entries(realms).flatMap(([realm, { tls }]): CredentialSource[] => {
+    if (tls === undefined) return [];
+    const authority = {
+      use: 'realm_ca',
+      title: `an authority of the realm ${realm}`,
+      realm,
+      text: tls.issuer,
+    };
+    if (tls.crl === undefined) return [authority];
+    return [
+      authority,
+      { use: 'revocation_list', title: `a revocation list of the realm ${realm}`, realm, file: tls.crl },
+    ];
+  }),
+];
+
+export class ServerWarnings {
+  readonly #certificates: CertificateWatch;
+  readonly #logger: WarningsLogger;
+  readonly #now: () => number;
+  readonly #timer: NodeJS.Timeout;
+  #server: RunningServer | undefined;
+  #clockProblem: string | undefined;
+  #clusterTimeProblem: string | undefined;
+  #clockLoggedMs = -Infinity;
+
+  /** Looks at once, and then every minute until `close`. `now`: milliseconds since 1970. */
+  constructor(configuration: ServerConfiguration, logger: WarningsLogger, now: () => number = Date.now) {
+    this.#logger = logger;
+    this.#now = now;
+    this.#certificates = new CertificateWatch({
+      sources: () =>
+        sourcesOf(
+          configuration,
+          this.#server?.status().policies ?? readPolicyDocument(configuration.policyFile),
+        ),
+      files: fileReader,
+      factsIn: (text) => credentialsIn(text).flatMap(({ facts }) => facts ?? []),
+      logger,
+      now,
+    });
+    this.#timer = setInterval(() => this.look(), certificateWatchMs);
+    this.#timer.unref();
+    this.look();
+  }
+
+  /** From now on, the policies that were applied to the whole cluster count, and the clocks of the other servers. */
+  watch(server: RunningServer): void {
+    this.#server = server;
+  }
+
+  /** For the metrics, as of the last minute. */
+  get credentials(): ReturnType<StartMemberOptions['credentials']> {
+    return this.#certificates.inUse.map(({ source: { use, realm = '' }, facts }) => ({
+      kind: facts.role === 'revocation list' ? 'revocation_list' : 'certificate',
+      labels: { use, realm, subject: facts.name },
+      untilMs: facts.untilMs,
+    }));
+  }
+
+  /** For the status of this server. */
+  get texts(): readonly string[] {
+    return [
+      ...(this.#clusterTimeProblem === undefined ? [] : [this.#clusterTimeProblem]),
+      ...(this.#clockProblem === undefined ? [] : [this.#clockProblem]),
+      ...this.#certificates.warnings,
+    ];
+  }
+
+  look(): void {
+    this.#certificates.look();
+    const { clockAheadMs: aheadMs = 0, clusterTimeAheadMs = 0 } = this.#server?.status() ?? {};
+    const wasRight = this.#clusterTimeProblem === undefined;
+    this.#clusterTimeProblem = clusterTimeProblem(clusterTimeAheadMs);
+    if (wasRight && this.#clusterTimeProblem !== undefined)
+      this.#logger.warn(
+        { aheadMs: clusterTimeAheadMs, problem: this.#clusterTimeProblem },
+        "cluster time differs from the servers' clocks",
+      );
+    this.#clockProblem = clockProblem(aheadMs, this.#now());
+    const problem = this.#clockProblem;
+    // The wall clock may jump when it is corrected.
+    const nowMs = performance.now();
+    if (problem === undefined) this.#clockLoggedMs = -Infinity;
+    else if (nowMs - this.#clockLoggedMs >= repeatMs) {
+      this.#clockLoggedMs = nowMs;
+      this.#logger.warn({ aheadMs, problem }, "this server's clock differs from those of the other servers");
+    }
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+  }
+}
+
+const clockProblem = (aheadMs: number, nowMs: number): string | undefined => {
+  if (Math.abs(aheadMs) < clockDifferenceMsMax) return undefined;
+  const where = aheadMs > 0 ? 'ahead of' : 'behind';
+  return (
+    `the clock (${new Date(nowMs).toISOString()}) is ${Math.round(Math.abs(aheadMs) / 1000)} s ${where} those of other servers: ` +
+    'check the time synchronisation of this machine'
+  );
+};
+
+const clusterTimeProblem = (aheadMs: number): string | undefined => {
+  if (Math.abs(aheadMs) < clockDifferenceMsMax) return undefined;
+  const seconds = Math.round(Math.abs(aheadMs) / 1000);
+  // Cluster time never goes back, so only a cluster that is behind can be set right by a restart.
+  return aheadMs > 0
+    ? `cluster time is ${seconds} s ahead of the servers' clocks, so schedules and windows are early: check the clocks; if they are right, the difference shrinks by 86 s a day`
+    : `cluster time is ${seconds} s behind the servers' clocks, so schedules and windows are late: check the clocks; if they are right, stop all servers, then start them again`;
+};

@@ -1,0 +1,112 @@
+/** Saves a snapshot whenever the newest one is too old. The directory is the only state, so the schedule survives restarts. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { RunningMember } from '../../../store/index.ts';
+import type { BackupSettings, ServerConfiguration } from '../../configuration/server-configuration.ts';
+import { BackupFiles } from './backup-files.ts';
+import type { JobThreads } from './job-threads.ts';
+
+type Server = Pick<ServerConfiguration, 'clusterId' | 'self' | 'dataDirectory'>;
+type Member = Pick<RunningMember, 'status' | 'addCounter' | 'addGauge'>;
+
+interface BackupLogger {
+  info(fields: object, message: string): void;
+  warn(fields: object, message: string): void;
+}
+
+/** Notices deleted files and a corrected clock. */
+const checkEveryMs = 60_000;
+const leaderWaitMs = 1000;
+const breakMs = 10_000;
+/** The server keeps the view of an abandoned snapshot for this long. The delay doubles with each failure in a row. */
+const retryMsFirst = 60_000;
+const retryMsMax = 3_600_000;
+
+const explained = (error: unknown, directory: string): string => {
+  const message = error instanceof Error ? error.message : String(error);
+  return /\b(EROFS|EACCES)\b/.test(message)
+    ? `${message}: give ${directory} to the server's user, and add it to ReadWritePaths= of its systemd unit`
+    : message;
+};
+
+export class Backups {
+  readonly #settings: BackupSettings;
+  readonly #server: Server;
+  readonly #logger: BackupLogger;
+  readonly #files: BackupFiles;
+  #newestAtMs: number | undefined;
+  #problem: string | undefined;
+
+  constructor(settings: BackupSettings, server: Server, logger: BackupLogger) {
+    this.#settings = settings;
+    this.#server = server;
+    this.#logger = logger;
+    this.#files = new BackupFiles(settings.directory, server.clusterId, server.self.id);
+  }
+
+  get newestAtMs(): number | undefined {
+    return this.#newestAtMs;
+  }
+
+  /** For the server's status. */
+  get warnings(): readonly string[] {
+    return this.#problem === undefined ? [] : [`the backup failed: ${this.#problem}`];
+  }
+
+  /** Runs until `jobs` is stopped. */
+  start(member: Member, jobs: JobThreads): void {
+    member.addGauge({
+      name: 'backup_last_success_timestamp_seconds',
+      help: 'When this server saved its newest snapshot, as Unix time; 0 if it has none',
+      read: () => (this.#newestAtMs ?? 0) / 1000,
+    });
+    member.addGauge({
+      name: 'backup_interval_seconds',
+      help: 'The setting backup.every',
+      read: () => this.#settings.everyMs / 1000,
+    });
+    void this.#repeat(member, jobs, member.addCounter('backup_failures_total', 'Failed backup attempts'));
+  }
+
+  async #repeat(member: Member, jobs: JobThreads, countFailure: () => void): Promise<void> {
+    const { stopping: signal } = jobs;
+    for (let failures = 0; !signal.aborted;) {
+      let delayMs: number;
+      try {
+        delayMs = await this.#saveIfDue(member, jobs);
+        failures = 0;
+      } catch (error) {
+        if (signal.aborted) return;
+        delayMs = Math.min(retryMsFirst * 2 ** failures, retryMsMax, this.#settings.everyMs);
+        failures += 1;
+        countFailure();
+        this.#problem = explained(error, this.#settings.directory);
+        this.#logger.warn({ problem: this.#problem, delayMs }, 'the backup failed');
+      }
+      await sleep(delayMs, undefined, { signal }).catch(() => undefined);
+    }
+  }
+
+  /** Returns the time until the next call. */
+  async #saveIfDue(member: Member, jobs: JobThreads): Promise<number> {
+    const { everyMs, keep, publicKeys } = this.#settings;
+    const nowMs = Date.now();
+    const newestAtMs = await this.#files.newest(nowMs);
+    this.#newestAtMs = newestAtMs;
+    if (newestAtMs !== undefined && nowMs < newestAtMs + everyMs) {
+      this.#problem = undefined;
+      return Math.min(newestAtMs + everyMs - nowMs, checkEveryMs);
+    }
+    // A server without a leader may be far behind. Its snapshots must not displace good ones, or look recent.
+    if (member.status().leader === undefined) return leaderWaitMs;
+    const file = this.#files.pathAt(nowMs);
+    await this.#files.removePartial();
+    const { dataDirectory } = this.#server;
+    await jobs.run({ kind: 'backup', file, savedAtMs: nowMs, publicKeys, dataDirectory });
+    this.#newestAtMs = nowMs - (nowMs % 1000);
+    this.#problem = undefined;
+    this.#logger.info({ file, ms: Date.now() - nowMs }, 'saved a backup');
+    await this.#files.prune(nowMs, keep);
+    // Also if a backup takes longer than its interval, the server gets a break.
+    return Math.min(Math.max(nowMs + everyMs - Date.now(), breakMs), checkEveryMs);
+  }
+}

@@ -1,0 +1,107 @@
+/** Runs a server's periodic jobs, each in a thread that exits afterwards, so that neither their work nor their errors reach the Raft loop. */
+import { extname } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import { RemoteGateway } from '../../../store/index.ts';
+import type { GatewayEvent, RunningMember } from '../../../store/index.ts';
+import { PortClient, type Port } from './port-client.ts';
+import type { BackupJob } from './save-backup.ts';
+import type { Survey } from './survey.ts';
+
+export type Job = ({ readonly kind: 'backup' } & BackupJob) | { readonly kind: 'survey' };
+
+interface Results {
+  readonly backup: undefined;
+  readonly survey: Survey;
+}
+
+export interface JobThreadStart {
+  readonly job: Job;
+  readonly connection: number;
+}
+
+interface Listener {
+  deliver(events: readonly GatewayEvent[]): void;
+}
+
+const resourceLimits = { maxYoungGenerationSizeMb: 12, maxOldGenerationSizeMb: 512 };
+
+export class JobThreads {
+  readonly #member: Pick<RunningMember, 'attachGateway'>;
+  readonly #stopping = new AbortController();
+  /** By connection. */
+  readonly #listeners = new Map<number, Listener>();
+  #attached: Port | undefined;
+  #lastConnection = 0;
+
+  constructor(member: Pick<RunningMember, 'attachGateway'>) {
+    this.#member = member;
+  }
+
+  /** Aborted when the server stops. */
+  get stopping(): AbortSignal {
+    return this.#stopping.signal;
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+  }
+
+  /** For a few small reads, which are not worth a thread. */
+  read<Result>(work: (client: PortClient) => Promise<Result>): Promise<Result> {
+    return this.#connected((port, connection) => {
+      const client = new PortClient(port, connection);
+      this.#listeners.set(connection, client);
+      return work(client);
+    });
+  }
+
+  /** Rejects if the job fails, if it takes longer than `timeoutMs`, or if the server stops. */
+  run<Given extends Job>(job: Given, timeoutMs?: number): Promise<Results[Given['kind']]> {
+    return this.#connected(async (port, connection) => {
+      const script = new URL(`../upkeep-thread${extname(import.meta.url)}`, import.meta.url);
+      const workerData: JobThreadStart = { job, connection };
+      const worker = new Worker(script, { workerData, resourceLimits });
+      let thread: RemoteGateway | undefined;
+      let timer: NodeJS.Timeout | undefined;
+      const terminate = (): void => {
+        thread?.close();
+        void worker.terminate();
+      };
+      this.stopping.addEventListener('abort', terminate);
+      try {
+        return await new Promise((resolve, reject) => {
+          thread = new RemoteGateway(worker, port, ([, result]) => resolve(result as Results[Given['kind']]));
+          this.#listeners.set(connection, thread);
+          worker.on('error', reject);
+          worker.on('exit', (code) => reject(new Error(`its thread exited with code ${code}`)));
+          if (timeoutMs !== undefined)
+            timer = setTimeout(() => reject(new Error(`it took more than ${timeoutMs / 1000} s`)), timeoutMs);
+        });
+      } finally {
+        clearTimeout(timer);
+        this.stopping.removeEventListener('abort', terminate);
+        terminate();
+      }
+    });
+  }
+
+  async #connected<Result>(work: (port: Port, connection: number) => Promise<Result>): Promise<Result> {
+    this.stopping.throwIfAborted();
+    const port = (this.#attached ??= this.#member.attachGateway({
+      connections: 0,
+      deliver: (events) => {
+        for (const [connection, listener] of this.#listeners) {
+          const own = events.filter((event) => event.kind === 'answer' && event.connection === connection);
+          if (own.length > 0) listener.deliver(own);
+        }
+      },
+    }));
+    const connection = (this.#lastConnection += 1);
+    try {
+      return await work(port, connection);
+    } finally {
+      this.#listeners.delete(connection);
+      if (!this.stopping.aborted) port.notify([{ kind: 'closed', connection, session: undefined }]);
+    }
+  }
+}

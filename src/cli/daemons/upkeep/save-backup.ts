@@ -1,0 +1,59 @@
+/** Writes one encrypted snapshot of the local server, and verifies it. */
+import { rm, stat, statfs } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { SnapshotFileWriter, verifySnapshotFile } from '../../../store/index.ts';
+import { amountOfBytes } from '../../command/output.ts';
+import { publicKeysProblem } from '../../cluster/snapshot-keys.ts';
+import type { PortClient } from './port-client.ts';
+
+export interface BackupJob {
+  readonly file: string;
+  readonly savedAtMs: number;
+  readonly publicKeys: readonly string[];
+  readonly dataDirectory: string;
+}
+
+/** A server exits when it cannot write. On its disk, a backup leaves this much free, plus its own size for compaction. */
+const reserveBytes = 256 * 2 ** 20;
+
+const checkRoom = async (directory: string, savedBytes: number): Promise<void> => {
+  const { bavail, bsize } = await statfs(directory);
+  const [free, needed] = [bavail * bsize, reserveBytes + savedBytes];
+  if (free < needed)
+    throw new Error(
+      `only ${amountOfBytes(free)} are free, and the server's data need a reserve of ${amountOfBytes(needed)}: make room, or move backup.directory to another disk`,
+    );
+};
+
+/** If it rejects, it leaves no file. */
+export const saveBackup = async (client: Pick<PortClient, 'ask'>, job: BackupJob): Promise<void> => {
+  const { file, savedAtMs, publicKeys, dataDirectory } = job;
+  const problem = await publicKeysProblem(publicKeys, 'backup.to_keys');
+  if (problem !== undefined) throw new Error(problem);
+  const directory = dirname(file);
+  const sharesDisk = (await stat(directory)).dev === (await stat(dataDirectory)).dev;
+  // Before the server opens a view, which it would keep for a minute.
+  if (sharesDisk) await checkRoom(directory, 0);
+  let { part } = await client.ask({ kind: 'snapshot_read', part: 0 }, 'snapshot_part');
+  const { snapshot, clusterId, epoch, revision, index, term } = part;
+  const info = { clusterId, epoch, revision, index, term, savedAtMs };
+  const writer = await SnapshotFileWriter.create(file, info, publicKeys);
+  try {
+    for (let savedBytes = 0; ;) {
+      savedBytes += part.records.length;
+      if (sharesDisk) await checkRoom(directory, savedBytes);
+      await writer.add({ ...part, number: part.part });
+      if (part.last) break;
+      ({ part } = await client.ask(
+        { kind: 'snapshot_read', snapshot, part: part.part + 1 },
+        'snapshot_part',
+      ));
+    }
+    await writer.finish();
+    await verifySnapshotFile(file);
+  } catch (error) {
+    await writer.discard();
+    await rm(file, { force: true });
+    throw error;
+  }
+};

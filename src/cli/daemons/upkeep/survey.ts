@@ -1,0 +1,148 @@
+/** Counts what is wrong with nodes, plans, schedules, turns and waits. It reads the store as the commands do, and so agrees with them. */
+import {
+  allWaits,
+  inParallel,
+  keysOfAwait,
+  listAll,
+  listRuns,
+  nodesAtWork,
+  nodesBehind,
+  nodeStates,
+  reportOf,
+  waitingRecords,
+} from '../../../orchestration/operations/index.ts';
+import type { DatedRecord, StoreReader } from '../../../orchestration/operations/index.ts';
+import { readPlanResult } from '../../../orchestration/plans/index.ts';
+import { knownSchedule } from '../../../orchestration/schedules/index.ts';
+import { hasTurn, nodeRun, toneOf, turnsIn } from '../../../orchestration/waits/index.ts';
+import type { NodeState } from '../../../orchestration/waits/index.ts';
+import type { Future } from '../../../protocol/index.ts';
+import {
+  nodeRunKey,
+  planResultKey,
+  schedulePartOf,
+  schedulesPattern,
+  stateKeyOfSchedule,
+  turnsGrantedPattern,
+} from '../../../protocol/keys/index.ts';
+import { requestTimeoutMs as timeoutMs } from './port-client.ts';
+
+/** Times are in seconds, as Prometheus wants them. */
+export interface Survey {
+  readonly nodes: number;
+  readonly offlineNodes: number;
+  /** Whose last finished run failed. */
+  readonly failedNodes: number;
+  /** When the last finished run of a plan failed, by plan. */
+  readonly failedPlans: ReadonlyMap<string, number>;
+  readonly failedSchedules: ReadonlyMap<string, number>;
+  /** For how long the earliest holder has had the turn, by turn. */
+  readonly heldTurns: ReadonlyMap<string, number>;
+  readonly stuckWaits: number;
+  readonly longestStuckSeconds: number;
+}
+
+/** Any node can invent names of turns, and each name is a time series. */
+const namesMax = 100;
+
+const highest = (values: readonly (readonly [string, number])[]): ReadonlyMap<string, number> =>
+  new Map(values.toSorted(([, one], [, other]) => other - one).slice(0, namesMax));
+
+/** Outcomes are large, so only the last one of each node is read. */
+const failedNodes = async (client: StoreReader, nodes: readonly NodeState[]): Promise<number> => {
+  let failed = 0;
+  await inParallel(nodes, async ({ node, runs }) => {
+    const last = runs.find(({ isGoingOn }) => !isGoingOn);
+    const future = last && (await client.get(nodeRunKey(node, last.id), { timeoutMs }));
+    if (future !== undefined && toneOf(nodeRun(future, undefined).status) === 'bad') failed += 1;
+  });
+  return failed;
+};
+
+/** A run that was cancelled, or whose window merely closed, has not failed. One with an unreadable result has. */
+const failedAtMs = (result: Future | undefined): number | undefined => {
+  if (result === undefined || result.state === 'pending') return undefined;
+  const read = readPlanResult(result.value ?? new Uint8Array());
+  if (!read.ok) return result.changedAtMs;
+  const { outcome, isUnfinished } = read.value;
+  return outcome === 'failed' || (outcome === 'timed_out' && isUnfinished !== true)
+    ? result.changedAtMs
+    : undefined;
+};
+
+const failedPlans = async (client: StoreReader): Promise<Survey['failedPlans']> => {
+  const last = new Map<string, Future>();
+  for (const { plan, result } of await listRuns(client, '*', { timeoutMs }))
+    if (result !== undefined && result.revision > (last.get(plan)?.revision ?? 0)) last.set(plan, result);
+  const failed: [string, number][] = [];
+  // One at a time, because a result names all its nodes.
+  for (const [plan, { key }] of last) {
+    const atMs = failedAtMs(await client.get(key, { timeoutMs }));
+    if (atMs !== undefined) failed.push([plan, atMs / 1000]);
+  }
+  return highest(failed);
+};
+
+const failedSchedules = async (client: StoreReader, nowMs: number): Promise<Survey['failedSchedules']> => {
+  const failed: [string, number][] = [];
+  for (const { key, state } of await listAll(client, schedulesPattern, { timeoutMs })) {
+    const future = state === 'resolved' ? await client.get(key, { timeoutMs }) : undefined;
+    if (future === undefined) continue;
+    const known = knownSchedule(future, await client.get(stateKeyOfSchedule(key), { timeoutMs }));
+    if (known?.state.isPaused === true) continue;
+    const { run, leftOut } = known?.state ?? {};
+    const result = run && (await client.get(planResultKey(run.plan, run.id), { timeoutMs }));
+    // A schedule that cannot be read never starts.
+    const atMs = known === undefined ? nowMs : (leftOut?.atMs ?? failedAtMs(result));
+    if (atMs !== undefined) failed.push([schedulePartOf(key)?.name ?? '', atMs / 1000]);
+  }
+  return highest(failed);
+};
+
+const heldTurns = async (client: StoreReader, nowMs: number): Promise<Survey['heldTurns']> => {
+  const lines = turnsIn(await listAll(client, turnsGrantedPattern, { timeoutMs }));
+  return highest(
+    [...lines].flatMap(([turn, line]) => {
+      const sinceMs = line
+        .filter(hasTurn)
+        .reduce((least, { granted }) => Math.min(least, granted.changedAtMs), Infinity);
+      return sinceMs === Infinity ? [] : [[turn, Math.max(0, nowMs - sinceMs) / 1000] as const];
+    }),
+  );
+};
+
+const stuckWaits = async (
+  client: StoreReader,
+  records: readonly DatedRecord[],
+  nowMs: number,
+): Promise<Pick<Survey, 'stuckWaits' | 'longestStuckSeconds'>> => {
+  const { awaits } = await allWaits(client, '**', timeoutMs);
+  const names = nodesBehind(awaits.flatMap(keysOfAwait), records);
+  const nodes = await nodesAtWork(client, names, { timeoutMs, nowMs, records });
+  const report = await reportOf(client, { pattern: '**', awaits, records, nodes, timeoutMs });
+  const stuck = new Set<string>();
+  let sinceMs = nowMs;
+  for (const { isVain, troubleSinceMs, waiters } of report)
+    for (const waiter of waiters) {
+      if (!isVain || !waiter.isVain) continue;
+      // A wait is listed once for each key that it misses.
+      stuck.add(`${waiter.record} ${waiter.index}`);
+      sinceMs = Math.min(sinceMs, Math.max(troubleSinceMs, waiter.sinceMs));
+    }
+  return { stuckWaits: stuck.size, longestStuckSeconds: (nowMs - sinceMs) / 1000 };
+};
+
+/** `nowMs`: cluster time. */
+export const survey = async (client: StoreReader, nowMs: number): Promise<Survey> => {
+  const records = await waitingRecords(client, timeoutMs);
+  const nodes = [...(await nodeStates(client, '*', { timeoutMs, nowMs, records })).values()];
+  return {
+    nodes: nodes.length,
+    offlineNodes: nodes.filter(({ connection }) => connection.kind === 'away').length,
+    failedNodes: await failedNodes(client, nodes),
+    failedPlans: await failedPlans(client),
+    failedSchedules: await failedSchedules(client, nowMs),
+    heldTurns: await heldTurns(client, nowMs),
+    ...(await stuckWaits(client, records, nowMs)),
+  };
+};

@@ -1,0 +1,102 @@
+/** Asks a server for the value of one key, with as little code as possible: `quick-read.ts` says why. */
+import { randomBytes } from 'node:crypto';
+import { isIP } from 'node:net';
+import { connect, type SecureContextOptions } from 'node:tls';
+import { packageVersion } from '../package-version.ts';
+import { awaitMs, bodyOf, exchange, type Question } from './relay-question.ts';
+
+/** A frame of the WebSocket with a text. Masks protect proxies, which can't look into TLS anyway, so all bits of this one are 0. */
+const frameOf = (text: string): Buffer => {
+  const bytes = Buffer.from(text);
+  const head = Buffer.from([0x81, 0xfe, 0, 0, 0, 0, 0, 0]);
+  head.writeUInt16BE(bytes.length, 2);
+  return Buffer.concat([head, bytes]);
+};
+
+const wholeText = 0x81;
+const ping = 0x89;
+
+/** Of the complete frames. Throws if one is neither a whole text nor a ping. */
+const textsIn = (received: Buffer): readonly string[] => {
+  const texts: string[] = [];
+  // All frames but pings are longer than the longest head.
+  for (let at = 0; at + 10 <= received.length;) {
+    const [kind, length = 0] = received.subarray(at);
+    if ((kind !== wholeText && kind !== ping) || length > 127) throw new Error('another frame');
+    const [start, end] =
+      length < 126
+        ? [at + 2, at + 2 + length]
+        : length === 126
+          ? [at + 4, at + 4 + received.readUInt16BE(at + 2)]
+          : [at + 10, at + 10 + Number(received.readBigUInt64BE(at + 2))];
+    if (end > received.length) break;
+    if (kind === wholeText) texts.push(received.toString('utf8', start, end));
+    at = end;
+  }
+  return texts;
+};
+
+interface ServerFuture {
+  readonly state: string;
+  readonly value?: string;
+  readonly contentType: string;
+}
+
+interface ServerFrame {
+  readonly answers?: readonly {
+    readonly get?: { readonly future?: ServerFuture };
+    readonly await?: { readonly futures: readonly ServerFuture[] };
+  }[];
+}
+
+const sealedType = 'application/vnd.futurestore.sealed+json';
+
+const requestOf = ({ verb, key }: Question): object =>
+  verb === 'get'
+    ? { id: 1, get: { key } }
+    : { id: 1, timeoutMs: awaitMs, await: { alternatives: [{ keys: [key] }] } };
+
+/** In the JSON form of the protocol. */
+export const askServer = (
+  endpoint: string,
+  credentials: Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>,
+  question: Question,
+): Promise<Buffer | undefined> => {
+  const { host, hostname, port } = new URL(endpoint);
+  const name = hostname.replace(/^\[|\]$/g, '');
+  const socket = connect({
+    ...credentials,
+    host: name,
+    port: Number(port || 443),
+    // TLS does not allow an IP address as the server name.
+    servername: isIP(name) === 0 ? name : '',
+    minVersion: 'TLSv1.3',
+    // The default could be changed by a variable.
+    rejectUnauthorized: true,
+  });
+  const upgrade = [
+    'GET / HTTP/1.1',
+    `Host: ${host}`,
+    'Connection: Upgrade',
+    'Upgrade: websocket',
+    'Sec-WebSocket-Version: 13',
+    `Sec-WebSocket-Key: ${randomBytes(16).toString('base64')}`,
+    'Sec-WebSocket-Protocol: futurestore.v1.json',
+    '\r\n',
+  ].join('\r\n');
+  let hasAsked = false;
+  return exchange(socket, upgrade, (received) => {
+    const frames = bodyOf(received, 101);
+    if (frames === undefined) return undefined;
+    if (!hasAsked) {
+      const hello = { clientName: 'futurestore', clientVersion: packageVersion() };
+      socket.write(frameOf(JSON.stringify({ hello, requests: [requestOf(question)] })));
+      hasAsked = true;
+    }
+    const [answer] = textsIn(frames).flatMap((text) => (JSON.parse(text) as ServerFrame).answers ?? []);
+    if (answer === undefined) return undefined;
+    const { state, value = '', contentType } = answer.get?.future ?? answer.await?.futures[0] ?? {};
+    if (state !== 'RESOLVED' || contentType === sealedType) throw new Error('no value');
+    return Buffer.from(value, 'base64');
+  });
+};

@@ -1,0 +1,64 @@
+/** The report of the command waits, as text and as JSON. */
+import { nameOf, placeText } from '../../orchestration/waits/index.ts';
+import type { JudgedWaiter, MissingKey } from '../../orchestration/waits/index.ts';
+import type { SilentServer } from '../../protocol/index.ts';
+import { roughly, visible } from '../command/output.ts';
+
+/** More waiters of one key are only counted. `--json` has all. */
+const waitersShownMax = 10;
+
+export const reportAsText = (report: readonly MissingKey[], nowMs: number): string => {
+  if (report.length === 0) return 'No such waits.\n';
+  const keys = new Set(report.map(({ key }) => key));
+  return report
+    .map(({ key, root, story, isVain, advice, waiters }) => {
+      const lines = waiters.slice(0, waitersShownMax).map((waiter) => `  ${waiterText(waiter, nowMs)}\n`);
+      const rest = waiters.length - waitersShownMax;
+      // What to do about the cause is said once, below the cause.
+      const isCause = key === root || !keys.has(root);
+      const toDo = isVain && isCause ? `  To do: ${advice}\n` : '';
+      return `${story}\n${lines.join('')}${rest > 0 ? `  and ${rest} more\n` : ''}${toDo}`;
+    })
+    .join('\n');
+};
+
+const waiterText = ({ principal, sinceMs, wait, hidden, open, run }: JudgedWaiter, nowMs: number): string => {
+  const place = placeText(wait);
+  const parts = [
+    `${nameOf(principal)} has waited for ${roughly(nowMs - sinceMs)}`,
+    ...(place === undefined ? [] : [`at ${place}`]),
+    ...(run === undefined ? [] : [`in run ${run}`]),
+    ...(open === undefined ? [] : [`through ${visible(open.clientName)} at ${visible(open.server)}`]),
+  ];
+  const sets = wait.kind === 'sets' ? wait.sets.length : 1;
+  const choice = sets > 1 ? `; ${wait.atLeast ?? 1} of ${sets} sets of keys is enough` : '';
+  return `${parts.join(' ')}${choice}${hidden > 0 ? `; ${hidden} other keys are hidden from you` : ''}`;
+};
+
+export const reportAsJson = (report: readonly MissingKey[], silent: readonly SilentServer[]) => ({
+  missing: report.map(({ key, cause, story, advice, isVain, troubleSinceMs, isStuck, waiters }) => ({
+    key,
+    cause,
+    story,
+    advice,
+    // Nobody is at work on the value.
+    vain: isVain,
+    ...(isVain && { vainSince: new Date(troubleSinceMs).toISOString() }),
+    stuck: isStuck,
+    waiters: waiters.map(({ principal, sinceMs, wait, hidden, open, run, isStuck: stuck }) => ({
+      principal,
+      since: new Date(sinceMs).toISOString(),
+      stuck,
+      ...(open !== undefined && { server: open.server, client: open.clientName }),
+      ...(run !== undefined && { run }),
+      ...(wait.what !== undefined && { what: wait.what }),
+      ...(wait.file !== undefined && { file: wait.file }),
+      ...(wait.line !== undefined && { line: wait.line }),
+      ...(wait.kind === 'sets' ? { sets: wait.sets } : { pattern: wait.pattern }),
+      ...(wait.atLeast !== undefined && { atLeast: wait.atLeast }),
+      ...(wait.leastGeneration !== undefined && { leastGeneration: wait.leastGeneration }),
+      ...(hidden > 0 && { hidden }),
+    })),
+  })),
+  silentServers: silent,
+});

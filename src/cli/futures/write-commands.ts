@@ -1,0 +1,265 @@
+/** The commands declare, resolve, reject, delete and touch. */
+import { fstatSync } from 'node:fs';
+import type { Command } from 'commander';
+import { defaultContentType, limits, rejectionCodes, resolveTo } from '../../protocol/index.ts';
+import type { Operation, OperationResult, Preconditions } from '../../protocol/index.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import {
+  clientCommand,
+  collect,
+  durationOption,
+  failure,
+  optionalDuration,
+  timeoutOf,
+  wholeNumber,
+  withVerbs,
+  writeJson,
+} from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { EndedWith, exitCodes } from '../command/exit-codes.ts';
+import { keyProblem } from '../../protocol/scopes/index.ts';
+import { asText, visible, writtenAsJson } from '../command/output.ts';
+
+interface WriteOptions extends ClientOptions {
+  readonly ifRevision?: string;
+}
+
+const preconditionsOf = (options: WriteOptions): Preconditions =>
+  options.ifRevision === undefined ? {} : { ifRevision: wholeNumber('--if-revision', options.ifRevision, 1) };
+
+type Result = OperationResult & { readonly sealedFor?: readonly string[] };
+
+const written = (operation: Operation, result: Result): string => {
+  if (operation.kind === 'delete') {
+    return result.unchanged
+      ? `${operation.key} was not there`
+      : `${operation.key} is deleted (revision ${result.revision})`;
+  }
+  const so = result.unchanged ? `was already ${result.state}` : `is ${result.state}`;
+  const whom = result.sealedFor === undefined ? '' : `, sealed for ${result.sealedFor.join(', ')}`;
+  return `${operation.key} ${so} (generation ${result.generation}, revision ${result.revision})${visible(whom)}`;
+};
+
+const write = async (
+  environment: CommandEnvironment,
+  options: ClientOptions,
+  operation: Operation,
+  sealedFor?: readonly string[],
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withVerbs(environment, options, async (client) => {
+    const result: Result | undefined =
+      sealedFor !== undefined && operation.kind === 'resolve'
+        ? await client.resolveSealed(operation, sealedFor, { timeoutMs })
+        : (await client.batch([operation], { timeoutMs })).results[0];
+    if (result === undefined)
+      throw new Error('the server answered a write without its result: please report this');
+    if (options.json === true) await writeJson(environment, writtenAsJson(operation.key, result));
+    else environment.stdout.write(`${written(operation, result)}\n`);
+  });
+};
+
+/** Node.js reads arguments as UTF-8, and puts this character in place of bytes that are not. */
+const replacementCharacter = '\ufffd';
+
+/** The argument, or with '-' all of standard input, byte for byte. */
+const readValue = async (environment: CommandEnvironment, argument: string): Promise<Uint8Array> => {
+  if (argument.includes(replacementCharacter)) {
+    const text = 'the value is not UTF-8 text: pass it through standard input, with - in its place';
+    throw await failure('INVALID_ARGUMENT', text);
+  }
+  if (argument !== '-') return Buffer.from(argument);
+  const { fd } = environment.stdin;
+  const source = fd === undefined ? undefined : fstatSync(fd);
+  // Node.js does not read these, and gives an empty stream in their place.
+  if (source !== undefined && (source.isDirectory() || source.isBlockDevice())) {
+    const what = source.isDirectory() ? 'a directory' : 'a block device';
+    throw await failure('INVALID_ARGUMENT', `standard input is ${what}: give the value in a file or a pipe`);
+  }
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of environment.stdin) {
+    chunks.push(chunk);
+    length += chunk.byteLength;
+    if (length > limits.valueBytesMax) {
+      throw await failure(
+        'VALUE_TOO_LARGE',
+        `standard input has more than ${limits.valueBytesMax} bytes, the most a value may have`,
+      );
+    }
+  }
+  return Buffer.concat(chunks);
+};
+
+interface DeclareOptions extends WriteOptions {
+  readonly deadline?: string;
+  readonly renew?: true;
+}
+
+const declare = async (
+  environment: CommandEnvironment,
+  key: string,
+  options: DeclareOptions,
+): Promise<void> =>
+  write(environment, options, {
+    kind: 'declare',
+    key,
+    preconditions: preconditionsOf(options),
+    renew: options.renew === true,
+    ...(await optionalDuration('deadlineMs', '--deadline', options.deadline)),
+    // A tied future would be rejected as soon as this command ends.
+    tied: false,
+  });
+
+interface SettleOptions extends WriteOptions {
+  readonly ttl?: string;
+  readonly supersede?: true;
+}
+
+interface ResolveOptions extends SettleOptions {
+  readonly sensitive?: true;
+  readonly contentType?: string;
+  readonly sealedFor?: readonly string[];
+}
+
+/**
+ * Checks the key before the client library does, because the library's error message quotes the key. If the user has
+ * swapped the two arguments, that text is the value, which may be secret.
+ */
+const checkKey = async (key: string): Promise<void> => {
+  const problem = keyProblem(key);
+  if (problem !== undefined)
+    throw await failure('INVALID_KEY', `the first argument must be a key, but it ${problem}`);
+};
+
+const resolve = async (
+  environment: CommandEnvironment,
+  key: string,
+  argument: string,
+  options: ResolveOptions,
+): Promise<void> => {
+  await checkKey(key);
+  const ttl = await optionalDuration('ttlMs', '--ttl', options.ttl);
+  const preconditions = preconditionsOf(options);
+  const value = await readValue(environment, argument);
+  const contentType = asText(value) === undefined ? 'application/octet-stream' : defaultContentType;
+  const operation = resolveTo(key, value, {
+    preconditions,
+    contentType: options.contentType ?? contentType,
+    sensitive: options.sensitive === true,
+    ...ttl,
+    supersede: options.supersede === true,
+  });
+  // An empty list is refused, too: a value that was to be sealed must never be written in the clear.
+  const readers = options.sealedFor?.flatMap((names) => names.split(','));
+  await write(environment, options, operation, readers);
+};
+
+interface RejectOptions extends SettleOptions {
+  readonly message: string;
+  readonly code?: string;
+}
+
+const reject = async (
+  environment: CommandEnvironment,
+  key: string,
+  options: RejectOptions,
+): Promise<void> => {
+  await write(environment, options, {
+    kind: 'reject',
+    key,
+    preconditions: preconditionsOf(options),
+    rejection: { code: options.code ?? rejectionCodes.unspecified, message: options.message },
+    ...(await optionalDuration('ttlMs', '--ttl', options.ttl)),
+    supersede: options.supersede === true,
+  });
+};
+
+interface ClaimOptions extends ClientOptions {
+  readonly as?: string;
+  readonly ttl?: string;
+}
+
+/** Prints who has the key. The exit code tells whether that is the caller. */
+const claim = async (environment: CommandEnvironment, key: string, options: ClaimOptions): Promise<void> => {
+  const { as } = options;
+  const timeoutMs = await timeoutOf(options);
+  const asked = { timeoutMs, ...(await optionalDuration('ttlMs', '--ttl', options.ttl)) };
+  await withVerbs(environment, options, async (client) => {
+    const claimed = await client.claim(key, as === undefined ? asked : { ...asked, as });
+    if (options.json === true) await writeJson(environment, { key, ...claimed });
+    else environment.stdout.write(`${visible(claimed.winner)}\n`);
+    if (!claimed.won) throw new EndedWith(exitCodes.conflict);
+  });
+};
+
+const writeCommand = (program: Command, name: string): Command =>
+  clientCommand(program, name).option('--if-revision <n>', "only if the key's last change has this revision");
+
+const settleCommand = (program: Command, name: string): Command =>
+  writeCommand(program, name)
+    .option('--ttl <duration>', 'how long the value stays fresh (default: no limit)')
+    .option('--supersede', 'replace the value even if it is still fresh');
+
+export const addWriteCommands = (program: Command, environment: CommandEnvironment): void => {
+  writeCommand(program, 'declare')
+    .description('announce that a key will get a value')
+    .argument('<key>')
+    .option('--deadline <duration>', 'reject the future if it has no value after this duration')
+    .option('--renew', 'start a new generation if the current one is settled')
+    .action((key: string, options: DeclareOptions) => declare(environment, key, options));
+  settleCommand(program, 'resolve')
+    .description('set the value of a key')
+    .argument('<key>')
+    .argument('<value>', 'the value, or - to read it from standard input, byte for byte')
+    // A value may begin with a dash, as a PEM file does.
+    .allowUnknownOption()
+    .addHelpText('after', '\nA value that is also an option, such as --json, goes after --.')
+    .option('--sensitive', 'never show the value in logs, listings or error messages')
+    .option(
+      '--sealed-for <readers>',
+      'encrypt the value so that only these nodes can read it, not the servers: web1,web2 or role=web; can be repeated',
+      collect,
+    )
+    .option('--content-type <type>', "the value's media type (default: text/plain; charset=utf-8)")
+    .action((key: string, value: string, options: ResolveOptions) =>
+      resolve(environment, key, value, options),
+    );
+  settleCommand(program, 'reject')
+    .description('reject a key, so that waiting clients learn that it will get no value')
+    .argument('<key>')
+    .requiredOption('--message <text>', 'the reason')
+    .option('--code <code>', 'an error code for programs: capital letters, digits and _ (default: REJECTED)')
+    .action((key: string, options: RejectOptions) => reject(environment, key, options));
+  clientCommand(program, 'claim')
+    .description('elect one of several clients: the first to claim the key wins')
+    .argument('<key>')
+    .option(
+      '--as <name>',
+      'the name under which to claim it (default: the name of the identity in the profile)',
+    )
+    .option('--ttl <duration>', 'how long the claim lasts unless it is renewed (default: no limit)')
+    .addHelpText(
+      'after',
+      "\nPrints the winner's name. The exit code is 0 for the winner, even if it claims again, and 7 for the others.",
+    )
+    .action((key: string, options: ClaimOptions) => claim(environment, key, options));
+  writeCommand(program, 'delete')
+    .description('delete a key')
+    .argument('<key>')
+    .action((key: string, options: WriteOptions) =>
+      write(environment, options, { kind: 'delete', key, preconditions: preconditionsOf(options) }),
+    );
+  writeCommand(program, 'touch')
+    .description('set how long a settled key stays fresh, counted from now')
+    .argument('<key>')
+    .requiredOption('--ttl <duration>', 'how long, such as 30s or 24h')
+    .action(async (key: string, options: WriteOptions & { readonly ttl: string }) =>
+      write(environment, options, {
+        kind: 'touch',
+        key,
+        preconditions: preconditionsOf(options),
+        ttlMs: await durationOption('--ttl', options.ttl),
+      }),
+    );
+};

@@ -1,0 +1,201 @@
+/** net check|simulate|convert: Petri nets in files, without a cluster. */
+import { readFile } from 'node:fs/promises';
+import { basename, resolve } from 'node:path';
+import type { Command } from 'commander';
+import { Option } from 'commander';
+import type { NetGameOptions } from '../../dashboard/index.ts';
+import type { Net } from '../../orchestration/nets/index.ts';
+import { durationOption, wholeNumber, writeJson } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { parseSize } from '../../protocol/index.ts';
+import { badOption, EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
+import {
+  check as checkNet,
+  incidenceOfNet,
+  NetError,
+  readPnml,
+  toDot,
+  toSvg,
+  writePnml,
+} from '../../orchestration/nets/index.ts';
+import { isInTrouble, reportJson, reportText, undecidedOf } from './net-report.ts';
+import { NetSimulation } from './net-simulation.ts';
+import { openNetGame } from '../../dashboard/index.ts';
+import { serveUntilInterrupted } from '../command/served-page.ts';
+
+interface FileOptions {
+  readonly net?: string;
+}
+
+interface CheckOptions extends FileOptions {
+  readonly time: string;
+  readonly memory: string;
+  readonly json?: true;
+}
+
+interface SimulateOptions extends FileOptions {
+  readonly trace?: string;
+  readonly random?: string;
+  readonly seed?: string;
+  readonly browser?: true;
+  readonly open: boolean;
+}
+
+/** The state space is made of arrays, each of which has to be one piece. */
+const memoryMax = 32 * 2 ** 30;
+
+const memoryOption = (text: string): number => {
+  const bytes = parseSize(text);
+  if (bytes === undefined || bytes < 2 ** 20 || bytes > memoryMax)
+    throw badOption('--memory', text, 'no size from 1MiB to 32GiB, such as 512MiB or 1GiB');
+  return bytes;
+};
+
+const fileCommand = (parent: Command, name: string): Command =>
+  parent
+    .command(name)
+    .argument('<file>', 'a net as PNML, from ePNK, ProM, WoPeD, PIPE, TAPAAL and others')
+    .option('--net <id>', 'the net to use, if the file has several');
+
+/** What is wrong with a net is wrong usage, and the message names its file. */
+const fromFile = <Result>(file: string, make: () => Result): Result => {
+  try {
+    return make();
+  } catch (error) {
+    if (error instanceof NetError) throw new UsageError(`${file}: ${error.message}`);
+    throw error;
+  }
+};
+
+export const readNet = async (
+  environment: CommandEnvironment,
+  file: string,
+  { net }: FileOptions,
+): Promise<Net> => {
+  const bytes = await readFile(resolve(environment.workingDirectory, file)).catch(
+    (error: NodeJS.ErrnoException) => {
+      throw new UsageError(
+        `cannot read the net ${file}: ${error.code === 'ENOENT' ? 'it does not exist' : error.message}`,
+      );
+    },
+  );
+  return fromFile(file, () => readPnml(bytes, net === undefined ? {} : { net }));
+};
+
+const check = async (environment: CommandEnvironment, file: string, options: CheckOptions): Promise<void> => {
+  const timeMs = await durationOption('--time', options.time);
+  const memoryBytes = memoryOption(options.memory);
+  const startMs = environment.now();
+  const net = await readNet(environment, file, options);
+  const incidence = fromFile(file, () => incidenceOfNet(net));
+  const findings = checkNet(incidence, {
+    memoryBytes,
+    timeUsed: () => (environment.now() - startMs) / timeMs,
+  });
+  if (options.json === true) await writeJson(environment, reportJson(net, findings));
+  else environment.stdout.write(reportText(net, findings, basename(file)));
+  if (isInTrouble(findings)) throw new EndedWith(exitCodes.troubleFound);
+  if (undecidedOf(findings).length > 0) throw new EndedWith(exitCodes.undecided);
+};
+
+/** The same steps for the same seed (a linear congruential generator, of which the high bits are used). */
+const chanceFrom = (seed: number): (() => number) => {
+  let state = seed >>> 0;
+  return () => {
+    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
+    return (state >>> 8) / 2 ** 24;
+  };
+};
+
+const simulate = async (
+  environment: CommandEnvironment,
+  file: string,
+  { trace, random, seed, browser, open, ...options }: SimulateOptions,
+): Promise<void> => {
+  const steps = random === undefined ? undefined : wholeNumber('--random', random, 1, 1_000_000);
+  if (steps !== undefined && browser === true)
+    throw new UsageError('--random is for the terminal: in the browser, a button takes steps by chance');
+  const net = await readNet(environment, file, options);
+  const game = {
+    seed: seed === undefined ? environment.now() % 10_000 : wholeNumber('--seed', seed, 0),
+    ...(trace !== undefined && { trace }),
+  };
+  try {
+    if (browser === true)
+      await playInBrowser(environment, { ...game, net, file, chanceOf: chanceFrom }, open);
+    else {
+      const random = chanceFrom(game.seed);
+      await new NetSimulation(net, environment).run({
+        ...game,
+        ...(steps !== undefined && { steps }),
+        random,
+      });
+    }
+  } catch (error) {
+    if (error instanceof NetError) throw new UsageError(error.message);
+    throw error;
+  }
+};
+
+const playInBrowser = async (
+  environment: CommandEnvironment,
+  game: NetGameOptions,
+  open: boolean,
+): Promise<void> => {
+  const server = await openNetGame(game);
+  await serveUntilInterrupted(environment, server, { name: 'the game', open });
+};
+
+const formats = ['pnml', 'dot', 'svg'] as const;
+
+const convert = async (
+  environment: CommandEnvironment,
+  file: string,
+  { to, ...options }: FileOptions & { readonly to: string },
+): Promise<void> => {
+  const format = formats.find((one) => one === to.toLowerCase());
+  if (format === undefined) throw badOption('--to', to, `none of ${formats.join(', ')}`);
+  const net = await readNet(environment, file, options);
+  const write = { pnml: writePnml, dot: toDot, svg: toSvg }[format];
+  if (format === 'pnml' && net.transitions.some(({ priority }) => priority !== undefined))
+    environment.stderr.write(
+      "futurestore: the priorities of the transitions are left out: the standard's form has none\n",
+    );
+  environment.stdout.write(write(net));
+};
+
+const formatOption = (): Option => {
+  const option = new Option('--to <format>', 'the format').makeOptionMandatory();
+  // For the help and for shells. `convert` checks it itself, since capital letters are allowed.
+  option.argChoices = [...formats];
+  return option;
+};
+
+export const addNetCommands = (program: Command, environment: CommandEnvironment): void => {
+  const net = program.command('net').description('check, simulate and convert Petri nets in PNML files');
+  fileCommand(net, 'check')
+    .description(
+      'check a net for boundedness, soundness and deadlocks: exit code 0 ok, 3 problem found, 4 undecided',
+    )
+    .option('--time <duration>', 'stop after this duration, and report what is proven so far', '30s')
+    .option('--memory <size>', 'the memory limit for visited markings', '1GiB')
+    .option('--json', 'print JSON')
+    .action((file: string, options: CheckOptions) => check(environment, file, options));
+  fileCommand(net, 'simulate')
+    .description('simulate a net step by step, choosing which transition fires')
+    .option('--random <steps>', 'fire this many random transitions instead')
+    .option('--seed <number>', 'the random seed, to repeat a simulation')
+    .option(
+      '--trace <transitions>',
+      'fire these transitions instead, by id or name, as net check --json prints them',
+    )
+    .option('--browser', 'simulate in a browser, on a page served locally')
+    .option('--no-open', 'with --browser: only print the link')
+    .action((file: string, options: SimulateOptions) => simulate(environment, file, options));
+  fileCommand(net, 'convert')
+    .description('write the net as PNML, as a drawing (SVG), or for Graphviz (DOT)')
+    .addOption(formatOption())
+    .action((file: string, options: FileOptions & { readonly to: string }) =>
+      convert(environment, file, options),
+    );
+};

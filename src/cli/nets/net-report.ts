@@ -1,0 +1,111 @@
+/** What `net check` says of a net, in words and as JSON. */
+import type { Findings, Net, Trouble } from '../../orchestration/nets/index.ts';
+import { visible } from '../command/output.ts';
+
+const howItIs = (answer: boolean | undefined): string => (answer === undefined ? '?' : answer ? 'yes' : 'no');
+
+/** Longer traces are cut in the middle; --json has all of it. */
+const stepsShownMax = 40;
+
+const count = (number: number, what: string): string => `${number} ${what}${number === 1 ? '' : 's'}`;
+
+const troubleText: Readonly<Record<Trouble['kind'], string>> = {
+  deadlock: 'It gets stuck',
+  growth: 'Its tokens can become more and more',
+  'no way to the end': 'It can no longer come to its end',
+};
+
+const nameOf = (net: Net, transition: number): string => visible(net.transitions[transition]?.name ?? '');
+
+const traceLines = (net: Net, { kind, trace, isShortest, repeatsFrom }: Trouble): string[] => {
+  const heading = `${troubleText[kind]} after ${count(trace.length, 'step')}${isShortest ? ', the shortest way' : ''}:`;
+  if (trace.length === 0) return [`${troubleText[kind]} at once.`];
+  const lines = trace.map((transition, index) => {
+    const again = repeatsFrom === index ? '  (from here on it can go round and round)' : '';
+    return `${String(index + 1).padStart(6)}  ${nameOf(net, transition)}${again}`;
+  });
+  const half = stepsShownMax / 2;
+  const left = lines.length - stepsShownMax;
+  const shown =
+    left <= 0
+      ? lines
+      : [...lines.slice(0, half), `        ... ${left} more (see --json) ...`, ...lines.slice(-half)];
+  return [heading, ...shown];
+};
+
+const statesText = ({ states, statesAtLeastLog2 }: Findings): string => {
+  if (states !== undefined) return String(states);
+  if (!Number.isFinite(statesAtLeastLog2)) return 'without end';
+  return statesAtLeastLog2 > 1 ? `not counted: at least 2^${statesAtLeastLog2}` : 'not counted';
+};
+
+const boundedText = ({ isBounded, tokensMax }: Findings): string => {
+  if (isBounded !== true || tokensMax === undefined) return howItIs(isBounded);
+  return `yes, at most ${count(tokensMax, 'token')} in a place`;
+};
+
+const soundText = ({ isSound, workflow }: Findings): string =>
+  workflow === undefined
+    ? 'no: this is no workflow net (one start with the only token, one end)'
+    : howItIs(isSound);
+
+/** `file`: what the net is called if it has no name. */
+export const reportText = (net: Net, findings: Findings, file: string): string => {
+  const { hasDeadlock, deadTransitions, trouble } = findings;
+  const never = deadTransitions?.map((transition) => nameOf(net, transition)).join(', ');
+  return [
+    `${visible(net.name === '' ? file : net.name)}: ${count(net.places.length, 'place')}, ${count(net.transitions.length, 'transition')}, ${count(net.arcs.length, 'arc')}`,
+    `  bounded      ${boundedText(findings)}`,
+    `  deadlock     ${howItIs(hasDeadlock)}`,
+    `  sound        ${soundText(findings)}`,
+    `  never fires  ${never === undefined ? '?' : never === '' ? '-' : never}`,
+    `  states       ${statesText(findings)}`,
+    ...(net.isUntimed === true
+      ? [
+          '',
+          'This is about the net without its times. With them, immediate transitions go before timed ones.',
+        ]
+      : []),
+    ...(trouble === undefined ? [] : ['', ...traceLines(net, trouble)]),
+    '',
+  ].join('\n');
+};
+
+/** The questions that decide the exit code and have no answer. */
+export const undecidedOf = ({ isBounded, hasDeadlock, isSound }: Findings): string[] => [
+  ...(isBounded === undefined ? ['bounded'] : []),
+  // Of a net that grows for ever nobody asks whether it also gets stuck.
+  ...(hasDeadlock === undefined && isBounded !== false ? ['deadlock'] : []),
+  ...(isSound === undefined ? ['sound'] : []),
+];
+
+export const isInTrouble = ({ isBounded, hasDeadlock, isSound, workflow }: Findings): boolean =>
+  isBounded === false || hasDeadlock === true || (workflow !== undefined && isSound === false);
+
+export const reportJson = (net: Net, findings: Findings): Record<string, unknown> => {
+  const { trouble, workflow, deadTransitions } = findings;
+  const idOf = (transition: number): string => net.transitions[transition]?.id ?? '';
+  return {
+    net: net.id,
+    name: net.name,
+    places: net.places.length,
+    transitions: net.transitions.length,
+    arcs: net.arcs.length,
+    states: findings.states ?? null,
+    bounded: findings.isBounded ?? null,
+    tokensMax: findings.tokensMax ?? null,
+    deadlock: findings.hasDeadlock ?? null,
+    trace: trouble?.trace.map(idOf) ?? null,
+    traceTo: trouble?.kind ?? null,
+    traceIsShortest: trouble?.isShortest ?? null,
+    ...(trouble?.repeatsFrom !== undefined && { repeatsFrom: trouble.repeatsFrom }),
+    deadTransitions: deadTransitions?.map(idOf) ?? null,
+    workflow:
+      workflow === undefined
+        ? null
+        : { source: net.places[workflow.source]?.id, sink: net.places[workflow.sink]?.id },
+    sound: findings.isSound ?? null,
+    undecided: undecidedOf(findings),
+    ...(net.isUntimed === true && { untimed: true }),
+  };
+};

@@ -1,0 +1,100 @@
+/** The command nodes: whether each node is connected, what it does, and how its last run went. */
+import type { Command } from 'commander';
+import { forgetNodes, listNodes } from '../../orchestration/operations/index.ts';
+import type { CardedState } from '../../orchestration/operations/index.ts';
+import { clientCommand, nodesHelp, timeoutOf, writeJson } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { roughly, Table, visible } from '../command/output.ts';
+import { withOperations } from '../runs/with-operations.ts';
+
+interface NodesOptions extends ClientOptions {
+  readonly forget?: true;
+}
+
+const nodes = async (
+  environment: CommandEnvironment,
+  wanted: readonly string[],
+  options: NodesOptions,
+): Promise<void> => {
+  if (options.forget === true && wanted.length === 0)
+    throw new UsageError('--forget needs the names of the nodes that are gone for good');
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const { states, nowMs } = await listNodes(context, wanted);
+    if (options.forget === true)
+      await forgetNodes(
+        context,
+        states.map(({ node }) => node),
+      );
+    if (options.json === true) await writeJson(environment, { nodes: states.map(asJson) });
+    else writeNodes(environment, states, nowMs);
+  });
+};
+
+const instant = (ms: number): string => new Date(ms).toISOString();
+
+const asJson = ({ node, connection, status, detail, sinceMs, lastSeenMs, runs, card }: CardedState) => {
+  const [run] = runs;
+  return {
+    node,
+    connection: connection.kind,
+    ...(connection.kind === 'away' && { awaySince: instant(connection.sinceMs) }),
+    ...(lastSeenMs !== undefined && { lastSeen: instant(lastSeenMs) }),
+    status,
+    ...(detail !== '' && { detail }),
+    ...(sinceMs !== undefined && { since: instant(sinceMs) }),
+    ...(run !== undefined && {
+      lastRun: {
+        id: run.id,
+        status: run.status,
+        [run.isGoingOn ? 'since' : 'endedAt']: instant(run.changedAtMs),
+      },
+    }),
+    ...(card !== undefined && {
+      ...(card.ownSchedule === undefined && { relay: card.version }),
+      takes: card.takes,
+      variables: card.variables,
+      ...(card.facts !== undefined && { facts: card.facts }),
+    }),
+  };
+};
+
+const writeNodes = (environment: CommandEnvironment, states: readonly CardedState[], nowMs: number): void => {
+  const table = new Table(environment.stdout, ['NODE', 'CONNECTION', 'LAST RUN', 'DETAIL']);
+  table.write(
+    states.map((state) => [
+      visible(state.node),
+      connectionText(state, nowMs),
+      runText(state, nowMs),
+      // How the last run of a lost node went stands beside it.
+      state.status === 'away' ? visible(state.runs[0]?.detail ?? '') : visible(state.detail),
+    ]),
+  );
+  if (states.length === 0)
+    environment.stderr.write(
+      "No node is known, or you may not see any: an administrator's profile shows all.\n",
+    );
+};
+
+const connectionText = ({ connection, lastSeenMs }: CardedState, nowMs: number): string => {
+  if (connection.kind === 'connected') return 'connected';
+  if (connection.kind === 'away') return `away for ${roughly(nowMs - connection.sinceMs)}`;
+  return lastSeenMs === undefined ? 'not known' : `seen ${roughly(nowMs - lastSeenMs)} ago`;
+};
+
+const runText = ({ runs: [run] }: CardedState, nowMs: number): string => {
+  if (run === undefined) return 'none';
+  const span = roughly(nowMs - run.changedAtMs);
+  return `${visible(run.status)} ${run.isGoingOn ? `for ${span}` : `${span} ago`}`;
+};
+
+export const addNodeCommands = (program: Command, environment: CommandEnvironment): void => {
+  clientCommand(program, 'nodes')
+    .description('list nodes with their connection status, current work and last run')
+    .argument('[nodes...]', `only these: ${nodesHelp}`)
+    .option('--forget', 'delete the records of these decommissioned nodes')
+    .addHelpText('after', '\nNodes with problems are listed first. docs/guides/waits.md explains the table.')
+    .action((wanted: readonly string[], options: NodesOptions) => nodes(environment, wanted, options));
+};

@@ -1,0 +1,67 @@
+/** The command runs: the runs of nodes, how they went, and which nodes work with values that have been replaced since. */
+import type { Command } from 'commander';
+import { listNodeRuns } from '../../orchestration/operations/index.ts';
+import type { ReplacedValue } from '../../orchestration/operations/index.ts';
+import type { NodeRun } from '../../orchestration/waits/index.ts';
+import { clientCommand, nodesHelp, timeoutOf, writeJson } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { roughly, Table, visible } from '../command/output.ts';
+import { withOperations } from '../runs/with-operations.ts';
+
+const runs = async (
+  environment: CommandEnvironment,
+  specs: readonly string[],
+  options: ClientOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const { runs: found, replaced } = await listNodeRuns(context, specs);
+    if (options.json === true) await writeJson(environment, asJson(found, replaced));
+    else writeRuns(environment, found, replaced);
+  });
+};
+
+const asJson = (found: readonly NodeRun[], replaced: ReadonlyMap<string, readonly ReplacedValue[]>) => ({
+  runs: found.map(({ node, id, status, detail, changedAtMs, isGoingOn, outcome }) => ({
+    node,
+    id,
+    status,
+    ...(detail !== '' && { detail }),
+    [isGoingOn ? 'since' : 'endedAt']: new Date(changedAtMs).toISOString(),
+    ...(outcome !== undefined && { outcome }),
+  })),
+  replaced: [...replaced].map(([node, values]) => ({ node, values })),
+});
+
+const writeRuns = (
+  environment: CommandEnvironment,
+  found: readonly NodeRun[],
+  replaced: ReadonlyMap<string, readonly ReplacedValue[]>,
+): void => {
+  const nowMs = environment.now();
+  const table = new Table(environment.stdout, ['NODE', 'RUN', 'STATUS', 'SINCE', 'DETAIL']);
+  table.write(
+    found.map(({ node, id, status, detail, changedAtMs }) => [
+      visible(node),
+      visible(id),
+      visible(status),
+      roughly(nowMs - changedAtMs),
+      visible(detail),
+    ]),
+  );
+  if (replaced.size === 0) return;
+  environment.stdout.write('\nThese nodes work with values that have been replaced since:\n');
+  for (const [node, values] of replaced)
+    for (const { key, generation, present } of values)
+      environment.stdout.write(
+        `  ${visible(node)}: ${visible(key)} of generation ${generation}, now ${present}\n`,
+      );
+};
+
+export const addRunCommands = (program: Command, environment: CommandEnvironment): void => {
+  clientCommand(program, 'runs')
+    .description('list node runs, and the nodes that use outdated values')
+    .argument('[node...]', `only the runs of these: ${nodesHelp}`)
+    .action((specs: string[], options: ClientOptions) => runs(environment, specs, options));
+};

@@ -1,0 +1,166 @@
+/** plan check|graph: what a plan can come to, proven with its Petri net. As much as possible also works without a cluster. */
+import type { Command } from 'commander';
+import { withoutUnprintable } from '../../lib/text/index.ts';
+import type { Net } from '../../orchestration/nets/index.ts';
+import {
+  checkPlan,
+  checkReport,
+  findRun,
+  loadRun,
+  preparePlan,
+} from '../../orchestration/operations/index.ts';
+import type { OfflineContext, OperationContext } from '../../orchestration/operations/index.ts';
+import { arrangedNet, jsonText, netOfRun, planNet, toStoredPlan } from '../../orchestration/plans/index.ts';
+import type { Plan } from '../../orchestration/plans/index.ts';
+import { hasErrorCode } from '../../protocol/index.ts';
+import { clientCommand, timeoutOf, writeJson } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { visible } from '../command/output.ts';
+import { hasProfile } from '../command/profile-location.ts';
+import { readNet } from '../nets/net-commands.ts';
+import { valuesOfCatalogs } from './graph-catalogs.ts';
+import type { CatalogOptions } from './graph-catalogs.ts';
+import { endWith, writeFindings } from './graph-check.ts';
+import { writePlan } from './plan-outline.ts';
+import { withOperations, withoutCluster } from './with-operations.ts';
+import { toDot, toSvg, writePnml } from '../../orchestration/nets/index.ts';
+
+interface PlanFileOptions extends ClientOptions {
+  readonly offline?: true;
+}
+
+/** `use` gets no client if there is no cluster to ask, or none that answers. It asks everything before it writes anything. */
+const withAnyCluster = async (
+  environment: CommandEnvironment,
+  options: PlanFileOptions,
+  timeoutMs: number,
+  use: (context: OperationContext | OfflineContext) => Promise<void>,
+): Promise<void> => {
+  if (options.offline === true || !hasProfile(options.profile, environment))
+    return withoutCluster(environment, timeoutMs, use);
+  try {
+    await withOperations(environment, options, timeoutMs, use);
+  } catch (error) {
+    if (!hasErrorCode(error, 'UNAVAILABLE') && !hasErrorCode(error, 'TIMED_OUT')) throw error;
+    environment.stderr.write(`futurestore: goes on without the cluster: ${visible(error.message)}\n`);
+    await withoutCluster(environment, timeoutMs, use);
+  }
+};
+
+interface CheckOptions extends PlanFileOptions, CatalogOptions {}
+
+const check = async (
+  environment: CommandEnvironment,
+  text: string,
+  words: readonly string[],
+  options: CheckOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const request = { plan: text, parameters: parametersOf(words), compile: options.compile !== false };
+  await withAnyCluster(environment, options, timeoutMs, async (context) => {
+    const { plan, findings } = await checkPlan(context, request, (compiled) =>
+      valuesOfCatalogs(environment, compiled, options),
+    );
+    if (options.json === true) {
+      const text = jsonText({ ...toStoredPlan(plan), check: checkReport(findings) });
+      environment.stdout.write(`${withoutUnprintable(text)}\n`);
+    } else {
+      writePlan(environment.stdout, plan);
+      await writeFindings(environment.stdout, findings);
+    }
+    endWith(findings);
+  });
+};
+
+interface GraphOptions extends PlanFileOptions {
+  readonly pnml?: true;
+  readonly dot?: true;
+  readonly svg?: true;
+  readonly like?: string;
+  readonly run?: string;
+}
+
+const writeGraph = async (
+  environment: CommandEnvironment,
+  plan: Plan,
+  net: Net,
+  options: GraphOptions,
+): Promise<void> => {
+  if (options.json === true) return writeJson(environment, net);
+  if (options.pnml !== true) {
+    environment.stdout.write((options.dot === true ? toDot : toSvg)(net));
+    return;
+  }
+  const earlier = options.like === undefined ? undefined : await readNet(environment, options.like, {});
+  environment.stdout.write(writePnml(arrangedNet(plan, net), earlier));
+};
+
+const graph = async (
+  environment: CommandEnvironment,
+  text: string | undefined,
+  words: readonly string[],
+  options: GraphOptions,
+): Promise<void> => {
+  if ((text === undefined) === (options.run === undefined))
+    throw new UsageError('give either the file of a plan, or a run with --run');
+  if (options.like !== undefined && options.pnml !== true) throw new UsageError('--like is only for --pnml');
+  const timeoutMs = await timeoutOf(options);
+  if (text !== undefined)
+    return withAnyCluster(environment, options, timeoutMs, async (context) => {
+      const { plan } = await preparePlan(context, { plan: text, parameters: parametersOf(words) });
+      await writeGraph(environment, plan, planNet(plan).net, options);
+    });
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const { facts, view } = await loadRun(context, await findRun(context, options.run));
+    const { plan } = facts.run;
+    await writeGraph(environment, plan, netOfRun(plan, view), options);
+  });
+};
+
+export const runHelp = 'a run id, or a plan name for its latest run';
+export const planHelp = 'a file, or the name of a plan in orchestration/';
+
+const planFileCommand = (parent: Command, name: string, file: string): Command =>
+  clientCommand(parent, name)
+    .argument(file, planHelp)
+    .argument('[parameter...]', 'the parameters of the plan, as name=value')
+    .option('--offline', 'do not query the cluster for nodes and values');
+
+export const addCheckCommands = (plan: Command, environment: CommandEnvironment): void => {
+  planFileCommand(plan, 'check', '<file>')
+    .description('validate a plan and show what it would do, without running it')
+    .option(
+      '--catalogs <dir>',
+      'compiled catalogs (STEP/NODE.json or NODE.json) that show which node publishes which value',
+    )
+    .option('--modulepath <dirs>', 'compile the catalogs with the local Puppet and these modules')
+    .option('--no-compile', 'do not request catalogs from the Puppet server')
+    .action((text: string, words: string[], options: CheckOptions) =>
+      check(environment, text, words, options),
+    );
+  planFileCommand(plan, 'graph', '[file]')
+    .description('draw a plan, or the state of a run, as a Petri net')
+    .option('--run <run>', `${runHelp}: its marking`)
+    .option('--svg', 'a drawing (the default)')
+    .option('--pnml', 'for ePNK, ProM, WoPeD and net check')
+    .option('--like <file>', 'with --pnml: keep the layout of this earlier file')
+    .option('--dot', 'for Graphviz')
+    .action((text: string | undefined, words: string[], options: GraphOptions) =>
+      graph(environment, text, words, options),
+    );
+};
+
+/** From words such as `version=2.4`. */
+export const parametersOf = (words: readonly string[]): Readonly<Record<string, string>> => {
+  const parameters = new Map<string, string>();
+  for (const word of words) {
+    const [, name, value] = /^([\w-]+)=([^]*)$/.exec(word) ?? [];
+    if (name === undefined || value === undefined)
+      throw new UsageError('a parameter of the plan must look like name=value');
+    if (parameters.has(name)) throw new UsageError(`the parameter ${name} is given twice`);
+    parameters.set(name, value);
+  }
+  return Object.fromEntries(parameters);
+};

@@ -1,0 +1,44 @@
+/** Classes and their parameters as words of a command line: `profile::shop version=2.4 workers:=4`. */
+import { readParameter } from '../../orchestration/plans/index.ts';
+import type { ClassSection, ParameterValue } from '../../orchestration/plans/index.ts';
+import { UsageError } from '../command/exit-codes.ts';
+
+const parameterForm = /^([a-z][a-zA-Z0-9_]*)(:?=)([^]*)$/;
+
+/** Behind `=` stands a text, behind `:=` any JSON. The value may be secret, so no message has it. */
+const valueOf = (name: string, sign: string, text: string): ParameterValue => {
+  if (sign === '=') return text;
+  const read = readParameter(text, `the value of ${name}`);
+  if (read.ok) return read.value;
+  throw new UsageError(`${read.problem}. := asks for JSON: for a text write ${name}=TEXT`);
+};
+
+/** Each class is followed by its parameters. `warn` is told what Puppet will probably take for something else. */
+export const classesOf = (
+  words: readonly string[],
+  warn: (text: string) => void,
+): readonly ClassSection[] => {
+  const sections: { kind: 'class'; name: string; parameters: Record<string, ParameterValue> }[] = [];
+  for (const word of words) {
+    const [, name, sign = '', text = ''] = parameterForm.exec(word) ?? [];
+    const section = sections.at(-1);
+    if (name === undefined) {
+      if (word.includes('='))
+        throw new UsageError(
+          'a parameter of a class must look like name=text or name:=JSON, with a name as Puppet has it',
+        );
+      sections.push({ kind: 'class', name: word, parameters: {} });
+    } else if (section === undefined) {
+      throw new UsageError(
+        `the parameter ${name} must stand behind its class: --class profile::shop ${name}=…`,
+      );
+    } else if (Object.hasOwn(section.parameters, name)) {
+      throw new UsageError(`the parameter ${name} of ${section.name} is given twice`);
+    } else {
+      if (sign === '=' && text.toLowerCase() === 'false')
+        warn(`${name} is the text ${text}, which Puppet takes for true: for a Boolean write ${name}:=false`);
+      section.parameters[name] = valueOf(name, sign, text);
+    }
+  }
+  return sections;
+};

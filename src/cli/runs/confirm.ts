@@ -1,0 +1,27 @@
+/** Shows what is about to be done, and asks if a person is there. */
+import type { CommandEnvironment } from '../command/environment.ts';
+import { EndedWith, exitCodes } from '../command/exit-codes.ts';
+import { visible } from '../command/output.ts';
+
+const firstLine = async (input: AsyncIterable<Uint8Array>): Promise<string> => {
+  let text = '';
+  for await (const chunk of input) {
+    text += Buffer.from(chunk).toString();
+    if (text.includes('\n')) break;
+  }
+  return text.split('\n', 1)[0]?.trim() ?? '';
+};
+
+/** Standard output is left to the run. Ends the command if the answer isn't yes. */
+export const confirm = async (
+  { stdin, stderr }: Pick<CommandEnvironment, 'stdin' | 'stderr'>,
+  lines: readonly string[],
+  isSure: boolean,
+): Promise<void> => {
+  for (const line of lines) stderr.write(`${visible(line)}\n`);
+  if (isSure || stdin.isTTY !== true || stderr.isTTY !== true) return;
+  stderr.write('Do it? [y/N] ');
+  if (/^y(?:es)?$/i.test(await firstLine(stdin))) return;
+  stderr.write('Nothing was begun.\n');
+  throw new EndedWith(exitCodes.other);
+};

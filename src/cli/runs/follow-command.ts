@@ -1,0 +1,125 @@
+/** Follows a run until it ends, and ends the command as the run has ended. */
+import { visible, withoutUnprintable } from '../../lib/text/index.ts';
+import { clusterClock, stateOfRun, taskResults } from '../../orchestration/operations/index.ts';
+import type { OperationContext, RunAddress, StartedRun } from '../../orchestration/operations/index.ts';
+import { OutputReader } from '../../orchestration/outputs/index.ts';
+import { isRunId, jsonText } from '../../orchestration/plans/index.ts';
+import { clusterOptions, failure, warningTo, writeJson } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { EndedWith, exitCodes } from '../command/exit-codes.ts';
+import { LiveOutput } from './live-output.ts';
+import { RunDisplay } from './run-display.ts';
+import { exitCodeOf, runAsJson, writeRun } from './run-report.ts';
+import { ShownRun } from './shown-run.ts';
+
+const howToGoOn = ({ address, argument }: ShownRun): string => {
+  // `cancel` takes an id that a program has chosen for the name of a node.
+  const cancel = isRunId(address.run) ? 'cancel' : 'plan cancel';
+  return `the run goes on: see it with futurestore plan status ${argument}, end it with futurestore ${cancel} ${argument}`;
+};
+
+/** What nodes print is what the user wants to see: while they work, or only at the end. */
+export type ShownOutput = 'live' | 'end';
+
+/** Prints the id of the run, or follows it unless the user has said --no-wait. */
+export const showStartedRun = async (
+  environment: CommandEnvironment,
+  context: OperationContext,
+  { plan, run, delays }: StartedRun,
+  options: ClientOptions & { readonly wait: boolean },
+  output?: ShownOutput,
+): Promise<void> => {
+  const { stdout } = environment;
+  const json = options.json === true;
+  if (!options.wait) {
+    if (json) await writeJson(environment, { plan, run });
+    else stdout.write(`${run}\n`);
+    return;
+  }
+  // On a terminal the table says it.
+  if (!json && output === undefined && stdout.isTTY !== true)
+    stdout.write(`${visible(plan)} ${run} begins\n`);
+  if (!json) for (const line of delays) stdout.write(`${line}\n`);
+  await followRun(environment, context, { plan, run }, options, output);
+};
+
+export const followRun = async (
+  environment: CommandEnvironment,
+  context: OperationContext,
+  address: RunAddress,
+  options: ClientOptions,
+  output?: ShownOutput,
+): Promise<void> => {
+  const { client } = context;
+  const json = options.json === true;
+  const interruption = environment.interruption();
+  const clock = await clusterClock(context);
+  const followed = new ShownRun(client, address, clusterOptions(options, environment), clock);
+  const isQuiet = json || (output !== undefined && environment.stdout.isTTY !== true);
+  const display = isQuiet ? undefined : new RunDisplay(environment, followed, client, clock);
+  display?.begin();
+  const print = (lines: readonly string[]): void => {
+    if (display !== undefined) display.print(lines);
+    else environment.stdout.write(lines.map((line) => `${line}\n`).join(''));
+  };
+  const live =
+    output === 'live' && !json ? new LiveOutput(followed, new OutputReader(client), print) : undefined;
+  const showing = live?.follow(clock);
+  try {
+    await followed.follow(interruption);
+    await live?.stop();
+  } catch (error) {
+    if (interruption.aborted) throw await failure('CANCELLED', howToGoOn(followed));
+    if (error instanceof Error) error.message += `; ${howToGoOn(followed)}`;
+    throw error;
+  } finally {
+    live?.abort();
+    await showing;
+    display?.end();
+  }
+  await writeStatus(environment, context, followed, { nowMs: clock(), json, shown: live?.shown });
+  const exit = exitCodeOf[followed.view?.result?.outcome ?? 'failed'];
+  if (exit !== exitCodes.done) throw new EndedWith(exit);
+};
+
+interface StatusFormat {
+  readonly nowMs: number;
+  readonly json: boolean;
+  /** The orders whose output was shown already. */
+  readonly shown?: ReadonlySet<string> | undefined;
+}
+
+const writeStatus = async (
+  environment: CommandEnvironment,
+  context: OperationContext,
+  followed: ShownRun,
+  { nowMs, json, shown }: StatusFormat,
+): Promise<void> => {
+  const state = stateOfRun(followed);
+  if (!json) return writeRun(environment.stdout, followed, state, nowMs, shown);
+  const results = await taskResults(context, state);
+  const asJson = runAsJson(followed, state, results);
+  // `jsonText` keeps the numbers in the results of tasks as they were printed.
+  environment.stdout.write(`${withoutUnprintable(jsonText(asJson))}\n`);
+  const [first, ...others] = [...results].flatMap(([{ node }, result]) =>
+    'valueProblem' in result ? [`${node}: ${result.valueProblem}`] : [],
+  );
+  if (first !== undefined)
+    warningTo(environment)(
+      `a task's result is missing on ${first}${others.length > 0 ? `; and ${others.length} more` : ''}`,
+    );
+};
+
+/** Prints the present status of the run. */
+export const showRun = async (
+  environment: CommandEnvironment,
+  context: OperationContext,
+  address: RunAddress,
+  options: ClientOptions,
+): Promise<void> => {
+  const clock = await clusterClock(context);
+  const followed = new ShownRun(context.client, address, clusterOptions(options, environment), clock);
+  await followed.load(context.timeoutMs);
+  await writeStatus(environment, context, followed, { nowMs: clock(), json: options.json === true });
+};

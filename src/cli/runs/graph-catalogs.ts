@@ -1,0 +1,142 @@
+/** What the work of a plan waits for and publishes, as its compiled catalogs say: from files, from the plan itself, or from Puppet. */
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { availableParallelism, tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { addCatalog } from '../../orchestration/operations/index.ts';
+import type { KnownCatalogs } from '../../orchestration/operations/index.ts';
+import { readCatalog } from '../../orchestration/plans/index.ts';
+import type { CatalogValues, Plan, Step } from '../../orchestration/plans/index.ts';
+import { manifestOf, puppetErrorsIn } from '../../orchestration/work/index.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { catalogIn } from './catalog-text.ts';
+
+export interface CatalogOptions {
+  /** A directory with STEP/NODE.json, or NODE.json for all steps in which a node runs Puppet. */
+  readonly catalogs?: string;
+  /** Where the classes are, for the Puppet on this machine. */
+  readonly modulepath?: string;
+  /** False: the Puppet server of the nodes isn't asked. */
+  readonly compile?: boolean;
+}
+
+const catalogBytesMax = 256 * 1024 * 1024;
+const compileMsMax = 120_000;
+
+const readValues = async (text: string, from: string): Promise<CatalogValues> => {
+  const read = readCatalog(text);
+  if (!read.ok) throw new UsageError(`${from}: ${read.problem}`);
+  return read.values;
+};
+
+const isMissing = (error: unknown): boolean =>
+  error instanceof Error && 'code' in error && (error.code === 'ENOENT' || error.code === 'ENOTDIR');
+
+const fromFiles = async (
+  directory: string,
+  { name, work }: Step,
+  node: string,
+): Promise<CatalogValues | undefined> => {
+  const files = [join(directory, name, `${node}.json`)];
+  // A command or a restart publishes nothing of what the node's catalog has.
+  if (work.kind === 'apply' || work.kind === 'agent') files.push(join(directory, `${node}.json`));
+  for (const file of files) {
+    try {
+      return await readValues(catalogIn(await readFile(file, 'utf8')), file);
+    } catch (error) {
+      if (!isMissing(error)) throw error;
+    }
+  }
+  return undefined;
+};
+
+/** The classes of a step, one after the other. Undefined if it applies anything else. */
+const manifestOfStep = ({ work }: Step): string | undefined => {
+  if (work.kind !== 'apply') return undefined;
+  const classes = work.sections.flatMap((section) => (section.kind === 'class' ? [section] : []));
+  if (classes.length < work.sections.length) return undefined;
+  const order = classes.map(({ name }) => `Class['${name}']`).join(' -> ');
+  return `${classes.map(manifestOf).join('')}${classes.length > 1 ? `${order}\n` : ''}`;
+};
+
+const run = promisify(execFile);
+
+const compile = async (
+  manifest: string,
+  node: string,
+  { modulepath, directory }: { readonly modulepath: string; readonly directory: string },
+): Promise<CatalogValues> => {
+  const file = join(directory, 'site.pp');
+  await writeFile(file, manifest);
+  const given = ['--certname', node, '--modulepath', modulepath, '--manifest', file];
+  try {
+    const { stdout } = await run(
+      'puppet',
+      ['catalog', 'compile', node, ...given, '--render-as', 'rich_data_json', '--color', 'false'],
+      { maxBuffer: catalogBytesMax, timeout: compileMsMax },
+    );
+    return await readValues(catalogIn(stdout), `the catalog of ${node}`);
+  } catch (error) {
+    if (error instanceof UsageError) throw error;
+    if (isMissing(error)) throw new UsageError('there is no puppet on this machine: leave out --modulepath');
+    const output = error instanceof Error && 'stderr' in error ? String(error.stderr) : '';
+    const reason = puppetErrorsIn(output).find((one) => !/Facter|puppet help/.test(one));
+    throw new UsageError(`the catalog of ${node} does not compile: ${reason ?? 'puppet gave no reason'}`);
+  }
+};
+
+interface Task {
+  readonly step: string;
+  readonly node: string;
+  readonly manifest: string;
+}
+
+const compileAll = async (
+  tasks: readonly Task[],
+  modulepath: string,
+  add: (task: Task, values: CatalogValues) => void,
+): Promise<void> => {
+  const directory = await mkdtemp(join(tmpdir(), 'futurestore-plan-'));
+  const left = [...tasks];
+  const work = async (): Promise<void> => {
+    const own = await mkdtemp(join(directory, 'puppet-'));
+    for (let task = left.shift(); task !== undefined; task = left.shift())
+      add(task, await compile(task.manifest, task.node, { modulepath, directory: own }));
+  };
+  try {
+    await Promise.all(Array.from({ length: availableParallelism() }, work));
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+};
+
+export const valuesOfCatalogs = async (
+  { workingDirectory, stderr }: CommandEnvironment,
+  plan: Plan,
+  { catalogs, modulepath }: CatalogOptions,
+): Promise<KnownCatalogs> => {
+  if (catalogs !== undefined && !existsSync(`${resolve(workingDirectory, catalogs)}/`))
+    throw new UsageError(`there is no directory ${catalogs} with catalogs`);
+  const known: KnownCatalogs = new Map();
+  const add = ({ step, node }: Pick<Task, 'step' | 'node'>, values: CatalogValues): void =>
+    addCatalog(known, step, node, values);
+  const tasks: Task[] = [];
+  for (const step of plan.steps) {
+    const manifest = modulepath === undefined ? undefined : manifestOfStep(step);
+    for (const node of step.targets) {
+      const found =
+        catalogs === undefined ? undefined : await fromFiles(resolve(workingDirectory, catalogs), step, node);
+      if (found !== undefined) add({ step: step.name, node }, found);
+      // Without a cluster, a pattern stands for the nodes that it matches.
+      else if (manifest !== undefined && !/[*=]/.test(node)) tasks.push({ step: step.name, node, manifest });
+    }
+  }
+  if (modulepath !== undefined && tasks.length > 0) {
+    stderr.write(`Puppet compiles ${tasks.length} ${tasks.length === 1 ? 'catalog' : 'catalogs'}.\n`);
+    await compileAll(tasks, modulepath, add);
+  }
+  return known;
+};

@@ -1,0 +1,99 @@
+/** Where each node of a run stands: one line for each node, the most urgent ones first. */
+import { isOutcome } from '../../orchestration/plans/index.ts';
+import type { PlanView, StepView, TargetStatus, TargetView } from '../../orchestration/plans/index.ts';
+import { Counts } from '../../lib/collections/index.ts';
+import { visible } from '../command/output.ts';
+
+export interface Lane {
+  readonly step: string;
+  readonly target: TargetView;
+}
+
+/** From the most urgent one to what needs nobody's attention. */
+const byUrgency: readonly TargetStatus[] = [
+  'failed',
+  'stuck',
+  'lost',
+  'timed_out',
+  'cancelled',
+  'working',
+  'checking',
+  'sleeping',
+  'ordered',
+  'waiting',
+  'skipped',
+  'changed',
+  'unchanged',
+];
+
+const urgencies: ReadonlyMap<TargetStatus, number> = new Map(
+  byUrgency.map((status, urgency) => [status, urgency]),
+);
+
+/** 0 is the most urgent. */
+const urgencyOf = (status: TargetStatus): number => urgencies.get(status) ?? byUrgency.length;
+
+const shown: Readonly<Record<TargetStatus, string>> = {
+  waiting: 'to come',
+  ordered: 'ordered',
+  working: 'working',
+  checking: 'checking',
+  sleeping: 'tries again',
+  changed: 'changed',
+  unchanged: 'unchanged',
+  failed: 'failed',
+  timed_out: 'timed out',
+  lost: 'lost',
+  cancelled: 'cancelled',
+  skipped: 'skipped',
+  stuck: 'stuck',
+};
+
+/** The status in words. A step has the same ones. */
+export const statusText = (status: TargetStatus): string => shown[status];
+
+/**
+ * One lane for each node: its most urgent step. Of steps that are as urgent, what has ended shows the last one, and what is to come
+ * the first one.
+ */
+export const lanesOf = ({ steps }: PlanView): readonly Lane[] => {
+  const lanes = new Map<string, Lane>();
+  for (const { name: step, targets } of steps)
+    for (const target of targets) {
+      const before = lanes.get(target.node);
+      const isMoreUrgent =
+        before === undefined ||
+        urgencyOf(target.status) < urgencyOf(before.target.status) ||
+        (isOutcome(target.status) && target.status === before.target.status);
+      if (isMoreUrgent) lanes.set(target.node, { step, target });
+    }
+  return steps
+    .flatMap(({ name: step, targets }) => targets.map((target) => ({ step, target })))
+    .filter(({ target }) => lanes.get(target.node)?.target === target)
+    .sort((a, b) => urgencyOf(a.target.status) - urgencyOf(b.target.status));
+};
+
+/** '96 changed, 2 failed', the most urgent first. */
+export const countsText = (statuses: Iterable<TargetStatus>): string => {
+  const counts = new Counts<TargetStatus>();
+  for (const status of statuses) counts.add(status);
+  return [...counts]
+    .sort(([a], [b]) => urgencyOf(a) - urgencyOf(b))
+    .map(([status, count]) => `${count} ${statusText(status)}`)
+    .join(', ');
+};
+
+/** A step that asks a person has no nodes. It says so while it asks, and is ok afterwards. */
+export const stepStatus = ({ status, asks, targets }: Omit<StepView, 'name'>): string => {
+  if (asks !== undefined) return 'asks you';
+  return targets.length === 0 && (status === 'changed' || status === 'unchanged') ? 'ok' : statusText(status);
+};
+
+/** How far the step is: the counts of its targets, and why the whole step stands where it is, if they don't say it. */
+export const stepDetail = ({ name, targets, status, reason, asks }: StepView, run: string): string => {
+  if (asks !== undefined)
+    return `${visible(asks)} Answer with futurestore plan approve ${visible(run)} ${visible(name)}, or refuse`;
+  const counts = countsText(targets.map((target) => target.status));
+  const why = targets.length === 0 || status === 'waiting' ? visible(reason ?? '') : '';
+  return [counts, why].filter((part) => part !== '').join('; ');
+};

@@ -1,0 +1,119 @@
+/** The table of a run that is going on, made to fit a terminal. */
+import { isOutcome } from '../../orchestration/plans/index.ts';
+import type { PlanRun, PlanView, StepView } from '../../orchestration/plans/index.ts';
+import { roughly, visible } from '../command/output.ts';
+import type { Lane } from './lanes.ts';
+import { countsText, lanesOf, statusText, stepDetail, stepStatus } from './lanes.ts';
+
+export interface LiveTable {
+  readonly view: PlanView;
+  /** The id of the run, for printed commands. */
+  readonly run: string;
+  /** The first line. */
+  readonly title: string;
+  /** Cluster time. */
+  readonly nowMs: number;
+  /** What nodes wait for, by node, where their runs have said it. */
+  readonly waits: ReadonlyMap<string, string>;
+  readonly columns: number;
+  readonly rows: number;
+}
+
+/** For the first line: how long other nodes can still begin. */
+export const windowText = ({ untilMs }: Pick<PlanRun, 'untilMs'>, nowMs: number): string => {
+  if (untilMs === undefined) return '';
+  return untilMs > nowMs ? `, its window closes in ${roughly(untilMs - nowMs)}` : ', its window has closed';
+};
+
+/** So that some of both can be seen, however many there are. */
+const nodeLinesMin = 5;
+const stepLinesMin = 2;
+
+/** Never half of a character. */
+const cut = (line: string, columns: number): string =>
+  line.length <= columns
+    ? line
+    : `${line.slice(0, Math.max(columns - 1, 0)).replace(/\p{Surrogate}$/u, '')}…`;
+
+/** Columns as wide as their widest cell. The last one is not padded. */
+const aligned = (rows: readonly (readonly string[])[]): readonly string[] => {
+  const widths = rows.reduce<readonly number[]>(
+    (widest, row) => row.map((cell, column) => Math.max(widest[column] ?? 0, cell.length)),
+    [],
+  );
+  return rows.map((row) =>
+    row
+      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
+      .join('  ')
+      .trimEnd(),
+  );
+};
+
+/** The steps that fit: those that work or have failed first, then the next ones, then the last ones that are done. */
+const stepsThatFit = (steps: readonly StepView[], most: number): readonly StepView[] => {
+  if (steps.length <= most) return steps;
+  const isQuiet = ({ status }: StepView): boolean =>
+    status === 'changed' || status === 'unchanged' || status === 'skipped';
+  const rank = (step: StepView): number => (step.status === 'waiting' ? 1 : isQuiet(step) ? 2 : 0);
+  const chosen = steps
+    .map((step, index) => ({ step, index, rank: rank(step) }))
+    .sort((a, b) => a.rank - b.rank || (a.rank === 2 ? b.index - a.index : a.index - b.index))
+    .slice(0, Math.max(most - 1, 0));
+  const kept = new Set(chosen.map(({ step }) => step));
+  return steps.filter((step) => kept.has(step));
+};
+
+const stepLines = ({ view: { steps }, run }: LiveTable, most: number): readonly string[] => {
+  const fitting = stepsThatFit(steps, most);
+  const lines = aligned([
+    ['STEP', 'STATUS', 'NODES'],
+    ...fitting.map((step) => [visible(step.name), stepStatus(step), stepDetail(step, run)]),
+  ]);
+  const hidden = steps.filter((step) => !fitting.includes(step));
+  if (hidden.length === 0) return lines;
+  return [...lines, `and ${hidden.length} more steps: ${countsText(hidden.map(({ status }) => status))}`];
+};
+
+const laneCells = (
+  { step, target }: Lane,
+  { nowMs, waits }: Pick<LiveTable, 'nowMs' | 'waits'>,
+): readonly string[] => {
+  const { node, status, attempt, sinceMs, reason } = target;
+  const wait = isOutcome(status) ? undefined : waits.get(node);
+  return [
+    visible(node),
+    visible(step),
+    `${statusText(status)}${attempt > 1 ? ` (try ${attempt})` : ''}`,
+    sinceMs === undefined ? '' : roughly(nowMs - sinceMs),
+    visible(wait ?? reason ?? ''),
+  ];
+};
+
+const laneLines = (lanes: readonly Lane[], most: number, table: LiveTable): readonly string[] => {
+  if (lanes.length === 0) return [];
+  const fitting = lanes.length <= most ? lanes : lanes.slice(0, Math.max(most - 1, 0));
+  const hidden = lanes.slice(fitting.length);
+  const lines = aligned([
+    ['NODE', 'STEP', 'STATUS', 'SINCE', 'DETAIL'],
+    ...fitting.map((lane) => laneCells(lane, table)),
+  ]);
+  if (hidden.length === 0) return lines;
+  return [
+    ...lines,
+    `and ${hidden.length} more nodes: ${countsText(hidden.map(({ target }) => target.status))}`,
+  ];
+};
+
+/** At most `rows` lines of at most `columns` characters. */
+export const liveTable = (table: LiveTable): readonly string[] => {
+  const { view, title, columns, rows } = table;
+  const lanes = lanesOf(view);
+  // The title, two empty lines and two lines of headings.
+  const room = Math.max(rows - 5, stepLinesMin);
+  const forLanes = Math.min(lanes.length, Math.max(nodeLinesMin, room - view.steps.length));
+  const steps = stepLines(table, Math.max(room - forLanes, stepLinesMin));
+  const nodes = laneLines(lanes, Math.max(room - (steps.length - 1), 1), table);
+  return [title, '', ...steps, ...(nodes.length === 0 ? [] : ['', ...nodes])]
+    .slice(0, rows)
+    .map((line) => cut(line, columns));
+};

@@ -1,0 +1,384 @@
+/** The commands run, rerun, restart, update and cancel: what single nodes are to do, without a plan in a file. */
+import { readFile } from 'node:fs/promises';
+import { basename, extname, resolve } from 'node:path';
+import type { Command } from 'commander';
+import {
+  cancelOrders,
+  cancelRun,
+  catalogWork,
+  findRun,
+  nodesToCancel,
+  publish,
+  rerunNodes,
+  selectTargets,
+  signedUpdate,
+  startWork,
+} from '../../orchestration/operations/index.ts';
+import type {
+  CancelledRun,
+  LastWork,
+  OperationContext,
+  Signer,
+  StartedRun,
+  Targets,
+} from '../../orchestration/operations/index.ts';
+import { defaultBackWithinMs, isRunId, stepText } from '../../orchestration/plans/index.ts';
+import type { Work, WorkLimits } from '../../orchestration/plans/index.ts';
+import {
+  clientCommand,
+  collect,
+  defaultTimeout,
+  durationOption,
+  nodesHelp,
+  optionalDuration,
+  warningTo,
+  wholeNumber,
+  writeJson,
+} from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { visible } from '../command/output.ts';
+import { catalogIn } from './catalog-text.ts';
+import { classesOf } from './class-words.ts';
+import { confirm } from './confirm.ts';
+import { showStartedRun } from './follow-command.ts';
+import type { ShownOutput } from './follow-command.ts';
+import { ownVersion } from './own-version.ts';
+import { cancelledLine } from './run-report.ts';
+import { withOperations } from './with-operations.ts';
+
+export interface NodeOptions extends ClientOptions {
+  readonly outdated?: readonly string[];
+  readonly beginWithin?: string;
+  readonly concurrency?: string;
+  readonly wait: boolean;
+}
+
+/** Selects the nodes, starts a run on them, and shows it. */
+const runOnNodes = async (
+  environment: CommandEnvironment,
+  selectors: readonly string[],
+  options: NodeOptions,
+  start: (context: OperationContext, targets: Targets) => Promise<StartedRun>,
+  output?: ShownOutput,
+): Promise<void> => {
+  // For these commands, --timeout limits the work on each node.
+  const timeoutMs = await durationOption('--timeout', defaultTimeout);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const targets = await selectTargets(context, { selectors, outdated: options.outdated });
+    await showStartedRun(environment, context, await start(context, targets), options, output);
+  });
+};
+
+export const limitsOf = async ({ beginWithin, concurrency, timeout }: NodeOptions): Promise<WorkLimits> => ({
+  ...(concurrency !== undefined && { concurrency: wholeNumber('--concurrency', concurrency, 1) }),
+  ...(await optionalDuration('timeoutMs', '--timeout', timeout)),
+  ...(await optionalDuration('beginWithinMs', '--begin-within', beginWithin)),
+});
+
+interface AskedWork {
+  /** That of the plan. */
+  readonly name: string;
+  readonly workFor: (context: OperationContext, targets: Targets) => Work | Promise<Work>;
+  readonly limits: WorkLimits;
+  /** Called when it is clear that the nodes accept the work. */
+  readonly prepare?: (context: OperationContext) => Promise<void> | void;
+  readonly noop?: boolean;
+  readonly output?: ShownOutput;
+}
+
+export const runWork = (
+  environment: CommandEnvironment,
+  selectors: readonly string[],
+  options: NodeOptions,
+  { workFor, prepare, output, ...request }: AskedWork,
+): Promise<void> => {
+  const start = async (context: OperationContext, targets: Targets): Promise<StartedRun> =>
+    startWork(context, targets, {
+      ...request,
+      work: await workFor(context, targets),
+      beforeStart: () => prepare?.(context),
+    });
+  return runOnNodes(environment, selectors, options, start, output);
+};
+
+interface RunOptions extends NodeOptions {
+  readonly class?: readonly string[];
+  readonly agent?: true;
+  readonly tags?: string;
+  readonly environment?: string;
+  readonly catalog?: readonly string[];
+  readonly key?: string;
+  readonly noop?: true;
+}
+
+/** The work that is the same whatever the nodes are. */
+const workOf = (command: CommandEnvironment, options: RunOptions): Work => {
+  const { class: words, agent, tags, environment } = options;
+  if (words === undefined)
+    return {
+      kind: 'agent',
+      tags: tags === undefined ? [] : tags.split(',').map((tag) => tag.trim()),
+      ...(environment !== undefined && { environment }),
+    };
+  if (agent === true || tags !== undefined)
+    throw new UsageError('--class applies classes without the agent: leave out --agent and --tags');
+  return {
+    kind: 'apply',
+    sections: classesOf(words, warningTo(command)),
+    ...(environment !== undefined && { environment }),
+  };
+};
+
+const readText = async (file: string, workingDirectory: string): Promise<string> => {
+  try {
+    return await readFile(resolve(workingDirectory, file), 'utf8');
+  } catch (error) {
+    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
+    throw new UsageError(`the file ${file} cannot be read (${code})`);
+  }
+};
+
+/** The relays know the key by the name of its file. */
+export const signerOf = async (
+  environment: CommandEnvironment,
+  { key, noop }: { readonly key: string; readonly noop?: true },
+): Promise<Signer> => ({
+  name: basename(key, extname(key)),
+  privateKey: await readText(key, environment.workingDirectory),
+  noop: noop === true,
+  nowMs: environment.now(),
+});
+
+const workForNodes = (
+  environment: CommandEnvironment,
+  options: RunOptions,
+): Pick<AskedWork, 'workFor' | 'prepare'> => {
+  const { catalog, key } = options;
+  if (catalog === undefined && key === undefined) {
+    const work = workOf(environment, options);
+    return { workFor: () => work };
+  }
+  if (catalog === undefined || key === undefined)
+    throw new UsageError('--catalog and --key belong together: a node applies only a catalog that is signed');
+  if (
+    options.class !== undefined ||
+    options.agent === true ||
+    (options.tags ?? options.environment) !== undefined
+  )
+    throw new UsageError(
+      '--catalog has all that is applied: leave out --class, --agent, --tags and --environment',
+    );
+  let warning = '';
+  return {
+    workFor: async (context, targets) => {
+      const texts = await Promise.all(catalog.map((file) => readText(file, environment.workingDirectory)));
+      const signer = await signerOf(environment, { ...options, key });
+      const { work, exposedBecause } = await catalogWork(context, texts.map(catalogIn), targets, signer);
+      if (exposedBecause !== undefined)
+        warning = `futurestore: whoever may read the run can read the catalog, because ${visible(exposedBecause)}\n`;
+      return work;
+    },
+    prepare: () => void environment.stderr.write(warning),
+  };
+};
+
+const run = async (
+  environment: CommandEnvironment,
+  specs: readonly string[],
+  options: RunOptions,
+): Promise<void> => {
+  const limits = await limitsOf(options);
+  const asked = workForNodes(environment, options);
+  await runWork(environment, specs, options, { name: 'run', ...asked, limits, noop: options.noop === true });
+};
+
+interface RerunOptions extends NodeOptions {
+  readonly yes?: true;
+}
+
+const rerun = async (
+  environment: CommandEnvironment,
+  specs: readonly string[],
+  options: RerunOptions,
+): Promise<void> => {
+  const limits = await limitsOf(options);
+  const ask = (works: readonly LastWork[]): Promise<void> => {
+    const lines = works.flatMap(({ step, plan, run, startedBy }) => [
+      `${step.targets.join(', ')}: ${stepText(step)}`,
+      `  as in step ${step.name} of ${plan} ${run}, begun by ${startedBy}`,
+    ]);
+    return confirm(environment, lines, options.yes === true);
+  };
+  await runOnNodes(environment, specs, options, (context, targets) =>
+    rerunNodes(context, targets, { limits, confirm: ask }),
+  );
+};
+
+interface RestartOptions extends NodeOptions {
+  readonly service?: string;
+  readonly noop?: true;
+}
+
+const restart = async (
+  environment: CommandEnvironment,
+  specs: readonly string[],
+  options: RestartOptions,
+): Promise<void> => {
+  const { service } = options;
+  const limits = await limitsOf(options);
+  const work: Work = { kind: 'restart', ...(service !== undefined && { service }) };
+  await runWork(environment, specs, options, {
+    name: 'restart',
+    workFor: () => work,
+    limits,
+    noop: options.noop === true,
+  });
+};
+
+interface RebootOptions extends NodeOptions {
+  readonly ifRequired?: true;
+  readonly backWithin?: string;
+  readonly message?: string;
+  readonly noop?: true;
+}
+
+const reboot = async (
+  environment: CommandEnvironment,
+  specs: readonly string[],
+  options: RebootOptions,
+): Promise<void> => {
+  const { ifRequired, message, noop } = options;
+  const { backWithinMs = defaultBackWithinMs } = await optionalDuration(
+    'backWithinMs',
+    '--back-within',
+    options.backWithin,
+  );
+  const work: Work = {
+    kind: 'reboot',
+    ...(message !== undefined && { message }),
+    backWithinMs,
+    ...(ifRequired === true && { ifRequired }),
+  };
+  await runWork(environment, specs, options, {
+    name: 'reboot',
+    workFor: () => work,
+    // Whoever restarts a whole cluster by mistake loses one node of it.
+    limits: { concurrency: 1, maxFailures: 0, ...(await limitsOf(options)) },
+    noop: noop === true,
+  });
+};
+
+interface UpdateOptions extends NodeOptions {
+  readonly key: string;
+  readonly noop?: true;
+}
+
+const update = async (
+  environment: CommandEnvironment,
+  specs: readonly string[],
+  options: UpdateOptions,
+): Promise<void> => {
+  const limits = await limitsOf(options);
+  const { facts, archive } = await ownVersion();
+  await runWork(environment, specs, options, {
+    name: 'update',
+    workFor: async (_, { nodes }) => signedUpdate(facts, nodes, await signerOf(environment, options)),
+    limits,
+    ...(options.noop === true ? { noop: true } : { prepare: (context) => publish(context, archive) }),
+  });
+};
+
+interface CancelOptions extends ClientOptions {
+  readonly reason?: string;
+}
+
+const cancel = async (
+  environment: CommandEnvironment,
+  specs: readonly string[],
+  options: CancelOptions,
+): Promise<void> => {
+  const timeoutMs = await durationOption('--timeout', options.timeout ?? defaultTimeout);
+  const runs: CancelledRun[] = [];
+  const nodes: { readonly node: string; readonly cancelledOrders: number }[] = [];
+  const isJson = options.json === true;
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    for (const id of specs.filter(isRunId)) {
+      const cancelled = await cancelRun(context, await findRun(context, id), options.reason);
+      runs.push(cancelled);
+      if (!isJson) environment.stdout.write(cancelledLine(cancelled));
+    }
+    const nodeSpecs = specs.filter((spec) => !isRunId(spec));
+    if (nodeSpecs.length === 0) return;
+    for (const node of await nodesToCancel(context, nodeSpecs)) {
+      const count = await cancelOrders(context, node, options.reason);
+      const what =
+        count === 0 ? 'nothing to cancel' : `${count} ${count === 1 ? 'order' : 'orders'} cancelled`;
+      nodes.push({ node, cancelledOrders: count });
+      if (!isJson) environment.stdout.write(`${visible(node)}: ${what}\n`);
+    }
+  });
+  if (isJson) await writeJson(environment, { runs, nodes });
+};
+
+const nodeCommand = (program: Command, name: string): Command =>
+  withNodeOptions(clientCommand(program, name, 'work').argument('[node...]', nodesHelp));
+
+/** What all commands have that ask nodes for something. */
+export const withNodeOptions = (command: Command): Command =>
+  command
+    .option('--outdated <key>', 'only nodes that use an outdated value of this key; can be repeated', collect)
+    .option('--concurrency <n>', 'how many nodes work at the same time (default: all)')
+    .option('--begin-within <duration>', 'how long to wait for an offline node to start (default: 10m)')
+    .option('--no-wait', 'start the run, print its id and exit');
+
+export const addOrderCommands = (program: Command, environment: CommandEnvironment): void => {
+  nodeCommand(program, 'run')
+    .description(
+      'run the Puppet agent or apply classes on nodes, and follow the run; exit codes as for plan run',
+    )
+    .option('--class <class...>', 'apply this class; its parameters follow as name=text or name:=JSON')
+    .option('--agent', 'run the Puppet agent (default)')
+    .option('--tags <tags>', 'with --agent: only these comma-separated tags')
+    .option('--environment <name>', 'with --agent or --class: the Puppet environment to use')
+    .option('--catalog <file...>', 'apply these compiled catalogs in order')
+    .option('--key <file>', 'with --catalog: your private key; relays identify NAME.key as NAME')
+    .option('--noop', 'only report what would change')
+    .addHelpText(
+      'after',
+      '\nName the nodes first: futurestore run web1 web2 --class profile::shop version=2.4 workers:=4',
+    )
+    .action((specs: string[], options: RunOptions) => run(environment, specs, options));
+  nodeCommand(program, 'rerun')
+    .description("repeat each node's most recent work, after showing it")
+    .option('--yes', 'do not ask for confirmation')
+    .action((specs: string[], options: RerunOptions) => rerun(environment, specs, options));
+  nodeCommand(program, 'restart')
+    .description('restart a service or the relay on nodes')
+    .option('--service <name>', 'restart this service instead of the relay')
+    .option('--noop', 'only report what would be restarted')
+    .action((specs: string[], options: RestartOptions) => restart(environment, specs, options));
+  nodeCommand(program, 'reboot')
+    .description('reboot nodes one at a time, and wait until each is back')
+    .option('--if-required', 'only nodes whose updates require a reboot')
+    .option('--back-within <duration>', 'how long a node may take to come back (default: 10m)')
+    .option('--message <text>', 'a message for logged-in users')
+    .option('--noop', 'only report which nodes would reboot')
+    .addHelpText(
+      'after',
+      '\nNodes reboot one at a time, unless --concurrency allows more. If a node does not come back, no more nodes reboot.',
+    )
+    .action((specs: string[], options: RebootOptions) => reboot(environment, specs, options));
+  nodeCommand(program, 'update')
+    .description('update relays to the version of this command')
+    .requiredOption('--key <file>', 'your private key; relays identify NAME.key as NAME')
+    .option('--noop', 'only report which version would run')
+    .addHelpText('after', '\nEach relay restarts itself, and rolls back if the new version fails to start.')
+    .action((specs: string[], options: UpdateOptions) => update(environment, specs, options));
+  clientCommand(program, 'cancel')
+    .description('cancel plan runs, or the orders of individual nodes')
+    .argument('<run-or-node...>', `ids of runs, or nodes: ${nodesHelp}`)
+    .option('--reason <text>', 'the reason, recorded with the run')
+    .action((specs: string[], options: CancelOptions) => cancel(environment, specs, options));
+};

@@ -1,0 +1,13 @@
+/** The version of this command, as a package for the relays that are to run it. */
+import { packageOf } from '../../orchestration/operations/index.ts';
+import type { Package } from '../../orchestration/operations/index.ts';
+import type { PackageFacts } from '../../orchestration/plans/index.ts';
+import { packFiles } from '../daemons/relay-update/archive.ts';
+import { ownFiles } from '../daemons/relay-update/own-package.ts';
+import { ownRoot } from '../daemons/relay-update/versions.ts';
+import { packageVersion } from '../package-version.ts';
+
+export const ownVersion = async (): Promise<{ readonly facts: PackageFacts; readonly archive: Package }> => {
+  const archive = packageOf(await packFiles(ownFiles(ownRoot)));
+  return { facts: { version: packageVersion(), ...archive.place }, archive };
+};

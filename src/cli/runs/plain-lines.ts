@@ -1,0 +1,53 @@
+/** What has happened in a run between two looks, a line for each event. For outputs that are no terminal. */
+import { isOutcome } from '../../orchestration/plans/index.ts';
+import type { PlanView, StepView, TargetView } from '../../orchestration/plans/index.ts';
+import { visible } from '../command/output.ts';
+import { statusText, stepDetail, stepStatus } from './lanes.ts';
+
+const targetLine = (step: string, { node, status, reason, attempt, isHeldUp }: TargetView): string => {
+  if (isHeldUp === true) return `${visible(step)}: ${visible(node)} ${visible(reason ?? '')}`;
+  const again = attempt > 1 && status === 'working' ? ` (try ${attempt})` : '';
+  const why = reason === undefined ? '' : `: ${visible(reason)}`;
+  // With `noop` the reason is what the node would change.
+  if (status === 'changed' && reason !== undefined) return `${visible(step)}: ${visible(node)}${why}`;
+  return `${visible(step)}: ${visible(node)} ${statusText(status)}${again}${why}`;
+};
+
+/** What is to come is no news, and a node that has got its order will soon begin. But others can have its turn for long. */
+const isNews = ({ status, isHeldUp }: TargetView): boolean =>
+  isHeldUp === true || (status !== 'waiting' && status !== 'ordered');
+
+const stepLine = (step: StepView, run: string): string => {
+  const detail = stepDetail(step, run);
+  return `${visible(step.name)}: ${stepStatus(step)}${detail === '' ? '' : ` (${detail})`}`;
+};
+
+/** A step of one node needs no line of its own when it ends, and one that asks a person needs one when it begins. */
+const isStepNews = (before: StepView | undefined, step: StepView): boolean => {
+  if (step.asks !== before?.asks && step.asks !== undefined) return true;
+  if (before?.status === step.status && before.reason === step.reason) return false;
+  if (step.targets.length === 0) return step.status !== 'waiting';
+  return isOutcome(step.status) && before?.status !== step.status && step.targets.length > 1;
+};
+
+/** `run`: the id of the run, for printed commands. */
+export const plainLines = (
+  before: PlanView | undefined,
+  { steps }: PlanView,
+  run: string,
+): readonly string[] => {
+  const stepsBefore = new Map(before?.steps.map((step) => [step.name, step]));
+  return steps.flatMap((step) => {
+    const stepBefore = stepsBefore.get(step.name);
+    const targetsBefore = new Map(stepBefore?.targets.map((target) => [target.node, target]));
+    const changed = step.targets.filter((target) => {
+      const old = targetsBefore.get(target.node);
+      const isSame = old?.status === target.status && old.attempt === target.attempt;
+      return isNews(target) && !(isSame && (target.isHeldUp !== true || old.reason === target.reason));
+    });
+    return [
+      ...changed.map((target) => targetLine(step.name, target)),
+      ...(isStepNews(stepBefore, step) ? [stepLine(step, run)] : []),
+    ];
+  });
+};

@@ -1,0 +1,232 @@
+/** The command plan: runs plans from files, and shows, cancels, resumes and approves their runs. */
+import type { Command } from 'commander';
+import {
+  answerStep,
+  cancelRun,
+  clusterTime,
+  findRun,
+  listPlanRuns,
+  resumeRun,
+  startPlan,
+} from '../../orchestration/operations/index.ts';
+import type { ResumePreview } from '../../orchestration/operations/index.ts';
+import { stepText } from '../../orchestration/plans/index.ts';
+import {
+  clientCommand,
+  collect,
+  optionalDuration,
+  timeoutOf,
+  writeJson,
+} from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { roughly, Table, visible } from '../command/output.ts';
+import { addCheckCommands, parametersOf, planHelp, runHelp } from './check-commands.ts';
+import { confirm } from './confirm.ts';
+import { followRun, showRun, showStartedRun } from './follow-command.ts';
+import { nodesText } from './plan-outline.ts';
+import { cancelledLine } from './run-report.ts';
+import { writePlanFiles } from './shown-plans.ts';
+import { withOperations } from './with-operations.ts';
+
+interface PlanOptions extends ClientOptions {
+  readonly wait: boolean;
+  readonly window?: string;
+}
+
+interface RunOptions extends PlanOptions {
+  readonly noop?: true;
+  readonly from?: string;
+  readonly skip?: readonly string[];
+}
+
+const runPlan = async (
+  environment: CommandEnvironment,
+  text: string,
+  words: readonly string[],
+  options: RunOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const window = await optionalDuration('windowMs', '--window', options.window);
+  const { noop, from, skip } = options;
+  const request = { plan: text, parameters: parametersOf(words), noop, from, skip, ...window };
+  await withOperations(environment, options, timeoutMs, async (context) =>
+    showStartedRun(environment, context, await startPlan(context, request), options),
+  );
+};
+
+const list = async (
+  environment: CommandEnvironment,
+  plan: string | undefined,
+  options: ClientOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const runs = await listPlanRuns(context, plan);
+    if (options.json === true) return writeJson(environment, { runs });
+    if (runs.length === 0) {
+      environment.stdout.write('There are no runs that you may see: begin one with futurestore plan run.\n');
+      return;
+    }
+    const nowMs = await clusterTime(context);
+    new Table(environment.stdout, ['RUN', 'PLAN', 'OUTCOME', 'BEGAN', 'BY', 'CAUSE']).write(
+      runs.map(({ run, plan: name, outcome = 'goes on', startedAt, by, cause = '' }) => [
+        visible(run),
+        visible(name),
+        outcome,
+        `${roughly(nowMs - Date.parse(startedAt))} ago`,
+        visible(by),
+        visible(cause),
+      ]),
+    );
+  });
+};
+
+interface StatusOptions extends ClientOptions {
+  readonly follow?: true;
+}
+
+const status = async (
+  environment: CommandEnvironment,
+  text: string | undefined,
+  options: StatusOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const show = options.follow === true ? followRun : showRun;
+    await show(environment, context, await findRun(context, text), options);
+  });
+};
+
+interface CancelOptions extends ClientOptions {
+  readonly reason?: string;
+}
+
+const cancel = async (
+  environment: CommandEnvironment,
+  text: string,
+  options: CancelOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const run = await cancelRun(context, await findRun(context, text), options.reason);
+    if (options.json === true) await writeJson(environment, run);
+    else environment.stdout.write(cancelledLine(run));
+  });
+};
+
+interface ResumeOptions extends PlanOptions {
+  readonly yes?: true;
+}
+
+const resume = async (
+  environment: CommandEnvironment,
+  text: string,
+  options: ResumeOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const window = await optionalDuration('windowMs', '--window', options.window);
+  const ask = ({ startedBy, isOwn, left }: ResumePreview): Promise<void> => {
+    const lines = left.map(
+      (step) => `${[step.name, nodesText(step.targets)].filter(Boolean).join(', ')}: ${stepText(step)}`,
+    );
+    return confirm(
+      environment,
+      [`${startedBy} has begun this run. Left to do:`, ...lines],
+      isOwn || options.yes === true,
+    );
+  };
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const started = await resumeRun(context, await findRun(context, text), { ...window, confirm: ask });
+    await showStartedRun(environment, context, started, options);
+  });
+};
+
+interface RefuseOptions extends ClientOptions {
+  readonly reason?: string;
+}
+
+const answer = async (
+  environment: CommandEnvironment,
+  verdict: 'approve' | 'refuse',
+  [text, step]: readonly [string, string | undefined],
+  options: RefuseOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const found = await findRun(context, text);
+    const refusal = verdict === 'refuse' ? (options.reason ?? '') : undefined;
+    const answered = await answerStep(context, found, { step, refusal });
+    if (options.json === true)
+      return writeJson(environment, {
+        plan: found.plan,
+        run: found.run,
+        step: answered,
+        approved: verdict === 'approve',
+      });
+    environment.stdout.write(`${visible(answered)} is ${verdict === 'refuse' ? 'refused' : 'approved'}\n`);
+  });
+};
+
+const beginning = (command: Command): Command =>
+  command
+    .option('--window <duration>', 'start no more nodes after this duration, such as 2h')
+    .option('--no-wait', 'start the run, print its id and exit');
+
+export const addPlanCommands = (program: Command, environment: CommandEnvironment): void => {
+  const plan = program
+    .command('plan')
+    .description('check, run and manage plans: ordered steps across many nodes');
+  beginning(clientCommand(plan, 'run', 'request'))
+    .description(
+      'run a plan and follow it until it finishes: exit code 0 ok, 3 failed, 4 timed out, 10 cancelled',
+    )
+    .argument('<file>', planHelp)
+    .argument('[parameter...]', 'the parameters of the plan, as name=value')
+    .option('--noop', 'only report what would change')
+    .option('--from <step>', 'skip all steps before this one')
+    .option('--skip <step>', 'skip this step; can be repeated', collect)
+    .action((text: string, words: string[], options: RunOptions) =>
+      runPlan(environment, text, words, options),
+    );
+  addCheckCommands(plan, environment);
+  plan
+    .command('show')
+    .description("print a plan's file, or list the available plans")
+    .argument('[name]', 'a plan name, such as the built-in patch')
+    .action((name: string | undefined) => writePlanFiles(environment, name));
+  clientCommand(plan, 'list')
+    .description('list plan runs, newest first')
+    .argument('[plan]', 'only the runs of this plan')
+    .action((name: string | undefined, options: ClientOptions) => list(environment, name, options));
+  clientCommand(plan, 'status')
+    .description('print the status or result of a run')
+    .argument('[run]', `${runHelp} (default: the latest run)`)
+    .option('--follow', 'follow the run until it finishes; exit codes as for plan run')
+    .action((text: string | undefined, options: StatusOptions) => status(environment, text, options));
+  clientCommand(plan, 'cancel')
+    .description('cancel a run immediately, even on nodes that are offline or waiting')
+    .argument('<run>', runHelp)
+    .option('--reason <text>', 'the reason, recorded with the run')
+    .action((text: string, options: CancelOptions) => cancel(environment, text, options));
+  beginning(clientCommand(plan, 'resume', 'request'))
+    .description('resume a run where it stopped, skipping work that succeeded')
+    .argument('<run>', runHelp)
+    .option('--yes', 'do not ask for confirmation, even if another user started the run')
+    .action((text: string, options: ResumeOptions) => resume(environment, text, options));
+  clientCommand(plan, 'approve')
+    .description('approve a step that is waiting for approval')
+    .argument('<run>', runHelp)
+    .argument('[step]', 'required if several steps are waiting for approval')
+    .action((text: string, step: string | undefined, options: ClientOptions) =>
+      answer(environment, 'approve', [text, step], options),
+    );
+  clientCommand(plan, 'refuse')
+    .description('refuse a step that is waiting for approval, so that it fails')
+    .argument('<run>', runHelp)
+    .argument('[step]', 'required if several steps are waiting for approval')
+    .option('--reason <text>', 'the reason, recorded with the run')
+    .action((text: string, step: string | undefined, options: RefuseOptions) =>
+      answer(environment, 'refuse', [text, step], options),
+    );
+};

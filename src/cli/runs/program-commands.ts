@@ -1,0 +1,253 @@
+/** The commands command, script, task and output: programs on nodes, and what they print. */
+import { answerAboutTask, TaskLibrary, taskPlacesOf } from '../../orchestration/work/index.ts';
+import { readFile } from 'node:fs/promises';
+import { basename, resolve } from 'node:path';
+import type { Command } from 'commander';
+import {
+  askTasks,
+  findRun,
+  planDirectory,
+  scriptWork,
+  sendLuggage,
+  signedProgram,
+  taskWorkFor,
+} from '../../orchestration/operations/index.ts';
+import type { OperationContext, Targets } from '../../orchestration/operations/index.ts';
+import { isUserName, isVariableName, selectNodes } from '../../orchestration/plans/index.ts';
+import type { ProgramSettings, ProgramWork, Work } from '../../orchestration/plans/index.ts';
+import { clientCommand, collect, nodesHelp, timeoutOf, withVerbs } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { badOption, UsageError } from '../command/exit-codes.ts';
+import type { ShownOutput } from './follow-command.ts';
+import { limitsOf, runWork, signerOf, withNodeOptions } from './order-commands.ts';
+import type { NodeOptions } from './order-commands.ts';
+import { writeTasks } from './shown-tasks.ts';
+import { typedParameters } from './task-words.ts';
+import { withOperations } from './with-operations.ts';
+import { writeOutput } from './write-output.ts';
+
+interface ProgramOptions extends NodeOptions {
+  readonly nodes: readonly string[];
+  readonly follow?: boolean;
+  readonly noop?: true;
+  readonly key?: string;
+  readonly runAs?: string;
+  readonly envVar?: readonly string[];
+}
+
+const settingsOf = ({ runAs, envVar }: ProgramOptions): ProgramSettings => {
+  if (runAs !== undefined && !isUserName(runAs)) throw badOption('--run-as', runAs, 'not a user name');
+  const variables = envVar?.map((word) => {
+    const [name = '', value] = word.split(/=(.*)/s, 2);
+    // The word is not quoted: it may be a secret.
+    if (value === undefined || !isVariableName(name)) throw new UsageError('--env-var needs NAME=VALUE');
+    return [name, value] as const;
+  });
+  return {
+    ...(runAs !== undefined && { runAs }),
+    ...(variables !== undefined && { envVars: Object.fromEntries(variables) }),
+  };
+};
+
+const shownOutput = ({ stdout }: CommandEnvironment, { follow }: ProgramOptions): ShownOutput =>
+  (follow ?? stdout.isTTY === true) ? 'live' : 'end';
+
+interface ProgramToRun {
+  /** That of the plan. */
+  readonly name: string;
+  readonly workFor: (context: OperationContext, targets: Targets) => ProgramWork | Promise<ProgramWork>;
+}
+
+const runProgram = async (
+  environment: CommandEnvironment,
+  options: ProgramOptions,
+  { name, workFor }: ProgramToRun,
+): Promise<void> => {
+  const { key, ...rest } = options;
+  const settings = settingsOf(options);
+  const signedFor = async (context: OperationContext, targets: Targets): Promise<Work> => {
+    const work = { ...(await workFor(context, targets)), ...settings };
+    if (key === undefined) return work;
+    return signedProgram(work, targets.nodes, await signerOf(environment, { ...rest, key }));
+  };
+  await runWork(environment, options.nodes, options, {
+    name,
+    workFor: signedFor,
+    limits: await limitsOf(options),
+    noop: options.noop === true,
+    output: shownOutput(environment, options),
+  });
+};
+
+const runCommand = (
+  environment: CommandEnvironment,
+  command: string,
+  options: ProgramOptions,
+): Promise<void> =>
+  runProgram(environment, options, { name: 'command', workFor: () => ({ kind: 'command', command }) });
+
+/** The arguments of the script that directly follow a value of --nodes. Commander doesn't say where an argument stood. */
+const argumentsBehindNodes = (command: Command): readonly string[] => {
+  const line = command.parent?.args ?? [];
+  const words = line.includes('--') ? line.slice(0, line.indexOf('--')) : line;
+  const given = new Set(command.args.slice(1));
+  return words.flatMap((word, index) => {
+    if (word !== '--nodes' && !word.startsWith('--nodes=')) return [];
+    const behind = words.slice(index + (word === '--nodes' ? 2 : 1));
+    const end = behind.findIndex((one) => !given.has(one));
+    return end < 0 ? behind : behind.slice(0, end);
+  });
+};
+
+/** `--nodes web1 web2` would run on web1 alone, with web2 as an argument. */
+const refuseNodesAsArguments = (words: readonly string[], { known }: Targets): void => {
+  const stray = words.find((word) => {
+    const selected = selectNodes(word, known);
+    return selected.ok || selected.wanted.some(({ kind }) => kind !== 'file');
+  });
+  if (stray !== undefined)
+    throw new UsageError(
+      `${stray} behind --nodes would be an argument of the script: write --nodes A,B for several nodes, or put the arguments behind --`,
+    );
+};
+
+const runScript = async (
+  environment: CommandEnvironment,
+  file: string,
+  given: readonly string[],
+  options: ProgramOptions,
+  behindNodes: readonly string[],
+): Promise<void> => {
+  const content = await readFile(resolve(environment.workingDirectory, file)).catch((error: unknown) => {
+    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
+    throw new UsageError(`the script ${file} cannot be read (${code})`);
+  });
+  const { work, luggage } = scriptWork(basename(file), content, given);
+  await runProgram(environment, options, {
+    name: 'script',
+    workFor: (context, targets) => {
+      refuseNodesAsArguments(behindNodes, targets);
+      return sendLuggage(context, work, luggage, targets);
+    },
+  });
+};
+
+interface TaskOptions extends ProgramOptions {
+  readonly modulepath?: string;
+}
+
+const runTask = async (
+  environment: CommandEnvironment,
+  name: string,
+  words: readonly string[],
+  options: TaskOptions,
+): Promise<void> => {
+  const { workingDirectory } = environment;
+  const source = planDirectory(workingDirectory, { modulepath: options.modulepath });
+  const wanted = { name, typed: typedParameters(words, workingDirectory), noop: options.noop === true };
+  await runProgram(environment, options, {
+    name: 'task',
+    workFor: (context, targets) => taskWorkFor({ ...context, source }, wanted, targets),
+  });
+};
+
+interface ShowTaskOptions extends ClientOptions {
+  readonly modulepath?: string;
+  readonly node?: string;
+}
+
+const showTask = async (
+  environment: CommandEnvironment,
+  name: string | undefined,
+  options: ShowTaskOptions,
+): Promise<void> => {
+  const { node, modulepath } = options;
+  const isJson = options.json === true;
+  const timeoutMs = await timeoutOf(options);
+  if (node !== undefined) {
+    await withVerbs(environment, options, (client) =>
+      writeTasks(environment, name, (task) => askTasks(client, node, task, timeoutMs), isJson),
+    );
+    return;
+  }
+  const places = taskPlacesOf(modulepath, environment.workingDirectory);
+  const library = new TaskLibrary(places.modulepath, places.project);
+  await writeTasks(environment, name, (task) => answerAboutTask(task, library), isJson);
+};
+
+interface ShowOutputOptions extends ClientOptions {
+  readonly follow?: true;
+}
+
+const showOutput = async (
+  environment: CommandEnvironment,
+  text: string,
+  specs: readonly string[],
+  options: ShowOutputOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const whenQuiet =
+    options.follow === true ? 'follow' : options.timeout === undefined ? 'return' : 'time_out';
+  const request = { nodes: specs, isJson: options.json === true, whenQuiet } as const;
+  await withOperations(environment, options, timeoutMs, async (context) =>
+    writeOutput(environment, context, await findRun(context, text), request),
+  );
+};
+
+const programCommand = (group: Command): Command =>
+  withNodeOptions(clientCommand(group, 'run', 'work'))
+    .requiredOption('--nodes <node>', `${nodesHelp}; can be repeated`, collect)
+    .option('--follow', 'show each line as soon as it is printed (default on a terminal)')
+    .option('--no-follow', 'show the output at the end, grouping identical outputs')
+    .option('--key <file>', 'sign the order with your private key; relays identify NAME.key as NAME')
+    .option('--run-as <user>', "run as this user on the node (default: the relay's user, usually root)")
+    .option('--noop', 'only report what would be run');
+
+const withVariables = (command: Command): Command =>
+  command.option('--env-var <name=value>', 'set an environment variable; can be repeated', collect);
+
+export const addProgramCommands = (program: Command, environment: CommandEnvironment): void => {
+  withVariables(programCommand(program.command('command').description('run commands on nodes')))
+    .description('run a command on nodes and print its output; exit codes as for plan run')
+    .argument('<command>', 'a command line for /bin/sh on the nodes, in quotes')
+    .action((command: string, options: ProgramOptions) => runCommand(environment, command, options));
+  withVariables(programCommand(program.command('script').description('run local scripts on nodes')))
+    .description('run a local script on nodes and print its output; exit codes as for plan run')
+    .argument('<file>', 'the script')
+    .argument('[argument...]', 'arguments for the script; put those that start with a dash after --')
+    .action((file: string, given: string[], options: ProgramOptions, command: Command) =>
+      runScript(environment, file, given, options, argumentsBehindNodes(command)),
+    );
+  const task = program
+    .command('task')
+    .description('run tasks from Puppet modules on nodes, or list the available tasks');
+  const modulepath = (command: Command): Command =>
+    command.option(
+      '--modulepath <dirs>',
+      "the module path (default: the Bolt project's, then ./modules or else the local Puppet's)",
+    );
+  modulepath(programCommand(task))
+    .description('run a task on nodes and print its output; exit codes as for plan run')
+    .argument('<task>', 'such as package, or service::linux')
+    .argument(
+      '[parameter...]',
+      'name=VALUE (JSON if that fits the type, else a string), name:=JSON, or name=@FILE',
+    )
+    .action((name: string, words: string[], options: TaskOptions) =>
+      runTask(environment, name, words, options),
+    );
+  modulepath(clientCommand(task, 'show'))
+    .description('list the tasks, or describe one with its parameters')
+    .argument('[task]', 'such as package')
+    .option('--node <node>', 'show the tasks available on this node, including those from its Puppet server')
+    .action((name: string | undefined, options: ShowTaskOptions) => showTask(environment, name, options));
+  clientCommand(program, 'output')
+    .description('print the full output of a run, which nodes keep for three days')
+    .argument('<run>', 'a run id, or a plan name for its latest run')
+    .argument('[node...]', nodesHelp)
+    .option('--follow', 'wait until running orders finish, even if they print nothing for a while')
+    .action((text: string, specs: string[], options: ShowOutputOptions) =>
+      showOutput(environment, text, specs, options),
+    );
+};

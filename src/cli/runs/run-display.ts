@@ -1,0 +1,128 @@
+/** Shows a run while it goes on: a table on a terminal, lines elsewhere. */
+import type { PlanView, RunFacts } from '../../orchestration/plans/index.ts';
+import type { CommandEnvironment, OutputStream, VerbClient } from '../command/environment.ts';
+import { roughly, visible } from '../command/output.ts';
+import { liveTable, windowText } from './live-table.ts';
+import { plainLines } from './plain-lines.ts';
+import type { ShownRun } from './shown-run.ts';
+
+/** Many changes come at once, and eyes need no more. */
+const refreshEveryMs = 100;
+/** The times in the table are in seconds. */
+const refreshAnywayMs = 1_000;
+
+const usualColumns = 80;
+const usualRows = 24;
+
+/** A block of lines that is written over. */
+class Block {
+  readonly #output: OutputStream;
+  #lines = 0;
+
+  constructor(output: OutputStream) {
+    this.#output = output;
+  }
+
+  /** The terminal must not wrap lines meanwhile: characters can be wider than they are counted. */
+  write(lines: readonly string[]): void {
+    const text = lines.map((line) => `${line}\n`).join('');
+    this.#output.write(`${this.#erased()}\u001b[?7l${text}\u001b[?7h`);
+    this.#lines = lines.length;
+  }
+
+  erase(): void {
+    this.#output.write(this.#erased());
+    this.#lines = 0;
+  }
+
+  #erased(): string {
+    return this.#lines === 0 ? '' : `\u001b[${this.#lines}A\r\u001b[J`;
+  }
+}
+
+export class RunDisplay {
+  readonly #output: OutputStream;
+  readonly #run: ShownRun;
+  readonly #client: Pick<VerbClient, 'state'>;
+  readonly #clusterTime: () => number;
+  readonly #block: Block | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #changesShown = 0;
+  #shownAtMs = -Infinity;
+  #before: PlanView | undefined;
+
+  constructor(
+    { stdout }: Pick<CommandEnvironment, 'stdout'>,
+    run: ShownRun,
+    client: Pick<VerbClient, 'state'>,
+    clusterTime: () => number,
+  ) {
+    this.#output = stdout;
+    this.#run = run;
+    this.#client = client;
+    this.#clusterTime = clusterTime;
+    this.#block = stdout.isTTY === true ? new Block(stdout) : undefined;
+  }
+
+  /** Above the table, where it stays. */
+  print(lines: readonly string[]): void {
+    this.#block?.erase();
+    this.#output.write(lines.map((line) => `${line}\n`).join(''));
+    // The table is there again in the same moment.
+    if (this.#block !== undefined) this.#writeTable(this.#block, this.#clusterTime());
+  }
+
+  begin(): void {
+    this.#timer = setInterval(() => this.#refresh(), refreshEveryMs);
+  }
+
+  /** The table is gone then, and the lines are complete. */
+  end(): void {
+    clearInterval(this.#timer);
+    if (this.#block === undefined) this.#writeLines();
+    else this.#block.erase();
+  }
+
+  #refresh(): void {
+    const nowMs = this.#clusterTime();
+    const isOld = this.#block !== undefined && nowMs - this.#shownAtMs >= refreshAnywayMs;
+    if (this.#changesShown === this.#run.changes && !isOld) return;
+    this.#changesShown = this.#run.changes;
+    this.#shownAtMs = nowMs;
+    if (this.#block === undefined) this.#writeLines();
+    else this.#writeTable(this.#block, nowMs);
+  }
+
+  #writeLines(): void {
+    const { view } = this.#run;
+    if (view === undefined) return;
+    for (const line of plainLines(this.#before, view, this.#run.argument)) this.#output.write(`${line}\n`);
+    this.#before = view;
+  }
+
+  #writeTable(block: Block, nowMs: number): void {
+    const { view, facts, waits } = this.#run;
+    if (view === undefined || facts === undefined) return;
+    const { columns = usualColumns, rows = usualRows } = this.#output;
+    // The cursor stands in the line below.
+    block.write(
+      liveTable({
+        view,
+        run: this.#run.argument,
+        title: this.#title(facts, nowMs),
+        nowMs,
+        waits,
+        columns,
+        rows: rows - 1,
+      }),
+    );
+  }
+
+  #title({ run: planned, startedAtMs }: RunFacts, nowMs: number): string {
+    const { plan, run } = this.#run.address;
+    const { kind, lastError } = this.#client.state;
+    const isCut = kind !== 'connected' && lastError !== undefined;
+    const connection = isCut ? `; no connection to the servers: ${visible(lastError.message)}` : '';
+    return `${visible(plan)} ${visible(run)} for ${roughly(nowMs - startedAtMs)}${windowText(planned, nowMs)}${connection}`;
+  }
+}

@@ -1,0 +1,127 @@
+/** How a run stands or has ended, as text and as JSON, and the exit code that says it. */
+import type { CancelledRun, FetchedResult, RunState } from '../../orchestration/operations/index.ts';
+import { isProgram, isSigned, streamsOf } from '../../orchestration/plans/index.ts';
+import type { PlanResult, PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
+import type { OutputStream } from '../command/environment.ts';
+import { exitCodes } from '../command/exit-codes.ts';
+import type { ExitCode } from '../command/exit-codes.ts';
+import { roughly, visible } from '../command/output.ts';
+import { liveTable, windowText } from './live-table.ts';
+import { nodesDone, outputLines } from './program-outputs.ts';
+import type { ShownRun } from './shown-run.ts';
+import { writeNotDone, writeSummary } from './summary.ts';
+
+export const exitCodeOf: Readonly<Record<PlanResult['outcome'], ExitCode>> = {
+  ok: exitCodes.done,
+  failed: exitCodes.planFailed,
+  timed_out: exitCodes.timedOut,
+  cancelled: exitCodes.planCancelled,
+};
+
+const outcomeText: Readonly<Record<PlanResult['outcome'], string>> = {
+  ok: 'is ok',
+  failed: 'has failed',
+  timed_out: 'has timed out',
+  cancelled: 'was cancelled',
+};
+
+const instant = (ms: number | undefined): string | undefined =>
+  ms === undefined ? undefined : new Date(ms).toISOString();
+
+const targetAsJson = (
+  { sinceMs, data, isResultOnNode, ...target }: TargetView,
+  fetched: FetchedResult | undefined,
+): object => ({
+  ...target,
+  ...(target.output !== undefined && { output: { ...target.output, ...streamsOf(target.output) } }),
+  ...(isResultOnNode === true ? fetched : { value: data }),
+  since: instant(sinceMs),
+});
+
+export const runAsJson = (
+  { address, endedAtMs }: ShownRun,
+  { facts, view }: RunState,
+  results: ReadonlyMap<TargetView, FetchedResult>,
+): object => {
+  const { result } = view;
+  return {
+    plan: address.plan,
+    run: address.run,
+    noop: facts.run.noop,
+    startedAt: instant(facts.startedAtMs),
+    endedAt: instant(endedAtMs),
+    outcome: result?.outcome,
+    cause: result?.cause,
+    steps: view.steps.map(({ targets, ...step }) => ({
+      ...step,
+      targets: targets.map((target) => targetAsJson(target, results.get(target))),
+    })),
+  };
+};
+
+const writeEnd = (
+  output: OutputStream,
+  { address, argument, endedAtMs = 0 }: ShownRun,
+  { startedAtMs, run }: RunFacts,
+  view: PlanView,
+  result: PlanResult,
+  shown?: ReadonlySet<string>,
+): void => {
+  const { outcome, cause } = result;
+  // The steps of a command have no lines.
+  const isPlan = run.plan.steps.some((step) => step.line > 0 || !isProgram(step));
+  const outputs = outputLines(view, { run: address.run, isPlan, shown });
+  const writeOutputs = (): void => void output.write(outputs.map((line) => `${line}\n`).join(''));
+  // Somebody who runs a command wants to see its output.
+  if (!isPlan) writeOutputs();
+  // Why a plan has failed is said for each step, if it has begun.
+  const hasBegun = run.plan.steps.length > 0;
+  const isSaid = outcome === 'ok' || (outcome === 'failed' && hasBegun);
+  const why = cause === undefined || isSaid ? '' : `: ${visible(cause)}`;
+  const after = roughly(endedAtMs - startedAtMs);
+  const end = `${visible(address.plan)} ${visible(address.run)} ${outcomeText[outcome]} after ${after}${why}`;
+  if (!isPlan) {
+    output.write(`${outputs.length > 0 ? '\n' : ''}${end}: ${nodesDone(view)}\n`);
+    return;
+  }
+  output.write(`${end}\n`);
+  if (!hasBegun) return;
+  output.write('\n');
+  writeSummary(output, result);
+  if (outputs.length > 0) {
+    output.write('\nPrinted:\n');
+    writeOutputs();
+  }
+  writeNotDone(output, view, run);
+  if (outcome !== 'ok' && !run.plan.steps.some(isSigned))
+    output.write(`\nGo on from there: futurestore plan resume ${visible(argument)}\n`);
+};
+
+/** Everything about the run: its summary if it has ended, else all steps and nodes. */
+export const writeRun = (
+  output: OutputStream,
+  followed: ShownRun,
+  { facts, view }: RunState,
+  nowMs: number,
+  shown?: ReadonlySet<string>,
+): void => {
+  const { address, waits } = followed;
+  if (view.result !== undefined) {
+    writeEnd(output, followed, facts, view, view.result, shown);
+    return;
+  }
+  const title = `${visible(address.plan)} ${visible(address.run)} for ${roughly(nowMs - facts.startedAtMs)}${windowText(facts.run, nowMs)}`;
+  const lines = liveTable({
+    view,
+    run: followed.argument,
+    title,
+    nowMs,
+    waits,
+    columns: Infinity,
+    rows: Infinity,
+  });
+  output.write(lines.map((line) => `${line}\n`).join(''));
+};
+
+export const cancelledLine = ({ plan, run, cancelled }: CancelledRun): string =>
+  `${visible(plan)} ${visible(run)} ${cancelled ? 'is cancelled' : 'had ended already'}\n`;

@@ -1,0 +1,290 @@
+/** The command schedule: plans that begin by themselves. */
+import type { Command } from 'commander';
+import {
+  addSchedule,
+  checkScheduleName,
+  clusterTime,
+  findSchedule,
+  listSchedules,
+  pauseSchedule,
+  removeSchedule,
+  runSchedule,
+  scheduleStatus,
+} from '../../orchestration/operations/index.ts';
+import type {
+  OperationContext,
+  SchedulePreview,
+  ScheduleStatus,
+} from '../../orchestration/operations/index.ts';
+import { stepText } from '../../orchestration/plans/index.ts';
+import {
+  calendarProblem,
+  nextTime,
+  timeIn,
+  timeText,
+  zoneProblem,
+} from '../../orchestration/schedules/index.ts';
+import { clientCommand, optionalDuration, timeoutOf, writeJson } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { badOption, UsageError } from '../command/exit-codes.ts';
+import { roughly, Table, visible } from '../command/output.ts';
+import { parametersOf, planHelp } from './check-commands.ts';
+import { confirm } from './confirm.ts';
+import { showStartedRun } from './follow-command.ts';
+import { machineZone } from './machine-zone.ts';
+import { nodesText } from './plan-outline.ts';
+import { withOperations } from './with-operations.ts';
+
+interface AddOptions extends ClientOptions {
+  readonly at?: string;
+  readonly every?: string;
+  readonly zone?: string;
+  readonly window?: string;
+  readonly noop?: true;
+  readonly replace?: true;
+}
+
+const zoneOf = (
+  { variables }: CommandEnvironment,
+  given: string | undefined,
+  at: string | undefined,
+): string => {
+  const zone = given ?? machineZone(variables['TZ']) ?? '';
+  const problem = zoneProblem(zone);
+  if (problem === undefined) return zone;
+  if (given !== undefined) throw badOption('--zone', given, problem);
+  // A time with an offset is the same in every zone.
+  if (at !== undefined && /(?:Z|[+-]\d\d:\d\d)$/.test(at)) return 'UTC';
+  const source = variables['TZ'] === undefined ? '/etc/localtime' : `TZ=${variables['TZ']}`;
+  throw new UsageError(
+    `the time zone of this machine (${source}) has no unambiguous name: give one, such as --zone Europe/Berlin`,
+  );
+};
+
+/** The answer of a command that changes a schedule: with --json, the schedule as `schedule list` prints it. */
+const writeStatus = async (
+  environment: CommandEnvironment,
+  context: OperationContext,
+  name: string,
+  nowMs: number,
+): Promise<void> =>
+  writeJson(environment, asJson(await scheduleStatus(context, await findSchedule(context, name), nowMs)));
+
+const add = async (
+  environment: CommandEnvironment,
+  [name, text, words]: readonly [string, string, readonly string[]],
+  { at, every, zone: givenZone, noop, ...options }: AddOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const window = await optionalDuration('windowMs', '--window', options.window);
+  checkScheduleName(name);
+  if ((at === undefined) === (every === undefined))
+    throw new UsageError(
+      "say when: either --at '2026-12-24 03:00', or --every '0 3 * * sun' for each Sunday at 3:00",
+    );
+  const zone = zoneOf(environment, givenZone, at);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const nowMs = await clusterTime(context);
+    const problem = every === undefined ? undefined : calendarProblem(every, zone, nowMs);
+    if (every !== undefined && problem !== undefined)
+      throw badOption('--every', every, `no calendar: ${problem}`);
+    const atMs = at === undefined ? undefined : timeIn(at, zone);
+    if (at !== undefined && atMs === undefined)
+      throw badOption('--at', at, "no time, such as '2026-12-24 03:00'");
+    if (at !== undefined && atMs !== undefined && atMs <= nowMs)
+      throw badOption('--at', at, `over: it is ${timeText(nowMs, zone)} now`);
+    const begins =
+      atMs === undefined
+        ? ({ kind: 'again', calendar: every ?? '' } as const)
+        : ({ kind: 'once', atMs } as const);
+    const request = { name, plan: text, parameters: parametersOf(words), begins, zone, ...window };
+    const schedule = await addSchedule(
+      context,
+      { ...request, noop: noop === true, replace: options.replace === true },
+      nowMs,
+    );
+    if (options.json === true) return writeStatus(environment, context, name, nowMs);
+    const nextMs = nextTime(schedule, nowMs) ?? nowMs;
+    environment.stdout.write(
+      `${visible(name)} begins ${visible(schedule.plan)} on ${timeText(nextMs, zone)}, in ${roughly(nextMs - nowMs)}\n`,
+    );
+  });
+};
+
+const nextText = ({ nextMs, isPaused, problem, zone }: ScheduleStatus, nowMs: number): string => {
+  if (isPaused) return 'paused';
+  if (nextMs === undefined) return problem ?? '-';
+  const time = timeText(nextMs, zone);
+  if (problem !== undefined) return `${time}, but ${problem}`;
+  return nextMs > nowMs ? `${time}, in ${roughly(nextMs - nowMs)}` : 'now';
+};
+
+const lastText = ({ last, leftOut, zone }: ScheduleStatus): string =>
+  [
+    ...(last === undefined ? [] : [`${last.run} ${last.outcome ?? ''}`.trim()]),
+    ...(leftOut === undefined ? [] : [`left out on ${timeText(leftOut.atMs, zone)}: ${leftOut.reason}`]),
+  ].join('; ') || '-';
+
+/** Times as text. */
+const asJson = ({ nextMs, leftOut, ...status }: ScheduleStatus): object => ({
+  ...status,
+  next: nextMs && new Date(nextMs).toISOString(),
+  leftOut: leftOut && { at: new Date(leftOut.atMs).toISOString(), reason: leftOut.reason },
+});
+
+const list = async (environment: CommandEnvironment, options: ClientOptions): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const nowMs = await clusterTime(context);
+    const all = await listSchedules(context, nowMs);
+    if (options.json === true) return writeJson(environment, { schedules: all.map(asJson) });
+    if (all.length === 0) {
+      environment.stdout.write(
+        'There are no schedules that you may see: make one with futurestore schedule add.\n',
+      );
+      return;
+    }
+    const byTime = all.toSorted((one, other) => (one.nextMs ?? Infinity) - (other.nextMs ?? Infinity));
+    new Table(environment.stdout, ['NAME', 'PLAN', 'BY', 'NEXT', 'LAST']).write(
+      byTime.map((one) => [one.name, one.plan, one.by, nextText(one, nowMs), lastText(one)].map(visible)),
+    );
+  });
+};
+
+/** How many of the next times are shown. */
+const timesShown = 3;
+
+const show = async (environment: CommandEnvironment, name: string, options: ClientOptions): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const nowMs = await clusterTime(context);
+    const known = await findSchedule(context, name);
+    const status = await scheduleStatus(context, known, nowMs);
+    const { schedule } = known;
+    const { parameters, noop, files } = schedule;
+    if (options.json === true) return writeJson(environment, { ...asJson(status), parameters, noop, files });
+    const later: string[] = [];
+    for (let ms = status.nextMs; ms !== undefined && later.length < timesShown - 1;) {
+      ms = nextTime(schedule, ms);
+      if (ms !== undefined) later.push(timeText(ms, status.zone));
+    }
+    const words = Object.entries(parameters).map(([parameter, value]) => `${parameter}=${value}`);
+    const lines: readonly (readonly [string, string])[] = [
+      ['plan', [status.plan, ...words, ...(noop ? ['(noop)'] : [])].join(' ')],
+      ['begins', status.begins],
+      ['zone', status.zone],
+      ['window', status.window ?? 'none: all nodes get their turn'],
+      ['by', `${status.by}, whose rights its runs have`],
+      ['next', nextText(status, nowMs)],
+      ...(status.isPaused ? [] : later.map((time) => ['', time] as const)),
+      ['last', lastText(status)],
+    ];
+    for (const [what, text] of lines) environment.stdout.write(`${what.padEnd(8)}${visible(text)}\n`);
+  });
+};
+
+const pause = async (
+  environment: CommandEnvironment,
+  name: string,
+  isPaused: boolean,
+  options: ClientOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    await pauseSchedule(context, name, isPaused);
+    const nowMs = await clusterTime(context);
+    const status = await scheduleStatus(context, await findSchedule(context, name), nowMs);
+    if (options.json === true) return writeJson(environment, asJson(status));
+    const plan = visible(status.plan);
+    const resumed =
+      status.nextMs === undefined && status.problem === undefined
+        ? `begins nothing, because its time is over: futurestore schedule run begins ${plan} now`
+        : `begins ${plan} again: ${nextText(status, nowMs)}`;
+    const next = isPaused
+      ? 'begins nothing until futurestore schedule resume. A run that has begun goes on.'
+      : resumed;
+    environment.stdout.write(`${visible(name)} ${next}\n`);
+  });
+};
+
+interface RunOptions extends ClientOptions {
+  readonly wait: boolean;
+  readonly yes?: true;
+}
+
+/** Like `plan run`, with the rights of whoever gives the command. */
+const runNow = async (environment: CommandEnvironment, name: string, options: RunOptions): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const ask = ({ writtenBy, isOwn, steps }: SchedulePreview): Promise<void> => {
+    const lines = steps.map((step) =>
+      [`${step.name}: ${stepText(step)}`, nodesText(step.targets)].filter(Boolean).join(', on '),
+    );
+    return confirm(
+      environment,
+      isOwn ? [] : [`${writtenBy} has written this schedule. It does:`, ...lines],
+      isOwn || options.yes === true,
+    );
+  };
+  await withOperations(environment, options, timeoutMs, async (context) =>
+    showStartedRun(environment, context, await runSchedule(context, name, ask), options),
+  );
+};
+
+const remove = async (
+  environment: CommandEnvironment,
+  name: string,
+  options: ClientOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    await removeSchedule(context, name);
+    if (options.json === true) return writeJson(environment, { name, removed: true });
+    environment.stdout.write(`${visible(name)} begins nothing any more. A run that has begun goes on.\n`);
+  });
+};
+
+const nameHelp = 'the name of the schedule';
+
+export const addScheduleCommands = (program: Command, environment: CommandEnvironment): void => {
+  const schedule = program.command('schedule').description('run plans at a set time, once or repeatedly');
+  clientCommand(schedule, 'add')
+    .description('schedule a plan')
+    .argument('<name>', 'a name for the schedule')
+    .argument('<file>', planHelp)
+    .argument('[parameter...]', 'the parameters of the plan, as name=value')
+    .option('--at <time>', "once, such as '2026-12-24 03:00'")
+    .option('--every <calendar>', "repeatedly, in crontab syntax: '0 3 * * sun' is each Sunday at 3:00")
+    .option('--zone <zone>', "the time zone, such as Europe/Berlin (default: this machine's)")
+    .option('--window <duration>', 'start no more nodes this long after the scheduled time, such as 2h')
+    .option('--noop', 'only report what would change')
+    .option('--replace', 'replace an existing schedule with this name')
+    .action((name: string, text: string, words: string[], options: AddOptions) =>
+      add(environment, [name, text, words], options),
+    );
+  clientCommand(schedule, 'list')
+    .description('list all schedules with their next and last runs')
+    .action((options: ClientOptions) => list(environment, options));
+  clientCommand(schedule, 'show')
+    .description('print what a schedule does and when')
+    .argument('<name>', nameHelp)
+    .action((name: string, options: ClientOptions) => show(environment, name, options));
+  clientCommand(schedule, 'run', 'request')
+    .description("run the schedule's plan now, with your permissions; the schedule is unchanged")
+    .argument('<name>', nameHelp)
+    .option('--no-wait', 'start the run, print its id and exit')
+    .option('--yes', 'do not ask for confirmation, even if another user created the schedule')
+    .action((name: string, options: RunOptions) => runNow(environment, name, options));
+  clientCommand(schedule, 'pause')
+    .description('pause a schedule; runs that fall due are skipped')
+    .argument('<name>', nameHelp)
+    .action((name: string, options: ClientOptions) => pause(environment, name, true, options));
+  clientCommand(schedule, 'resume')
+    .description('resume a paused schedule from its next due time')
+    .argument('<name>', nameHelp)
+    .action((name: string, options: ClientOptions) => pause(environment, name, false, options));
+  clientCommand(schedule, 'remove')
+    .description('remove a schedule')
+    .argument('<name>', nameHelp)
+    .action((name: string, options: ClientOptions) => remove(environment, name, options));
+};

@@ -1,0 +1,32 @@
+/** plan show: the plans that can be run by their names, and what stands in them. */
+import { readFileSync } from 'node:fs';
+import { parseYaml, YamlError } from '../../lib/text/index.ts';
+import { namedPlans, planDirectory } from '../../orchestration/operations/index.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { Table, visible } from '../command/output.ts';
+
+const descriptionIn = (file: string): string => {
+  try {
+    const { data } = parseYaml(readFileSync(file, 'utf8'));
+    const isMap = typeof data === 'object' && data !== null;
+    return isMap && 'description' in data && typeof data.description === 'string' ? data.description : '';
+  } catch (error) {
+    if (error instanceof YamlError) return `can not be read: ${error.problems[0] ?? ''}`;
+    throw error;
+  }
+};
+
+/** The text as it is, so that it can become a plan of one's own. */
+export const writePlanFiles = (
+  { stdout, workingDirectory }: Pick<CommandEnvironment, 'stdout' | 'workingDirectory'>,
+  wanted: string | undefined,
+): void => {
+  if (wanted !== undefined) {
+    const opened = planDirectory(workingDirectory).open(wanted);
+    stdout.write(opened.read(opened.name)?.content ?? '');
+    return;
+  }
+  new Table(stdout, ['PLAN', 'DESCRIPTION']).write(
+    namedPlans(workingDirectory).map(({ name, file }) => [visible(name), visible(descriptionIn(file))]),
+  );
+};

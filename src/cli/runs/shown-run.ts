@@ -1,0 +1,14 @@
+/** A run as the command shows it. */
+import { FollowedRun } from '../../orchestration/operations/index.ts';
+import type { RunAddress, StoreClient } from '../../orchestration/operations/index.ts';
+
+export class ShownRun extends FollowedRun {
+  /** The id as printed commands have it: behind the options that say where the cluster is. */
+  readonly argument: string;
+
+  /** `options`: see `clusterOptions`. */
+  constructor(client: StoreClient, address: RunAddress, options: string, clock: () => number) {
+    super(client, address, clock);
+    this.argument = options + address.run;
+  }
+}

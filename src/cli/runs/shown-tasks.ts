@@ -1,0 +1,65 @@
+/** Prints which tasks there are, and what is to be known about one. */
+import { allTasks, knownTaskOf } from '../../orchestration/plans/index.ts';
+import type { KnownTask, ListedTask, TaskAnswer } from '../../orchestration/plans/index.ts';
+import { writeJson } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { Table, visible } from '../command/output.ts';
+
+/** `ask`: this machine, or a node. */
+export const writeTasks = async (
+  environment: CommandEnvironment,
+  name: string | undefined,
+  ask: (name: string) => Promise<TaskAnswer>,
+  isJson: boolean,
+): Promise<void> => {
+  const { task, tasks = [], problem } = await ask(name ?? allTasks);
+  if (problem !== undefined) throw new UsageError(problem);
+  if (name === undefined) return writeList(environment, tasks, isJson);
+  const known = task === undefined ? `there is no task ${name}` : knownTaskOf(name, task);
+  if (typeof known === 'string') throw new UsageError(known);
+  return writeTask(environment, known, isJson);
+};
+
+const writeList = async (
+  environment: CommandEnvironment,
+  tasks: readonly ListedTask[],
+  isJson: boolean,
+): Promise<void> => {
+  if (isJson) return writeJson(environment, { tasks });
+  if (tasks.length === 0)
+    environment.stdout.write(
+      'There are no tasks here: name the directory of the modules with --modulepath, or a node with --node.\n',
+    );
+  else
+    new Table(environment.stdout, ['TASK', 'DESCRIPTION']).write(
+      tasks.map(({ name, description }) => [visible(name), visible(description)]),
+    );
+};
+
+const writeTask = async (
+  environment: CommandEnvironment,
+  { facts }: KnownTask,
+  isJson: boolean,
+): Promise<void> => {
+  const { name, description = '', supportsNoop, programs } = facts;
+  const parameters = [...(facts.parameters ?? [])].map(([parameter, { type, ...rest }]) => ({
+    name: parameter,
+    isNeeded: !type.isOptional && rest.byDefault === undefined,
+    ...rest,
+  }));
+  if (isJson) return writeJson(environment, { name, description, supportsNoop, parameters, programs });
+  const { stdout } = environment;
+  stdout.write(`${visible(name)}${description === '' ? '' : `: ${visible(description)}`}\n`);
+  if (supportsNoop) stdout.write('It supports --noop.\n');
+  if (facts.parameters === undefined) stdout.write('It takes any parameters.\n');
+  if (parameters.length === 0) return;
+  stdout.write('\n');
+  new Table(stdout, ['PARAMETER', 'TYPE', 'DESCRIPTION']).write(
+    parameters.map((one) => [
+      `${visible(one.name)}${one.isNeeded ? ' (needed)' : ''}`,
+      visible(one.typeName),
+      visible(one.description ?? ''),
+    ]),
+  );
+};

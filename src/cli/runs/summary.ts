@@ -1,0 +1,94 @@
+/** How a run has ended: each step, and who was left out and why. */
+import { changedInSpiteOfNoop, isOk } from '../../orchestration/plans/index.ts';
+import type { PlanResult, PlanRun, PlanView, StepResult } from '../../orchestration/plans/index.ts';
+import type { OutputStream } from '../command/environment.ts';
+import { Table, visible } from '../command/output.ts';
+import { statusText } from './lanes.ts';
+
+/** Nodes of one step that were left out for the same reason. */
+interface LeftOut {
+  readonly step: string;
+  readonly outcome: string;
+  readonly cause: string;
+  readonly nodes: string[];
+}
+
+/** More names than this are only counted. */
+const nodesNamedMax = 12;
+
+const leftOutOf = (steps: readonly StepResult[]): readonly LeftOut[] => {
+  const groups = new Map<string, LeftOut>();
+  for (const { name: step, leftOut } of steps)
+    for (const [node, { outcome, cause = '' }] of Object.entries(leftOut)) {
+      const id = JSON.stringify([step, outcome, cause]);
+      const group = groups.get(id);
+      if (group === undefined) groups.set(id, { step, outcome: statusText(outcome), cause, nodes: [node] });
+      else group.nodes.push(node);
+    }
+  return [...groups.values()];
+};
+
+const namesOf = (nodes: readonly string[]): string => {
+  const named = nodes.slice(0, nodesNamedMax).map((node) => visible(node));
+  const more = nodes.length - named.length;
+  return `${named.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+};
+
+const nodesCell = ({ done, leftOut }: StepResult): string => {
+  const all = done.length + Object.keys(leftOut).length;
+  return all === 0 ? '' : `${done.length} of ${all}`;
+};
+
+/** Why a step has no nodes that the list below could name. */
+const causeCell = ({ outcome, leftOut, cause = '' }: StepResult): string =>
+  isOk(outcome) || Object.keys(leftOut).length > 0 ? '' : visible(cause);
+
+/** What nodes have not done but only said, because the run or the step has `noop`. It is known as long as their orders are there. */
+export const writeNotDone = (
+  output: OutputStream,
+  { steps }: PlanView,
+  { noop: isNoop, plan }: PlanRun,
+): void => {
+  const changing = new Set(plan.steps.flatMap(({ name, noop }) => (isNoop || noop ? [] : [name])));
+  const said = steps.flatMap(({ name: step, targets }) =>
+    targets.flatMap(({ node, status, reason }) =>
+      !changing.has(step) && status === 'changed' && reason !== undefined ? [{ step, node, reason }] : [],
+    ),
+  );
+  const isChange = ({ reason }: { readonly reason: string }): boolean =>
+    reason.includes(changedInSpiteOfNoop);
+  const write = (title: string, lines: typeof said): void => {
+    if (lines.length === 0) return;
+    output.write(`\n${title}:\n`);
+    for (const { step, node, reason } of lines)
+      output.write(`  ${visible(step)}: ${visible(node)}: ${visible(reason)}\n`);
+  };
+  write(
+    'Not done, because of noop',
+    said.filter((one) => !isChange(one)),
+  );
+  write('Done nevertheless', said.filter(isChange));
+  const isUntouched = ({ status }: { readonly status: string }): boolean =>
+    status === 'unchanged' || status === 'skipped';
+  if (isNoop && steps.every((step) => isUntouched(step) && step.targets.every(isUntouched)))
+    output.write('\nNothing was changed, because of noop.\n');
+};
+
+export const writeSummary = (output: OutputStream, { steps }: PlanResult): void => {
+  const hasCauses = steps.some((step) => causeCell(step) !== '');
+  new Table(output, ['STEP', 'OUTCOME', 'OK', ...(hasCauses ? ['CAUSE'] : [])]).write(
+    steps.map((step) => [
+      visible(step.name),
+      nodesCell(step) === '' && isOk(step.outcome) ? 'ok' : statusText(step.outcome),
+      nodesCell(step),
+      ...(hasCauses ? [causeCell(step)] : []),
+    ]),
+  );
+  const groups = leftOutOf(steps);
+  if (groups.length === 0) return;
+  output.write('\nLeft out:\n');
+  for (const { step, outcome, cause, nodes } of groups)
+    output.write(
+      `  ${visible(step)}: ${namesOf(nodes)}: ${outcome}${cause === '' ? '' : `: ${visible(cause)}`}\n`,
+    );
+};

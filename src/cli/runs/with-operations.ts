@@ -1,0 +1,43 @@
+/** Connects a command to the operations module: plans come from the working directory, and notices go to standard error. */
+import { InvalidPlanError, planDirectory } from '../../orchestration/operations/index.ts';
+import type { OfflineContext, OperationContext } from '../../orchestration/operations/index.ts';
+import { warningTo, withVerbs } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { EndedWith, exitCodes } from '../command/exit-codes.ts';
+
+const offlineContext = (environment: CommandEnvironment, timeoutMs: number): OfflineContext => ({
+  timeoutMs,
+  source: planDirectory(environment.workingDirectory),
+  now: () => environment.now(),
+  notify: ({ kind, text }) =>
+    kind === 'warning' ? warningTo(environment)(text) : void environment.stderr.write(`${text}\n`),
+});
+
+/** Each mistake in a plan gets a line of its own. */
+const printingProblems = async ({ stderr }: CommandEnvironment, work: Promise<void>): Promise<void> => {
+  try {
+    await work;
+  } catch (error) {
+    if (!(error instanceof InvalidPlanError)) throw error;
+    for (const problem of error.problems) stderr.write(`${problem}\n`);
+    throw new EndedWith(exitCodes.usage);
+  }
+};
+
+export const withOperations = (
+  environment: CommandEnvironment,
+  options: ClientOptions,
+  timeoutMs: number,
+  use: (context: OperationContext) => Promise<void>,
+): Promise<void> =>
+  printingProblems(
+    environment,
+    withVerbs(environment, options, (client) => use({ ...offlineContext(environment, timeoutMs), client })),
+  );
+
+export const withoutCluster = (
+  environment: CommandEnvironment,
+  timeoutMs: number,
+  use: (context: OfflineContext) => Promise<void>,
+): Promise<void> => printingProblems(environment, use(offlineContext(environment, timeoutMs)));

@@ -1,0 +1,40 @@
+/** The command output: the bytes as the nodes have printed them, or JSON. */
+import { printableJson, visible } from '../../lib/text/index.ts';
+import { namesOf, outputTitle, readOutput } from '../../orchestration/operations/index.ts';
+import type {
+  OperationContext,
+  OutputChunk,
+  OutputRequest,
+  RunAddress,
+} from '../../orchestration/operations/index.ts';
+import { formatDuration, FuturestoreError } from '../../protocol/index.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+
+export const writeOutput = async (
+  { stdout, stderr }: CommandEnvironment,
+  context: OperationContext,
+  { plan, run }: RunAddress,
+  { isJson, ...request }: OutputRequest & { readonly isJson: boolean },
+): Promise<void> => {
+  const onChunk = (chunk: OutputChunk): void => {
+    if (chunk.isFirst && chunk.hasSiblings) stdout.write(`==> ${visible(outputTitle(chunk))} <==\n`);
+    stdout.write(chunk.bytes);
+  };
+  const read = await readOutput(context, { plan, run }, isJson ? request : { ...request, onChunk });
+  const { outputs, offlineNodes, runningNodes } = read;
+  if (isJson) stdout.write(`${printableJson({ plan, run, outputs })}\n`);
+  if (runningNodes.length > 0) {
+    const note = `the order is still running on ${namesOf(new Set(runningNodes))}: this is the output so far, and --follow waits for the rest`;
+    if (request.whenQuiet === 'time_out' && offlineNodes.length === 0)
+      throw new FuturestoreError('TIMED_OUT', note);
+    stderr.write(`futurestore: ${note}\n`);
+  }
+  if (offlineNodes.length > 0)
+    throw new FuturestoreError(
+      'TIMED_OUT',
+      `the output of ${namesOf(new Set(offlineNodes))} is missing: nothing came within ${formatDuration(context.timeoutMs)}, because the relay is offline (see futurestore nodes)`,
+    );
+  if (outputs.length > 0 || runningNodes.length > 0) return;
+  const why = read.isFinished ? 'it was too long ago' : 'none of them has started yet';
+  throw new FuturestoreError('NOT_FOUND', `the nodes keep nothing of the run ${run}: ${why}`);
+};

@@ -1,0 +1,196 @@
+/** How `futurestore turn` reaches its turn: through the relay's route, or by making the steps itself. */
+import { randomUUID } from 'node:crypto';
+import { isTransient, readNodeTurn, takeTurn, turnRetryMs, whyQueued } from '../../client/index.ts';
+import type { TurnPort } from '../../client/index.ts';
+import { LocalProcesses, ownPidNamespace } from '../../orchestration/processes/index.ts';
+import { FuturestoreError, limits } from '../../protocol/index.ts';
+import { turnPartOf } from '../../protocol/keys/index.ts';
+import { turnStatus } from '../../protocol/waiting/index.ts';
+import type { TurnRequest } from '../../protocol/waiting/index.ts';
+import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
+
+export interface HeldTurn {
+  readonly isLeftOver: boolean;
+  giveBack(): Promise<void>;
+  keep(reason: string): Promise<void>;
+  leave(): Promise<void>;
+  /** The turn is in use until the machine has rebooted. Returns true if it is then released without another program. */
+  untilReboot(reason: string, needsCheck: boolean): Promise<boolean>;
+}
+
+export interface TurnAccess {
+  status(): Promise<string>;
+  acquire(): Promise<HeldTurn>;
+}
+
+export interface TurnContext {
+  readonly environment: CommandEnvironment;
+  readonly client: VerbClient;
+  readonly node: string;
+  readonly turn: string;
+  readonly request: TurnRequest;
+  readonly pids: readonly number[];
+  /** What ends the present request: first the limits of the wait, and then only an interruption. */
+  readonly ends: { readonly signal: AbortSignal };
+  readonly onBusy: () => void;
+  readonly onWhy: (why: string) => void;
+  /** A request has failed and will be repeated, unless this throws. */
+  readonly onTrouble: (error: Error) => void;
+}
+
+const askMs = 30_000;
+const whyEachMs = 10_000;
+/** After an interruption, the turn is still left or kept if the answer comes within this time. */
+const lastWordMs = 5000;
+
+const cancelled = (): FuturestoreError => new FuturestoreError('CANCELLED', 'the wait was interrupted');
+
+export const pause = async (
+  { environment, ends }: TurnContext,
+  ms: number,
+  over?: AbortSignal,
+): Promise<void> => {
+  const signals = over === undefined ? [ends.signal] : [ends.signal, over];
+  if (!signals.some(({ aborted }) => aborted))
+    await new Promise<void>((resolve) => {
+      const wake = (): void => {
+        for (const signal of signals) signal.removeEventListener('abort', wake);
+        resolve();
+      };
+      for (const signal of signals) signal.addEventListener('abort', wake);
+      void environment.pause(ms).then(wake);
+    });
+  if (ends.signal.aborted) throw cancelled();
+};
+
+const repeated = async <Answer>(context: TurnContext, ask: () => Promise<Answer>): Promise<Answer> => {
+  for (;;) {
+    try {
+      return await ask();
+    } catch (error) {
+      if (!isTransient(error)) throw error;
+      context.onTrouble(error);
+      await pause(context, turnRetryMs);
+    }
+  }
+};
+
+export const turnAccess = async (context: TurnContext): Promise<TurnAccess> => {
+  const { client, turn } = context;
+  if (client.turn === undefined) return ownSteps(context);
+  const hasRoute = await client
+    .turn({ action: 'status', turn }, { timeoutMs: askMs, signal: context.ends.signal })
+    .then(
+      () => true,
+      (error: unknown) => !(error instanceof FuturestoreError && error.code === 'NOT_FOUND'),
+    );
+  return hasRoute ? throughRelay(context) : ownSteps(context);
+};
+
+interface RelayAnswer {
+  readonly state: string;
+  readonly why?: string;
+  readonly awaited?: string;
+  readonly grant?: string;
+}
+
+const throughRelay = (context: TurnContext): TurnAccess => {
+  const { client, turn, request, pids, ends } = context;
+  const holder = randomUUID();
+  const post = (body: object, signal?: AbortSignal): Promise<RelayAnswer> =>
+    repeated(
+      context,
+      async () =>
+        (await client.turn?.(
+          { turn, ...body },
+          { timeoutMs: askMs, ...(signal && { signal }) },
+        )) as RelayAnswer,
+    );
+  const end = async (action: string, more: object = {}): Promise<void> =>
+    void (await post({ action, holder, ...more }));
+  const giveUp = async (reason: unknown): Promise<never> => {
+    // Otherwise the relay would keep the turn if its answer 'held' was under way.
+    await client.turn?.({ action: 'leave', turn, holder }, { timeoutMs: lastWordMs }).catch(() => undefined);
+    throw reason;
+  };
+  const asked = { at_most: request.atMost, what: request.what, pids, pid_namespace: ownPidNamespace() };
+  return {
+    status: async () => (await post({ action: 'status' }, ends.signal)).state,
+    acquire: async () => {
+      for (let waitMs = 0; ; waitMs = whyEachMs) {
+        const answer = await post(
+          { action: 'acquire', holder, ...asked, timeout_ms: waitMs },
+          ends.signal,
+        ).catch(giveUp);
+        if (answer.state === 'held')
+          return {
+            isLeftOver: answer.grant === 'kept',
+            giveBack: () => end('release'),
+            keep: (reason) => end('keep', { reason }),
+            leave: () => end('leave'),
+            untilReboot: async (reason, needsCheck) => {
+              await end(needsCheck ? 'keep' : 'release', {
+                after_reboot: true,
+                ...(needsCheck && { reason }),
+              });
+              return !needsCheck;
+            },
+          };
+        if (turnPartOf(answer.awaited ?? '')?.kind === 'at_work') context.onBusy();
+        else if (waitMs > 0) context.onWhy(answer.why ?? '');
+      }
+    },
+  };
+};
+
+/** Without a relay, or with one of an earlier release. */
+const ownSteps = (context: TurnContext): TurnAccess => {
+  const { node, turn, request, pids, onBusy, onTrouble } = context;
+  const local = new LocalProcesses();
+  const port = portOf(context);
+  const acquire = async (): Promise<HeldTurn> => {
+    const over = new AbortController();
+    let explaining: Promise<void> | undefined;
+    const onWait = (kind: string): void => {
+      if (kind === 'busy') onBusy();
+      else explaining ??= explain(context, port, over.signal).catch(() => undefined);
+    };
+    const options = { ...request, node, turn, processes: local.withPids(pids), isRunning: local.isRunning };
+    const held = await takeTurn({ ...options, onWait, onTrouble }, port).finally(() => over.abort());
+    return { ...held, untilReboot: (reason) => held.keep(reason, { untilReboot: true }).then(() => false) };
+  };
+  return {
+    status: async () =>
+      turnStatus(await repeated(context, () => readNodeTurn(port, context)), local.isRunning),
+    acquire,
+  };
+};
+
+const explain = async (context: TurnContext, port: TurnPort, over: AbortSignal): Promise<void> => {
+  for (;;) {
+    await pause(context, whyEachMs, over);
+    const why = over.aborted ? undefined : await whyQueued(port, context).catch(() => undefined);
+    if (over.aborted) return;
+    if (why !== undefined) context.onWhy(why);
+  }
+};
+
+const portOf = (context: TurnContext): TurnPort => {
+  const { client, ends } = context;
+  // A write that has timed out may still happen. So it gets all the time that it needs.
+  const batch = (operations: Parameters<VerbClient['batch']>[0]): ReturnType<VerbClient['batch']> =>
+    client.batch(operations, { timeoutMs: ends.signal.aborted ? lastWordMs : limits.sessionGraceMsMax });
+  return {
+    get: (key) => client.get(key, { timeoutMs: ends.signal.aborted ? lastWordMs : askMs }),
+    ...(client.identify === undefined && { batch }),
+    write: async (operation) => {
+      const [result] = (await batch([operation])).results;
+      if (result === undefined)
+        throw new Error('the server answered a write without its result: please report this');
+      return result;
+    },
+    settled: (key, leastGeneration, signal) =>
+      client.await({ anyOf: [[key]] }, { leastGeneration, ...(signal && { signal }) }),
+    pause: (ms, over) => pause(context, ms, over),
+  };
+};

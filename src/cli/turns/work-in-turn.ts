@@ -1,0 +1,236 @@
+/** `futurestore turn`: acquires a turn, runs a command in it, and releases it when a check succeeds. */
+import { basename } from 'node:path';
+import { FutureRejectedError, turnBusyMs } from '../../client/index.ts';
+import { FuturestoreError, timerMsMax } from '../../protocol/index.ts';
+import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
+import { exitCodes } from '../command/exit-codes.ts';
+import { roughly, visible } from '../command/output.ts';
+import { SocketError } from '../command/relay-client.ts';
+import { notFound, runCheck, WaitingCommand, type Ended, type Output } from './children.ts';
+import { isRebootCommand, watchForShutdown } from './reboots.ts';
+import { pause, turnAccess, type HeldTurn, type TurnContext } from './turn-access.ts';
+
+export interface TurnWork {
+  readonly turn: string;
+  readonly atMost: number;
+  /** The program and its arguments. */
+  readonly command: readonly string[];
+  /** For the shell. It succeeds when the next node may start. */
+  readonly until?: string;
+  /** How long the check may take to succeed. */
+  readonly withinMs: number;
+  /** How long to wait for the turn. Absent: no limit. */
+  readonly timeoutMs?: number;
+  readonly reboots: boolean;
+  readonly ifKept: boolean;
+  readonly relayPatienceMs: number;
+  readonly output: Output;
+}
+
+export interface TurnResult {
+  readonly node: string;
+  /** `rebooting`: the turn is held until the next boot. `not started`: the command was not run. */
+  readonly status: 'released' | 'kept' | 'rebooting' | 'not started';
+  readonly exitCode: number;
+}
+
+type Say = (text: string) => unknown;
+
+/** For the first answer. */
+const askMs = 30_000;
+const checkEachMs = 2000;
+const checkMsMin = 5000;
+
+/** Not `AbortSignal.timeout`: Node.js 20 collects one as garbage if only `AbortSignal.any` has it. */
+const after = (ms: number): AbortSignal => {
+  const late = new AbortController();
+  if (ms <= timerMsMax) setTimeout(() => late.abort(), ms).unref();
+  return late.signal;
+};
+
+export const workInTurn = async (
+  environment: CommandEnvironment,
+  client: VerbClient,
+  work: TurnWork,
+): Promise<TurnResult> => {
+  const { turn, atMost } = work;
+  const say: Say = (text) => environment.stderr.write(`futurestore: ${text}\n`);
+  const interrupted = environment.interruption();
+  const node = await ownNode(client, Math.min(askMs, work.timeoutMs ?? askMs));
+  const ends = { signal: AbortSignal.any([interrupted, after(work.timeoutMs ?? Infinity)]) };
+  const command = new WaitingCommand(work.command, work.output);
+  let lastWhy = '';
+  const onWhy = (why: string): void => {
+    if (why !== lastWhy) say(`${visible(node)} waits for its turn of ${turn}: ${visible(why)}`);
+    lastWhy = why;
+  };
+  const context: TurnContext = {
+    environment,
+    client,
+    node,
+    turn,
+    request: { atMost, what: environment.variables['FUTURESTORE_WHAT'] ?? basename(work.command[0] ?? '') },
+    pids: command.pids,
+    ends,
+    onWhy,
+    onBusy: () => onWhy(`another program of ${node} is using the turn`),
+    onTrouble: troubleReporter(environment, work, say),
+  };
+  try {
+    const held = await acquire(context, work).catch((error: unknown) => {
+      if (interrupted.aborted)
+        throw new FuturestoreError('CANCELLED', `the wait for the turn of ${turn} was interrupted`);
+      throw ends.signal.aborted ? tooLate(work, visible(lastWhy)) : explained(error, turn);
+    });
+    ends.signal = interrupted;
+    if (held === undefined) return { node, status: 'not started', exitCode: 0 };
+    if (held.isLeftOver)
+      say(`${visible(node)} still has its turn of ${turn} from before, and continues with it`);
+    return { node, ...(await carryOut(environment, held, work, { command, say, interrupted })) };
+  } catch (error) {
+    throw error instanceof RelayGone ? new SocketError('UNAVAILABLE', error.message) : error;
+  } finally {
+    command.dismiss();
+  }
+};
+
+/** Undefined: there is nothing to do. */
+const acquire = async (context: TurnContext, { ifKept }: TurnWork): Promise<HeldTurn | undefined> => {
+  const access = await turnAccess(context);
+  if (!ifKept) return access.acquire();
+  for (let status = await access.status(); status !== 'kept'; status = await access.status()) {
+    if (status === 'free') return undefined;
+    await pause(context, turnBusyMs);
+  }
+  const held = await access.acquire();
+  if (held.isLeftOver) return held;
+  await held.leave();
+  return undefined;
+};
+
+/** Not a `FuturestoreError`, so that nothing repeats the request. */
+class RelayGone extends Error {}
+
+/** Failures that are further apart belong to different outages. */
+const outageGapMs = 20_000;
+
+const troubleReporter = (environment: CommandEnvironment, { turn, relayPatienceMs }: TurnWork, say: Say) => {
+  let outage: { readonly sinceMs: number; readonly lastMs: number } | undefined;
+  let said = '';
+  return (error: Error): void => {
+    if (error.message !== said) say(`${error.message}; it is tried again`);
+    said = error.message;
+    if (!(error instanceof SocketError)) return;
+    const nowMs = environment.now();
+    const sinceMs = outage !== undefined && nowMs - outage.lastMs < outageGapMs ? outage.sinceMs : nowMs;
+    outage = { sinceMs, lastMs: nowMs };
+    if (nowMs - sinceMs >= relayPatienceMs)
+      throw new RelayGone(
+        `the relay has not answered for ${roughly(relayPatienceMs)} (--relay-patience): start it, and see with futurestore turns ${turn} whether this node keeps its turn`,
+      );
+  };
+};
+
+const tooLate = ({ turn, timeoutMs = 0 }: TurnWork, why: string): Error =>
+  new FuturestoreError(
+    'TIMED_OUT',
+    `no turn of ${turn} within ${roughly(timeoutMs)}${why === '' ? '' : ` (${why})`}`,
+  );
+
+const explained = (error: unknown, turn: string): unknown => {
+  if (error instanceof FutureRejectedError)
+    return new FuturestoreError(
+      'FUTURE_REJECTED',
+      `this node was removed from the queue for ${turn}: ${visible(error.rejection.message)}`,
+    );
+  if (!(error instanceof FuturestoreError) || error.code !== 'PERMISSION_DENIED') return error;
+  const hint = 'the policies of clusters that an older release has made need futurestore acl upgrade';
+  return new FuturestoreError('PERMISSION_DENIED', `${error.message} (${hint})`);
+};
+
+/** The name of the node, which is that of the identity. */
+const ownNode = async (client: VerbClient, timeoutMs: number): Promise<string> => {
+  // Both have an answer of a server, and then the client knows who it is.
+  if (client.identify === undefined) await client.clock?.({ timeoutMs });
+  const principal = (await client.identify?.()) ?? client.state.server?.principal;
+  if (principal !== undefined) return principal.slice(principal.indexOf(':') + 1);
+  throw new FuturestoreError(
+    'UNAVAILABLE',
+    'no server can be reached, so there is no turn now: try again later',
+  );
+};
+
+interface Circumstances {
+  readonly command: WaitingCommand;
+  readonly say: Say;
+  readonly interrupted: AbortSignal;
+}
+
+const carryOut = async (
+  environment: CommandEnvironment,
+  held: HeldTurn,
+  work: TurnWork,
+  { command, say, interrupted }: Circumstances,
+): Promise<Omit<TurnResult, 'node'>> => {
+  const { turn, until } = work;
+  const program = basename(work.command[0] ?? '');
+  const { problem } = command;
+  if (interrupted.aborted || problem !== undefined) {
+    await held.leave();
+    if (interrupted.aborted)
+      throw new FuturestoreError('CANCELLED', `${program} was interrupted before it started`);
+    say(`${program} could not be started (${problem}): correct the command, and run it again`);
+    return { status: 'not started', exitCode: notFound };
+  }
+  const isShuttingDown = watchForShutdown();
+  const done = await command.run(interrupted);
+  if (done.exit === 0 && (work.reboots || isRebootCommand(work.command) || isShuttingDown())) {
+    const resume = `futurestore turn ${turn} --if-kept${until === undefined ? '' : ' --until CHECK'} -- true`;
+    const isReleased = await held.untilReboot(
+      `it is rebooting, and must then run: ${resume}`,
+      until !== undefined,
+    );
+    say(
+      `this node holds its turn of ${turn} until it has rebooted${isReleased ? '' : ` and has run: ${resume}`}`,
+    );
+    return { status: 'rebooting', exitCode: 0 };
+  }
+  const failure =
+    done.exit === 0
+      ? await check(environment, work, interrupted)
+      : { exit: done.exit, text: `${program} ${done.text}` };
+  if (failure === undefined) {
+    await held.giveBack();
+    return { status: 'released', exitCode: 0 };
+  }
+  await held.keep(failure.text);
+  say(
+    `${failure.text}. So this node keeps its turn of ${turn}, and the others wait. Repair it, and run this command again`,
+  );
+  return { status: 'kept', exitCode: failure.exit };
+};
+
+/** Undefined if the check has succeeded, or there is none. */
+const check = async (
+  environment: CommandEnvironment,
+  { until, withinMs, output }: TurnWork,
+  interrupted: AbortSignal,
+): Promise<Ended | undefined> => {
+  if (until === undefined) return undefined;
+  const endMs = environment.now() + withinMs;
+  for (;;) {
+    // The last try gets some time, too.
+    const late = after(Math.max(checkMsMin, Math.ceil(endMs - environment.now())));
+    const { exit, text } = await runCheck(until, output, interrupted, late);
+    if (exit === 0) return undefined;
+    if (interrupted.aborted) return { exit: exitCodes.other, text: 'the check was interrupted' };
+    if (late.aborted || environment.now() >= endMs) {
+      const how = late.aborted ? 'hangs' : text;
+      return {
+        exit: exitCodes.timedOut,
+        text: `the check has not succeeded within ${roughly(withinMs)}: it ${how}`,
+      };
+    }
+    await environment.pause(checkEachMs);
+  }
+};

@@ -1,0 +1,28 @@
+/** Which of the certificates that nodes have published a revocation applies to. */
+import { X509Certificate } from 'node:crypto';
+import { serialOf, validityOf } from '../../lib/certificates/index.ts';
+import type { Future, Revocation } from '../../protocol/index.ts';
+import { certificateKey, nodeOfKey } from '../../protocol/keys/index.ts';
+import { parsePrincipal } from '../../protocol/scopes/index.ts';
+import type { Principal } from '../../protocol/scopes/index.ts';
+
+/** The realm is not in the certificate, but the node has written the future itself. Undefined if somebody else has. */
+export const publisherOf = ({ key, producer }: Future): Principal | undefined => {
+  const principal = parsePrincipal(producer);
+  return principal !== undefined && certificateKey(principal.name) === key ? principal : undefined;
+};
+
+/** Whether the revocation is for this certificate, apart from the realm. */
+export const isRevokedBy = ({ key, value = new Uint8Array() }: Future, revocation: Revocation): boolean => {
+  const node = nodeOfKey(key);
+  if (revocation.kind === 'principal') return revocation.name === node;
+  if (revocation.kind === 'token') return false;
+  try {
+    const certificate = new X509Certificate(value);
+    if (revocation.kind === 'certificate') return serialOf(certificate) === revocation.serial;
+    const { name, atMs } = revocation;
+    return (name === undefined || name === node) && validityOf(certificate).fromMs < atMs;
+  } catch {
+    return false;
+  }
+};

@@ -1,0 +1,82 @@
+/**
+ * The parts of a certificate that Node.js does not show. Only for certificates that it has parsed. The library for certificates
+ * takes 2 ms for each, nearly as long as a TLS handshake.
+ */
+import { derElementAt, derElementsIn, derTags, firstIn, objectIdentifierIn } from './der.ts';
+import type { DerElement } from './der.ts';
+import { signatureAlgorithmIn } from './signatures.ts';
+import type { SignatureAlgorithm } from './signatures.ts';
+
+export interface CertificateExtension {
+  readonly oid: string;
+  readonly critical: boolean;
+  /** As DER. */
+  readonly value: Buffer;
+}
+
+export interface CertificateParts {
+  /** As DER. */
+  readonly subject: Buffer;
+  /** Without its algorithm. */
+  readonly publicKey: Buffer;
+  readonly signature: SignatureAlgorithm;
+  readonly extensions: readonly CertificateExtension[];
+}
+
+const extensionIn = (raw: Buffer, extension: DerElement): CertificateExtension => {
+  const parts = [...derElementsIn(raw, extension)];
+  const [id, flag] = parts;
+  const value = parts.at(-1);
+  if (id === undefined || value?.tag !== derTags.octets) throw new TypeError('an extension has no value');
+  return {
+    oid: objectIdentifierIn(raw, id),
+    critical: flag?.tag === derTags.boolean && raw[flag.content] !== 0,
+    value: raw.subarray(value.content, value.end),
+  };
+};
+
+/** `field`: the optional field of a certificate or revocation list that wraps them. */
+export const extensionsIn = (raw: Buffer, field: DerElement | undefined): readonly CertificateExtension[] =>
+  field === undefined
+    ? []
+    : Array.from(derElementsIn(raw, firstIn(raw, field)), (one) => extensionIn(raw, one));
+
+/** RFC 5280, 4.1. Throws for the loose forms that OpenSSL also takes, in which a part could be overlooked. */
+export const certificateParts = (raw: Buffer): CertificateParts => {
+  const parts = [...derElementsIn(raw, firstIn(raw, derElementAt(raw, 0)))];
+  // Without the optional version.
+  const [_serial, algorithm, _issuer, _dates, subject, keyInfo] = parts.filter(
+    ({ tag }) => tag !== derTags.explicit0,
+  );
+  const [, key] = keyInfo === undefined ? [] : derElementsIn(raw, keyInfo);
+  if (algorithm === undefined || subject === undefined || key === undefined)
+    throw new TypeError('this is no certificate');
+  return {
+    subject: raw.subarray(subject.begin, subject.end),
+    // The first byte counts unused bits.
+    publicKey: raw.subarray(key.content + 1, key.end),
+    signature: signatureAlgorithmIn(raw, algorithm),
+    extensions: extensionsIn(
+      raw,
+      parts.find(({ tag }) => tag === derTags.explicit3),
+    ),
+  };
+};
+
+/** UTF8String, PrintableString and IA5String: Puppet and OpenSSL write texts with these types. */
+const textTags: ReadonlySet<number> = new Set([0x0c, 0x13, 0x16]);
+const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/**
+ * The text in an extension, or undefined if its value is anything but a single string. Puppet has written extensions in this way
+ * since version 4.
+ */
+export const extensionText = ({ value }: CertificateExtension): string | undefined => {
+  if (!textTags.has(value[0] ?? 0)) return undefined;
+  try {
+    const { content, end } = derElementAt(value, 0);
+    return end === value.length ? strictUtf8.decode(value.subarray(content)) : undefined;
+  } catch {
+    return undefined;
+  }
+};

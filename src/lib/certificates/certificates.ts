@@ -1,0 +1,38 @@
+/** What OpenSSL reports about a certificate, in the forms that the rest of the program uses. */
+import { X509Certificate } from 'node:crypto';
+// Node 20: after toLegacyObject, a first import of node:tls would get a module without createSecureContext.
+import 'node:tls';
+
+const certificatePattern = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;
+
+export const certificateBlocks = (pem: string): readonly string[] => pem.match(certificatePattern) ?? [];
+
+/** Throws if one of them is damaged. */
+export const certificatesIn = (pem: string): readonly X509Certificate[] =>
+  certificateBlocks(pem).map((block) => new X509Certificate(block));
+
+/** From the legacy object, which lists each attribute. The string form would have to be parsed. */
+export const commonNamesOf = (
+  certificate: X509Certificate,
+  part: 'subject' | 'issuer' = 'subject',
+): readonly string[] => [certificate.toLegacyObject()[part]?.CN ?? []].flat();
+
+/** Lower-case hex without leading zeros. Some CAs issue negative numbers, which start with a minus sign. */
+export const serialOf = ({ serialNumber }: X509Certificate): string =>
+  serialNumber.toLowerCase().replace(/^(-?)0+(?=.)/, '$1');
+
+/** The name alone is not enough: two authorities can have the same one. */
+export const isIssuedBy = (certificate: X509Certificate, authority: X509Certificate): boolean =>
+  certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
+
+/** The CAs among `candidates` that issued the certificate. Several, if a CA was renewed with the same key. */
+export const issuersOf = (
+  certificate: X509Certificate,
+  candidates: readonly X509Certificate[],
+): readonly X509Certificate[] => candidates.filter((one) => one.ca && isIssuedBy(certificate, one));
+
+/** Whether a certificate in `bundle` has the same public key as `certificate`. Both are PEM. */
+export const hasKeyOf = (bundle: string, certificate: string): boolean => {
+  const { publicKey } = new X509Certificate(certificate);
+  return certificatesIn(bundle).some((one) => one.publicKey.equals(publicKey));
+};

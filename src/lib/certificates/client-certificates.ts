@@ -1,0 +1,113 @@
+/** What is asked of the certificate of any client, both by servers and by producers who seal a value for it. */
+import type { X509Certificate } from 'node:crypto';
+import type { CertificateExtension, CertificateParts } from './certificate-parts.ts';
+import { derElementAt, derElementsIn, derTags, objectIdentifierIn } from './der.ts';
+import type { DerElement } from './der.ts';
+import { rsaPss } from './signatures.ts';
+
+const clientAuthentication = '1.3.6.1.5.5.7.3.2';
+const anyUsage = '2.5.29.37.0';
+const keyUsages = '2.5.29.15';
+const subjectAlternativeName = '2.5.29.17';
+const basicConstraints = '2.5.29.19';
+const certificatePolicies = '2.5.29.32';
+const extendedUsages = '2.5.29.37';
+
+/**
+ * The extensions that are checked here. RFC 5280, 4.2, says to refuse a certificate with any other critical
+ * extension.
+ */
+const heeded: ReadonlySet<string> = new Set([
+  keyUsages,
+  subjectAlternativeName,
+  basicConstraints,
+  certificatePolicies,
+  extendedUsages,
+]);
+
+/** With SHA-1 and older hashes, an attacker could make another certificate with the same signature. */
+const weakSignatures: Readonly<Record<string, string>> = {
+  '1.2.840.113549.1.1.4': 'RSA and MD5',
+  '1.2.840.113549.1.1.5': 'RSA and SHA-1',
+  '1.2.840.10045.4.1': 'ECDSA and SHA-1',
+  [rsaPss]: 'RSA-PSS and a weak or unknown hash',
+};
+const rsaBitsMin = 2048;
+/** That of Ed25519 is the shortest. */
+const keyBytesMin = 32;
+
+const strengthProblem = (
+  leaf: X509Certificate,
+  { signature: { oid, hash }, publicKey }: CertificateParts,
+): string | undefined => {
+  if (hash === undefined || hash === 'sha1') {
+    const what = weakSignatures[oid] ?? `the unknown algorithm ${oid}`;
+    return `is signed with ${what}: have it issued with SHA-256`;
+  }
+  // Asked about the point at infinity, a key of one byte, Node.js 20 ends the process.
+  if (publicKey.length < keyBytesMin) return 'has a key that is far too short: make a new key';
+  const bits = leaf.publicKey.asymmetricKeyDetails?.modulusLength;
+  return bits !== undefined && bits < rsaBitsMin
+    ? `has an RSA key of ${bits} bits: make one with at least ${rsaBitsMin}`
+    : undefined;
+};
+
+/** Of an extension whose value is a list. */
+const itemsIn = ({ value }: CertificateExtension): readonly DerElement[] => [
+  ...derElementsIn(value, derElementAt(value, 0)),
+];
+
+/** The first of the bits of key usage. The byte before them counts the unused ones. */
+const allowsSignatures = ({ value }: CertificateExtension): boolean => {
+  const { content, end } = derElementAt(value, 0);
+  const [, first = 0] = value.subarray(content, end);
+  return first >= 0x80;
+};
+
+const usageProblem = (
+  leaf: X509Certificate,
+  extensions: readonly CertificateExtension[],
+): string | undefined => {
+  const seen = new Set<string>();
+  for (const { oid, critical } of extensions) {
+    if (seen.has(oid)) return `has the extension ${oid} twice: issue one that has it once`;
+    seen.add(oid);
+    if (critical && !heeded.has(oid))
+      return `has the critical extension ${oid}, which is not known here: issue one without it`;
+  }
+  if (leaf.ca) return 'belongs to an authority: issue one for the agent itself';
+  const usages = extensions.find(({ oid }) => oid === keyUsages);
+  if (usages !== undefined && !allowsSignatures(usages))
+    return 'is not for signatures (key usage), which TLS needs: issue one that is';
+  const purposes = extensions.find(({ oid }) => oid === extendedUsages);
+  if (purposes === undefined) return undefined;
+  const forClients = itemsIn(purposes)
+    .map((item) => objectIdentifierIn(purposes.value, item))
+    .some((usage) => usage === clientAuthentication || usage === anyUsage);
+  return forClients
+    ? undefined
+    : 'is not for clients (extended key usage): issue one for client authentication';
+};
+
+/**
+ * Why it is too weak, or not meant for a client. Completes "the certificate …". Throws if its key or one of these extensions cannot be
+ * read.
+ */
+export const clientCertificateProblem = (
+  leaf: X509Certificate,
+  parts: CertificateParts,
+): string | undefined => strengthProblem(leaf, parts) ?? usageProblem(leaf, parts.extensions);
+
+const dnsNameInPiecesTag = 0xa2;
+
+/** Throws if the alternative names cannot be read. */
+export const dnsNamesIn = (extensions: readonly CertificateExtension[]): readonly string[] =>
+  extensions
+    .filter(({ oid }) => oid === subjectAlternativeName)
+    .flatMap((extension) =>
+      itemsIn(extension).flatMap(({ tag, content, end }) => {
+        // DER forbids it, but OpenSSL reads it. So it must not be overlooked.
+        if (tag === dnsNameInPiecesTag) throw new TypeError('a DNS name comes in pieces');
+        return tag === derTags.dnsName ? extension.value.toString('latin1', content, end) : [];
+      }),
+    );

@@ -1,0 +1,30 @@
+/** The DNS names for which an authority may issue certificates (RFC 5280, 4.2.1.10). */
+import type { X509Certificate } from 'node:crypto';
+import { certificateParts } from './certificate-parts.ts';
+import { derElementAt, derElementsIn, derTags, firstIn } from './der.ts';
+
+const constraintsOf = (authority: X509Certificate): Buffer | undefined =>
+  certificateParts(authority.raw).extensions.find(({ oid }) => oid === '2.5.29.30')?.value;
+
+/** Throws if the certificate is not in DER. */
+export const hasNameConstraints = (authority: X509Certificate): boolean =>
+  constraintsOf(authority) !== undefined;
+
+/** "example.com" covers itself and its subdomains, and ".example.com" only the subdomains. */
+const isWithin = (name: string, domain: string): boolean =>
+  domain === '' || name === domain || name.endsWith(domain.startsWith('.') ? domain : `.${domain}`);
+
+/** As in OpenSSL, a common name without a dot is not a DNS name. Throws if the certificate is not in DER. */
+export const permitsName = (authority: X509Certificate, name: string): boolean => {
+  const bytes = constraintsOf(authority);
+  if (bytes === undefined || !name.includes('.')) return true;
+  return [...derElementsIn(bytes, derElementAt(bytes, 0))].every((subtrees) => {
+    const domains = [...derElementsIn(bytes, subtrees)]
+      .map((subtree) => firstIn(bytes, subtree))
+      .filter(({ tag }) => tag === derTags.dnsName)
+      .map(({ content, end }) => bytes.toString('latin1', content, end).toLowerCase());
+    const matches = domains.some((domain) => isWithin(name.toLowerCase(), domain));
+    // The permitted subtrees have the tag 0, and the excluded ones 1.
+    return subtrees.tag === derTags.explicit0 ? matches || domains.length === 0 : !matches;
+  });
+};

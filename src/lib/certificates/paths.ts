@@ -1,0 +1,92 @@
+/**
+ * Validates the path from a certificate through the authorities that are configured as trusted. Each of them is a trust anchor, and
+ * certificates that a client sends along are never used. Building a path verifies signatures; checking one does not, so it can be repeated
+ * for every connection when the time or a revocation list changes.
+ */
+import { createHash } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
+import { issuersOf, serialOf } from './certificates.ts';
+import { skewMs, validityOf } from './validity.ts';
+import type { Validity } from './validity.ts';
+
+interface Issued extends Validity {
+  /** As `serialOf` returns it. */
+  readonly serial: string;
+}
+
+export interface Authority extends Issued {
+  readonly certificate: X509Certificate;
+  /** SHA-256 of its name and public key: an authority stays the same when its certificate is renewed. */
+  readonly fingerprint: string;
+}
+
+/** The issuer of a certificate, then the issuer's issuer, and so on as far as they are trusted. */
+export type Path = readonly Authority[];
+
+/** The content of a revocation list whose issuer is known. */
+export interface RevokedSerials {
+  readonly serials: ReadonlySet<string>;
+  /** Milliseconds since 1970. */
+  readonly untilMs: number;
+}
+
+export type PathProblem =
+  | { readonly kind: 'expired' | 'not_valid_yet' }
+  | { readonly kind: 'authority_expired' | 'authority_not_valid_yet'; readonly authority: Authority }
+  /** `authority` has revoked the certificate, or the authority below it in the path. */
+  | { readonly kind: 'revoked'; readonly authority: Authority; readonly serial: string }
+  | { readonly kind: 'list_missing'; readonly authority: Authority }
+  | { readonly kind: 'list_expired'; readonly authority: Authority; readonly untilMs: number };
+
+export const authorityOf = (certificate: X509Certificate): Authority => ({
+  certificate,
+  fingerprint: createHash('sha256')
+    .update(certificate.publicKey.export({ type: 'spki', format: 'der' }))
+    .update(certificate.subject)
+    .digest('hex'),
+  serial: serialOf(certificate),
+  ...validityOf(certificate),
+});
+
+/** Every path that starts at this issuer; at least one. There are several if `trusted` has several certificates of one authority. */
+export const pathsFrom = (
+  issuer: Authority,
+  trusted: readonly X509Certificate[],
+  below: Path = [],
+): readonly Path[] => {
+  const path = [...below, issuer];
+  // A root signs itself, and two authorities may have signed each other.
+  const above = issuersOf(issuer.certificate, trusted)
+    .map(authorityOf)
+    .filter((one) => !path.some(({ fingerprint }) => fingerprint === one.fingerprint));
+  return above.length === 0 ? [path] : above.flatMap((one) => pathsFrom(one, trusted, path));
+};
+
+/**
+ * Everything that is wrong with the certificate and its path: dates first, then revocations, each from the certificate upwards. The caller
+ * decides what it tolerates. A date that cannot be read is a problem.
+ */
+export const pathProblems = (
+  leaf: Issued,
+  path: Path,
+  nowMs: number,
+  listsOf: (authority: Authority) => readonly RevokedSerials[],
+): readonly PathProblem[] => {
+  const problems: PathProblem[] = [];
+  if (!(leaf.untilMs > nowMs)) problems.push({ kind: 'expired' });
+  if (!(leaf.fromMs <= nowMs + skewMs)) problems.push({ kind: 'not_valid_yet' });
+  for (const authority of path) {
+    if (!(authority.untilMs > nowMs)) problems.push({ kind: 'authority_expired', authority });
+    if (!(authority.fromMs <= nowMs + skewMs)) problems.push({ kind: 'authority_not_valid_yet', authority });
+  }
+  for (const [at, authority] of path.entries()) {
+    const { serial } = path[at - 1] ?? leaf;
+    const lists = listsOf(authority);
+    const untilMs = Math.max(...lists.map((list) => list.untilMs));
+    if (lists.some(({ serials }) => serials.has(serial)))
+      problems.push({ kind: 'revoked', authority, serial });
+    else if (lists.length === 0) problems.push({ kind: 'list_missing', authority });
+    else if (untilMs <= nowMs) problems.push({ kind: 'list_expired', authority, untilMs });
+  }
+  return problems;
+};

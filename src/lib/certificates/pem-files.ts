@@ -1,0 +1,87 @@
+/** PEM files as tools, mails and configuration systems leave them. */
+import { decodeTextFile, encodingProblem, isDer } from '../text/index.ts';
+
+export type PemKind = 'certificate' | 'private key' | 'revocation list';
+
+const labelsOf: Readonly<Record<PemKind, RegExp>> = {
+  certificate: /^(?:X509 )?CERTIFICATE$/,
+  'private key': /^(?:[A-Z0-9]+ )*PRIVATE KEY$/,
+  'revocation list': /^X509 CRL$/,
+};
+
+const usualLabel: Readonly<Record<PemKind, string>> = {
+  certificate: 'CERTIFICATE',
+  'private key': 'PRIVATE KEY',
+  'revocation list': 'X509 CRL',
+};
+
+/** For what people have instead. `FILE` stands for its name. */
+const advice: readonly (readonly [RegExp, string])[] = [
+  [/^TRUSTED CERTIFICATE$/, 'is in a form that only OpenSSL reads: convert it with openssl x509 -in FILE'],
+  [/^PKCS7$/, 'is a PKCS #7 bundle: convert it with openssl pkcs7 -print_certs -in FILE'],
+  [/REQUEST$/, 'is a request for a certificate: give the certificate that the CA has made of it'],
+  [/PUBLIC KEY$/, 'is a public key: give the private one'],
+];
+
+const block = /-----BEGIN ([A-Z0-9 ]+)-----([^]*?)-----END \1-----/g;
+const lineLength = 64;
+
+/**
+ * The blocks of this kind, with everything around them removed. Line ends that became spaces or `\n`, and indentation, are
+ * mended. Throws an Error that says what is wrong, to be put behind the name of the file, and never quotes it.
+ */
+export const readPem = (bytes: Uint8Array, kind: PemKind): string => {
+  const text = decodeTextFile(bytes);
+  if (text === undefined) {
+    if (isDer(bytes)) throw new Error(binaryProblem[kind]);
+    throw new Error(encodingProblem(bytes));
+  }
+  return readPemText(text, kind);
+};
+
+const binaryProblem: Readonly<Record<PemKind, string>> = {
+  certificate:
+    'is binary (DER or PKCS #12), where PEM is needed: convert it with openssl x509 -in FILE, or openssl pkcs12 -nokeys -in FILE',
+  'private key':
+    'is binary (DER or PKCS #12), where PEM is needed: convert it with openssl pkey -in FILE, or openssl pkcs12 -nocerts -noenc -in FILE',
+  'revocation list': 'is binary (DER), where PEM is needed: convert it with openssl crl -in FILE',
+};
+
+/** Like `readPem`, for a text that was decoded already. */
+export const readPemText = (text: string, kind: PemKind): string => {
+  const found = [...text.matchAll(block)].map(([, label = '', content = '']) => ({ label, content }));
+  const wanted = found.filter(({ label }) => labelsOf[kind].test(label));
+  if (wanted.length === 0) throw new Error(missing(text, kind, found[0]?.label));
+  return wanted.map(({ label, content }) => mended(label.replace('X509 CERT', 'CERT'), content)).join('');
+};
+
+const missing = (text: string, kind: PemKind, other: string | undefined): string => {
+  if (text.trim() === '') return 'is empty';
+  for (const [label, what] of advice) if (other !== undefined && label.test(other)) return what;
+  if (other !== undefined)
+    return `has no ${kind}, but a ${other.toLowerCase()}: were two files mixed up, or were they copied to each other's place?`;
+  const line = text.split('\n').findIndex((one) => /BEGIN [A-Z0-9 ]+/.test(one));
+  if (line < 0) return `is not a PEM file: it has no line -----BEGIN ${usualLabel[kind]}-----`;
+  if (/-----BEGIN [A-Z0-9 ]+-----/.test(text))
+    return `is cut off: the block of line ${line + 1} has no line -----END …-----`;
+  return `is damaged: line ${line + 1} must have five hyphens on each side of its text`;
+};
+
+const mended = (label: string, content: string): string => {
+  // An old form, whose encryption is described in lines of its own.
+  if (label === 'ENCRYPTED PRIVATE KEY' || /^\s*Proc-Type:.*ENCRYPTED/.test(content))
+    throw new Error(
+      'is protected by a passphrase, which nobody could type here: remove it with openssl pkey -in FILE, and let only its user read the file',
+    );
+  const base64 = content.replaceAll(/\\[nr]|\s/g, '');
+  if (!/^[A-Za-z0-9+/]+={0,2}$/.test(base64))
+    throw new Error(
+      `is damaged: its ${label.toLowerCase()} has characters that are not base64: copy it again`,
+    );
+  return pemBlock(label, base64);
+};
+
+export const pemBlock = (label: string, base64: string): string => {
+  const lines = base64.match(new RegExp(`.{1,${lineLength}}`, 'g')) ?? [];
+  return `-----BEGIN ${label}-----\n${lines.join('\n')}\n-----END ${label}-----\n`;
+};

@@ -1,0 +1,49 @@
+/** Renews certificate revocation lists, as an authority's owner does. */
+import 'reflect-metadata';
+import { createPrivateKey } from 'node:crypto';
+import * as x509 from '@peculiar/x509';
+import { RevocationList } from '../certificates/index.ts';
+import { validSignerOf } from './signer.ts';
+import type { Credentials } from './signer.ts';
+
+const crlNumber = '2.5.29.20';
+const defaultDays = 30;
+const dayMs = 24 * 3600 * 1000;
+
+/** The number of a list grows with each one. Its value is an INTEGER in DER. */
+const nextNumber = (value: Buffer): Buffer => {
+  const digits = value.subarray(2).toString('hex');
+  const next = (BigInt(`0x0${digits}`) + 1n).toString(16);
+  // The first bit is the sign.
+  const bytes = Buffer.from(next.length % 2 === 0 ? `00${next}` : `0${next}`, 'hex');
+  const least = bytes[0] === 0 && (bytes[1] ?? 0x80) < 0x80 ? bytes.subarray(1) : bytes;
+  return Buffer.from([0x02, least.length, ...least]);
+};
+
+/** The same list from now on, for as long as the old one. `nowMs`: milliseconds since 1970. Throws like `validSignerOf`. */
+export const renewRevocationList = async (
+  authority: Credentials,
+  old: string,
+  nowMs: number,
+): Promise<string> => {
+  const signer = await validSignerOf(authority, nowMs);
+  const before = new RevocationList(old);
+  const lengthMs = before.untilMs === undefined ? defaultDays * dayMs : before.untilMs - before.fromMs;
+  const extensions = before.extensions.map(
+    ({ oid, critical, value }) =>
+      new x509.Extension(oid, critical, oid === crlNumber ? nextNumber(value) : value),
+  );
+  const list = await x509.X509CrlGenerator.create({
+    issuer: signer.name,
+    thisUpdate: new Date(nowMs),
+    nextUpdate: new Date(nowMs + lengthMs),
+    signingAlgorithm: signer.algorithm,
+    signingKey: signer.key,
+    extensions,
+  });
+  // The library would lose the entries of a list without a next update, and is slow for a long one.
+  return new RevocationList(list.toString('base64')).withEntriesOf(
+    before,
+    createPrivateKey(authority.privateKey),
+  );
+};

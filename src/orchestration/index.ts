@@ -1,0 +1,34 @@
+/**
+ * Orchestration for programs: `import { Orchestration } from 'futurestore/orchestration'`.
+ *
+ * Everything here is public and is described in docs/reference/orchestration.md. It adds no rules of its own: each method calls the
+ * operation that the command calls. May call operations, plans and the client.
+ */
+export { Orchestration } from './orchestration.ts';
+export type {
+  CheckOptions,
+  CheckResult,
+  Confirmation,
+  OrchestrationOptions,
+  Preview,
+  RunReference,
+  StartOptions,
+  StepSummary,
+  TaskResult,
+} from './orchestration.ts';
+export { InvalidPlanError, OrchestrationError, planDirectory, planTexts } from './operations/index.ts';
+export type {
+  CancelledRun,
+  ListedRun,
+  Notice,
+  OrderOutput,
+  PlanSource,
+  RefusalReason,
+  RunAddress,
+  RunOutput,
+  RunStatus,
+  ScheduleRequest,
+  ScheduleStatus,
+  TurnEntry,
+} from './operations/index.ts';
+export type { StepView, TargetView } from './plans/index.ts';

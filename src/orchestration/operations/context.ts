@@ -1,0 +1,87 @@
+/** What every operation is given. */
+import type { Change, Future, Operation, WaitsPage, WriteResult } from '../../protocol/index.ts';
+import type { PlanSource } from './plans/plan-source.ts';
+
+interface RequestOptions {
+  readonly timeoutMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+interface PageOptions extends RequestOptions {
+  readonly after?: string;
+  readonly limit?: number;
+}
+
+export type SubscriptionEvent = Change | { readonly kind: 'reset' } | { readonly kind: 'caught_up' };
+
+export interface StorePage {
+  readonly futures: readonly Future[];
+  readonly next: string | undefined;
+}
+
+/** Enough to read the state of nodes, runs and waits. */
+export interface StoreReader {
+  get(key: string, options: RequestOptions): Promise<Future | undefined>;
+  list(pattern: string, options: PageOptions & { readonly values?: boolean }): Promise<StorePage>;
+  waits(pattern: string, options: PageOptions): Promise<WaitsPage>;
+}
+
+/** The library's client, or the command's client for a relay. */
+export interface StoreClient extends StoreReader {
+  readonly state: {
+    readonly kind: string;
+    readonly lastError?: Error;
+    readonly server?: { readonly serverName: string; readonly principal?: string };
+  };
+  await(
+    alternatives: { readonly anyOf: readonly (readonly string[])[] },
+    options: RequestOptions,
+  ): Promise<{ readonly futures: readonly Future[] }>;
+  batch(operations: readonly Operation[], options: RequestOptions): Promise<WriteResult>;
+  subscribe(
+    patterns: readonly string[],
+    options: { readonly from: 'present'; readonly signal: AbortSignal },
+  ): AsyncIterable<SubscriptionEvent>;
+  /** Cluster time. A relay does not offer it. */
+  clock?(options: RequestOptions): Promise<number>;
+  /** Encrypts for the certificates of these nodes. A relay does not offer it. */
+  sealPackage?(content: Uint8Array, nodes: readonly string[], options: RequestOptions): Promise<Uint8Array>;
+  /** Only a relay has it. */
+  identify?(): Promise<string | undefined>;
+}
+
+/** Something that the user should know, and that does not stop the operation. */
+export interface Notice {
+  /** A `plan_warning` is a whole line, with the file and line number if there is one. */
+  readonly kind: 'warning' | 'plan_warning' | 'progress';
+  readonly text: string;
+}
+
+export interface OperationContext {
+  readonly client: StoreClient;
+  /** For each request to the store. */
+  readonly timeoutMs: number;
+  readonly source: PlanSource;
+  /** This machine's time, in milliseconds since 1970. */
+  readonly now: () => number;
+  readonly notify: (notice: Notice) => void;
+}
+
+/** For operations that also work without a cluster. */
+export interface OfflineContext extends Omit<OperationContext, 'client'> {
+  readonly client?: undefined;
+}
+
+export const warn = ({ notify }: Pick<OperationContext, 'notify'>, text: string): void =>
+  notify({ kind: 'warning', text });
+
+/** Through a relay, this machine's time has to do. */
+export const clusterTime = async ({ client, timeoutMs, now }: OperationContext): Promise<number> =>
+  (await client.clock?.({ timeoutMs })) ?? now();
+
+/** Asks for cluster time once, and returns a clock that continues from there. */
+export const clusterClock = async (context: OperationContext): Promise<() => number> => {
+  const { client, timeoutMs, now } = context;
+  const aheadMs = client.clock === undefined ? 0 : (await client.clock({ timeoutMs })) - now();
+  return () => now() + aheadMs;
+};

@@ -1,0 +1,57 @@
+/** Why an operation was refused. */
+import { FuturestoreError } from '../../protocol/index.ts';
+
+/** Each reason with its error code, which decides the command's exit code. Both are public. */
+export const refusalCodes = {
+  invalid_request: 'INVALID_ARGUMENT',
+  invalid_plan: 'INVALID_ARGUMENT',
+  unfit_nodes: 'INVALID_ARGUMENT',
+  signed_work: 'INVALID_ARGUMENT',
+  still_running: 'INVALID_ARGUMENT',
+  nothing_to_resume: 'INVALID_ARGUMENT',
+  run_changed: 'INVALID_ARGUMENT',
+  no_question: 'INVALID_ARGUMENT',
+  name_taken: 'INVALID_ARGUMENT',
+  node_connected: 'INVALID_ARGUMENT',
+  turn_in_use: 'INVALID_ARGUMENT',
+  not_found: 'NOT_FOUND',
+  unreadable: 'NO_VALUE',
+} as const;
+
+export type RefusalReason = keyof typeof refusalCodes;
+
+export class OrchestrationError extends FuturestoreError {
+  readonly reason: RefusalReason;
+
+  constructor(reason: RefusalReason, message: string) {
+    super(refusalCodes[reason], message);
+    this.name = 'OrchestrationError';
+    this.reason = reason;
+  }
+}
+
+export class InvalidPlanError extends OrchestrationError {
+  /** One line for each mistake: where it is, and what to do. */
+  readonly problems: readonly string[];
+
+  constructor(problems: readonly string[]) {
+    super('invalid_plan', problems.join('\n'));
+    this.problems = problems;
+  }
+}
+
+export class NoQuestionError extends OrchestrationError {
+  /** Who has answered already, as the end of a sentence. Empty if nobody has. */
+  readonly earlierAnswer: string;
+
+  constructor(message: string, earlierAnswer: string) {
+    super('no_question', message + earlierAnswer);
+    this.earlierAnswer = earlierAnswer;
+  }
+}
+
+/** For durations and counts that a program passes. The store's records have whole numbers only. */
+export const checkPositive = (name: string, value: number): void => {
+  if (!Number.isSafeInteger(value) || value <= 0)
+    throw new OrchestrationError('invalid_request', `${name} is ${value}: give a whole number above 0`);
+};

@@ -1,0 +1,82 @@
+/**
+ * Operations: everything that a user can do with plans, runs, nodes, schedules and turns. The command, the dashboard and
+ * `futurestore/orchestration` parse their input, call an operation and render its result.
+ *
+ * An operation takes an `OperationContext` and plain data, and returns plain data. It has no terminal and no working directory: files
+ * come from a `PlanSource`, and warnings go to `notify`. May call the client, plans, schedules, waits, outputs and work.
+ *
+ * Guarantees:
+ * - Every run that an operation starts is written by `launchRun`, which refuses it if a node cannot do its work.
+ * - Signed work is never resumed or repeated.
+ * - A refusal is an `OrchestrationError` with a `reason`. Errors of the store are passed on unchanged.
+ */
+export { clusterClock, clusterTime } from './context.ts';
+export type {
+  Notice,
+  OfflineContext,
+  OperationContext,
+  StoreClient,
+  StorePage,
+  StoreReader,
+} from './context.ts';
+export { checkPositive, InvalidPlanError, NoQuestionError, OrchestrationError } from './errors.ts';
+export type { RefusalReason } from './errors.ts';
+export { ifAllowed, inParallel, listAll, statesOf } from './reads.ts';
+export { listTurns, releaseTurn } from './turns.ts';
+export type { TurnEntry } from './turns.ts';
+export { forgetNodes } from './nodes/forget.ts';
+export { checkGroupName, deleteGroup, setGroup, showGroup } from './nodes/groups.ts';
+export { namesOf } from './nodes/known-nodes.ts';
+export { listNodeRuns, listNodes } from './nodes/list-nodes.ts';
+export type { ReplacedValue } from './nodes/node-runs.ts';
+export { nodesAtWork, nodesBehind, nodeStates } from './nodes/node-states.ts';
+export type { CardedState } from './nodes/node-states.ts';
+export { readGroups, selectAmongAll } from './nodes/selection.ts';
+export { namedTargets, selectTargets } from './nodes/targets.ts';
+export type { Targets } from './nodes/targets.ts';
+export { checkReport } from './plans/check-report.ts';
+export type { CheckReport } from './plans/check-report.ts';
+export { addCatalog, checkPlan, checkTimeMsMax } from './plans/check.ts';
+export type { CheckRequest, KnownCatalogs, PlanFindings } from './plans/check.ts';
+export { preparePlan } from './plans/compile.ts';
+export { namedPlans, planDirectory } from './plans/plan-directory.ts';
+export { planTexts } from './plans/plan-source.ts';
+export type { PlanSource } from './plans/plan-source.ts';
+export { answerStep } from './runs/approve.ts';
+export { cancelOrders, cancelRun, nodesToCancel } from './runs/cancel.ts';
+export type { CancelledRun } from './runs/cancel.ts';
+export { findRun, listRuns } from './runs/find-run.ts';
+export { FollowedRun } from './runs/followed-run.ts';
+export type { RunAddress } from './runs/followed-run.ts';
+export { listPlanRuns } from './runs/list.ts';
+export type { ListedRun } from './runs/list.ts';
+export { outputTitle, readOutput } from './runs/output.ts';
+export type { OrderOutput, OutputChunk, OutputRequest, RunOutput } from './runs/output.ts';
+export { rerunNodes } from './runs/rerun.ts';
+export type { LastWork } from './runs/rerun.ts';
+export { resumeRun } from './runs/resume.ts';
+export type { ResumePreview } from './runs/resume.ts';
+export { startPlan, startWork } from './runs/start.ts';
+export type { StartedRun, StartRequest } from './runs/start.ts';
+export { loadRun, runStatus, stateOfRun, watchRun } from './runs/status.ts';
+export type { RunState, RunStatus } from './runs/status.ts';
+export { taskResults } from './runs/task-results.ts';
+export type { FetchedResult } from './runs/task-results.ts';
+export { findSchedule, pauseSchedule, removeSchedule } from './schedules/known-schedules.ts';
+export { addSchedule, checkScheduleName, runSchedule } from './schedules/new-schedule.ts';
+export type { SchedulePreview, ScheduleRequest } from './schedules/new-schedule.ts';
+export { listSchedules, scheduleStatus } from './schedules/status.ts';
+export type { ScheduleStatus } from './schedules/status.ts';
+export { whyWithoutValue } from './waits/key-stories.ts';
+export { listWaits, reportOf } from './waits/list-waits.ts';
+export { allWaits, keysOfAwait, nearKey, waitingRecords } from './waits/wait-facts.ts';
+export type { DatedRecord } from './waits/wait-facts.ts';
+export { askTasks } from './work/asked-tasks.ts';
+export { catalogWork } from './work/catalog-work.ts';
+export { packageOf, publish } from './work/packages.ts';
+export type { Package } from './work/packages.ts';
+export { scriptWork, sendLuggage } from './work/sent-work.ts';
+export { signedProgram, signedUpdate } from './work/signed-work.ts';
+export type { Signer } from './work/signed-work.ts';
+export { taskWorkFor } from './work/task-work.ts';
+export type { TaskArgument } from './work/task-work.ts';

@@ -1,0 +1,30 @@
+/** Deletes the records of nodes that are gone for good. The values that they have published stay. */
+import { deleteOperation } from '../../../client/index.ts';
+import { visible } from '../../../lib/text/index.ts';
+import { isOwnRecord, nodeKeysPattern } from '../../../protocol/keys/index.ts';
+import { isSegment } from '../../../protocol/scopes/index.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { listAll } from '../reads.ts';
+import { nodeStates } from './node-states.ts';
+
+/** Deletes nothing if one of the nodes is connected. */
+export const forgetNodes = async (context: OperationContext, nodes: readonly string[]): Promise<void> => {
+  const { client, timeoutMs } = context;
+  // A wildcard would match the records of other nodes.
+  const invalid = nodes.find((node) => !isSegment(node));
+  if (invalid !== undefined)
+    throw new OrchestrationError('invalid_request', `${visible(invalid)} is not the name of a node`);
+  const options = { timeoutMs, nowMs: context.now(), records: [] };
+  const states = await nodeStates(client, nodes.length === 1 ? (nodes[0] ?? '') : '*', options);
+  const connected = nodes.filter((node) => states.get(node)?.connection.kind === 'connected');
+  if (connected.length > 0)
+    throw new OrchestrationError(
+      'node_connected',
+      `${connected.map(visible).join(', ')} would come back at once: stop the relay there first`,
+    );
+  for (const node of nodes)
+    for (const { key } of await listAll(client, nodeKeysPattern(node), { timeoutMs }))
+      // One by one, because a relay accepts no batches.
+      if (isOwnRecord(key)) await client.batch([deleteOperation(key)], { timeoutMs });
+};

@@ -1,0 +1,116 @@
+/** Groups: selectors that are stored under a name. */
+import { deleteOperation, resolveOperation } from '../../../client/index.ts';
+import { visible } from '../../../lib/text/index.ts';
+import { isSegment } from '../../../protocol/scopes/index.ts';
+import {
+  groupKey,
+  nearestName,
+  recordContentType,
+  selectGroup,
+  selectNodes,
+  writeGroup,
+} from '../../plans/index.ts';
+import type { FurtherFacts, KnownNode } from '../../plans/index.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { knownNodes } from './known-nodes.ts';
+import { readGroups, selectAmong, selectWithFacts } from './selection.ts';
+
+/** Older versions can't read a group without selectors. */
+const noNodes = 'not *';
+
+const invalid = (message: string): Error => new OrchestrationError('invalid_request', message);
+
+const unknown = (name: string, groups: ReadonlyMap<string, unknown>): Error =>
+  new OrchestrationError(
+    'not_found',
+    `there is no group ${visible(name)}: ${nearestName(name, [...groups.keys()])}`,
+  );
+
+export const checkGroupName = (name: string): void => {
+  if (!isSegment(name)) throw invalid('the name of a group has only letters, digits and . _ ~ @ : = -');
+};
+
+export interface GroupRequest {
+  readonly name: string;
+  readonly selectors: readonly string[];
+  readonly allowEmpty: boolean;
+}
+
+export interface Group {
+  /** Its selectors. */
+  readonly words: readonly string[];
+  /** The nodes that they select now. */
+  readonly nodes: readonly string[];
+}
+
+export const setGroup = async (
+  context: OperationContext,
+  { name, selectors, allowEmpty }: GroupRequest,
+): Promise<Group> => {
+  const { client, timeoutMs, source } = context;
+  checkGroupName(name);
+  // The group gets the file's present content.
+  const given = selectors.flatMap((word) => (word.startsWith('@') ? source.nodeList(word.slice(1)) : [word]));
+  if (given.length === 0 && !allowEmpty)
+    throw invalid('no nodes were given: name at least one, or empty the group with --allow-empty');
+  const words = given.length === 0 ? [noNodes] : given;
+  const known = await knownNodes(client, timeoutMs);
+  // With the new selectors, so that a cycle is found.
+  const groups = new Map(await readGroups(client, timeoutMs)).set(name, words);
+  const asked = selectNodes(words, known, { groups });
+  if (!asked.ok && asked.wanted.some(({ kind }) => kind === 'file'))
+    throw invalid(
+      'a group has no files: give @FILE as a word of its own, and its lines become part of the group',
+    );
+  const nodes = allowEmpty
+    ? await nodesOfGroup(context, name, known, { groups })
+    : await selectAmong(context, words, known, { groups });
+  const options = { contentType: recordContentType, supersede: true };
+  await client.batch([resolveOperation(groupKey(name), writeGroup({ nodes: words }), options)], {
+    timeoutMs,
+  });
+  return { words, nodes };
+};
+
+/** There may be none. Throws if the group can't be used. */
+const nodesOfGroup = async (
+  context: OperationContext,
+  name: string,
+  known: readonly KnownNode[],
+  further: FurtherFacts,
+): Promise<readonly string[]> => {
+  const { selected } = await selectWithFacts(context, further, (facts) => selectGroup(name, known, facts));
+  if (!selected.ok) throw invalid(selected.problems.join('; '));
+  return selected.nodes;
+};
+
+export interface GroupDetails extends Group {
+  /** The nodes that each selector contributes, or why there are none. */
+  readonly members: readonly { readonly word: string; readonly nodes: readonly string[] | string }[];
+}
+
+export const showGroup = async (context: OperationContext, name: string): Promise<GroupDetails> => {
+  const { client, timeoutMs } = context;
+  const groups = await readGroups(client, timeoutMs);
+  const words = groups.get(name);
+  if (words === undefined) throw unknown(name, groups);
+  const known = await knownNodes(client, timeoutMs);
+  const { selected: whole, further } = await selectWithFacts(context, { groups }, (facts) =>
+    selectGroup(name, known, facts),
+  );
+  const all = new Set(whole.ok ? whole.nodes : []);
+  const members = words.map((word) => {
+    const selected = selectNodes(word, known, further);
+    if (!selected.ok) return { word, nodes: selected.problems.join('; ') };
+    const left = selected.nodes.filter((node) => !whole.ok || all.has(node));
+    return { word, nodes: left.length === 0 ? 'all are excluded' : left };
+  });
+  return { words, nodes: [...all], members };
+};
+
+export const deleteGroup = async ({ client, timeoutMs }: OperationContext, name: string): Promise<void> => {
+  const groups = await readGroups(client, timeoutMs);
+  if (!groups.has(name)) throw unknown(name, groups);
+  await client.batch([deleteOperation(groupKey(name))], { timeoutMs });
+};

@@ -1,0 +1,68 @@
+/** The status of nodes and of their Puppet runs. */
+import { byTrouble } from '../../waits/index.ts';
+import type { NodeRun } from '../../waits/index.ts';
+import { clusterTime } from '../context.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { whyInVain } from '../waits/stuck-runs.ts';
+import { waitingRecords } from '../waits/wait-facts.ts';
+import { readRuns, replacedFor } from './node-runs.ts';
+import type { ReplacedValue } from './node-runs.ts';
+import { nodeStates } from './node-states.ts';
+import type { CardedState } from './node-states.ts';
+import { selectAmong, selectAmongAll } from './selection.ts';
+
+export interface NodeList {
+  /** Nodes in trouble come first. */
+  readonly states: readonly CardedState[];
+  readonly nowMs: number;
+}
+
+/** Without selectors: all nodes. */
+export const listNodes = async (
+  context: OperationContext,
+  selectors: readonly string[],
+): Promise<NodeList> => {
+  const { client, timeoutMs } = context;
+  const nowMs = await clusterTime(context);
+  const records = await waitingRecords(client, timeoutMs);
+  const all = await nodeStates(client, '*', { timeoutMs, nowMs, records, outcomes: true });
+  const known = [...all.values()].map((state) => ({ name: state.node, ...state }));
+  const selected = selectors.length === 0 ? [...all.keys()] : await selectAmong(context, selectors, known);
+  const found = selected.flatMap((node) => all.get(node) ?? []);
+  const latest = found.flatMap(({ runs }) => runs.slice(0, 1));
+  const reasons = await whyInVain(client, latest, { timeoutMs, nowMs });
+  const states = found.map((state): CardedState => {
+    const [run] = state.runs;
+    const why = run && reasons.get(run);
+    return why === undefined || state.status !== 'waiting' ? state : { ...state, tone: 'bad', detail: why };
+  });
+  return { states: states.sort(byTrouble), nowMs };
+};
+
+export interface NodeRunList {
+  readonly runs: readonly NodeRun[];
+  /** By node: the values that it used and that have been replaced since. */
+  readonly replaced: ReadonlyMap<string, readonly ReplacedValue[]>;
+}
+
+/** Without selectors: the runs of all nodes. */
+export const listNodeRuns = async (
+  context: OperationContext,
+  selectors: readonly string[],
+): Promise<NodeRunList> => {
+  const { client, timeoutMs } = context;
+  // Bare names are taken as they are, and * as all: the node may be gone or have no relay, and its runs are still there.
+  let nodes = selectors.includes('*') ? [] : selectors;
+  if (!nodes.every((selector) => /^[\w.~:-][\w.~:@-]*$/.test(selector)))
+    nodes = await selectAmongAll(context, selectors);
+  const found = await readRuns(client, timeoutMs, nodes.length === 0 ? undefined : nodes);
+  if (selectors.length > 0 && found.length === 0)
+    throw new OrchestrationError(
+      'not_found',
+      `no run of ${selectors.join(', ')} is known: only runs of the Puppet module are`,
+    );
+  const reasons = await whyInVain(client, found, { timeoutMs, nowMs: await clusterTime(context) });
+  const runs = found.map((run) => ({ ...run, detail: reasons.get(run) ?? run.detail }));
+  return { runs, replaced: await replacedFor(client, runs, timeoutMs) };
+};

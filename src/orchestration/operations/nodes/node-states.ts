@@ -1,0 +1,154 @@
+/** How nodes stand, from what the store has about them. */
+import type { Future } from '../../../protocol/index.ts';
+import {
+  connectionKey,
+  nodeCardKey,
+  nodeOfKey,
+  ordersOfRunPattern,
+  planRunKey,
+  runsPattern,
+} from '../../../protocol/keys/index.ts';
+import { readNodeCard, readRunFacts, workLeftOf } from '../../plans/index.ts';
+import type { NodeCard } from '../../plans/index.ts';
+import { nodeState } from '../../waits/index.ts';
+import type { Heard, KnownNodes, NodeRun, NodeState, StoredRecord } from '../../waits/index.ts';
+import type { StoreReader } from '../context.ts';
+import { listAll } from '../reads.ts';
+import { listRuns } from '../runs/find-run.ts';
+import { keysOfRecord } from '../waits/wait-facts.ts';
+import { runsIn } from './node-runs.ts';
+
+export interface NodeStatesOptions {
+  readonly timeoutMs: number;
+  /** The cluster's time. */
+  readonly nowMs: number;
+  /** The waiting records of the nodes. */
+  readonly records: readonly StoredRecord[];
+  /** Whether it matters how the last runs went, and not only when they ended. That takes much longer for thousands of nodes. */
+  readonly outcomes?: boolean;
+}
+
+const nodeOf = (key: string): string => nodeOfKey(key) ?? '';
+
+const byNode = (runs: readonly NodeRun[]): ReadonlyMap<string, readonly NodeRun[]> => {
+  const nodes = new Map<string, NodeRun[]>();
+  for (const run of runs) {
+    const same = nodes.get(run.node);
+    if (same === undefined) nodes.set(run.node, [run]);
+    else same.push(run);
+  }
+  return nodes;
+};
+
+/** Relays of older releases don't say whether they are connected. A run that goes on tells it, too. */
+const heardOf = (futures: readonly Future[]): ReadonlyMap<string, Heard> =>
+  new Map(
+    futures
+      .filter(({ state }) => state === 'pending')
+      // A relay that has lost its directory is there, though its earlier runs say that it is away.
+      .toSorted((a, b) => (b.producerGoneSinceMs ?? 0) - (a.producerGoneSinceMs ?? 0))
+      .map(({ key, producerGoneSinceMs: sinceMs }) => [
+        nodeOf(key),
+        sinceMs === undefined ? { kind: 'connected' } : { kind: 'away', sinceMs },
+      ]),
+  );
+
+/** Undefined if this version can't read it. */
+const cardOf = ({ value }: Future): NodeCard | undefined => {
+  const read = value === undefined ? undefined : readNodeCard(value);
+  return read?.ok === true ? read.value : undefined;
+};
+
+/** What the command `nodes` and plans choose nodes by is on the card. */
+export interface CardedState extends NodeState {
+  readonly card?: NodeCard;
+}
+
+/** By name. `pattern`: one segment, `*` for all nodes. Whatever may not be listed is left out. */
+export const nodeStates = async (
+  client: StoreReader,
+  pattern: string,
+  { timeoutMs, nowMs, records, outcomes = false }: NodeStatesOptions,
+): Promise<ReadonlyMap<string, CardedState>> => {
+  const [cards, connections, runs] = await Promise.all([
+    listAll(client, nodeCardKey(pattern), { timeoutMs, values: true }),
+    listAll(client, connectionKey(pattern), { timeoutMs }),
+    listAll(client, runsPattern.replace('*', pattern), { timeoutMs, values: outcomes }),
+  ]);
+  // The card of a node that is gone for a week has expired.
+  const present = cards.filter(({ state }) => state === 'resolved');
+  const cardBy = new Map(present.map((future) => [nodeOf(future.key), future]));
+  const connectionBy = new Map(connections.map((future) => [nodeOf(future.key), future]));
+  const runsBy = byNode(runsIn(runs, records));
+  const heardBy = heardOf(runs);
+  const names = new Set([...cardBy.keys(), ...connectionBy.keys(), ...runsBy.keys()]);
+  return new Map(
+    [...names].map((node) => {
+      const told = cardBy.get(node);
+      const card = told && cardOf(told);
+      const connection = connectionBy.get(node);
+      const heard = heardBy.get(node);
+      const facts = {
+        node,
+        runs: runsBy.get(node) ?? [],
+        ...(told !== undefined && { card: { ...card, writtenAtMs: told.changedAtMs } }),
+        ...(connection !== undefined && { connection }),
+        ...(heard !== undefined && { heard }),
+      };
+      return [node, { ...nodeState(facts, nowMs), ...(card !== undefined && { card }) }] as const;
+    }),
+  );
+};
+
+/** With more nodes, all are read at once. */
+const namedMax = 20;
+
+/** Whose state can matter for waits of these keys and patterns, and for these records: names of nodes, or `*` for all. */
+export const nodesBehind = (keys: readonly string[], records: readonly StoredRecord[]): readonly string[] => {
+  const names = new Set(records.map(({ key }) => nodeOf(key)));
+  const patterns = records.flatMap(({ record }) =>
+    record.waits.flatMap((wait) => (wait.kind === 'pattern' ? [wait.pattern] : [])),
+  );
+  for (const key of [...keys, ...patterns, ...records.flatMap(keysOfRecord)])
+    // Anybody can publish what belongs to no node.
+    names.add(nodeOfKey(key) ?? '*');
+  return names.has('*') || names.size > namedMax ? ['*'] : [...names];
+};
+
+/** Who could make values. `names`: see `nodesBehind`. */
+export const nodesAtWork = async (
+  client: StoreReader,
+  names: readonly string[],
+  options: Omit<NodeStatesOptions, 'outcomes'>,
+): Promise<KnownNodes> => {
+  const { timeoutMs, nowMs } = options;
+  const [states, plans] = await Promise.all([
+    Promise.all(names.map((name) => nodeStates(client, name, options))),
+    openPlans(client, timeoutMs),
+  ]);
+  return {
+    stateOf: (node) => states.find((some) => some.has(node))?.get(node),
+    planFor: (node) => plans.find(({ left }) => left.get(node) === 'left')?.plan,
+    nowMs,
+  };
+};
+
+const openPlans = async (
+  client: StoreReader,
+  timeoutMs: number,
+): Promise<readonly { readonly plan: string; readonly left: ReturnType<typeof workLeftOf> }[]> => {
+  const runs = await listRuns(client, '*', { timeoutMs });
+  const open = runs.filter(({ result }) => result === undefined);
+  const plans = await Promise.all(
+    open.map(async ({ plan, run, future }) => {
+      const parts = await Promise.all(
+        [future.key, `${planRunKey(plan, run)}/**`, ordersOfRunPattern(run)].map((pattern) =>
+          listAll(client, pattern, { timeoutMs, values: true }),
+        ),
+      );
+      const facts = readRunFacts(new Map(parts.flat().map((part) => [part.key, part])));
+      return facts === undefined ? [] : [{ plan, left: workLeftOf(facts) }];
+    }),
+  );
+  return plans.flat();
+};

@@ -1,0 +1,110 @@
+/** Selects nodes. Groups, classes, PuppetDB answers and files are fetched only if a selector needs them. */
+import { randomBytes } from 'node:crypto';
+import { deleteOperation, resolveOperation } from '../../../client/index.ts';
+import { hasErrorCode } from '../../../protocol/index.ts';
+import {
+  classesIn,
+  groupKey,
+  groupsIn,
+  nodeClassesKey,
+  puppetDbAnswerKey,
+  puppetDbQueryKey,
+  readChosenNodes,
+  selectNodes,
+} from '../../plans/index.ts';
+import type { FurtherFacts, KnownNode, SelectedNodes, Wanted } from '../../plans/index.ts';
+import { warn } from '../context.ts';
+import type { OperationContext, StoreClient } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { listAll } from '../reads.ts';
+import { knownNodes } from './known-nodes.ts';
+
+export const readGroups = async (
+  client: StoreClient,
+  timeoutMs: number,
+): Promise<ReadonlyMap<string, readonly string[]>> => {
+  return groupsIn(await listAll(client, groupKey('*'), { timeoutMs, values: true }));
+};
+
+/** The nodes that PuppetDB names, or why it has named none. `futurestore puppetdb` asks it, because only that has a certificate for it. */
+const askPuppetDb = async (
+  client: StoreClient,
+  query: string,
+  timeoutMs: number,
+): Promise<readonly string[] | string> => {
+  const key = puppetDbQueryKey(randomBytes(6).toString('hex'));
+  const answerKey = puppetDbAnswerKey(key) ?? '';
+  await client.batch([resolveOperation(key, query, { ttlMs: timeoutMs })], { timeoutMs });
+  try {
+    const { futures } = await client.await({ anyOf: [[answerKey]] }, { timeoutMs });
+    const read = readChosenNodes(futures[0]?.value ?? new Uint8Array());
+    return read.ok ? (read.value.nodes ?? read.value.problem ?? []) : read.problem;
+  } catch (error) {
+    if (!hasErrorCode(error, 'TIMED_OUT')) throw error;
+    return 'nobody has asked PuppetDB: that is done by futurestore puppetdb, which does not answer or is of an older version';
+  } finally {
+    for (const done of [answerKey, key])
+      await client.batch([deleteOperation(done)], { timeoutMs }).catch(() => undefined);
+  }
+};
+
+/** `before`, with what is wanted. */
+export const withWanted = async (
+  { client, timeoutMs, source }: OperationContext,
+  before: FurtherFacts,
+  wanted: readonly Wanted[],
+): Promise<FurtherFacts> => {
+  const kinds = new Set(wanted.map(({ kind }) => kind));
+  const answers = new Map(before.answers);
+  const files = new Map(before.files);
+  for (const one of wanted)
+    if (one.kind === 'answer') answers.set(one.query, await askPuppetDb(client, one.query, timeoutMs));
+    else if (one.kind === 'file') files.set(one.path, source.nodeList(one.path));
+  return {
+    ...before,
+    answers,
+    files,
+    ...(kinds.has('groups') && { groups: await readGroups(client, timeoutMs) }),
+    ...(kinds.has('classes') && {
+      classes: classesIn(await listAll(client, nodeClassesKey('*'), { timeoutMs, values: true })),
+    }),
+  };
+};
+
+export interface Selection {
+  readonly selected: SelectedNodes;
+  readonly further: FurtherFacts;
+}
+
+/** Fetches what `select` needs, until it has an answer. */
+export const selectWithFacts = async (
+  context: OperationContext,
+  further: FurtherFacts,
+  select: (further: FurtherFacts) => SelectedNodes,
+): Promise<Selection> => {
+  const selected = select(further);
+  return selected.ok || selected.wanted.length === 0
+    ? { selected, further }
+    : selectWithFacts(context, await withWanted(context, further, selected.wanted), select);
+};
+
+/** At least one node, in the order in which they are named. The error lists all mistakes. `further`: what is known already. */
+export const selectAmong = async (
+  context: OperationContext,
+  selectors: readonly string[],
+  nodes: readonly KnownNode[],
+  further: FurtherFacts = {},
+): Promise<readonly string[]> => {
+  const { selected } = await selectWithFacts(context, further, (facts) =>
+    selectNodes(selectors, nodes, facts),
+  );
+  if (!selected.ok) throw new OrchestrationError('invalid_request', selected.problems.join('; '));
+  if (selected.warning !== undefined) warn(context, selected.warning);
+  return selected.nodes;
+};
+
+export const selectAmongAll = async (
+  context: OperationContext,
+  selectors: readonly string[],
+): Promise<readonly string[]> =>
+  selectAmong(context, selectors, await knownNodes(context.client, context.timeoutMs));

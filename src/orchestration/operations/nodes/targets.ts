@@ -1,0 +1,58 @@
+/** The nodes that are to do some work. */
+import type { KnownNode } from '../../plans/index.ts';
+import type { OperationContext, StoreClient } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { knownNodes } from './known-nodes.ts';
+import { readRuns, replacedFor } from './node-runs.ts';
+import { selectAmong } from './selection.ts';
+
+export interface Targets {
+  readonly nodes: readonly string[];
+  /** All nodes of the cluster, with what their relays accept. */
+  readonly known: readonly KnownNode[];
+}
+
+export interface TargetsRequest {
+  readonly selectors: readonly string[];
+  /** Only nodes that use an old value of one of these keys. */
+  readonly outdated?: readonly string[] | undefined;
+}
+
+/** Exactly these nodes: the names are not read as selectors. */
+export const namedTargets = async (
+  { client, timeoutMs }: OperationContext,
+  nodes: readonly string[],
+): Promise<Targets> => ({
+  nodes,
+  known: await knownNodes(client, timeoutMs),
+});
+
+const withOldValues = async (
+  client: StoreClient,
+  keys: readonly string[],
+  timeoutMs: number,
+): Promise<ReadonlySet<string>> => {
+  const replaced = await replacedFor(client, await readRuns(client, timeoutMs), timeoutMs);
+  return new Set(
+    [...replaced].filter(([, values]) => values.some(({ key }) => keys.includes(key))).map(([node]) => node),
+  );
+};
+
+/** At least one, in the order in which they are named. */
+export const selectTargets = async (
+  context: OperationContext,
+  { selectors, outdated = [] }: TargetsRequest,
+): Promise<Targets> => {
+  const { client, timeoutMs } = context;
+  const known = await knownNodes(client, timeoutMs);
+  const wanted = selectors.length === 0 && outdated.length > 0 ? ['*'] : selectors;
+  const selected = await selectAmong(context, wanted, known);
+  if (outdated.length === 0) return { nodes: selected, known };
+  const old = await withOldValues(client, outdated, timeoutMs);
+  const nodes = selected.filter((node) => old.has(node));
+  if (nodes.length > 0) return { nodes, known };
+  throw new OrchestrationError(
+    'not_found',
+    `none of these nodes works with an old value of ${outdated.join(' or ')}: there is nothing to do`,
+  );
+};

@@ -1,0 +1,147 @@
+/** Compiles a plan from its source, with its parameters and targets filled in. */
+import { basename } from 'node:path';
+import { compilePlan, knownTaskOf, nodesAsNamed, patchTask, planProblemText } from '../../plans/index.ts';
+import type {
+  FurtherFacts,
+  KnownNode,
+  ParameterValue,
+  Plan,
+  PlanSources,
+  ScriptWork,
+  TaskDescription,
+  TaskWork,
+} from '../../plans/index.ts';
+import { sumOf } from '../../work/index.ts';
+import type { OfflineContext, OperationContext } from '../context.ts';
+import { InvalidPlanError } from '../errors.ts';
+import { knownNodes, refuseUnfitNodes } from '../nodes/known-nodes.ts';
+import { withWanted } from '../nodes/selection.ts';
+import { patchOfOlderRelays, taskOfNodes } from '../work/asked-tasks.ts';
+import type { Luggage } from '../work/sent-work.ts';
+import type { OpenedPlan, TaskFinder } from './plan-source.ts';
+import { forNodes } from './script-files.ts';
+
+export interface PlanRequest {
+  /** A name or a path, as the plan source understands it. */
+  readonly plan: string;
+  /** Strings are converted to the types that the plan declares. */
+  readonly parameters?: Readonly<Record<string, ParameterValue>>;
+}
+
+export interface PlanToRun {
+  readonly plan: Plan;
+  /** All nodes of the cluster. Empty without a cluster. */
+  readonly known: readonly KnownNode[];
+  /** What is to be sent to the nodes of a step. */
+  readonly luggageOf: (work: ScriptWork | TaskWork) => Luggage;
+}
+
+interface RecordingSources {
+  readonly sources: PlanSources;
+  /** The tasks that the plan source does not have. */
+  readonly missing: ReadonlySet<string>;
+  /** The files that the plan has asked for, by their checksums. */
+  readonly files: ReadonlyMap<string, Uint8Array>;
+  /** The permission bits of the files of tasks, by their paths from the module on. */
+  readonly modes: ReadonlyMap<string, number>;
+}
+
+/** Records what the compiler reads. `ofNodes`: tasks that nodes were asked about, or why there is none. */
+const recordingSources = (
+  opened: OpenedPlan,
+  library: () => TaskFinder,
+  ofNodes: ReadonlyMap<string, TaskDescription | string>,
+): RecordingSources => {
+  const files = new Map<string, Uint8Array>();
+  const modes = new Map<string, number>();
+  const missing = new Set<string>();
+  const sources: PlanSources = {
+    read: (plan) => opened.read(plan),
+    script: (path, planFile) => {
+      const read = opened.script(path, planFile);
+      if (typeof read === 'string') return read;
+      const content = forNodes(read);
+      const sum = sumOf(content);
+      files.set(sum, content);
+      return { name: basename(path), sum };
+    },
+    task: (wanted) => {
+      const asked = ofNodes.get(wanted);
+      if (typeof asked === 'object') return knownTaskOf(wanted, library().withAliases(wanted, asked));
+      const found = library().find(wanted);
+      if (typeof found !== 'string') {
+        for (const content of found.files.values()) files.set(sumOf(content), content);
+        for (const [path, mode] of found.modes) modes.set(path, mode);
+        return found;
+      }
+      if (asked !== undefined) return `${found}; ${asked}`;
+      missing.add(wanted);
+      return found;
+    },
+  };
+  return { sources, missing, files, modes };
+};
+
+/** Without a cluster, each selector stands for one node. With one, the plan is refused if a node cannot do its work. */
+export const preparePlan = async (
+  context: OperationContext | OfflineContext,
+  { plan: wanted, parameters = {} }: PlanRequest,
+): Promise<PlanToRun> => {
+  const { source, notify } = context;
+  const online = context.client === undefined ? undefined : context;
+  const known = online === undefined ? [] : await knownNodes(online.client, online.timeoutMs);
+  const nodes = online === undefined ? nodesAsNamed : known;
+  const opened = source.open(wanted);
+  const tasks = new Map<string, TaskDescription | string>();
+  let library: TaskFinder | undefined;
+  let further: FurtherFacts = {};
+  const compiled = () => {
+    const found = recordingSources(opened, () => (library ??= source.tasks()), tasks);
+    return { found, result: compilePlan(found.sources, opened.name, { parameters, nodes, further }) };
+  };
+  const askedTask = async (name: string): Promise<TaskDescription | string> =>
+    online === undefined
+      ? 'no node was asked'
+      : taskOfNodes(online, name, { known, nodes: known.map((node) => node.name) });
+  let { found, result } = compiled();
+  // Only the plan itself says what else it needs to know, and a sub-plan may need more.
+  while (found.missing.size > 0 || (!result.ok && result.wanted.length > 0)) {
+    const asked = [...found.missing].map(async (task) => [task, await askedTask(task)] as const);
+    for (const [task, answer] of await Promise.all(asked)) tasks.set(task, answer);
+    if (online !== undefined && !result.ok) further = await withWanted(online, further, result.wanted);
+    ({ found, result } = compiled());
+  }
+  const older =
+    result.ok && online !== undefined
+      ? await patchOfOlderRelays(online, { known, nodes: patchedNodes(result.plan) })
+      : undefined;
+  if (older !== undefined) {
+    const text = `warning: some nodes have older relays, which run their older ${patchTask}: futurestore update upgrades them`;
+    notify({ kind: 'plan_warning', text });
+    tasks.set(patchTask, older);
+    ({ found, result } = compiled());
+  }
+  if (!result.ok) throw new InvalidPlanError(result.problems.map(planProblemText));
+  for (const warning of result.warnings) notify({ kind: 'plan_warning', text: planProblemText(warning) });
+  if (online !== undefined) refuseUnfitNodes(result.plan, known);
+  const { files, modes } = found;
+  const { secrets } = result;
+  const luggageOf = (work: ScriptWork | TaskWork): Luggage => {
+    const sums = work.kind === 'script' ? { [work.name]: work.sum } : work.sums;
+    return {
+      // The nodes have the others themselves.
+      files: new Map(
+        Object.entries(sums).flatMap(([file, sum]) => {
+          const content = files.get(sum);
+          return content === undefined ? [] : [[file, content] as const];
+        }),
+      ),
+      ...(work.kind === 'task' && { modes }),
+      secrets: secrets.get(work) ?? {},
+    };
+  };
+  return { plan: result.plan, known, luggageOf };
+};
+
+const patchedNodes = ({ steps }: Plan): readonly string[] =>
+  steps.flatMap(({ work, targets }) => (work.kind === 'task' && work.name === patchTask ? targets : []));

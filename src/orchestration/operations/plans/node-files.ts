@@ -1,0 +1,34 @@
+/** Files with nodes, one name or expression a line, as people and other programs save them. */
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { decodeTextFile, encodingProblem } from '../../../lib/text/index.ts';
+import { OrchestrationError } from '../errors.ts';
+
+/** A `#` begins a comment at the start of a line or behind a space, but not in quotation marks. */
+const withoutComment = /^(?:"[^"]*"|'[^']*'|[^#"']|["']|(?<=\S)#)*/;
+
+/** Lists from spreadsheets end their lines with semicolons, and those from YAML files begin them with a dash. */
+const wordsIn = (text: string): readonly string[] =>
+  text
+    .split('\n')
+    .map((line) => (withoutComment.exec(line)?.[0] ?? '').trim())
+    .map((line) => line.replace(/^- +/, '').replace(/[\s;,]+$/, ''))
+    .filter((line) => line !== '');
+
+/** The lines that name nodes. Throws an error if the file can't be read. */
+export const readNodeFile = (path: string, root: string): readonly string[] => {
+  let bytes: Uint8Array;
+  try {
+    bytes = readFileSync(resolve(root, path));
+  } catch (error) {
+    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
+    throw new OrchestrationError(
+      'invalid_request',
+      code === 'ENOENT' ? `there is no file ${path} with nodes` : `${path} cannot be read (${code})`,
+    );
+  }
+  const text = decodeTextFile(bytes);
+  if (text === undefined)
+    throw new OrchestrationError('invalid_request', `${path} ${encodingProblem(bytes)}`);
+  return wordsIn(text);
+};

@@ -1,0 +1,101 @@
+/** Plans, scripts, tasks and node lists in a directory, such as the checkout of a control repository. */
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { basename, dirname, extname, join, relative, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { taskPlacesOf } from '../../work/index.ts';
+import { TaskLibrary } from '../../work/index.ts';
+import { OrchestrationError } from '../errors.ts';
+import { readNodeFile } from './node-files.ts';
+import type { OpenedPlan, PlanSource } from './plan-source.ts';
+
+/** Where plans are looked for by name. */
+const plansDirectory = 'orchestration';
+
+/** Those that come with this program. Of two plans with the same name, the user's own one counts. */
+const ownPlans = fileURLToPath(new URL('../../../../puppet/orchestration', import.meta.url));
+
+const endings = ['.yaml', '.yml'] as const;
+
+const plansIn = (directory: string): readonly string[] =>
+  existsSync(directory)
+    ? readdirSync(directory)
+        .filter((name) => endings.some((ending) => name.endsWith(ending)))
+        .map((name) => basename(name, extname(name)))
+        .toSorted()
+    : [];
+
+const planIn = (directory: string, plan: string): string | undefined =>
+  endings.map((ending) => join(directory, `${plan}${ending}`)).find((path) => existsSync(path));
+
+export interface NamedPlan {
+  readonly name: string;
+  readonly file: string;
+}
+
+/** All plans that can be run by their names alone. */
+export const namedPlans = (root: string): readonly NamedPlan[] => {
+  const places = [ownPlans, resolve(root, plansDirectory)];
+  const found = new Map(
+    places.flatMap((directory) =>
+      plansIn(directory).map((name) => [name, planIn(directory, name) ?? ''] as const),
+    ),
+  );
+  return [...found].map(([name, file]) => ({ name, file })).toSorted((a, b) => (a.name < b.name ? -1 : 1));
+};
+
+const unknownPlan = (text: string, root: string): Error => {
+  const known = namedPlans(root).map(({ name }) => name);
+  return new OrchestrationError(
+    'invalid_request',
+    `there is no plan ${text} in ${plansDirectory}/: give one of ${known.join(', ')}, or the path of a file, such as ./${text}.yaml`,
+  );
+};
+
+const openPlan = (text: string, root: string): OpenedPlan => {
+  const isPath = text.includes('/') || endings.some((ending) => text.endsWith(ending));
+  const file = resolve(root, isPath ? text : join(plansDirectory, text));
+  const directory = dirname(file);
+  const name = isPath ? basename(file, extname(file)) : text;
+  const pathOf = (plan: string): string | undefined =>
+    plan === name && isPath ? file : (planIn(directory, plan) ?? planIn(ownPlans, plan));
+  if (isPath && !existsSync(file))
+    throw new OrchestrationError('invalid_request', `there is no file ${text}`);
+  if (isPath && statSync(file).isDirectory())
+    throw new OrchestrationError('invalid_request', `${text} is a directory: give the file of a plan`);
+  if (pathOf(name) === undefined) throw unknownPlan(text, root);
+  return {
+    name,
+    read: (plan) => {
+      const path = pathOf(plan);
+      return path === undefined
+        ? undefined
+        : {
+            file: dirname(path) === ownPlans ? basename(path) : relative(root, path),
+            content: readFileSync(path),
+          };
+    },
+    script: (path, planFile) => {
+      try {
+        return readFileSync(resolve(root, dirname(planFile), path));
+      } catch (error) {
+        const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
+        return `the script ${path} cannot be read (${code}): its path is seen from the plan`;
+      }
+    },
+  };
+};
+
+export interface PlanDirectoryOptions {
+  /** Directories with Puppet modules, separated by colons. Default: those of the Bolt project, and `modules/` or else Puppet's own. */
+  readonly modulepath?: string | undefined;
+}
+
+/** Finds plans by name in `root/orchestration/` and among the built-in ones. Relative paths start at `root`. */
+export const planDirectory = (root: string, { modulepath }: PlanDirectoryOptions = {}): PlanSource => ({
+  open: (plan) => openPlan(plan, root),
+  tasks: () => {
+    const places = taskPlacesOf(modulepath, root);
+    return new TaskLibrary(places.modulepath, places.project);
+  },
+  nodeList: (path) => readNodeFile(path, root),
+});

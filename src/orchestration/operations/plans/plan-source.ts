@@ -1,0 +1,48 @@
+/** Where operations get plans and the files that plans refer to. */
+import type { PlanFile } from '../../plans/index.ts';
+import { TaskLibrary } from '../../work/index.ts';
+import { OrchestrationError } from '../errors.ts';
+
+export interface OpenedPlan {
+  readonly name: string;
+  /** The plan itself or a sub-plan, by name. Undefined if there is none. */
+  read(plan: string): PlanFile | undefined;
+  /** The content of a script, or why it cannot be read. `planFile`: the `file` of the plan that names it. */
+  script(path: string, planFile: string): Uint8Array | string;
+}
+
+export type TaskFinder = Pick<TaskLibrary, 'find' | 'withAliases'>;
+
+export interface PlanSource {
+  /** Throws if there is no such plan. */
+  open(plan: string): OpenedPlan;
+  /** Can be slow, so it is called only when a task is needed. The nodes are asked about tasks that it does not find. */
+  tasks(): TaskFinder;
+  /** The selectors in the file that `@path` names. Throws if it cannot be read. */
+  nodeList(path: string): readonly string[];
+}
+
+/** Plans as YAML strings, by name. This source reads no files. */
+export const planTexts = (texts: Readonly<Record<string, string>>): PlanSource => {
+  const byName = new Map(Object.entries(texts));
+  const read: OpenedPlan['read'] = (plan) => {
+    const text = byName.get(plan);
+    return text === undefined ? undefined : { file: `${plan}.yaml`, content: new TextEncoder().encode(text) };
+  };
+  const noFiles = (path: string): string =>
+    `${path} cannot be read, because the plan source has no files: use planDirectory()`;
+  return {
+    open: (name) => {
+      if (byName.has(name)) return { name, read, script: noFiles };
+      const known = [...byName.keys()].join(', ') || 'none';
+      throw new OrchestrationError(
+        'invalid_request',
+        `there is no plan ${name} in the plan source, which has ${known}`,
+      );
+    },
+    tasks: () => new TaskLibrary([]),
+    nodeList: (path) => {
+      throw new OrchestrationError('invalid_request', noFiles(path));
+    },
+  };
+};

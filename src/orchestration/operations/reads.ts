@@ -1,0 +1,101 @@
+/** Reads many keys, as far as the policies allow. */
+import { hasErrorCode } from '../../protocol/index.ts';
+import type { Future } from '../../protocol/index.ts';
+import type { StorePage, StoreReader } from './context.ts';
+
+export const pageFuturesMax = 1000;
+/** How many keys are asked for at the same time. */
+const requestsAtOnce = 100;
+
+/** Undefined if the policies do not allow the request. */
+export const ifAllowed = async <T>(asked: Promise<T>): Promise<T | undefined> => {
+  try {
+    return await asked;
+  } catch (error) {
+    if (hasErrorCode(error, 'PERMISSION_DENIED')) return undefined;
+    throw error;
+  }
+};
+
+/** All futures of the pattern. Empty if they may not be listed. */
+export const listAll = async (
+  client: StoreReader,
+  pattern: string,
+  options: { readonly timeoutMs: number; readonly values?: boolean },
+): Promise<readonly Future[]> => {
+  const found: Future[] = [];
+  let after: string | undefined = '';
+  while (after !== undefined) {
+    const page: StorePage | undefined = await ifAllowed(
+      client.list(pattern, { ...options, after, limit: pageFuturesMax }),
+    );
+    found.push(...(page?.futures ?? []));
+    after = page?.next;
+  }
+  return found;
+};
+
+export const listOfEach = async (
+  client: StoreReader,
+  patterns: readonly string[],
+  options: { readonly timeoutMs: number; readonly values?: boolean },
+): Promise<readonly Future[]> =>
+  (await Promise.all(patterns.map((pattern) => listAll(client, pattern, options)))).flat();
+
+/** Keys that differ only in their node or in their last segment are listed together if there are at least so many of them. */
+const togetherMin = 50;
+/** A page of a list costs about as much as asking for so many single keys. */
+const pageWorth = 20;
+
+const differingOnlyIn = (segment: 1 | -1, keys: Iterable<string>): ReadonlyMap<string, readonly string[]> => {
+  const groups = new Map<string, string[]>();
+  for (const key of keys) {
+    const segments = key.split('/');
+    const pattern = segments.length > 1 ? segments.with(segment, '*').join('/') : key;
+    const group = groups.get(pattern);
+    if (group === undefined) groups.set(pattern, [key]);
+    else group.push(key);
+  }
+  return groups;
+};
+
+/**
+ * The futures of these keys, without values. Keys that may not be listed are left out. There can be a hundred thousand, so they are
+ * listed by patterns where that is quicker.
+ */
+export const statesOf = async (
+  client: StoreReader,
+  keys: Iterable<string>,
+  timeoutMs: number,
+): Promise<ReadonlyMap<string, Future | undefined>> => {
+  const states = new Map<string, Future | undefined>();
+  const left = new Set(keys);
+  const listTogether = async (pattern: string, group: readonly string[]): Promise<void> => {
+    let after: string | undefined = '';
+    for (let pages = 0; after !== undefined && pages * pageWorth < group.length; pages += 1) {
+      const page: StorePage | undefined = await ifAllowed(
+        client.list(pattern, { timeoutMs, after, limit: pageFuturesMax }),
+      );
+      for (const future of page?.futures ?? []) if (left.delete(future.key)) states.set(future.key, future);
+      after = page?.next;
+    }
+  };
+  for (const segment of [1, -1] as const) {
+    const groups = [...differingOnlyIn(segment, left)].filter(([, group]) => group.length >= togetherMin);
+    await inParallel(groups, ([pattern, group]) => listTogether(pattern, group));
+  }
+  // What a list of many does not show may be hidden there. Only asking for the key itself tells whether it exists.
+  await inParallel([...left], async (key) => {
+    const page = await ifAllowed(client.list(key, { timeoutMs, limit: 1 }));
+    if (page !== undefined) states.set(key, page.futures[0]);
+  });
+  return states;
+};
+
+export const inParallel = async <T>(all: readonly T[], work: (one: T) => Promise<void>): Promise<void> => {
+  const left = all.values();
+  const next = async (): Promise<void> => {
+    for (const one of left) await work(one);
+  };
+  await Promise.all(Array.from({ length: Math.min(requestsAtOnce, all.length) }, next));
+};

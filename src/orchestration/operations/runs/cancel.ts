@@ -1,0 +1,130 @@
+/** Cancels runs of plans, and what single nodes have been asked to do. */
+import { hasErrorCode, resolveTo } from '../../../protocol/index.ts';
+import type { Future } from '../../../protocol/index.ts';
+import { isSegment } from '../../../protocol/scopes/index.ts';
+import {
+  cancelledResult,
+  orderKey,
+  orderResultKey,
+  planResultKey,
+  recordContentType,
+  writeOrderResult,
+  writePlanResult,
+} from '../../plans/index.ts';
+import { nameOf } from '../../waits/index.ts';
+import type { OperationContext, StoreClient } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { knownNodes } from '../nodes/known-nodes.ts';
+import { selectAmong } from '../nodes/selection.ts';
+import { listAll } from '../reads.ts';
+import { listRuns, runWithId } from './find-run.ts';
+import { FollowedRun } from './followed-run.ts';
+import type { RunAddress } from './followed-run.ts';
+
+const causeOf = (client: StoreClient, reason: string | undefined): string => {
+  const principal = client.state.server?.principal;
+  const by = principal === undefined ? 'cancelled' : `cancelled by ${nameOf(principal)}`;
+  return reason === undefined ? by : `${by}: ${reason}`;
+};
+
+/**
+ * False if it has ended before. Whoever resolves a result first decides how it has ended. `lost`: the rejected result that is replaced.
+ */
+const resolveFirst = async (
+  client: StoreClient,
+  key: string,
+  value: Uint8Array,
+  timeoutMs: number,
+  lost?: Future,
+): Promise<boolean> => {
+  const operation = resolveTo(key, value, {
+    contentType: recordContentType,
+    ...(lost !== undefined && { preconditions: { ifRevision: lost.revision }, supersede: true }),
+  });
+  try {
+    await client.batch([operation], { timeoutMs });
+    return true;
+  } catch (error) {
+    if (hasErrorCode(error, 'ALREADY_SETTLED') || hasErrorCode(error, 'PRECONDITION_FAILED')) return false;
+    throw error;
+  }
+};
+
+export interface CancelledRun extends RunAddress {
+  /** False: it had finished already. */
+  readonly cancelled: boolean;
+}
+
+/** `reason` becomes part of the run's cause. */
+export const cancelRun = async (
+  { client, timeoutMs }: OperationContext,
+  { plan, run }: RunAddress,
+  reason?: string,
+): Promise<CancelledRun> => {
+  const followed = new FollowedRun(client, { plan, run });
+  await followed.load(timeoutMs);
+  const { facts } = followed;
+  if (facts === undefined)
+    throw new OrchestrationError('not_found', `there is no run ${run} that this version can read`);
+  if (facts.result !== undefined) return { plan, run, cancelled: false };
+  const result = writePlanResult(cancelledResult(facts, causeOf(client, reason)));
+  return { plan, run, cancelled: await resolveFirst(client, planResultKey(plan, run), result, timeoutMs) };
+};
+
+/** Throws if one of these names, which no node has, is that of a plan or a run. It is not cancelled: a node that is gone could be meant. */
+const refusePlans = async (
+  client: StoreClient,
+  names: readonly string[],
+  timeoutMs: number,
+): Promise<void> => {
+  for (const name of names.filter((one) => isSegment(one))) {
+    if ((await listRuns(client, name, { timeoutMs })).length > 0)
+      throw new OrchestrationError(
+        'invalid_request',
+        `${name} is a plan, and no node. This ends its newest run: futurestore plan cancel ${name}`,
+      );
+    if ((await runWithId(client, name, timeoutMs)) !== undefined)
+      throw new OrchestrationError(
+        'invalid_request',
+        `${name} is a run, and no node. This ends it: futurestore plan cancel ${name}`,
+      );
+  }
+};
+
+/** The nodes whose orders are to be cancelled. */
+export const nodesToCancel = async (
+  context: OperationContext,
+  selectors: readonly string[],
+): Promise<readonly string[]> => {
+  const { client, timeoutMs } = context;
+  const known = await knownNodes(client, timeoutMs);
+  const unknown = selectors.filter((selector) => !known.some(({ name }) => name === selector));
+  await refusePlans(client, unknown, timeoutMs);
+  return selectAmong(context, selectors, known);
+};
+
+/** Returns how many orders of the node are cancelled: those that it works on, and those that it has not begun. */
+export const cancelOrders = async (
+  { client, timeoutMs }: OperationContext,
+  node: string,
+  reason?: string,
+): Promise<number> => {
+  const pattern = orderKey(node, '*', '*');
+  const [orders, results] = await Promise.all([
+    listAll(client, pattern, { timeoutMs }),
+    listAll(client, orderResultKey(pattern), { timeoutMs }),
+  ]);
+  // Its relay was away for too long. What it had begun may still go on, and ends as soon as the relay sees that it is cancelled.
+  const lost = new Map(
+    results.filter(({ rejection }) => rejection?.code === 'PRODUCER_LOST').map((one) => [one.key, one]),
+  );
+  const ended = new Set(
+    results.filter(({ key, state }) => state !== 'pending' && !lost.has(key)).map(({ key }) => key),
+  );
+  const open = orders.map(({ key }) => orderResultKey(key)).filter((key) => !ended.has(key));
+  const value = writeOrderResult({ outcome: 'cancelled', cause: causeOf(client, reason), runs: [] });
+  const cancelled = await Promise.all(
+    open.map((key) => resolveFirst(client, key, value, timeoutMs, lost.get(key))),
+  );
+  return cancelled.filter(Boolean).length;
+};

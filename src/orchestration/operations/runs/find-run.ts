@@ -1,0 +1,82 @@
+/** Finds runs by what people type: an id, or the name of a plan for its newest run. */
+import type { Future } from '../../../protocol/index.ts';
+import {
+  planPartOf,
+  planResultKey,
+  planRunKey,
+  planRunsPattern,
+  resultKeyOfRun,
+} from '../../../protocol/keys/index.ts';
+import { isRunId } from '../../plans/index.ts';
+import type { OperationContext, StoreReader } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { listAll } from '../reads.ts';
+import type { RunAddress } from './followed-run.ts';
+
+export interface KnownRun extends RunAddress {
+  readonly future: Future;
+  /** Absent while the run goes on. */
+  readonly result?: Future;
+}
+
+const addressOf = (key: string): RunAddress => {
+  const { plan = '', run = '' } = planPartOf(key) ?? {};
+  return { plan, run };
+};
+
+/** The newest first. `plan` can be `*`. */
+export const listRuns = async (
+  client: StoreReader,
+  plan: string,
+  options: { readonly timeoutMs: number; readonly values?: boolean },
+): Promise<readonly KnownRun[]> => {
+  const pattern = plan === '*' ? planRunsPattern : planRunKey(plan, '*');
+  const [runs, results] = await Promise.all([
+    listAll(client, pattern, options),
+    listAll(client, resultKeyOfRun(pattern), options),
+  ]);
+  const ended = new Map(
+    results.filter(({ state }) => state !== 'pending').map((future) => [future.key, future]),
+  );
+  return runs
+    .map((future) => {
+      const address = addressOf(future.key);
+      const result = ended.get(planResultKey(address.plan, address.run));
+      return { ...address, future, ...(result !== undefined && { result }) };
+    })
+    .sort((a, b) => b.future.changedAtMs - a.future.changedAtMs);
+};
+
+/** A program that writes a run can give it any id, also one that looks like a name, or that a run of another plan has. */
+export const runWithId = async (
+  client: StoreReader,
+  id: string,
+  timeoutMs: number,
+): Promise<KnownRun | undefined> => {
+  const runs = (await listRuns(client, '*', { timeoutMs })).filter(({ run }) => run === id);
+  if (runs.length <= 1) return runs[0];
+  const plans = runs
+    .map(({ plan }) => plan)
+    .sort()
+    .join(', ');
+  throw new OrchestrationError(
+    'invalid_request',
+    `the plans ${plans} each have a run ${id}: give the name of a plan for its newest run`,
+  );
+};
+
+/** Without a text, the newest run of all; those that go on come first. The name of a plan counts before an id with the same text. */
+export const findRun = async (
+  { client, timeoutMs }: OperationContext,
+  text: string | undefined,
+): Promise<KnownRun> => {
+  const runs = text !== undefined && isRunId(text) ? [] : await listRuns(client, text ?? '*', { timeoutMs });
+  const newest = runs.find(({ result }) => result === undefined) ?? runs[0];
+  const found = newest ?? (text === undefined ? undefined : await runWithId(client, text, timeoutMs));
+  if (found !== undefined) return found;
+  const problem =
+    text === undefined
+      ? 'there is no run that you may see'
+      : `there is no run ${text}, and no run of a plan with this name`;
+  throw new OrchestrationError('not_found', `${problem}: see futurestore plan list`);
+};

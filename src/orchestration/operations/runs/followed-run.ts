@@ -1,0 +1,180 @@
+/** One run of a plan, as the store has it at this moment. A subscription keeps it up to date. */
+import {
+  nodeOfKey,
+  ordersOfRunPattern,
+  planResultKey,
+  planRunKey,
+  runPartOf,
+  turnPatterns,
+  waitingRecordsPattern,
+} from '../../../protocol/keys/index.ts';
+import type { SubscriptionEvent } from '../context.ts';
+import { FuturestoreError } from '../../../protocol/index.ts';
+import type { Future } from '../../../protocol/index.ts';
+import { readWaitingRecord } from '../../../protocol/waiting/index.ts';
+import { planView, readRunFacts } from '../../plans/index.ts';
+import type { PlanView, RunFacts } from '../../plans/index.ts';
+import { placeText, TurnLines } from '../../waits/index.ts';
+import type { StoreClient } from '../context.ts';
+import { listAll } from '../reads.ts';
+
+export interface RunAddress {
+  readonly plan: string;
+  readonly run: string;
+}
+
+/** All keys that say something about the run. */
+export const patternsOfRun = ({ plan, run }: RunAddress): readonly string[] => [
+  planRunKey(plan, run),
+  `${planRunKey(plan, run)}/**`,
+  ordersOfRunPattern(run),
+];
+
+/** The latest state of each key that a subscription has told. */
+class Futures {
+  readonly byKey = new Map<string, Future>();
+
+  take(event: SubscriptionEvent): void {
+    if (event.kind === 'reset') this.byKey.clear();
+    else if (event.kind === 'future') this.byKey.set(event.key, event.future);
+    else if (event.kind === 'deleted') this.byKey.delete(event.key);
+  }
+}
+
+const waitText = ({ value }: Future): string | undefined => {
+  const read = value === undefined ? undefined : readWaitingRecord(value);
+  if (read?.ok !== true) return undefined;
+  const [wait] = read.record.waits;
+  if (wait === undefined) return undefined;
+  const keys = wait.kind === 'sets' ? [...new Set(wait.sets.flat())] : [wait.pattern];
+  const more = keys.length > 1 ? ` and ${keys.length - 1} more` : '';
+  return `${placeText(wait)} waits for ${keys[0] ?? ''}${more}`;
+};
+
+export class FollowedRun {
+  readonly address: RunAddress;
+  readonly #client: StoreClient;
+  readonly #clusterTime: () => number;
+  readonly #futures = new Futures();
+  readonly #waiting = new Futures();
+  #turns = new TurnLines();
+  #isCurrent = false;
+  /** Counts what has been told, so that a reader knows whether there is anything new. */
+  changes = 0;
+
+  /** `clusterTime`: without it, the window of the run counts as open. */
+  constructor(client: StoreClient, address: RunAddress, clusterTime = () => 0) {
+    this.#client = client;
+    this.#clusterTime = clusterTime;
+    this.address = address;
+  }
+
+  /** Undefined if the run is not in the store, or of a version that this one can't read. */
+  get facts(): RunFacts | undefined {
+    const facts = readRunFacts(this.#futures.byKey);
+    return facts && { ...facts, turns: this.#turns };
+  }
+
+  /** Cluster time, once the run has ended. */
+  get endedAtMs(): number | undefined {
+    const result = this.#futures.byKey.get(planResultKey(this.address.plan, this.address.run));
+    return result === undefined || result.state === 'pending' ? undefined : result.changedAtMs;
+  }
+
+  /** Undefined until the present state is known, and if the run is gone. */
+  get view(): PlanView | undefined {
+    const facts = this.#isCurrent ? this.facts : undefined;
+    return facts === undefined ? undefined : planView(facts, this.#clusterTime());
+  }
+
+  /** The present state is known, and the run is in the store without a result. */
+  get isRunning(): boolean {
+    return this.#isCurrent && this.endedAtMs === undefined && !this.#isGone();
+  }
+
+  /** The orders that nodes work on, by their keys. `sinceMs`: cluster time. */
+  get atWork(): readonly { readonly order: string; readonly sinceMs: number }[] {
+    return [...this.#futures.byKey.values()].flatMap(({ key, state, changedAtMs: sinceMs }) => {
+      const part = state === 'pending' ? runPartOf(key) : undefined;
+      return part?.kind === 'order_result' ? [{ order: part.order, sinceMs }] : [];
+    });
+  }
+
+  /** What the runs of nodes wait for, by node. */
+  get waits(): ReadonlyMap<string, string> {
+    return new Map(
+      [...this.#waiting.byKey].flatMap(([key, future]) => {
+        const text = waitText(future);
+        return text === undefined ? [] : [[nodeOfKey(key) ?? '', text] as const];
+      }),
+    );
+  }
+
+  /** Reads the present state once. */
+  async load(timeoutMs: number): Promise<void> {
+    const read = async (futures: Futures, pattern: string): Promise<void> => {
+      for (const future of await listAll(this.#client, pattern, { timeoutMs, values: true }))
+        futures.byKey.set(future.key, future);
+    };
+    await Promise.all([
+      ...patternsOfRun(this.address).map((pattern) => read(this.#futures, pattern)),
+      read(this.#waiting, waitingRecordsPattern),
+    ]);
+    const takesTurns = this.facts?.run.plan.steps.some(({ turn }) => turn !== undefined) === true;
+    for (const pattern of takesTurns ? turnPatterns() : [])
+      for (const future of await listAll(this.#client, pattern, { timeoutMs, values: true }))
+        this.#turns.set(future.key, future);
+    this.#isCurrent = true;
+  }
+
+  /** Returns when the run has finished, or is no longer there. `changed` is called after each change of the run itself. */
+  async follow(signal: AbortSignal, changed?: () => void): Promise<void> {
+    const over = new AbortController();
+    const explained = AbortSignal.any([signal, over.signal]);
+    const waits = Promise.all([
+      this.#explain([waitingRecordsPattern], (event) => this.#waiting.take(event), explained),
+      this.#explain(turnPatterns(), (event) => this.#takeTurn(event), explained),
+    ]);
+    try {
+      const events = this.#client.subscribe(patternsOfRun(this.address), { from: 'present', signal });
+      for await (const event of events) {
+        this.#futures.take(event);
+        if (event.kind === 'reset') this.#isCurrent = false;
+        if (event.kind === 'caught_up') this.#isCurrent = true;
+        this.changes += 1;
+        changed?.();
+        if (this.#isCurrent && (this.endedAtMs !== undefined || this.#isGone())) return;
+      }
+    } finally {
+      over.abort();
+      await waits;
+    }
+  }
+
+  #isGone(): boolean {
+    const { plan, run } = this.address;
+    return !this.#futures.byKey.has(planRunKey(plan, run));
+  }
+
+  #takeTurn(event: SubscriptionEvent): void {
+    if (event.kind === 'reset') this.#turns = new TurnLines();
+    else if (event.kind === 'future') this.#turns.set(event.key, event.future);
+    else if (event.kind === 'deleted') this.#turns.set(event.key, undefined);
+  }
+
+  /** The run is followed without it where policies or an end of the connection don't allow it. */
+  async #explain(
+    patterns: readonly string[],
+    take: (event: SubscriptionEvent) => void,
+    signal: AbortSignal,
+  ): Promise<void> {
+    try {
+      for await (const event of this.#client.subscribe(patterns, { from: 'present', signal })) {
+        take(event);
+        this.changes += 1;
+      }
+    } catch (error) {
+      if (!(error instanceof FuturestoreError)) throw error;
+    }
+  }
+}

@@ -1,0 +1,98 @@
+/** Lets nodes repeat their last work. */
+import { visible } from '../../../lib/text/index.ts';
+import type { Future } from '../../../protocol/index.ts';
+import { lastStepOf, orderKey, planOfSteps, readPlanResult, readPlanRun } from '../../plans/index.ts';
+import type { Step, WorkLimits } from '../../plans/index.ts';
+import { nameOf } from '../../waits/index.ts';
+import type { OperationContext, StoreClient } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import type { Targets } from '../nodes/targets.ts';
+import { listAll } from '../reads.ts';
+import { listRuns } from './find-run.ts';
+import type { RunAddress } from './followed-run.ts';
+import { refuseSigned } from './resume.ts';
+import { launchRun } from './start.ts';
+import type { StartedRun } from './start.ts';
+
+export interface LastWork extends RunAddress {
+  /** Its targets are the nodes that have done it last. */
+  readonly step: Step;
+  readonly startedBy: string;
+}
+
+/** With more nodes, the orders of all nodes are listed at once. */
+const nodesAskedMax = 20;
+
+const ordersOf = async (
+  client: StoreClient,
+  nodes: readonly string[],
+  timeoutMs: number,
+): Promise<ReadonlyMap<string, { readonly order: Future }>> => {
+  const asked = nodes.length > nodesAskedMax ? ['*'] : nodes;
+  const lists = await Promise.all(
+    asked.map((node) => listAll(client, orderKey(node, '*', '*'), { timeoutMs })),
+  );
+  return new Map(lists.flat().map((order) => [order.key, { order }]));
+};
+
+/** The last step of each node in a run that has ended, with all nodes that did the same. Nodes that have done nothing are missing. */
+const lastWorkOf = async (
+  client: StoreClient,
+  nodes: readonly string[],
+  timeoutMs: number,
+): Promise<readonly LastWork[]> => {
+  const left = new Set(nodes);
+  const found = new Map<string, LastWork>();
+  const [runs, orders] = await Promise.all([
+    listRuns(client, '*', { timeoutMs, values: true }),
+    ordersOf(client, nodes, timeoutMs),
+  ]);
+  for (const known of runs) {
+    if (left.size === 0) break;
+    const { run: id, future: run, result } = known;
+    if (run.value === undefined || result?.value === undefined) continue;
+    const read = readPlanRun(run.value);
+    const ended = readPlanResult(result.value);
+    if (!read.ok || !ended.ok) continue;
+    const facts = { id, run: read.value, result: ended.value };
+    for (const node of left) {
+      const step = lastStepOf({ facts, run, result, orders }, node);
+      if (step === undefined) continue;
+      left.delete(node);
+      const name = `${id} ${step.name}`;
+      const before = found.get(name)?.step.targets ?? [];
+      found.set(name, {
+        plan: known.plan,
+        run: id,
+        startedBy: nameOf(run.producer),
+        step: { ...step, targets: [...before, node] },
+      });
+    }
+  }
+  return [...found.values()];
+};
+
+export interface RerunRequest {
+  readonly limits?: WorkLimits;
+  /** Called after all checks, with the work that would be repeated. If it throws, nothing starts. */
+  readonly confirm?: (works: readonly LastWork[]) => Promise<void> | void;
+}
+
+export const rerunNodes = async (
+  context: OperationContext,
+  { nodes, known }: Targets,
+  { limits = {}, confirm }: RerunRequest = {},
+): Promise<StartedRun> => {
+  const works = await lastWorkOf(context.client, nodes, context.timeoutMs);
+  const steps = works.map(({ step }) => step);
+  const found = new Set(steps.flatMap(({ targets }) => targets));
+  const without = nodes.filter((node) => !found.has(node)).map((node) => visible(node));
+  if (without.length > 0)
+    throw new OrchestrationError(
+      'not_found',
+      `nothing is known that ${without.join(', ')} could do again: use futurestore run`,
+    );
+  refuseSigned(steps);
+  const run = { plan: planOfSteps('rerun', steps, limits), noop: false, skip: [] };
+  return launchRun(context, run, { known, beforeStart: () => confirm?.(works) });
+};

@@ -1,0 +1,99 @@
+/** Resumes a run: a new run of the same plan, without the work that succeeded. */
+import {
+  isSigned,
+  isUnchanged,
+  planResultKey,
+  planRunKey,
+  readPlanResult,
+  readPlanRun,
+  resumedRun,
+} from '../../plans/index.ts';
+import type { Step } from '../../plans/index.ts';
+import { nameOf } from '../../waits/index.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { knownNodes } from '../nodes/known-nodes.ts';
+import type { RunAddress } from './followed-run.ts';
+import { launchRun } from './start.ts';
+import type { StartedRun } from './start.ts';
+
+/** Throws if the steps can only be repeated by somebody with an operator's key. */
+export const refuseSigned = (steps: readonly Step[]): void => {
+  if (steps.some(isSigned))
+    throw new OrchestrationError(
+      'signed_work',
+      'what an operator has signed is good for one time: give the command with --key again, for the nodes that are left',
+    );
+};
+
+/** A resumed run has the rights of whoever resumes it, who should therefore see what it does. */
+export interface ResumePreview {
+  readonly startedBy: string;
+  /** The caller started the earlier run. */
+  readonly isOwn: boolean;
+  /** The steps that are left, each with its remaining targets. */
+  readonly left: readonly Step[];
+}
+
+export interface ResumeRequest {
+  readonly windowMs?: number | undefined;
+  /** Called after all checks. If it throws, nothing starts. */
+  readonly confirm?: (preview: ResumePreview) => Promise<void> | void;
+}
+
+export const resumeRun = async (
+  context: OperationContext,
+  { plan, run }: RunAddress,
+  { windowMs, confirm }: ResumeRequest = {},
+): Promise<StartedRun> => {
+  const { client, timeoutMs } = context;
+  const [began, ended] = await Promise.all([
+    client.get(planRunKey(plan, run), { timeoutMs }),
+    client.get(planResultKey(plan, run), { timeoutMs }),
+  ]);
+  const before = readPlanRun(began?.value ?? new Uint8Array());
+  if (!before.ok)
+    throw new OrchestrationError('not_found', `the run ${run} can not be resumed: ${before.problem}`);
+  if (ended === undefined || ended.state === 'pending')
+    throw new OrchestrationError(
+      'still_running',
+      `the run ${run} goes on: see it with futurestore plan status ${run}`,
+    );
+  const result = readPlanResult(ended.value ?? new Uint8Array());
+  if (!result.ok)
+    throw new OrchestrationError(
+      'unreadable',
+      `nothing is known of what was ok in the run ${run}: begin a new one`,
+    );
+  if (result.value.outcome === 'ok')
+    throw new OrchestrationError(
+      'nothing_to_resume',
+      `the run ${run} has ended ok, so nothing is left to do: begin a new one`,
+    );
+  if (began === undefined || !isUnchanged(began, ended))
+    throw new OrchestrationError(
+      'run_changed',
+      `somebody has changed the run ${run} since it has ended: begin a new one`,
+    );
+  const { value } = before;
+  if (value.plan.steps.length === 0)
+    throw new OrchestrationError(
+      'nothing_to_resume',
+      `the plan of the run ${run} could not begin, so there is nothing to go on from: begin a new one`,
+    );
+  refuseSigned(value.plan.steps);
+  const resumed = resumedRun(value, run, result.value);
+  const left = value.plan.steps.flatMap((step) => {
+    const ok = new Set(resumed.resumes?.done[step.name]);
+    const targets = step.targets.filter((node) => !ok.has(node));
+    if (value.skip.includes(step.name) || (targets.length === 0 && step.targets.length > 0)) return [];
+    return [{ ...step, targets }];
+  });
+  const known = await knownNodes(client, timeoutMs);
+  const preview = {
+    startedBy: nameOf(began.producer),
+    isOwn: began.producer === client.state.server?.principal,
+    left,
+  };
+  return launchRun(context, resumed, { known, windowMs, beforeStart: () => confirm?.(preview) });
+};

@@ -1,0 +1,108 @@
+/** The status of a run: once, or each time that it changes. */
+import { setImmediate } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import type { PlanResult, PlanView, RunFacts, StepView } from '../../plans/index.ts';
+import { clusterClock } from '../context.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { FollowedRun } from './followed-run.ts';
+import type { RunAddress } from './followed-run.ts';
+
+export interface RunState {
+  readonly facts: RunFacts;
+  readonly view: PlanView;
+}
+
+/** Throws if the run is gone or unreadable. */
+export const stateOfRun = ({ address, facts, view }: FollowedRun): RunState => {
+  if (facts !== undefined && view !== undefined) return { facts, view };
+  throw new OrchestrationError(
+    'not_found',
+    `the run ${address.run} is no longer there, or was written by a newer version of futurestore`,
+  );
+};
+
+/** Reads no clock, so the run's window counts as open. */
+export const loadRun = async (
+  { client, timeoutMs }: OperationContext,
+  address: RunAddress,
+): Promise<RunState> => {
+  const followed = new FollowedRun(client, address);
+  await followed.load(timeoutMs);
+  return stateOfRun(followed);
+};
+
+export interface RunStatus extends RunAddress {
+  readonly noop: boolean;
+  /** Cluster time, in milliseconds since 1970. */
+  readonly startedAtMs: number;
+  /** The next three are undefined while it is running. */
+  readonly endedAtMs: number | undefined;
+  readonly outcome: PlanResult['outcome'] | undefined;
+  readonly cause: string | undefined;
+  readonly steps: readonly StepView[];
+}
+
+const statusOf = (followed: FollowedRun): RunStatus => {
+  const { facts, view } = stateOfRun(followed);
+  const { address, endedAtMs } = followed;
+  return {
+    plan: address.plan,
+    run: address.run,
+    noop: facts.run.noop,
+    startedAtMs: facts.startedAtMs,
+    endedAtMs,
+    outcome: view.result?.outcome,
+    cause: view.result?.cause,
+    steps: view.steps,
+  };
+};
+
+export const runStatus = async (context: OperationContext, address: RunAddress): Promise<RunStatus> => {
+  const followed = new FollowedRun(context.client, address, await clusterClock(context));
+  await followed.load(context.timeoutMs);
+  return statusOf(followed);
+};
+
+/** Yields the present status and each later one, until one has an outcome. A slow reader skips to the latest status. */
+export async function* watchRun(
+  context: OperationContext,
+  address: RunAddress,
+  signal?: AbortSignal,
+): AsyncGenerator<RunStatus, void, undefined> {
+  const followed = new FollowedRun(context.client, address, await clusterClock(context));
+  const stop = new AbortController();
+  const state: { isChanged: boolean; isOver: boolean; wake?: () => void } = {
+    isChanged: false,
+    isOver: false,
+  };
+  const changed = (): void => {
+    state.isChanged = true;
+    state.wake?.();
+  };
+  const following = followed.follow(signal ? AbortSignal.any([signal, stop.signal]) : stop.signal, changed);
+  const over = following
+    .catch(() => undefined)
+    .then(() => {
+      state.isOver = true;
+      changed();
+    });
+  let last: RunStatus | undefined;
+  try {
+    for (;;) {
+      if (!state.isChanged) await new Promise<void>((resolve) => (state.wake = resolve));
+      // Changes arrive in batches, and the status of thousands of nodes is computed once for each batch.
+      await setImmediate();
+      state.isChanged = false;
+      if (state.isOver) break;
+      if (!followed.isRunning) continue;
+      const status = statusOf(followed);
+      if (!isDeepStrictEqual(status, last)) yield (last = status);
+    }
+    await following;
+    yield statusOf(followed);
+  } finally {
+    stop.abort();
+    await over;
+  }
+}

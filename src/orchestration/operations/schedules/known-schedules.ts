@@ -1,0 +1,133 @@
+/** Reads and changes the schedules in the store. */
+import { deleteOperation } from '../../../client/index.ts';
+import { resolveTo } from '../../../protocol/index.ts';
+import type { Future, Operation } from '../../../protocol/index.ts';
+import {
+  recordContentType,
+  scheduleKey,
+  schedulesPattern,
+  stateKeyOfSchedule,
+  writeSchedule,
+  writeScheduleState,
+} from '../../plans/index.ts';
+import type { Schedule } from '../../plans/index.ts';
+import { knownSchedule } from '../../schedules/index.ts';
+import type { KnownSchedule } from '../../schedules/index.ts';
+import { clusterTime } from '../context.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { listAll } from '../reads.ts';
+
+export const knownSchedules = async ({
+  client,
+  timeoutMs,
+}: OperationContext): Promise<readonly KnownSchedule[]> => {
+  const options = { timeoutMs, values: true };
+  const [schedules, states] = await Promise.all([
+    listAll(client, schedulesPattern, options),
+    listAll(client, stateKeyOfSchedule(schedulesPattern), options),
+  ]);
+  const stateOf = new Map(states.map((state) => [state.key, state]));
+  return schedules.flatMap(
+    (future) => knownSchedule(future, stateOf.get(stateKeyOfSchedule(future.key))) ?? [],
+  );
+};
+
+const missing = (name: string): Error =>
+  new OrchestrationError('not_found', `there is no schedule ${name}: see futurestore schedule list`);
+
+export const findSchedule = async (
+  { client, timeoutMs }: OperationContext,
+  name: string,
+): Promise<KnownSchedule> => {
+  const key = scheduleKey(name);
+  const [future, state] = await Promise.all([
+    client.get(key, { timeoutMs }),
+    client.get(stateKeyOfSchedule(key), { timeoutMs }),
+  ]);
+  if (future === undefined) throw missing(name);
+  const known = knownSchedule(future, state);
+  if (known !== undefined) return known;
+  throw new OrchestrationError(
+    'unreadable',
+    `the schedule ${name} was written by a newer version of futurestore`,
+  );
+};
+
+/** Fails if a run has begun, or somebody has paused or removed the schedule, since it was read. What comes due while it is paused is left out. */
+export const pauseSchedule = async (
+  context: OperationContext,
+  name: string,
+  isPaused: boolean,
+): Promise<void> => {
+  const { client, timeoutMs } = context;
+  const nowMs = await clusterTime(context);
+  const { state, stateRevision } = await findSchedule(context, name);
+  // The write would leave out a time that has come, and whose run waits for the end of the last one.
+  if (!isPaused && !state.isPaused) return;
+  const key = stateKeyOfSchedule(scheduleKey(name));
+  const operation = resolveTo(key, writeScheduleState({ ...state, sinceMs: nowMs, isPaused }), {
+    contentType: recordContentType,
+    supersede: true,
+    preconditions: stateRevision === undefined ? { ifAbsent: true } : { ifRevision: stateRevision },
+  });
+  await client.batch([operation], { timeoutMs });
+};
+
+interface NewSchedule {
+  readonly name: string;
+  readonly schedule: Schedule;
+  /** It may take the place of another one. */
+  readonly replaces: boolean;
+}
+
+export const storeSchedule = async (
+  { client, timeoutMs }: OperationContext,
+  { name, schedule, replaces }: NewSchedule,
+  nowMs: number,
+): Promise<void> => {
+  const key = scheduleKey(name);
+  const stateKey = stateKeyOfSchedule(key);
+  const [before, stateBefore] = await Promise.all([
+    client.get(key, { timeoutMs }),
+    client.get(stateKey, { timeoutMs }),
+  ]);
+  if (before !== undefined && !replaces)
+    throw new OrchestrationError(
+      'name_taken',
+      `there is a schedule ${name}: replace it with --replace, or take another name`,
+    );
+  // The run that the earlier schedule has begun may still go on.
+  const run = before && knownSchedule(before, stateBefore)?.state.run;
+  const state = { sinceMs: nowMs, isPaused: false, ...(run !== undefined && { run }) };
+  const writeTo = (place: string, value: Uint8Array, present: Future | undefined): Operation =>
+    resolveTo(place, value, {
+      contentType: recordContentType,
+      supersede: true,
+      preconditions: present === undefined ? { ifAbsent: true } : { ifRevision: present.revision },
+    });
+  const value = writeSchedule(schedule);
+  // Writing the same value changes nothing, so the schedule would keep the rights of its earlier author.
+  const isSame = before?.value !== undefined && Buffer.from(before.value).equals(value);
+  await client.batch(
+    [
+      ...(isSame ? [{ kind: 'delete', key, preconditions: { ifRevision: before.revision } } as const] : []),
+      writeTo(key, value, isSame ? undefined : before),
+      writeTo(stateKey, writeScheduleState(state), stateBefore),
+    ],
+    { timeoutMs },
+  );
+};
+
+export const removeSchedule = async (
+  { client, timeoutMs }: OperationContext,
+  name: string,
+): Promise<void> => {
+  const key = scheduleKey(name);
+  if ((await client.get(key, { timeoutMs })) === undefined) throw missing(name);
+  const keys = [key, stateKeyOfSchedule(key)];
+  await client.batch(
+    keys.map((one) => deleteOperation(one)),
+    { timeoutMs },
+  );
+};

@@ -1,0 +1,97 @@
+/** The status of schedules: when each starts next, and how its last run went. */
+import { formatDuration } from '../../../protocol/index.ts';
+import { planResultKey, planRunKey, readPlanResult } from '../../plans/index.ts';
+import type { ScheduledRun, ScheduleState } from '../../plans/index.ts';
+import { dueAt, timeText } from '../../schedules/index.ts';
+import type { KnownSchedule } from '../../schedules/index.ts';
+import { nameOf } from '../../waits/index.ts';
+import type { OperationContext, StoreClient } from '../context.ts';
+import { knownSchedules } from './known-schedules.ts';
+
+const noBytes = new Uint8Array(0);
+
+/** A server begins a run within a second. After this time, something keeps it from doing so. */
+const promptMs = 30_000;
+
+/** For people and, as JSON, for programs. */
+export interface ScheduleStatus {
+  readonly name: string;
+  readonly plan: string;
+  /** The calendar, or the only time. */
+  readonly begins: string;
+  readonly zone: string;
+  readonly window?: string;
+  readonly by: string;
+  readonly isPaused: boolean;
+  /** Cluster time. Absent if no run is to come. */
+  readonly nextMs?: number;
+  /** Why the next run has not begun, though its time has come. Or what is wrong with the schedule. */
+  readonly problem?: string;
+  readonly last?: {
+    readonly run: string;
+    /** 'goes on', or how it has ended. Absent if it is no longer there. */
+    readonly outcome?: string;
+  };
+  /** A later time at which nothing has begun. */
+  readonly leftOut?: ScheduleState['leftOut'];
+}
+
+export const scheduleStatus = async (
+  { client, timeoutMs }: OperationContext,
+  { name, principal, schedule, state }: KnownSchedule,
+  nowMs: number,
+): Promise<ScheduleStatus> => {
+  const { plan, begins, zone, windowMs } = schedule;
+  const { run, leftOut, isPaused } = state;
+  const outcome = run && (await outcomeOf(client, run, timeoutMs));
+  const own = {
+    name,
+    plan,
+    begins: begins.kind === 'once' ? timeText(begins.atMs, zone) : begins.calendar,
+    zone,
+    ...(windowMs !== undefined && { window: formatDuration(windowMs) }),
+    by: nameOf(principal),
+    isPaused,
+    ...(run !== undefined && { last: { run: run.id, ...(outcome !== undefined && { outcome }) } }),
+    ...(leftOut !== undefined && { leftOut }),
+  };
+  try {
+    const due = dueAt(schedule, state, nowMs);
+    if (due.kind === 'never') return own;
+    const isLate = due.kind !== 'later' && nowMs - due.atMs > promptMs;
+    const problem =
+      outcome === goesOn
+        ? `it waits for the end of ${run?.id ?? ''}`
+        : `no server has begun it: their logs say why, unless the one that leads is of an older version`;
+    return { ...own, nextMs: due.atMs, ...(isLate && { problem }) };
+  } catch (error) {
+    return { ...own, problem: error instanceof Error ? error.message : String(error) };
+  }
+};
+
+const goesOn = 'goes on';
+
+/** Undefined if the run is no longer there. */
+const outcomeOf = async (
+  client: StoreClient,
+  { plan, id }: ScheduledRun,
+  timeoutMs: number,
+): Promise<string | undefined> => {
+  const [begun, result] = await Promise.all([
+    client.get(planRunKey(plan, id), { timeoutMs }),
+    client.get(planResultKey(plan, id), { timeoutMs }),
+  ]);
+  if (begun === undefined) return undefined;
+  if (result === undefined || result.state === 'pending') return goesOn;
+  const read = readPlanResult(result.value ?? noBytes);
+  return read.ok ? read.value.outcome : 'cancelled';
+};
+
+/** `nowMs`: cluster time. */
+export const listSchedules = async (
+  context: OperationContext,
+  nowMs: number,
+): Promise<readonly ScheduleStatus[]> => {
+  const known = await knownSchedules(context);
+  return Promise.all(known.map((one) => scheduleStatus(context, one, nowMs)));
+};

@@ -1,0 +1,108 @@
+/** Lists who has a turn or waits for one, and releases turns. Taking a turn is part of the client library. */
+import { visible } from '../../lib/text/index.ts';
+import { isSegment } from '../../protocol/scopes/index.ts';
+import { revokeTurn, turnPatterns } from '../../protocol/waiting/index.ts';
+import { hasTurn, releaseOf, turnAdvice, turnsIn, turnTrouble, whyNoTurn } from '../waits/index.ts';
+import type { TurnSeeker } from '../waits/index.ts';
+import type { OperationContext } from './context.ts';
+import { OrchestrationError } from './errors.ts';
+import { listOfEach } from './reads.ts';
+
+export interface TurnEntry {
+  readonly turn: string;
+  readonly node: string;
+  /** A node keeps its turn after a failure. */
+  readonly status: 'has its turn' | 'keeps its turn' | 'waits' | 'released';
+  /** Cluster time, in milliseconds since 1970. */
+  readonly sinceMs: number;
+  readonly atMost: number;
+  readonly detail: string;
+  /** What to do about a kept turn. */
+  readonly advice?: string;
+}
+
+const isKept = (seeker: TurnSeeker): boolean => hasTurn(seeker) && turnTrouble(seeker) !== undefined;
+
+/** Undefined: the node has returned its turn. */
+const statusOf = (seeker: TurnSeeker): TurnEntry['status'] | undefined => {
+  if (hasTurn(seeker)) return isKept(seeker) ? 'keeps its turn' : 'has its turn';
+  if (seeker.granted.state === 'pending') return 'waits';
+  return releaseOf(seeker) === undefined ? undefined : 'released';
+};
+
+const detailOf = (line: readonly TurnSeeker[], seeker: TurnSeeker): string => {
+  const { request, granted } = seeker;
+  if (hasTurn(seeker)) return turnTrouble(seeker) ?? request.what ?? '';
+  return granted.state === 'pending' ? whyNoTurn(line, seeker, () => true) : (releaseOf(seeker) ?? '');
+};
+
+/** The queue of each turn, sorted by the turn's name. */
+const readQueues = async (
+  { client, timeoutMs }: OperationContext,
+  turn: string | undefined,
+): Promise<readonly (readonly TurnSeeker[])[]> => {
+  if (turn !== undefined && !isSegment(turn))
+    throw new OrchestrationError(
+      'invalid_request',
+      `${visible(turn)} is not the name of a turn: use A-Z a-z 0-9 . _ ~ @ : = -`,
+    );
+  const futures = await listOfEach(client, turnPatterns(turn), { timeoutMs, values: true });
+  return [...turnsIn(futures)]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([, line]) => line.filter((seeker) => statusOf(seeker) !== undefined));
+};
+
+/** Without `turn`: all turns. */
+export const listTurns = async (context: OperationContext, turn?: string): Promise<readonly TurnEntry[]> =>
+  (await readQueues(context, turn)).flatMap((line) =>
+    line.map((seeker) => ({
+      turn: seeker.turn,
+      node: seeker.node,
+      status: statusOf(seeker) ?? 'released',
+      sinceMs: seeker.granted.changedAtMs,
+      atMost: seeker.request.atMost,
+      detail: detailOf(line, seeker),
+      ...(isKept(seeker) && { advice: turnAdvice(seeker) }),
+    })),
+  );
+
+export interface ReleaseRequest {
+  readonly turn: string;
+  readonly node: string;
+  /** Everyone can see it. */
+  readonly reason: string;
+  /** `kept`: only a turn that is kept after a failure. `idle` (the default): also a place in the queue. `always`: also a turn that is in use. */
+  readonly when?: 'kept' | 'idle' | 'always';
+}
+
+export const releaseTurn = async (
+  context: OperationContext,
+  { turn, node, reason, when = 'idle' }: ReleaseRequest,
+): Promise<void> => {
+  const { client, timeoutMs } = context;
+  if (reason === '')
+    throw new OrchestrationError('invalid_request', 'the reason is empty: say why the turn is released');
+  const seeker = (await readQueues(context, turn)).flat().find((one) => one.node === node);
+  if (seeker === undefined || releaseOf(seeker) !== undefined)
+    throw new OrchestrationError('not_found', `${visible(node)} has no turn of ${turn}, and waits for none`);
+  if (when === 'kept' && !isKept(seeker))
+    throw new OrchestrationError(
+      'turn_in_use',
+      `${visible(node)} no longer keeps its turn of ${turn}, so nothing was released`,
+    );
+  if (hasTurn(seeker) && !isKept(seeker) && when !== 'always')
+    throw new OrchestrationError(
+      'turn_in_use',
+      `${visible(node)} is at work in its turn, and another node would begin at the same time: end that first, or say --force`,
+    );
+  const { planRequest } = seeker;
+  if (!hasTurn(seeker) && planRequest !== undefined)
+    throw new OrchestrationError(
+      'turn_in_use',
+      `${visible(node)} waits for a plan, which would ask again: end that first, with futurestore cancel ${visible(planRequest.run ?? '')}`,
+    );
+  const operations = revokeTurn(seeker.futures, reason);
+  // A relay accepts one operation at a time. The first one releases the turn.
+  for (const write of client.identify === undefined ? [operations] : operations.map((one) => [one]))
+    await client.batch(write, { timeoutMs });
+};

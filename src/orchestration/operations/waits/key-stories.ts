@@ -1,0 +1,65 @@
+/** Why keys have no value, for the errors of get and await. */
+import { nodeOfKey, waitingRecordKey } from '../../../protocol/keys/index.ts';
+import { nameOf, storyOf, storyText, urgencyOf } from '../../waits/index.ts';
+import type { StoredRecord } from '../../waits/index.ts';
+import type { StoreClient } from '../context.ts';
+import { nodesAtWork } from '../nodes/node-states.ts';
+import { statesOf } from '../reads.ts';
+import { keysOfRecord, knowledgeAbout, waitingRecords } from './wait-facts.ts';
+
+/** An error must not come much later because of its explanation. */
+const timeoutMs = 3_000;
+const keysExplainedMax = 100;
+
+/**
+ * The story of the key with the most urgent cause, as one sentence. Undefined if nothing is known: an
+ * explanation never fails, since it would hide the error that it explains.
+ */
+export const whyWithoutValue = async (
+  client: StoreClient,
+  keys: readonly string[],
+  nowMs: number,
+): Promise<string | undefined> => {
+  try {
+    const asked = keys.slice(0, keysExplainedMax);
+    const { records, names } = await recordsBehind(client, asked);
+    const nodes = await nodesAtWork(client, names, { timeoutMs, nowMs, records });
+    const { knowledge, reader } = await knowledgeAbout(client, asked, records, { timeoutMs, nodes });
+    const [worst] = asked
+      .filter((key) => reader.mayKnow(key))
+      .map((key) => storyOf(key, knowledge))
+      .filter(({ ending, delays }) => ending.kind !== 'resolved' || delays.length > 0)
+      .sort((a, b) => urgencyOf(a) - urgencyOf(b));
+    return worst === undefined ? undefined : storyText(worst, reader);
+  } catch {
+    return undefined;
+  }
+};
+
+/** The keys' producers may wait for others, and so on. A longer chain ends with what its last known producer awaits. */
+const producersMax = 10;
+
+/** The nodes on which the keys depend, and their records. A large cluster has thousands of others. */
+const recordsBehind = async (
+  client: StoreClient,
+  keys: readonly string[],
+): Promise<{ readonly records: readonly StoredRecord[]; readonly names: readonly string[] }> => {
+  const names = new Set<string>();
+  const records: StoredRecord[] = [];
+  let next = keys;
+  while (next.length > 0 && names.size < producersMax) {
+    const futures = await statesOf(client, next, timeoutMs);
+    const found = new Set<string>();
+    for (const [key, future] of futures) {
+      const name = future === undefined ? nodeOfKey(key) : nameOf(future.producer);
+      if (name === undefined) continue;
+      if (future?.state === 'pending' && !names.has(name)) found.add(name);
+      names.add(name);
+    }
+    const patterns = [...found].map((name) => waitingRecordKey(name, '*'));
+    const theirs = await waitingRecords(client, timeoutMs, patterns);
+    records.push(...theirs);
+    next = theirs.flatMap(keysOfRecord);
+  }
+  return { records, names: [...names] };
+};

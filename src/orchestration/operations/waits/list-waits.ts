@@ -1,0 +1,102 @@
+/** Every wait in the cluster, grouped by the missing key, with the most urgent cause first. */
+import type { Future, OpenAwait, SilentServer } from '../../../protocol/index.ts';
+import { parsePattern } from '../../../protocol/scopes/index.ts';
+import { missingKeys, nameOf, waitersFor } from '../../waits/index.ts';
+import type { KnownNodes, MissingKey } from '../../waits/index.ts';
+import { clusterTime } from '../context.ts';
+import type { OperationContext, StoreReader } from '../context.ts';
+import { nodesAtWork, nodesBehind } from '../nodes/node-states.ts';
+import { selectAmongAll } from '../nodes/selection.ts';
+import { listAll } from '../reads.ts';
+import { allWaits, keysOfAwait, knowledgeAbout, waitingRecords } from './wait-facts.ts';
+import type { DatedRecord } from './wait-facts.ts';
+
+interface Asked {
+  readonly pattern: string;
+  readonly awaits: readonly OpenAwait[];
+  readonly records: readonly DatedRecord[];
+  /** Who could make the values. */
+  readonly nodes: KnownNodes;
+  readonly timeoutMs: number;
+}
+
+export const reportOf = async (client: StoreReader, asked: Asked): Promise<readonly MissingKey[]> => {
+  const { awaits, records, nodes, timeoutMs } = asked;
+  const parsed = parsePattern(asked.pattern);
+  if (!parsed.ok) return [];
+  const times = new Map(records.map(({ key, changedAtMs }) => [key, changedAtMs]));
+  const writtenAtMs = (record: string): number | undefined => times.get(record);
+  const { waiters, own } = waitersFor(parsed.pattern, { awaits, records, writtenAtMs });
+  const keys = waiters.flatMap(({ wait }) => (wait.kind === 'sets' ? wait.sets.flat() : []));
+  const { knowledge, reader } = await knowledgeAbout(client, keys, records, {
+    timeoutMs,
+    nodes,
+    further: own,
+  });
+  const matching = new Map<string, readonly Future[]>();
+  for (const { wait } of waiters) {
+    if (wait.kind === 'pattern' && !matching.has(wait.pattern))
+      matching.set(wait.pattern, await listAll(client, wait.pattern, { timeoutMs }));
+  }
+  const futuresOf = (pattern: string): readonly Future[] => matching.get(pattern) ?? [];
+  return missingKeys({ waiters, knowledge, reader, futuresOf });
+};
+
+/** Only what these nodes wait for. */
+const missingFor = (nodes: readonly string[], report: readonly MissingKey[]): readonly MissingKey[] => {
+  const names = new Set(nodes);
+  return report
+    .map((missing) => ({
+      ...missing,
+      waiters: missing.waiters.filter(({ principal }) => names.has(nameOf(principal))),
+    }))
+    .filter(({ waiters }) => waiters.length > 0);
+};
+
+/** For runs that wait in vain: why. By the key of their waiting record. */
+export const vainRecords = async (
+  client: StoreReader,
+  records: readonly DatedRecord[],
+  nodes: KnownNodes,
+  timeoutMs: number,
+): Promise<ReadonlyMap<string, MissingKey>> => {
+  const found = new Map<string, MissingKey>();
+  if (records.length === 0) return found;
+  const report = await reportOf(client, { pattern: '**', awaits: [], records, nodes, timeoutMs });
+  // The most urgent one comes first.
+  for (const missing of report)
+    if (missing.isVain)
+      for (const { record, isVain } of missing.waiters)
+        if (isVain && !found.has(record)) found.set(record, missing);
+  return found;
+};
+
+export interface WaitsRequest {
+  readonly pattern: string;
+  /** Selectors. Absent: the waits of everyone. */
+  readonly nodes?: readonly string[] | undefined;
+  readonly onlyStuck?: boolean;
+}
+
+export interface WaitList {
+  readonly missing: readonly MissingKey[];
+  /** Servers that did not answer. The waits of their agents are not in the list. */
+  readonly silent: readonly SilentServer[];
+  readonly nowMs: number;
+}
+
+export const listWaits = async (
+  context: OperationContext,
+  { pattern, nodes: selectors, onlyStuck = false }: WaitsRequest,
+): Promise<WaitList> => {
+  const { client, timeoutMs } = context;
+  const waiting = selectors && (await selectAmongAll(context, selectors));
+  const { awaits, silent } = await allWaits(client, pattern, timeoutMs);
+  const nowMs = await clusterTime(context);
+  const records = await waitingRecords(client, timeoutMs);
+  const names = nodesBehind(awaits.flatMap(keysOfAwait), records);
+  const nodes = await nodesAtWork(client, names, { timeoutMs, nowMs, records });
+  const found = await reportOf(client, { pattern, awaits, records, nodes, timeoutMs });
+  const all = onlyStuck ? found.filter(({ isStuck }) => isStuck) : found;
+  return { missing: waiting === undefined ? all : missingFor(waiting, all), silent, nowMs };
+};

@@ -1,0 +1,33 @@
+/** Which runs wait in vain, and why: in the words of the command waits. */
+import { nodeRunKey } from '../../../protocol/keys/index.ts';
+import type { NodeRun } from '../../waits/index.ts';
+import type { StoreClient } from '../context.ts';
+import { runOf } from '../nodes/node-runs.ts';
+import { nodesAtWork, nodesBehind } from '../nodes/node-states.ts';
+import { vainRecords } from './list-waits.ts';
+import { waitingRecords } from './wait-facts.ts';
+
+/** For each run that waits in vain: why the value doesn't come, and what to do. */
+export const whyInVain = async (
+  client: StoreClient,
+  runs: readonly NodeRun[],
+  { timeoutMs, nowMs }: { readonly timeoutMs: number; readonly nowMs: number },
+): Promise<ReadonlyMap<NodeRun, string>> => {
+  const waiting = new Map(
+    runs.filter(({ status }) => status === 'waiting').map((run) => [nodeRunKey(run.node, run.id), run]),
+  );
+  if (waiting.size === 0) return new Map();
+  // Those of other nodes tell why a value doesn't come.
+  const records = await waitingRecords(client, timeoutMs);
+  const nodes = await nodesAtWork(client, nodesBehind([], records), { timeoutMs, nowMs, records });
+  const vain = await vainRecords(client, records, nodes, timeoutMs);
+  return new Map(
+    records.flatMap((stored) => {
+      const run = waiting.get(runOf(stored));
+      const missing = vain.get(stored.key);
+      if (run === undefined || missing === undefined) return [];
+      const { story, advice } = missing;
+      return [[run, `in vain: ${story}. ${advice}`] as const];
+    }),
+  );
+};

@@ -1,0 +1,148 @@
+/** Reads from the cluster what explains a wait: waiting records, runs, and the states of the awaited keys. */
+import { sealedContentType } from '../../../protocol/index.ts';
+import type { Future, OpenAwait, SilentServer, WaitsPage } from '../../../protocol/index.ts';
+import {
+  readWaitingRecord,
+  turnPartOf,
+  turnPartsPattern,
+  waitingRecordsPattern,
+} from '../../../protocol/waiting/index.ts';
+import { lineFor, nearestKey, WaitGraph } from '../../waits/index.ts';
+import type { Knowledge, KnownNodes, StoredRecord, StoryReader, TurnSeeker } from '../../waits/index.ts';
+import type { StoreReader } from '../context.ts';
+import { ifAllowed, inParallel, listAll, listOfEach, pageFuturesMax, statesOf } from '../reads.ts';
+
+/** A likely typing error is looked for only in so many keys, because each one takes a few searches. */
+const lookedUpMax = 20;
+
+/** A waiting record, and when it was written. */
+export interface DatedRecord extends StoredRecord {
+  readonly changedAtMs: number;
+}
+
+/** Records that this version cannot read are left out. */
+export const waitingRecords = async (
+  client: StoreReader,
+  timeoutMs: number,
+  patterns: readonly string[] = [waitingRecordsPattern],
+): Promise<readonly DatedRecord[]> => {
+  const futures = await listOfEach(client, patterns, { timeoutMs, values: true });
+  return futures.flatMap(({ key, revision, producer, value, changedAtMs }) => {
+    if (value === undefined) return [];
+    const read = readWaitingRecord(value);
+    return read.ok ? [{ key, revision, principal: producer, record: read.record, value, changedAtMs }] : [];
+  });
+};
+
+const pageAwaitsMax = 1000;
+
+interface AllWaits {
+  readonly awaits: readonly OpenAwait[];
+  readonly silent: readonly SilentServer[];
+}
+
+export const allWaits = async (
+  client: StoreReader,
+  pattern: string,
+  timeoutMs: number,
+): Promise<AllWaits> => {
+  const awaits: OpenAwait[] = [];
+  const silent = new Map<number, SilentServer>();
+  let after: string | undefined = '';
+  while (after !== undefined) {
+    const page: WaitsPage = await client.waits(pattern, { after, limit: pageAwaitsMax, timeoutMs });
+    awaits.push(...page.awaits);
+    for (const server of page.silent) silent.set(server.member, server);
+    after = page.next;
+  }
+  return { awaits, silent: [...silent.values()] };
+};
+
+export const keysOfAwait = ({ pattern, alternatives }: OpenAwait): readonly string[] =>
+  pattern === undefined ? alternatives.flatMap(({ keys }) => keys) : [pattern];
+
+/** All keys that a record names. */
+export const keysOfRecord = ({ record }: StoredRecord): readonly string[] => [
+  ...record.waits.flatMap((wait) => (wait.kind === 'sets' ? wait.sets.flat() : [])),
+  ...record.owes.map(({ key }) => key),
+];
+
+/** The patterns that match the key with any one segment replaced. The last segment comes first. */
+const patternsNear = (key: string): readonly string[] => {
+  const segments = key.split('/');
+  return segments.map((_, index) => segments.with(index, '*').join('/')).reverse();
+};
+
+/** For a key that nobody has announced: the announced one that may be meant. */
+export const nearKey = async (
+  client: StoreReader,
+  key: string,
+  timeoutMs: number,
+): Promise<string | undefined> => {
+  const pages = await Promise.all(
+    patternsNear(key).map((pattern) => ifAllowed(client.list(pattern, { timeoutMs, limit: pageFuturesMax }))),
+  );
+  return nearestKey(
+    key,
+    pages.flatMap((page) => page?.futures ?? []).map((future) => future.key),
+  );
+};
+
+const nearKeys = async (
+  client: StoreReader,
+  keys: readonly string[],
+  timeoutMs: number,
+): Promise<ReadonlyMap<string, string>> => {
+  const near = new Map<string, string>();
+  for (const key of keys.slice(0, lookedUpMax)) {
+    const found = await nearKey(client, key, timeoutMs);
+    if (found !== undefined) near.set(key, found);
+  }
+  return near;
+};
+
+export interface KnowledgeOptions {
+  readonly timeoutMs: number;
+  /** Records that are not in the store, such as those that stand for other awaits. */
+  readonly further?: readonly StoredRecord[];
+  /** Who could make the values. */
+  readonly nodes: KnownNodes;
+}
+
+/** What explains why these keys have no value, and what the reader may know. */
+export const knowledgeAbout = async (
+  client: StoreReader,
+  keys: readonly string[],
+  records: readonly StoredRecord[],
+  { timeoutMs, further = [], nodes }: KnowledgeOptions,
+): Promise<{ readonly knowledge: Knowledge; readonly reader: StoryReader }> => {
+  const futures = await statesOf(client, [...keys, ...records.flatMap(keysOfRecord)], timeoutMs);
+  // A list has no values, and so doesn't tell for whom they were sealed.
+  const sealed = [...new Set(keys)].filter((key) => futures.get(key)?.contentType === sealedContentType);
+  const readers = new Map<string, Future | undefined>();
+  await inParallel(sealed, async (key) => {
+    readers.set(key, await ifAllowed(client.get(key, { timeoutMs })));
+  });
+  const graph = new WaitGraph();
+  for (const stored of [...records, ...further]) graph.setRecord(stored);
+  for (const [key, future] of futures) graph.setFuture(key, future?.revision ?? 0, future);
+  const absent = [...new Set(keys)].filter((key) => futures.has(key) && futures.get(key) === undefined);
+  const near = await nearKeys(client, absent, timeoutMs);
+  const turns = new Set([...futures.keys()].flatMap((key) => turnPartOf(key)?.turn ?? []));
+  const lines = new Map<string, readonly TurnSeeker[]>();
+  for (const turn of turns)
+    lines.set(turn, lineFor(turn, await listAll(client, turnPartsPattern(turn), { timeoutMs })));
+  return {
+    knowledge: {
+      graph,
+      futureOf: (key) => readers.get(key) ?? futures.get(key),
+      nodes,
+      nearestTo: (key) => near.get(key),
+      lineOf: (turn) => lines.get(turn) ?? [],
+    },
+    reader: {
+      mayKnow: (key) => futures.has(key) || near.has(key) || [...near.values()].includes(key),
+      nowMs: nodes.nowMs,
+    },
+  };
+};

@@ -1,0 +1,67 @@
+/** Asks nodes about tasks, which they have in their own modules or get from their Puppet server. */
+import { randomBytes } from 'node:crypto';
+import { declareOperation, deleteOperation } from '../../../client/index.ts';
+import { visible } from '../../../lib/text/index.ts';
+import { formatDuration, hasErrorCode } from '../../../protocol/index.ts';
+import { patchTask, readTaskAnswer, taskQuestionKey } from '../../plans/index.ts';
+import type { TaskAnswer, TaskDescription } from '../../plans/index.ts';
+import type { OperationContext, StoreClient } from '../context.ts';
+import type { Targets } from '../nodes/targets.ts';
+
+export const askTasks = async (
+  client: Pick<StoreClient, 'batch' | 'await'>,
+  node: string,
+  task: string,
+  timeoutMs: number,
+): Promise<TaskAnswer> => {
+  const key = taskQuestionKey(node, task, randomBytes(6).toString('hex'));
+  await client.batch([declareOperation(key, { deadlineMs: timeoutMs })], { timeoutMs });
+  try {
+    const { futures } = await client.await({ anyOf: [[key]] }, { timeoutMs });
+    const read = readTaskAnswer(futures[0]?.value ?? new Uint8Array());
+    return read.ok ? read.value : { problem: read.problem };
+  } catch (error) {
+    if (!hasErrorCode(error, 'FUTURE_REJECTED') && !hasErrorCode(error, 'TIMED_OUT')) throw error;
+    const why = `${visible(node)} is away, or its Puppet server is busy`;
+    return { problem: `no answer within ${formatDuration(timeoutMs)}: ${why}; try again` };
+  } finally {
+    await client.batch([deleteOperation(key)], { timeoutMs }).catch(() => undefined);
+  }
+};
+
+type Asking = Pick<OperationContext, 'client' | 'timeoutMs'>;
+
+export const takersOf = ({ nodes, known }: Targets, kind: 'task' | 'script'): readonly string[] => {
+  const taking = new Set(known.filter(({ card }) => card?.takes.includes(kind)).map(({ name }) => name));
+  return nodes.filter((node) => taking.has(node));
+};
+
+/**
+ * Older relays that accept no scripts run the patch task only if the order names their version of it. Newer relays run their own version
+ * anyway. Undefined if there is no such relay among the nodes, or it does not answer.
+ */
+export const patchOfOlderRelays = async (
+  context: Asking,
+  asked: Targets,
+): Promise<TaskDescription | undefined> => {
+  const older = asked.known.filter(
+    ({ card }) =>
+      card?.knows !== undefined &&
+      card.runsOwnPatch !== true &&
+      (!card.takes.includes('script') || card.signed?.includes('script') === true),
+  );
+  const found = await taskOfNodes(context, patchTask, { ...asked, known: older });
+  return typeof found === 'string' ? undefined : found;
+};
+
+/** Or why no node can run it. */
+export const taskOfNodes = async (
+  { client, timeoutMs }: Asking,
+  name: string,
+  { nodes, known }: Targets,
+): Promise<TaskDescription | string> => {
+  const [node] = takersOf({ nodes, known }, 'task');
+  if (node === undefined) return `no node takes the task ${name}`;
+  const { task, problem = '' } = await askTasks(client, node, name, timeoutMs);
+  return task ?? `${visible(node)}: ${problem}`;
+};

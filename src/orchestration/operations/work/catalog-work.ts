@@ -1,0 +1,58 @@
+/** Signed catalogs as work for nodes. They are in the store once, and only these nodes can read them. */
+import { FuturestoreError } from '../../../protocol/index.ts';
+import type { CatalogKey, StoredPackage, Work } from '../../plans/index.ts';
+import type { OperationContext } from '../context.ts';
+import { namesOf } from '../nodes/known-nodes.ts';
+import type { Targets } from '../nodes/targets.ts';
+import { encryptFor, packageOf, publish } from './packages.ts';
+import { signed } from './signed-work.ts';
+import type { Signer } from './signed-work.ts';
+
+interface CatalogWork {
+  readonly work: Work;
+  /** Why others can read the catalogs, too. */
+  readonly exposedBecause?: string;
+}
+
+/** `catalogs`: as JSON. They are applied one after the other. */
+export const catalogWork = async (
+  context: OperationContext,
+  catalogs: readonly string[],
+  { nodes, known }: Targets,
+  signer: Signer,
+): Promise<CatalogWork> => {
+  const workOf = async (contents: readonly (string | StoredPackage)[]): Promise<Work> => ({
+    kind: 'apply',
+    sections: await Promise.all(
+      contents.map(async (content) => ({
+        kind: 'catalog' as const,
+        signed:
+          typeof content === 'string'
+            ? await signed('catalog', content, nodes, signer)
+            : await signed('encrypted_catalog', JSON.stringify(content), nodes, signer),
+      })),
+    ),
+  });
+  const cards = new Map(known.map(({ name, card }) => [name, card]));
+  const keys = new Map<string, CatalogKey>();
+  for (const node of nodes) {
+    const key = cards.get(node)?.catalogKey;
+    if (key !== undefined) keys.set(node, key);
+  }
+  const without = new Set(nodes.filter((node) => !keys.has(node)));
+  if (without.size > 0) {
+    const exposedBecause = `${namesOf(without)} can't read an encrypted one: the relay there is older, or may not get shared/futurestore/**`;
+    return { work: await workOf(catalogs), exposedBecause };
+  }
+  const packages = await Promise.all(
+    catalogs.map(async (catalog) => packageOf(await encryptFor(context, catalog, keys))),
+  );
+  const work = await workOf(packages.map(({ place }) => place));
+  try {
+    for (const one of packages) await publish(context, one);
+    return { work };
+  } catch (error) {
+    if (!(error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED')) throw error;
+    return { work: await workOf(catalogs), exposedBecause: error.message };
+  }
+};

@@ -1,0 +1,68 @@
+/** Puts what is too large for orders into the store, where the relays fetch it. */
+import { createHash } from 'node:crypto';
+import { FuturestoreError, resolveTo } from '../../../protocol/index.ts';
+import { packagePartKey } from '../../plans/index.ts';
+import type { CatalogKey, StoredPackage } from '../../plans/index.ts';
+import { encryptCatalog } from '../../work/index.ts';
+import { warn } from '../context.ts';
+import type { OperationContext } from '../context.ts';
+import { validForMs } from './signed-work.ts';
+
+/** Well below the limit of a value, so that no server is busy for long with one of them. */
+const partBytes = 512 * 1024;
+
+export interface Package {
+  readonly place: StoredPackage;
+  readonly parts: readonly Uint8Array[];
+}
+
+export const packageOf = (bytes: Uint8Array): Package => {
+  const parts: Uint8Array[] = [];
+  for (let at = 0; at < bytes.length; at += partBytes) parts.push(bytes.subarray(at, at + partBytes));
+  const digest = createHash('sha256').update(bytes).digest('hex');
+  return { place: { digest, parts: parts.length }, parts };
+};
+
+/** What says that the certificates can't be used, and not that the cluster doesn't answer. */
+const withoutCertificates: ReadonlySet<string> = new Set([
+  'SEALED',
+  'CONFIGURATION_INVALID',
+  'PERMISSION_DENIED',
+]);
+
+/**
+ * For the certificates of these nodes. If one of them is missing, because a relay is older for example, the keys on the cards of the nodes
+ * have to do. `keys`: by node.
+ */
+export const encryptFor = async (
+  context: OperationContext,
+  content: string,
+  keys: ReadonlyMap<string, CatalogKey>,
+): Promise<Uint8Array> => {
+  const { client, timeoutMs } = context;
+  let reason = 'this command goes through a relay, which --profile avoids';
+  try {
+    const sealed = await client.sealPackage?.(Buffer.from(content), [...keys.keys()], { timeoutMs });
+    if (sealed !== undefined) return sealed;
+  } catch (error) {
+    if (!(error instanceof FuturestoreError) || !withoutCertificates.has(error.code)) throw error;
+    reason = error.message;
+  }
+  warn(context, `whoever has taken over a server could read what is sent to the nodes, because ${reason}`);
+  return encryptCatalog(content, keys);
+};
+
+/** It stays as long as the signature is valid. */
+export const publish = async (
+  { client, timeoutMs }: OperationContext,
+  { place, parts }: Package,
+): Promise<void> => {
+  for (const [number, value] of parts.entries()) {
+    const operation = resolveTo(packagePartKey(place.digest, number), value, {
+      contentType: 'application/octet-stream',
+      supersede: true,
+      ttlMs: validForMs,
+    });
+    await client.batch([operation], { timeoutMs });
+  }
+};

@@ -1,0 +1,104 @@
+/** Scripts and tasks of this machine as work for nodes. Their files are in the store once, and only these nodes can read them. */
+import { amountOfBytes } from '../../../lib/text/index.ts';
+import { jsonText, sentBytesMax, sentModesName } from '../../plans/index.ts';
+import type { CatalogKey, Plan, ScriptWork, Sent, Step, TaskWork } from '../../plans/index.ts';
+import { sumOf } from '../../work/index.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { namesOf } from '../nodes/known-nodes.ts';
+import type { Targets } from '../nodes/targets.ts';
+import type { PlanToRun } from '../plans/compile.ts';
+import { forNodes } from '../plans/script-files.ts';
+import { encryptFor, packageOf, publish } from './packages.ts';
+
+/** Whoever needs more should let the nodes fetch it from somewhere else. */
+const filesBytesMax = 4 * 1024 * 1024;
+
+/** What goes to the nodes with a script or a task. */
+export interface Luggage {
+  readonly files: ReadonlyMap<string, Uint8Array>;
+  /** The permission bits of a task's files. */
+  readonly modes?: ReadonlyMap<string, number>;
+  readonly secrets?: NonNullable<Sent['parameters']>;
+}
+
+export interface Packed<Work> {
+  readonly work: Work;
+  readonly luggage: Luggage;
+}
+
+export const scriptWork = (
+  name: string,
+  script: Uint8Array,
+  given: readonly string[],
+): Packed<ScriptWork> => {
+  const content = forNodes(script);
+  return {
+    work: { kind: 'script', name, arguments: given, sum: sumOf(content) },
+    luggage: { files: new Map([[name, content]]) },
+  };
+};
+
+/** A node that takes no scripts takes no files with a task either: it must have them in its own modules. */
+export const sendLuggage = async <Work extends ScriptWork | TaskWork>(
+  context: OperationContext,
+  work: Work,
+  { files, modes, secrets = {} }: Luggage,
+  { nodes, known }: Targets,
+): Promise<Work> => {
+  const cards = new Map(known.map(({ name, card }) => [name, card]));
+  // Whoever takes no such orders at all is told so by `refuseUnfitNodes`.
+  if (nodes.some((node) => cards.get(node)?.takes.includes(work.kind) !== true)) return work;
+  const areSent = work.kind === 'script' || nodes.some((node) => cards.get(node)?.takes.includes('script'));
+  const hasSecrets = Object.keys(secrets).length > 0;
+  if (!areSent && !hasSecrets) return work;
+  const keys = new Map<string, CatalogKey>();
+  for (const node of nodes) {
+    const key = cards.get(node)?.catalogKey;
+    if (key !== undefined) keys.set(node, key);
+  }
+  const without = new Set(nodes.filter((node) => !keys.has(node)));
+  if (without.size > 0)
+    throw new OrchestrationError(
+      'invalid_request',
+      `${namesOf(without)} cannot be sent files: the policies do not let the relay there get shared/futurestore/**`,
+    );
+  const bytes = [...files.values()].reduce((sum, { length }) => sum + length, 0);
+  if (bytes > filesBytesMax)
+    throw new OrchestrationError(
+      'invalid_request',
+      `the files of ${work.name} have ${amountOfBytes(bytes)}, more than ${amountOfBytes(filesBytesMax)}`,
+    );
+  const contents = areSent ? [...files] : [];
+  if (areSent && modes !== undefined)
+    contents.push([sentModesName, Buffer.from(jsonText(Object.fromEntries(modes)))]);
+  const sent: Sent = {
+    files: Object.fromEntries(
+      contents.map(([name, content]) => [name, Buffer.from(content).toString('base64')]),
+    ),
+    ...(hasSecrets && { parameters: secrets }),
+  };
+  const text = jsonText(sent);
+  if (Buffer.byteLength(text) > sentBytesMax)
+    throw new OrchestrationError(
+      'invalid_request',
+      `the files and sensitive parameters of ${work.name} have more than ${amountOfBytes(sentBytesMax)}: let the nodes fetch them from somewhere else`,
+    );
+  const packed = packageOf(await encryptFor(context, text, keys));
+  await publish(context, packed);
+  return { ...work, sent: packed.place };
+};
+
+/** The same plan, when its scripts and tasks have been sent to their nodes. */
+export const withLuggage = async (
+  context: OperationContext,
+  { plan, known, luggageOf }: PlanToRun,
+): Promise<Plan> => {
+  const steps: Step[] = [];
+  for (const step of plan.steps) {
+    const { work, targets: nodes } = step;
+    if (work.kind !== 'script' && work.kind !== 'task') steps.push(step);
+    else steps.push({ ...step, work: await sendLuggage(context, work, luggageOf(work), { nodes, known }) });
+  }
+  return { ...plan, steps };
+};

@@ -1,0 +1,52 @@
+/** Work that brings new code, with an operator's signature. Without it no node would carry it out. */
+import { randomBytes } from 'node:crypto';
+import { programText, runIdAt } from '../../plans/index.ts';
+import type { PackageFacts, ProgramWork, SignedText, SignedWork, Work } from '../../plans/index.ts';
+import { signWork } from '../../work/index.ts';
+
+/** Nodes can be away, or wait for their turn. */
+export const validForMs = 24 * 3600 * 1000;
+
+export interface Signer {
+  /** What the key is called in the relays' profiles. */
+  readonly name: string;
+  readonly privateKey: string;
+  readonly nowMs: number;
+  /** Then nobody can use the signature for more than to ask what would change. */
+  readonly noop: boolean;
+}
+
+/** The signature is for these nodes alone, and good for one order on each. */
+export const signed = async (
+  kind: SignedWork['kind'],
+  content: string,
+  nodes: readonly string[],
+  { name, privateKey, nowMs, noop }: Signer,
+): Promise<SignedText> =>
+  signWork(
+    {
+      kind,
+      nodes,
+      ...(noop && { noop }),
+      untilMs: nowMs + validForMs,
+      id: runIdAt(nowMs, randomBytes(6)),
+      content,
+    },
+    name,
+    privateKey,
+  );
+
+export const signedProgram = async <Work extends ProgramWork>(
+  work: Work,
+  nodes: readonly string[],
+  signer: Signer,
+): Promise<Work> => ({ ...work, signed: await signed('program', programText(work), nodes, signer) });
+
+export const signedUpdate = async (
+  facts: PackageFacts,
+  nodes: readonly string[],
+  signer: Signer,
+): Promise<Work> => ({
+  kind: 'update',
+  signed: await signed('update', JSON.stringify(facts), nodes, signer),
+});

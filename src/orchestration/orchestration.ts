@@ -1,0 +1,261 @@
+/** The public face of the operations module: one object, with defaults, that takes and returns only stable types. */
+import type { Client } from '../client/index.ts';
+import {
+  addSchedule,
+  answerStep,
+  cancelRun,
+  checkPlan,
+  checkPositive,
+  checkReport,
+  clusterTime,
+  findRun,
+  findSchedule,
+  listPlanRuns,
+  listSchedules,
+  listTurns,
+  loadRun,
+  pauseSchedule,
+  planTexts,
+  readOutput,
+  releaseTurn,
+  removeSchedule,
+  rerunNodes,
+  resumeRun,
+  runSchedule,
+  runStatus,
+  scheduleStatus,
+  selectAmongAll,
+  selectTargets,
+  startPlan,
+  taskResults,
+  watchRun,
+} from './operations/index.ts';
+import type {
+  CancelledRun,
+  CheckReport,
+  CheckRequest,
+  FetchedResult,
+  ListedRun,
+  Notice,
+  OperationContext,
+  PlanSource,
+  RunAddress,
+  RunOutput,
+  RunStatus,
+  ScheduleRequest,
+  ScheduleStatus,
+  StartRequest,
+  TurnEntry,
+} from './operations/index.ts';
+import { stepText } from './plans/index.ts';
+import type { Step } from './plans/index.ts';
+
+export interface OrchestrationOptions {
+  /** Where plans come from. Default: there are none. */
+  readonly plans?: PlanSource;
+  /** For each request to the servers, not for a run. Default: 30 s. */
+  readonly timeoutMs?: number;
+  /** Gets warnings and progress. Default: warnings go to `process.emitWarning`. */
+  readonly onNotice?: (notice: Notice) => void;
+}
+
+/** What `start` has returned, the id of a run, or the name of a plan for its newest run. */
+export type RunReference = RunAddress | string;
+
+export type StartOptions = Omit<StartRequest, 'plan'>;
+export type CheckOptions = Omit<CheckRequest, 'plan'>;
+
+export interface StepSummary {
+  readonly name: string;
+  readonly targets: readonly string[];
+  /** What the step does, for people. */
+  readonly work: string;
+}
+
+export interface CheckResult extends CheckReport {
+  readonly steps: readonly StepSummary[];
+}
+
+/** Steps that are about to run with the caller's rights, each with the name of the user who has written it. */
+export type Preview = readonly (StepSummary & { readonly author: string })[];
+
+export interface Confirmation {
+  /** Called after all checks. If it throws, nothing starts. */
+  readonly confirm?: (preview: Preview) => Promise<void> | void;
+}
+
+export type TaskResult = { readonly step: string; readonly node: string } & FetchedResult;
+
+const summaryOf = (step: Step): StepSummary => ({
+  name: step.name,
+  targets: step.targets,
+  work: stepText(step),
+});
+
+const previewOf = (steps: readonly Step[], author: string): Preview =>
+  steps.map((step) => ({ ...summaryOf(step), author }));
+
+const addressOf = ({ plan, run }: RunAddress): RunAddress => ({ plan, run });
+
+const listOf = (selectors: string | readonly string[]): readonly string[] =>
+  typeof selectors === 'string' ? [selectors] : selectors;
+
+const emitWarning = ({ kind, text }: Notice): void => {
+  if (kind !== 'progress') process.emitWarning(text, 'FuturestoreWarning');
+};
+
+/** Acts with the rights of the client's principal. It holds nothing open: closing the client is enough. */
+export class Orchestration {
+  readonly #context: OperationContext;
+
+  constructor(
+    client: Client,
+    { plans = planTexts({}), timeoutMs = 30_000, onNotice = emitWarning }: OrchestrationOptions = {},
+  ) {
+    checkPositive('timeoutMs', timeoutMs);
+    this.#context = { client, source: plans, timeoutMs, now: Date.now, notify: onNotice };
+  }
+
+  async #find(run: RunReference): Promise<RunAddress> {
+    return addressOf(typeof run === 'string' ? await findRun(this.#context, run) : run);
+  }
+
+  /** Compiles the plan for the present nodes, and checks whether it always finishes. Starts nothing. */
+  async check(plan: string, options: CheckOptions = {}): Promise<CheckResult> {
+    const checked = await checkPlan(this.#context, { ...options, plan });
+    return { steps: checked.plan.steps.map(summaryOf), ...checkReport(checked.findings) };
+  }
+
+  /** Resolves when the run is stored. It continues without this program. */
+  async start(plan: string, options: StartOptions = {}): Promise<RunAddress> {
+    return addressOf(await startPlan(this.#context, { ...options, plan }));
+  }
+
+  async status(run: RunReference): Promise<RunStatus> {
+    return runStatus(this.#context, await this.#find(run));
+  }
+
+  /** Yields the status whenever it changes. The last one has an `outcome`. Stopping early does not cancel the run. */
+  async *follow(
+    run: RunReference,
+    { signal }: { readonly signal?: AbortSignal } = {},
+  ): AsyncGenerator<RunStatus, void, undefined> {
+    yield* watchRun(this.#context, await this.#find(run), signal);
+  }
+
+  /** The newest first. */
+  list(plan?: string): Promise<readonly ListedRun[]> {
+    return listPlanRuns(this.#context, plan);
+  }
+
+  /** Returns the name of the step, which can be omitted if only one asks. */
+  async approve(run: RunReference, { step }: { readonly step?: string } = {}): Promise<string> {
+    return answerStep(this.#context, await this.#find(run), { step });
+  }
+
+  /** The step fails. Returns its name. */
+  async refuse(
+    run: RunReference,
+    { step, reason = '' }: { readonly step?: string; readonly reason?: string } = {},
+  ): Promise<string> {
+    return answerStep(this.#context, await this.#find(run), { step, refusal: reason });
+  }
+
+  async cancel(run: RunReference, { reason }: { readonly reason?: string } = {}): Promise<CancelledRun> {
+    return cancelRun(this.#context, await this.#find(run), reason);
+  }
+
+  /** Starts a new run with the work that did not succeed in this one. */
+  async resume(
+    run: RunReference,
+    { windowMs, confirm }: Confirmation & { readonly windowMs?: number } = {},
+  ): Promise<RunAddress> {
+    const started = await resumeRun(this.#context, await this.#find(run), {
+      windowMs,
+      confirm: ({ left, startedBy }) => confirm?.(previewOf(left, startedBy)),
+    });
+    return addressOf(started);
+  }
+
+  /** Starts a run in which each selected node repeats its last step. */
+  async rerun(selectors: string | readonly string[], { confirm }: Confirmation = {}): Promise<RunAddress> {
+    const targets = await selectTargets(this.#context, { selectors: listOf(selectors) });
+    const started = await rerunNodes(this.#context, targets, {
+      confirm: (works) => confirm?.(works.flatMap(({ step, startedBy }) => previewOf([step], startedBy))),
+    });
+    return addressOf(started);
+  }
+
+  /** What the nodes have printed so far. Check `offlineNodes`: their output is missing. */
+  async output(
+    run: RunReference,
+    { nodes = [] }: { readonly nodes?: string | readonly string[] } = {},
+  ): Promise<RunOutput> {
+    return readOutput(this.#context, await this.#find(run), { nodes: listOf(nodes) });
+  }
+
+  /** The results of the run's tasks. Large ones are fetched from their nodes. */
+  async taskResults(run: RunReference): Promise<readonly TaskResult[]> {
+    const state = await loadRun(this.#context, await this.#find(run));
+    const fetched = await taskResults(this.#context, state);
+    return state.view.steps.flatMap(({ name: step, targets }) =>
+      targets.flatMap((target) => {
+        const result =
+          fetched.get(target) ?? (target.data === undefined ? undefined : { value: target.data });
+        return result === undefined ? [] : [{ step, node: target.node, ...result }];
+      }),
+    );
+  }
+
+  /** At least one node, in the order in which the selectors name them. */
+  selectNodes(selectors: string | readonly string[]): Promise<readonly string[]> {
+    return selectAmongAll(this.#context, listOf(selectors));
+  }
+
+  /** The servers start its runs with the caller's rights. */
+  async addSchedule(request: ScheduleRequest): Promise<ScheduleStatus> {
+    const context = this.#context;
+    const nowMs = await clusterTime(context);
+    await addSchedule(context, request, nowMs);
+    return scheduleStatus(context, await findSchedule(context, request.name), nowMs);
+  }
+
+  async listSchedules(): Promise<readonly ScheduleStatus[]> {
+    return listSchedules(this.#context, await clusterTime(this.#context));
+  }
+
+  pauseSchedule(name: string): Promise<void> {
+    return pauseSchedule(this.#context, name, true);
+  }
+
+  resumeSchedule(name: string): Promise<void> {
+    return pauseSchedule(this.#context, name, false);
+  }
+
+  removeSchedule(name: string): Promise<void> {
+    return removeSchedule(this.#context, name);
+  }
+
+  /** Starts the schedule's plan now, with the caller's rights. */
+  async runSchedule(name: string, { confirm }: Confirmation = {}): Promise<RunAddress> {
+    return addressOf(
+      await runSchedule(this.#context, name, ({ steps, writtenBy }) =>
+        confirm?.(previewOf(steps, writtenBy)),
+      ),
+    );
+  }
+
+  /** Who has a turn or waits for one. */
+  listTurns(turn?: string): Promise<readonly TurnEntry[]> {
+    return listTurns(this.#context, turn);
+  }
+
+  /** `force`: also while the node is using its turn. */
+  releaseTurn(
+    turn: string,
+    node: string,
+    { reason, force = false }: { readonly reason: string; readonly force?: boolean },
+  ): Promise<void> {
+    return releaseTurn(this.#context, { turn, node, reason, when: force ? 'always' : 'idle' });
+  }
+}

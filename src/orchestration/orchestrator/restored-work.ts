@@ -1,0 +1,99 @@
+/**
+ * Halts the plans and schedules of a snapshot for the cluster that is restored from it. That cluster knows nothing of what nodes and people
+ * have done since. A run that went on would take a finished order for a lost one, and then try it again or roll it back.
+ */
+import {
+  cancelledResult,
+  decide,
+  readRunFacts,
+  recordContentType,
+  writeOrderResult,
+  writePlanResult,
+  writeScheduleState,
+} from '../plans/index.ts';
+import { dueAt, knownSchedule, type KnownSchedule } from '../schedules/index.ts';
+import { resolveTo, type Future, type Operation } from '../../protocol/index.ts';
+import {
+  orderResultKey,
+  ordersOfRunPattern,
+  planPartOf,
+  planRunsPattern,
+  resultKeyOfRun,
+  schedulesPattern,
+  stateKeyOfSchedule,
+  turnAtWorkKey,
+  turnGrantedKey,
+  turnKey,
+  turnPartOf,
+  turnPlanKey,
+} from '../../protocol/keys/index.ts';
+import { detachRestored } from '../../protocol/waiting/index.ts';
+
+/** The state of a snapshot while it is restored. The store provides it, and `cli` connects the two. */
+interface RestoredFutures {
+  /** Cluster time as of the snapshot. */
+  readonly timeMs: number;
+  readonly get: (key: string) => Future | undefined;
+  readonly list: (pattern: string) => readonly Future[];
+  readonly write: (operation: Operation) => void;
+}
+
+export interface HaltedWork {
+  readonly cancelledRuns: readonly { readonly plan: string; readonly run: string }[];
+  readonly pausedSchedules: readonly string[];
+}
+
+const cause = 'cancelled by a restore: the nodes may have done more than is shown';
+
+const resolve = (key: string, value: Uint8Array, supersede = false): Operation =>
+  resolveTo(key, value, { contentType: recordContentType, supersede });
+
+export const haltWork = (futures: RestoredFutures): HaltedWork => ({
+  cancelledRuns: futures.list(planRunsPattern).flatMap((run) => cancelRun(futures, run)),
+  pausedSchedules: futures.list(schedulesPattern).flatMap((schedule) => pauseSchedule(futures, schedule)),
+});
+
+/** Also where runs continue: see `detachRestored`. */
+export const detachTurns = ({ list, get, write }: RestoredFutures): void => {
+  for (const { key } of list(turnKey('*', '*'))) {
+    const { node = '', turn = '' } = turnPartOf(key) ?? {};
+    const [granted, atWork, plan] = [turnGrantedKey, turnAtWorkKey, turnPlanKey].map((of) =>
+      get(of(node, turn)),
+    );
+    for (const operation of detachRestored({ node, turn, granted, atWork, plan })) write(operation);
+  }
+};
+
+/** A run that can't be read is left to the servers, which fail it without giving an order. */
+const cancelRun = (futures: RestoredFutures, run: Future): HaltedWork['cancelledRuns'] => {
+  const resultKey = resultKeyOfRun(run.key);
+  if ((futures.get(resultKey)?.state ?? 'pending') !== 'pending') return [];
+  const orders = ordersOfRunPattern(planPartOf(run.key)?.run ?? '');
+  const all = [run, ...futures.list(`${run.key}/**`), ...futures.list(orders)];
+  const facts = readRunFacts(new Map(all.map((future) => [future.key, future])));
+  if (facts === undefined) return [];
+  const result = cancelledResult(facts, cause);
+  futures.write(resolve(resultKey, writePlanResult(result)));
+  // The servers would end them, too, but a node could be quicker.
+  for (const order of decide({ ...facts, result }, futures.timeMs).end)
+    futures.write(resolve(orderResultKey(order.key), writeOrderResult(order.result)));
+  return [{ plan: facts.plan, run: facts.id }];
+};
+
+const pauseSchedule = (futures: RestoredFutures, future: Future): readonly string[] => {
+  const stateKey = stateKeyOfSchedule(future.key);
+  const known = knownSchedule(future, futures.get(stateKey));
+  if (known === undefined || !beginsAgain(known, futures.timeMs)) return [];
+  const state = { ...known.state, sinceMs: futures.timeMs, isPaused: true };
+  futures.write(resolve(stateKey, writeScheduleState(state), true));
+  return [known.name];
+};
+
+const beginsAgain = ({ schedule, state }: KnownSchedule, nowMs: number): boolean => {
+  try {
+    return dueAt(schedule, state, nowMs).kind !== 'never';
+  } catch {
+    // The servers may know a time zone that this machine does not.
+    return true;
+  }
+};

@@ -1,0 +1,132 @@
+/**
+ * What `plan check` knows of each keyword: it either models it, or reports it as unchecked. Both tables are exhaustive, so a new keyword or
+ * a new field of a step does not compile until it is listed here.
+ */
+import { withTurnAsLimit } from '../engine/rules.ts';
+import type { Keyword } from '../language/keywords.ts';
+import type { Plan, Step } from '../plan.ts';
+
+interface Unchecked {
+  /** What is not checked. It follows the keyword and its steps in a message. */
+  readonly aspect: string;
+  readonly isUsedBy: (step: Step) => boolean;
+  /** Whether a catalog of the step can wait or publish in a way that the model does not know. */
+  readonly hidesWaits?: (step: Step) => boolean;
+}
+
+/** `modelled` says how. */
+type Coverage = { readonly modelled: string } | Unchecked;
+
+const byEngine = { modelled: 'the real engine applies it' };
+const asWork = { modelled: 'as part of the work, which can succeed or fail' };
+const asFailure = { modelled: 'as a failure, which can happen at any moment' };
+const byCatalog = { modelled: 'by its catalogs; those that are missing are reported' };
+const byCompiler = { modelled: 'the compiler turns it into steps' };
+
+const hasCatalog = ({ work }: Step): boolean => work.kind === 'apply' || work.kind === 'agent';
+
+const program = (kind: 'command' | 'script' | 'task'): Unchecked => ({
+  aspect: 'futures that the program waits for or publishes',
+  isUsedBy: ({ work }) => work.kind === kind,
+});
+
+const keywords: Readonly<Record<Keyword, Coverage>> = {
+  steps: byCompiler,
+  name: byCompiler,
+  description: { modelled: 'it has no effect on a run' },
+  plan: byCompiler,
+  apply: byCatalog,
+  agent: byCatalog,
+  command: program('command'),
+  script: program('script'),
+  task: program('task'),
+  arguments: asWork,
+  run_as: asWork,
+  env_vars: asWork,
+  restart: asWork,
+  reboot: asWork,
+  tries: asWork,
+  try_sleep: asWork,
+  approve: byEngine,
+  targets: byEngine,
+  require: byEngine,
+  catch_errors: byEngine,
+  wait_for_all: byEngine,
+  concurrency: byEngine,
+  max_failures: byEngine,
+  turn: { modelled: 'as a limit that the steps of this plan share' },
+  timeout: asFailure,
+  begin_within: asFailure,
+  check: {
+    aspect: 'futures that the check waits for',
+    isUsedBy: ({ check }) => check !== undefined,
+    hidesWaits: ({ check }) => check?.work.kind === 'apply',
+  },
+  when: {
+    aspect: 'comparisons, which are assumed to be true on all nodes',
+    isUsedBy: ({ only = [] }) => only.length > 0,
+    hidesWaits: hasCatalog,
+  },
+  parameters: {
+    aspect: 'values from earlier steps',
+    isUsedBy: ({ values = [] }) => values.length > 0,
+    hidesWaits: hasCatalog,
+  },
+  noop: {
+    aspect: 'that a catalog in noop mode waits for nothing and publishes nothing',
+    isUsedBy: (step) => step.noop && hasCatalog(step),
+    hidesWaits: hasCatalog,
+  },
+  repeat_on_resume: { aspect: 'resumed runs', isUsedBy: ({ repeatOnResume }) => repeatOnResume === true },
+};
+
+export interface UncheckedKeyword {
+  readonly keyword: string;
+  readonly steps: readonly string[];
+  readonly aspect: string;
+  /** The plan cannot be called sound. */
+  readonly hidesWaits: boolean;
+}
+
+export const uncheckedKeywords = (plan: Plan): readonly UncheckedKeyword[] =>
+  Object.entries(keywords).flatMap(([keyword, coverage]) => {
+    if ('modelled' in coverage) return [];
+    const { aspect, isUsedBy, hidesWaits = () => false } = coverage;
+    const steps = plan.steps.filter(isUsedBy);
+    if (steps.length === 0) return [];
+    return { keyword, steps: steps.map(({ name }) => name), aspect, hidesWaits: steps.some(hidesWaits) };
+  });
+
+/** `played`: the engine gets the field as it is. Otherwise it is removed, and this keyword says what the model has in its place. */
+const fields: Readonly<Record<keyof Step, 'played' | Keyword>> = {
+  name: 'played',
+  line: 'played',
+  work: 'played',
+  targets: 'played',
+  require: 'played',
+  after: 'played',
+  when: 'played',
+  waitForAll: 'played',
+  repeatOnResume: 'played',
+  concurrency: 'played',
+  maxFailures: 'played',
+  trySleepMs: 'played',
+  timeoutMs: 'played',
+  beginWithinMs: 'played',
+  noop: 'played',
+  catchErrors: 'played',
+  turn: 'turn',
+  tries: 'tries',
+  reboot: 'reboot',
+  check: 'check',
+  only: 'when',
+  values: 'parameters',
+};
+
+/** The step as the engine gets it from `plan check`. */
+export const playedStep = (step: Step): Step => {
+  const played = Object.entries(withTurnAsLimit(step)).filter(
+    ([name]) => fields[name as keyof Step] === 'played',
+  );
+  return { ...(Object.fromEntries(played) as Omit<Step, 'tries'>), tries: 1 };
+};

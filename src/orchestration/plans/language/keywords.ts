@@ -1,0 +1,38 @@
+/** The keywords of the plan language. `check/coverage.ts` must list each of them. */
+import { settingNames } from '../work.ts';
+
+export const planKeywords = ['description', 'parameters', 'timeout', 'steps'] as const;
+
+const common = ['name', 'description', 'require', 'when', 'catch_errors'] as const;
+const onTargets = [
+  ...common,
+  'targets',
+  'wait_for_all',
+  'repeat_on_resume',
+  'turn',
+  'concurrency',
+  'reboot',
+  'check',
+  'max_failures',
+  'tries',
+  'try_sleep',
+  'timeout',
+  'begin_within',
+  'noop',
+] as const;
+
+/** By the kind of the step. */
+export const stepKeywords = {
+  apply: ['apply', 'parameters', ...onTargets],
+  agent: ['agent', ...onTargets],
+  restart: ['restart', ...onTargets],
+  reboot: onTargets,
+  command: ['command', ...settingNames, ...onTargets],
+  script: ['script', 'arguments', ...settingNames, ...onTargets],
+  task: ['task', 'parameters', 'run_as', ...onTargets],
+  plan: ['plan', 'parameters', 'noop', ...common],
+  approve: ['approve', ...common],
+} as const;
+
+export type Keyword =
+  (typeof planKeywords)[number] | (typeof stepKeywords)[keyof typeof stepKeywords][number];

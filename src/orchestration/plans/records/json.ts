@@ -1,0 +1,47 @@
+/** What all records of plans and orders share: their limits, and numbers that keep the form in which they were written. */
+import * as v from 'valibot';
+import { FuturestoreError, limits } from '../../../protocol/index.ts';
+import { converted, dictionary, list, readRecord, wholeNumber } from '../../../protocol/schemas/index.ts';
+import type { Read, Schema } from '../../../protocol/schemas/index.ts';
+import { jsonText, LongNumber, WholeFloat, writtenNumbersIn } from '../parameter-values.ts';
+import type { ParameterValue } from '../parameter-values.ts';
+
+/** `what` names the whole in problems: 'the order'. */
+export const readJson = <T>(
+  value: Uint8Array | string,
+  what: string,
+  schema: Schema<T>,
+  bytesMax: number = limits.valueBytesMax,
+): Read<T> => readRecord(value, { what, bytesMax, depthMax: 64, numbersIn: writtenNumbersIn }, schema);
+
+/** Throws INVALID_ARGUMENT if `read` would refuse the record. */
+export const written = <T>(what: string, record: T, read: (value: Uint8Array) => Read<T>): Uint8Array => {
+  const value = new TextEncoder().encode(jsonText(record));
+  const again = read(value);
+  if (!again.ok) throw new FuturestoreError('INVALID_ARGUMENT', `The ${what} is refused: ${again.problem}`);
+  return value;
+};
+
+const plainNumber = converted(v.unknown(), (json) => (json instanceof WholeFloat ? json.number : json));
+
+/** Whole numbers, also if they are written as 4.0. */
+export const fromZero: Schema<number> = v.pipe(plainNumber, wholeNumber(0));
+export const fromOne: Schema<number> = v.pipe(plainNumber, wholeNumber(1));
+
+const scalar = v.custom<ParameterValue>(() => true);
+
+/** Any JSON, as plain data. `longNumber` is the schema for a number that JavaScript might round. */
+const dataWith = (longNumber: Schema<ParameterValue>): Schema<ParameterValue> => {
+  const any: Schema<ParameterValue> = v.lazy((json) => {
+    if (json instanceof Map) return members;
+    if (Array.isArray(json)) return items;
+    return json instanceof LongNumber ? longNumber : scalar;
+  });
+  const [members, items] = [dictionary(any), list(any)];
+  return any;
+};
+
+export const data = dataWith(v.never('is a number that would be rounded: write it as a text'));
+
+/** For tasks, which get all digits of a number. */
+export const exactData = dataWith(scalar);

@@ -1,0 +1,59 @@
+/** The JSON of what an operator signs, and of what is sent to nodes in encrypted packages. */
+import { FuturestoreError } from '../../../protocol/index.ts';
+import {
+  dictionary,
+  flag,
+  list,
+  oneOf,
+  optional,
+  segment,
+  strictObject,
+  text,
+} from '../../../protocol/schemas/index.ts';
+import type { Read } from '../../../protocol/schemas/index.ts';
+import { jsonText } from '../parameter-values.ts';
+import type { PackageFacts, ProgramWork, Sent, SignedWork, StoredPackage } from '../work.ts';
+import { fromZero, readJson } from './json.ts';
+import { packageFields, storedPackage, taskParameters, work } from './work.ts';
+
+const signedWork = strictObject({
+  kind: oneOf(['catalog', 'encrypted_catalog', 'update', 'program']),
+  nodes: list(text, 1),
+  noop: flag,
+  untilMs: fromZero,
+  id: segment,
+  content: text,
+});
+const packageFacts = strictObject({ version: text, ...packageFields });
+const sent = strictObject({ files: dictionary(text), parameters: optional(taskParameters) });
+const modes = dictionary(fromZero);
+
+/** The text of a signature. */
+export const readSignedWork = (json: string): Read<SignedWork> =>
+  readJson(json, 'the signed text', signedWork);
+
+/** What an operator signs of a command, a script or a task: all of it, in the one way in which it is written here. */
+export const programText = (program: ProgramWork): string => {
+  const { signed: _, ...unsigned } = program;
+  const read = readJson(jsonText(unsigned), 'the work', work);
+  if (!read.ok) throw new FuturestoreError('INVALID_ARGUMENT', `The work is refused: ${read.problem}`);
+  return jsonText(read.value);
+};
+
+/** What the signature of an update says about the package. */
+export const readPackageFacts = (json: string): Read<PackageFacts> =>
+  readJson(json, 'the update', packageFacts);
+
+/** What the signature of an encrypted catalog says about the package. */
+export const readStoredPackage = (json: string): Read<StoredPackage> =>
+  readJson(json, 'the place of the catalog', storedPackage);
+
+/** Of the files and the sensitive parameters of a script or a task, as JSON. Nobody need have signed them. */
+export const sentBytesMax = 16 * 1024 * 1024;
+
+/** When it is decrypted. */
+export const readSent = (json: string): Read<Sent> => readJson(json, 'what was sent', sent, Infinity);
+
+/** See `sentModesName`. */
+export const readSentModes = (value: Uint8Array): Read<Readonly<Record<string, number>>> =>
+  readJson(value, 'the modes of the files', modes, sentBytesMax);

@@ -1,0 +1,127 @@
+/** The JSON of work, as orders and the steps of plans have it. An unknown field is refused: it could be a restriction. */
+import {
+  byKind,
+  checked,
+  dictionary,
+  flag,
+  list,
+  matching,
+  oneOf,
+  optional,
+  strictObject,
+  text,
+} from '../../../protocol/schemas/index.ts';
+import type { Schema } from '../../../protocol/schemas/index.ts';
+import {
+  isClassName,
+  isClassParameter,
+  isEnvironment,
+  isFileName,
+  isModuleFile,
+  isServiceName,
+  isTag,
+  isTaskName,
+  isTaskParameter,
+  isUserName,
+  isVariableName,
+} from '../names.ts';
+import { taskInputs } from '../work.ts';
+import type { CatalogSection, ClassSection, Work } from '../work.ts';
+import { data, exactData, fromOne } from './json.ts';
+
+/** A dictionary whose names follow a rule. `problem` gets the first wrong name, in quotes. */
+const named = <T>(
+  value: Schema<T>,
+  isName: (name: string) => boolean,
+  problem: (name: string) => string,
+): Schema<Readonly<Record<string, T>>> =>
+  checked(dictionary(value), (members) => {
+    const wrong = Object.keys(members).find((name) => !isName(name));
+    return wrong === undefined ? undefined : problem(JSON.stringify(wrong.slice(0, 80)));
+  });
+
+const aModuleFile = 'a file of a module, as package/tasks/init.rb';
+const moduleFile = matching(isModuleFile, aModuleFile);
+/** What a program can be given: no string ends before its end. */
+const argument = matching((one) => !one.includes('\0'), 'a text without the character NUL');
+const digest = matching((one) => /^[0-9a-f]{64}$/.test(one), 'a SHA-256 in 64 hexadecimal digits');
+const environment = optional(matching(isEnvironment, "the name of one of Puppet's environments"));
+const runAs = optional(matching(isUserName, 'the name of a user'));
+const envVars = optional(named(argument, isVariableName, () => 'must have names of environment variables'));
+
+/** They become names of variables, and metaparameters begin with `_`. */
+export const taskParameters = named(
+  exactData,
+  isTaskParameter,
+  (name) => `must have names of parameters of tasks, not ${name}`,
+);
+
+export const packageFields = { digest, parts: fromOne };
+export const storedPackage = strictObject(packageFields);
+const signedText = strictObject({ text, key: text, signature: text });
+const signed = optional(signedText);
+const sent = optional(storedPackage);
+
+const section = byKind<ClassSection | CatalogSection>({
+  class: strictObject({
+    kind: oneOf(['class']),
+    name: matching(isClassName, 'the name of a class, as profile::shop'),
+    parameters: named(
+      data,
+      isClassParameter,
+      (name) => `must have names of Puppet's parameters, not ${name}`,
+    ),
+  }),
+  catalog: strictObject({ kind: oneOf(['catalog']), signed: signedText }),
+});
+
+const taskProgram = strictObject({
+  file: moduleFile,
+  needs: list(text),
+  input: oneOf(taskInputs),
+  files: list(moduleFile),
+});
+
+/** Do not reorder the fields of a command, a script or a task: an operator signs them in this order. */
+export const work = byKind<Work>({
+  apply: strictObject({ kind: oneOf(['apply']), sections: list(section, 1), environment, onlyCompile: flag }),
+  agent: strictObject({
+    kind: oneOf(['agent']),
+    tags: list(matching(isTag, "one of Puppet's tags")),
+    environment,
+    onlyCompile: flag,
+  }),
+  restart: strictObject({
+    kind: oneOf(['restart']),
+    service: optional(matching(isServiceName, 'the name of a service, as nginx')),
+  }),
+  reboot: strictObject({
+    kind: oneOf(['reboot']),
+    message: optional(argument),
+    backWithinMs: fromOne,
+    ifRequired: flag,
+  }),
+  update: strictObject({ kind: oneOf(['update']), signed: signedText }),
+  command: strictObject({ kind: oneOf(['command']), command: argument, runAs, envVars, signed }),
+  script: strictObject({
+    kind: oneOf(['script']),
+    name: matching(isFileName, 'the name of a file, without directories'),
+    arguments: list(argument),
+    sum: digest,
+    runAs,
+    envVars,
+    sent,
+    signed,
+  }),
+  task: strictObject({
+    kind: oneOf(['task']),
+    name: matching(isTaskName, 'the name of a task, as package or service::linux'),
+    parameters: taskParameters,
+    programs: list(taskProgram, 1),
+    sums: named(digest, isModuleFile, () => `must be ${aModuleFile}`),
+    runAs,
+    supportsNoop: flag,
+    sent,
+    signed,
+  }),
+});

@@ -1,0 +1,48 @@
+/** Processes of this machine, as /proc shows them. */
+import { readFileSync, readlinkSync } from 'node:fs';
+
+export interface ProcessId {
+  readonly pid: number;
+  /** In ticks since the boot. It tells a process from a later one with the same number. */
+  readonly startedAt: string;
+}
+
+export interface Shown extends ProcessId {
+  readonly parent: number;
+  readonly session: number;
+}
+
+/** Undefined if there is no such process, or only its exit code is left. */
+export const shown = (pid: number): Shown | undefined => {
+  let text: string;
+  try {
+    text = readFileSync(`/proc/${pid}/stat`, 'latin1');
+  } catch {
+    return undefined;
+  }
+  // The second field is the name in brackets, and may contain spaces and brackets.
+  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
+  const [state, parent, , session] = fields;
+  const startedAt = fields[19];
+  if (state === 'Z' || state === 'X' || startedAt === undefined) return undefined;
+  return { pid, startedAt, parent: Number(parent), session: Number(session) };
+};
+
+export const processId = (pid: number): ProcessId | undefined => {
+  const found = shown(pid);
+  return found && { pid, startedAt: found.startedAt };
+};
+
+export const isAlive = ({ pid, startedAt }: ProcessId): boolean => shown(pid)?.startedAt === startedAt;
+
+/** Changes with each boot. */
+export const ownBootId = (): string => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+
+/** As /proc/self/ns/pid has it. Empty if that cannot be read. */
+export const ownPidNamespace = (): string => {
+  try {
+    return readlinkSync('/proc/self/ns/pid');
+  } catch {
+    return '';
+  }
+};

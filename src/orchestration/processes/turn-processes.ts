@@ -1,0 +1,40 @@
+/** Names the processes of a turn's holder, so that the node's other programs can tell whether it is still running. */
+import type { IsRunning, TurnProcesses } from '../../protocol/waiting/index.ts';
+import { isAlive as isAliveHere, ownBootId, ownPidNamespace, processId } from './proc.ts';
+import type { ProcessId } from './proc.ts';
+
+export class LocalProcesses {
+  readonly #scope: string;
+  readonly #isAlive: (process: ProcessId) => boolean;
+
+  constructor(bootId = ownBootId(), isAlive = isAliveHere) {
+    this.#scope = `${bootId}/${ownPidNamespace()}`;
+    this.#isAlive = isAlive;
+  }
+
+  named(processes: readonly ProcessId[]): TurnProcesses {
+    return { scope: this.#scope, ids: processes.map(({ pid, startedAt }) => `${pid}@${startedAt}`) };
+  }
+
+  withPids(pids: readonly number[]): TurnProcesses {
+    return this.named(pids.flatMap((pid) => processId(pid) ?? []));
+  }
+
+  /** Whether the machine has not rebooted since they were named. */
+  areOfThisBoot({ scope }: TurnProcesses): boolean {
+    return scope === this.#scope;
+  }
+
+  /** Undefined for another machine, boot or container with the same identity, and for a holder that has named no process. */
+  areRunning(processes: TurnProcesses | undefined): boolean | undefined {
+    if (processes === undefined || !this.areOfThisBoot(processes)) return undefined;
+    if (processes.untilReboot === true) return true;
+    if (processes.ids.length === 0) return undefined;
+    return processes.ids.some((id) => {
+      const [pid, startedAt = ''] = id.split('@');
+      return this.#isAlive({ pid: Number(pid), startedAt });
+    });
+  }
+
+  readonly isRunning: IsRunning = ({ processes }) => this.areRunning(processes);
+}

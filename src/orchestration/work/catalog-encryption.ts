@@ -1,0 +1,21 @@
+/** Encrypts a catalog, script or sensitive parameters with the keys in the node records. */
+import { createPublicKey } from 'node:crypto';
+import { encrypt } from '../../client/sealed/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import type { CatalogKey } from '../plans/index.ts';
+
+/** For relays whose certificates are not in the store. `keys`: those on the cards of its nodes, by node. */
+export const encryptCatalog = async (
+  catalog: string,
+  keys: ReadonlyMap<string, CatalogKey>,
+): Promise<Uint8Array> => {
+  const readers = [...keys].map(([name, { kid = '', ...jwk }]) => {
+    try {
+      return { name, id: kid, key: createPublicKey({ key: jwk, format: 'jwk' }) };
+    } catch {
+      const text = `the key on the card of ${name} is none: restart the relay there`;
+      throw new FuturestoreError('INVALID_ARGUMENT', text);
+    }
+  });
+  return Buffer.from(JSON.stringify(await encrypt(Buffer.from(catalog), readers, {}, true)));
+};

@@ -1,0 +1,20 @@
+/**
+ * The work that an order carries: catalogs, classes, scripts and tasks. Whoever gives an order and the relay that runs it share this
+ * code, so they agree on checksums, signatures and on what a task consists of.
+ *
+ * Reads modules and Bolt projects on the local disk. Never talks to the store. May call plans, client/sealed and protocol.
+ *
+ * Promises:
+ * - Signed work is valid only on the nodes that it names, until the time that it names, and once on each node.
+ * - The same module files give the same task description on every machine.
+ */
+export { encryptCatalog } from './catalog-encryption.ts';
+export { sumOf } from './checksums.ts';
+export { manifestOf } from './puppet-literals.ts';
+export { puppetErrorsIn, puppetPath } from './puppet-program.ts';
+export { checkOperatorKey, checkSigned, makeOperatorKey, signWork } from './signatures.ts';
+export type { OperatorKey, SignatureCheck } from './signatures.ts';
+export { answerAboutTask } from './task-answers.ts';
+export { inOwnModule, TaskLibrary } from './task-library.ts';
+export { taskPlacesOf } from './task-places.ts';
+export type { TaskPlaces } from './task-places.ts';

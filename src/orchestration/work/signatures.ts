@@ -1,0 +1,91 @@
+/**
+ * Signatures of operators, for orders that bring new code. The servers don't have the private keys, so whoever breaks into a server
+ * can't make such an order. A signature names its nodes, ends at a time, and is good for one order on each node.
+ */
+import { createPrivateKey, createPublicKey, generateKeyPairSync, sign, verify } from 'node:crypto';
+import type { KeyObject } from 'node:crypto';
+import { readSignedWork } from '../plans/index.ts';
+import type { SignedText, SignedWork } from '../plans/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+
+export interface OperatorKey {
+  /** PEM. Only the operator has it. */
+  readonly privateKey: string;
+  /** PEM, for the profiles of the relays. */
+  readonly publicKey: string;
+}
+
+export const makeOperatorKey = (): OperatorKey => {
+  const { privateKey, publicKey } = generateKeyPairSync('ed25519');
+  return {
+    privateKey: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    publicKey: publicKey.export({ type: 'spki', format: 'pem' }).toString(),
+  };
+};
+
+const ed25519 = (what: string, read: () => KeyObject): KeyObject => {
+  let key: KeyObject;
+  try {
+    key = read();
+  } catch {
+    throw new FuturestoreError('CONFIGURATION_INVALID', `${what} is not a key in PEM`);
+  }
+  if (key.asymmetricKeyType === 'ed25519') return key;
+  const text = `${what} is of the type ${key.asymmetricKeyType ?? 'secret'}: it must be Ed25519`;
+  throw new FuturestoreError('CONFIGURATION_INVALID', text);
+};
+
+/** Throws CONFIGURATION_INVALID if the text is not a public Ed25519 key. */
+export const checkOperatorKey = (publicKey: string): void => {
+  ed25519('it', () => createPublicKey(publicKey));
+};
+
+/** `key`: the name under which the relays' profiles have the public key. Throws CONFIGURATION_INVALID for a wrong private key. */
+export const signWork = (work: SignedWork, key: string, privateKey: string): SignedText => {
+  const text = JSON.stringify(work);
+  const secret = ed25519('the private key', () => createPrivateKey(privateKey));
+  return { text, key, signature: sign(null, Buffer.from(text), secret).toString('base64') };
+};
+
+export interface SignatureCheck {
+  /** What the order can do with it. */
+  readonly kinds: readonly SignedWork['kind'][];
+  readonly keys: Readonly<Record<string, string>>;
+  /** As the servers call it. */
+  readonly node: string;
+  /** As its own profile calls it. */
+  readonly ownNames: readonly string[];
+  /** The order only asks what would change. */
+  readonly noop: boolean;
+  /** By the later one of the node's clock and the cluster's, since a server could tell an earlier time. */
+  readonly nowMs: number;
+  readonly isUsed: (id: string) => boolean;
+}
+
+const strangerBecause = (node: string, ownNames: readonly string[]): string =>
+  ownNames.length === 0
+    ? `only the servers say that this is ${node}: the profile of its relay must say it too, with orders.node`
+    : `the servers say that this is ${node}, but the profile of its relay says ${ownNames.join(' or ')}`;
+
+/** The work, or why it must not be carried out. */
+export const checkSigned = (
+  { text, key, signature }: SignedText,
+  { kinds, keys, node, ownNames, noop, nowMs, isUsed }: SignatureCheck,
+): SignedWork | string => {
+  const name = JSON.stringify(key.slice(0, 80));
+  const publicKey = Object.hasOwn(keys, key) ? keys[key] : undefined;
+  if (publicKey === undefined) return `the relay's profile has no operator's key ${name}`;
+  if (!verify(null, Buffer.from(text), publicKey, Buffer.from(signature, 'base64')))
+    return `the signature does not belong to the operator's key ${name}`;
+  const read = readSignedWork(text);
+  if (!read.ok) return `what was signed is refused: ${read.problem}`;
+  const { value: work } = read;
+  if (!kinds.includes(work.kind))
+    return `the signature is for the kind ${work.kind}, and not for ${kinds.join(' or ')}`;
+  if (!work.nodes.includes(node)) return `the signature is not for ${node}`;
+  if (!ownNames.includes(node)) return strangerBecause(node, ownNames);
+  if (work.noop === true && !noop) return 'the signature is only for --noop';
+  if (work.untilMs < nowMs) return `the signature was valid until ${new Date(work.untilMs).toISOString()}`;
+  if (isUsed(work.id)) return 'the signature was used before, and is good for one order on each node';
+  return work;
+};

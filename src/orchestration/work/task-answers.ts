@@ -1,0 +1,29 @@
+/** Describes one task, or lists all of them. Local modules take precedence over a Puppet server. */
+import { allTasks, nearestName } from '../plans/index.ts';
+import type { ListedTask, TaskAnswer, TaskDescription } from '../plans/index.ts';
+import type { TaskLibrary } from './task-library.ts';
+
+interface TaskServer {
+  /** Undefined if the server has no such task. */
+  task(name: string): Promise<TaskDescription | undefined>;
+  tasks(): Promise<readonly ListedTask[]>;
+}
+
+/** `name`: that of a task, or `allTasks`. */
+export const answerAboutTask = async (
+  name: string,
+  own: TaskLibrary,
+  server?: TaskServer,
+): Promise<TaskAnswer> => {
+  if (name !== allTasks) {
+    const found = own.find(name);
+    if (typeof found !== 'string') return { task: found.description };
+    const served = await server?.task(name);
+    if (served !== undefined) return { task: own.withAliases(name, served) };
+    // There is such a task, and something is wrong with it.
+    if (own.names.includes(name)) return { problem: found };
+  }
+  const known = new Map([...((await server?.tasks()) ?? []), ...own.list].map((task) => [task.name, task]));
+  if (name === allTasks) return { tasks: [...known.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+  return { problem: `there is no task ${name}: ${nearestName(name, [...known.keys()])}` };
+};

@@ -1,0 +1,139 @@
+/** The parts of a record's schema. Each has a message of its own, because valibot's messages quote the value. */
+import * as v from 'valibot';
+import { isSegment, keyProblem } from '../scopes/index.ts';
+
+export type Schema<T> = v.GenericSchema<unknown, T>;
+
+export const printable = (name: string): string =>
+  JSON.stringify(name.slice(0, 80)).replaceAll(/[^\x20-\x7e]/g, '?');
+
+export const text: Schema<string> = v.string('must be a text');
+export const yesOrNo: Schema<boolean> = v.boolean('must be true or false');
+
+export const oneOf = <const T extends string>(words: readonly T[]): Schema<T> =>
+  v.picklist(words, `must be one of ${words.join(', ')}`);
+
+export const matching = (isAllowed: (text: string) => boolean, what: string): Schema<string> =>
+  v.pipe(text, v.check(isAllowed, `must be ${what}`));
+
+const wholeNumberText = (least: number, most: number): string =>
+  `must be a whole number ${most === Infinity ? `of at least ${least}` : `from ${least} to ${most}`}`;
+
+/** Undefined if the value is a whole number in the range. */
+export const rangeProblem = (value: unknown, least: number, most = Infinity): string | undefined =>
+  typeof value === 'number' && Number.isSafeInteger(value) && value >= least && value <= most
+    ? undefined
+    : wholeNumberText(least, most);
+
+export const wholeNumber = (least: number): Schema<number> =>
+  v.custom<number, string>(
+    (value) => rangeProblem(value, least) === undefined,
+    wholeNumberText(least, Infinity),
+  );
+
+export const lengthProblem = (length: number, least: 0 | 1, most: number): string | undefined => {
+  if (length < least) return 'must not be empty';
+  return length > most ? `has ${length} items, more than ${most}` : undefined;
+};
+
+export const list = <T>(item: Schema<T>, least: 0 | 1 = 0, most = Infinity): Schema<readonly T[]> => {
+  const items = v.array(item, 'must be a list');
+  if (least === 0 && most === Infinity) return items;
+  return checked(items, ({ length }) => lengthProblem(length, least, most));
+};
+
+/** An object whose names its writer has chosen. */
+export const dictionary = <T>(value: Schema<T>): Schema<Readonly<Record<string, T>>> =>
+  converted(v.map(text, value, 'must be an object'), (members) => Object.fromEntries(members));
+
+export const converted = <T, Result>(schema: Schema<T>, convert: (value: T) => Result): Schema<Result> =>
+  v.pipe(schema, v.transform(convert));
+
+/** What is wrong with a value; or the path to one of its parts, and what is wrong there. */
+export type Problem =
+  string | readonly [path: readonly [string | number, ...(string | number)[]], text: string];
+
+const pathItem = (key: string | number): v.UnknownPathItem => ({
+  type: 'unknown',
+  origin: 'value',
+  input: undefined,
+  key,
+  value: undefined,
+});
+
+/** Adds a rule, which sees only values that fit the schema. */
+export const checked = <T>(schema: Schema<T>, rule: (value: T) => Problem | undefined): Schema<T> =>
+  v.pipe(
+    schema,
+    v.rawCheck(({ dataset, addIssue }) => {
+      const problem = dataset.typed ? rule(dataset.value) : undefined;
+      if (typeof problem === 'string') addIssue({ message: problem });
+      else if (problem !== undefined) {
+        const [[first, ...rest], message] = problem;
+        addIssue({ message, path: [pathItem(first), ...rest.map(pathItem)] });
+      }
+    }),
+  );
+
+export const segment: Schema<string> = matching(isSegment, 'one segment of a key');
+export const futureKey: Schema<string> = checked(text, keyProblem);
+
+/** A field that may be absent. */
+export const optional = <T>(schema: Schema<T>): v.ExactOptionalSchema<Schema<T>, undefined> =>
+  v.exactOptional(schema);
+
+/** The same, but null is a value like any other. */
+export const optionalOrNull = <T>(schema: Schema<T>): v.OptionalSchema<Schema<T>, undefined> =>
+  v.optional(schema);
+
+/** A field that is true or absent. False is read as absent. */
+export const flag = optional<true>(v.literal(true, 'must be true or false'));
+
+type Fields<Entries extends v.ObjectEntries> = v.InferOutput<v.ObjectSchema<Entries, undefined>>;
+
+const members = v.custom<ReadonlyMap<string, unknown>>((json) => json instanceof Map, 'must be an object');
+
+/** The known members as a plain object. A missing one is there as undefined, so that its own schema says what it must be. */
+const knownMembers = (entries: v.ObjectEntries): ((json: ReadonlyMap<string, unknown>) => object) => {
+  const known = Object.entries(entries);
+  return (json) => {
+    const fields: Record<string, unknown> = {};
+    for (const [name, schema] of known) {
+      const value = json.get(name);
+      const isAbsent = value === undefined || value === null || (value === false && schema === flag);
+      if (!isAbsent || schema.type !== 'exact_optional') fields[name] = value;
+    }
+    return fields;
+  };
+};
+
+/** Ignores unknown fields, since newer versions may add some. */
+export const object = <Entries extends v.ObjectEntries>(entries: Entries): Schema<Fields<Entries>> =>
+  v.pipe(converted<ReadonlyMap<string, unknown>, unknown>(members, knownMembers(entries)), v.object(entries));
+
+/** Refuses unknown fields. For what is carried out: a field that this version doesn't know could be a restriction. */
+export const strictObject = <Entries extends v.ObjectEntries>(entries: Entries): Schema<Fields<Entries>> => {
+  const known = knownMembers(entries);
+  const withFirstUnknown = (json: ReadonlyMap<string, unknown>): unknown => {
+    for (const name of json.keys())
+      if (!Object.hasOwn(entries, name)) return { ...known(json), [name]: null };
+    return known(json);
+  };
+  const unknownField = ({ input }: v.StrictObjectIssue): string =>
+    `has an unknown field ${printable(String(input))}; known are ${Object.keys(entries).join(', ')}`;
+  return v.pipe(converted(members, withFirstUnknown), v.strictObject(entries, unknownField));
+};
+
+/** Chooses a schema by one member of an object. */
+export const byMember = <T>(name: string, choose: (member: unknown) => Schema<T>): Schema<T> =>
+  v.lazy((json) => choose(json instanceof Map ? (json.get(name) ?? undefined) : undefined));
+
+/** A tagged union. */
+export const byKind = <T extends { readonly kind: string }>(schemas: {
+  readonly [Kind in T['kind']]: Schema<T>;
+}): Schema<T> => {
+  const known = new Map<unknown, Schema<T>>(Object.entries(schemas));
+  const other = object({ kind: v.never(`must be one of ${Object.keys(schemas).join(', ')}`) });
+  const refused = converted(other, ({ kind }) => kind);
+  return byMember('kind', (kind) => known.get(kind) ?? refused);
+};

@@ -1,0 +1,51 @@
+/** From bytes to a record, or to a sentence that says what is wrong with them. */
+import * as v from 'valibot';
+import { parseJson } from '../index.ts';
+import { printable } from './builders.ts';
+import type { Schema } from './builders.ts';
+import type { Read } from './result.ts';
+
+export interface Format {
+  /** Names the whole in problems: 'the order'. */
+  readonly what: string;
+  readonly bytesMax: number;
+  readonly depthMax: number;
+  /** Replaces numbers while the text is parsed. See `parseJson`. */
+  readonly numbersIn?: (text: string) => (value: number, start: number, end: number) => unknown;
+}
+
+const utf8 = new TextDecoder('utf-8', { fatal: true });
+const firstIssueOnly = { abortEarly: true };
+
+export const readRecord = <T>(value: Uint8Array | string, format: Format, schema: Schema<T>): Read<T> => {
+  const { what, bytesMax, depthMax, numbersIn } = format;
+  const refused = (problem: string): Read<T> => ({ ok: false, problem: `${what} ${problem}` });
+  if (value.length > bytesMax) return refused(`has ${value.length} bytes, more than ${bytesMax}`);
+  let text: string;
+  try {
+    text = typeof value === 'string' ? value : utf8.decode(value);
+  } catch {
+    return refused('is not UTF-8');
+  }
+  const limits = { depthMax, valuesMax: bytesMax };
+  let json: unknown;
+  try {
+    json = numbersIn === undefined ? parseJson(text, limits) : parseJson(text, limits, numbersIn(text));
+  } catch (error) {
+    return refused(`is not JSON: ${error instanceof Error ? error.message : 'unreadable'}`);
+  }
+  const result = v.safeParse(schema, json, firstIssueOnly);
+  return result.success
+    ? { ok: true, value: result.output }
+    : { ok: false, problem: problemOf(what, result.issues[0]) };
+};
+
+/** The place of an unknown field is the object that has it. */
+const problemOf = (what: string, { path, message }: v.BaseIssue<unknown>): string =>
+  `${(path ?? []).filter(({ origin }) => origin === 'value').reduce(placeBelow, what)} ${message}`;
+
+const placeBelow = (place: string, { type, key }: v.IssuePathItem): string => {
+  if (typeof key === 'number') return `${place}[${key}]`;
+  if (type === 'map') return `${place}.${printable(String(key))}`;
+  return place.startsWith('the ') ? String(key) : `${place}.${String(key)}`;
+};

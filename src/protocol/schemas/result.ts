@@ -1,0 +1,4 @@
+export type Read<T> =
+  | { readonly ok: true; readonly value: T }
+  /** The problem quotes nothing from the text but names of fields, in printable characters. */
+  | { readonly ok: false; readonly problem: string };

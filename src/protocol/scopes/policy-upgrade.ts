@@ -1,0 +1,51 @@
+/**
+ * Adds to policies what newer versions need. The policies that `init` writes let a node publish the outcome of its runs. The
+ * first release's do not let it tell that a run is under way, what it waits for, how it has carried out an order, or which
+ * certificate it has.
+ */
+import type { PolicyDocument, RuleDocument } from './document.ts';
+
+/** What a node writes beside `run`. */
+const besideRun = [
+  'runs/*',
+  'waiting/**',
+  'turns/**',
+  'relay',
+  'relay/connection',
+  'relay/certificate',
+  'orders/*/*/result',
+  'classes',
+];
+/** Whoever may read the values of other nodes may also seal values for them. */
+const [values, certificates] = ['nodes/*/out/**', 'nodes/*/relay/certificate'] as const;
+
+const runPattern = /^(nodes\/\$\{[^}/]+\})\/run$/;
+const ownPattern = /^nodes\/\$\{[^}/]+\}\/\*\*$/;
+
+/** The patterns that are missing in a rule. */
+export const missingPatterns = ({ allow = [], on = [] }: RuleDocument): readonly string[] => {
+  const patterns = typeof on === 'string' ? [on] : on;
+  if (!allow.includes('resolve')) {
+    const isOfNodes = patterns.includes(values) && patterns.some((pattern) => ownPattern.test(pattern));
+    return isOfNodes && allow.includes('get') && !patterns.includes(certificates) ? [certificates] : [];
+  }
+  return patterns
+    .flatMap((pattern) => {
+      const [, node] = runPattern.exec(pattern) ?? [];
+      return node === undefined ? [] : besideRun.map((rest) => `${node}/${rest}`);
+    })
+    .filter((pattern) => !patterns.includes(pattern));
+};
+
+export const upgradedPolicies = (document: PolicyDocument): PolicyDocument => ({
+  ...document,
+  policies: Object.fromEntries(
+    Object.entries(document.policies).map(([name, rules]) => [
+      name,
+      rules.map((rule) => {
+        const missing = missingPatterns(rule);
+        return missing.length === 0 ? rule : { ...rule, on: [rule.on ?? []].flat().concat(missing) };
+      }),
+    ]),
+  ),
+});

@@ -1,0 +1,25 @@
+/** Tells the operator which rules the policies lack for this relay. */
+import { nodePartOf, nodeRunKey, orderKey, orderPartOf, orderResultKey } from '../../protocol/keys/index.ts';
+import type { RelayLogger } from '../uplink.ts';
+
+/** The pattern that a policy needs for the key. */
+const ruleFor = (key: string): string => {
+  const order = orderPartOf(key);
+  if (order?.kind === 'order_result') return orderResultKey(orderKey(order.node, '*', '*'));
+  const own = nodePartOf(key);
+  return own?.kind === 'run' ? nodeRunKey(own.node, '*') : key;
+};
+
+/** Returns a function to call with each key that was denied. It logs each missing rule once. */
+export const missingRuleLog = (logger: RelayLogger): ((key: string) => void) => {
+  const logged = new Set<string>();
+  return (key) => {
+    const rule = ruleFor(key);
+    if (logged.has(rule)) return;
+    logged.add(rule);
+    logger.warn(
+      { key: rule },
+      'the policies do not let this relay use a key that it needs: `futurestore acl upgrade` adds the rule',
+    );
+  };
+};

@@ -1,0 +1,66 @@
+/** Keeps the node's own records current: its node record with the facts, its certificate and its connection. */
+import { settingNames, workKinds } from '../../orchestration/plans/index.ts';
+import type { NodeCard } from '../../orchestration/plans/index.ts';
+import type { Operation } from '../../protocol/index.ts';
+import { nodePartOf, orderPartOf } from '../../protocol/keys/index.ts';
+import { keepCard, keepCertificate, keepConnection } from './node-card.ts';
+import type { NodeFacts } from './node-facts.ts';
+import type { OrderParts } from './order-parts.ts';
+import type { Results } from './results.ts';
+import { connectedServer } from './version-trial.ts';
+
+const isOutcomeKey = (key: string): boolean =>
+  nodePartOf(key)?.kind === 'last_run' || orderPartOf(key)?.kind === 'order_result';
+
+export class NodeReporter {
+  readonly #relay: OrderParts;
+  readonly #facts: NodeFacts;
+  readonly #write = (operation: Operation): ReturnType<Results['write']> =>
+    this.#relay.results.write(operation);
+
+  constructor(relay: OrderParts, facts: NodeFacts) {
+    this.#relay = relay;
+    this.#facts = facts;
+  }
+
+  load(): Promise<void> {
+    return this.#facts.load(this.#relay.stopping);
+  }
+
+  /** The outcome of a Puppet run or of an order means that facts may have changed. */
+  written({ kind, key }: Operation): void {
+    if (kind === 'resolve' && isOutcomeKey(key)) this.#facts.refresh(this.#relay.stopping);
+  }
+
+  async keepCard(): Promise<void> {
+    const { uplink, version, stopping, host, settings, catalogs, start, sessionGraceMs } = this.#relay;
+    await connectedServer(uplink, stopping);
+    const { take = [], signed, classes } = settings ?? {};
+    const getsPackages = ['apply', 'script', 'task'].some((kind) => take.some((one) => one === kind));
+    const catalogKey = getsPackages ? await catalogs.publicKey(stopping) : undefined;
+    const about = {
+      version,
+      takes: take,
+      knows: [...workKinds, ...settingNames],
+      ...(take.includes('task') && { runsOwnPatch: true as const }),
+      ...(signed !== undefined && { signed }),
+      ...(take.includes('apply') && classes === 'server' && { classes }),
+      start,
+      sessionGraceMs,
+      ...(catalogKey !== undefined && { catalogKey }),
+    };
+    const facts = this.#facts;
+    const card = (): Omit<NodeCard, 'variables'> => ({ ...about, ...facts.onCard });
+    await keepCard(uplink, this.#write, card, stopping, { news: [facts.changed], timers: host });
+  }
+
+  async keepCertificate(): Promise<void> {
+    const { uplink, certificate, stopping, host } = this.#relay;
+    await keepCertificate(uplink, this.#write, certificate, stopping, host);
+  }
+
+  keepConnection(): Promise<unknown> {
+    const { uplink, stopping, host } = this.#relay;
+    return keepConnection(uplink, this.#write, stopping, { timers: host });
+  }
+}

@@ -1,0 +1,184 @@
+/**
+ * Adapts the policies of a snapshot for the cluster that is restored from it. The policies accept only certificates from the
+ * old cluster's authorities. The new cluster has its own authority, so the unchanged policies would refuse every new
+ * certificate, even the administrator's.
+ */
+import { X509Certificate } from 'node:crypto';
+import { certificatesIn, hasKeyOf, serialOf, validityOf } from '../../../lib/certificates/index.ts';
+import { FuturestoreError, limits } from '../../../protocol/index.ts';
+import {
+  administratorName,
+  canonicalJson,
+  compilePolicies,
+  Revocations,
+  type ClusterVerb,
+  type PolicyDocument,
+  type RealmDocument,
+  type Revocation,
+} from '../../../protocol/scopes/index.ts';
+import { authoritiesMax } from '../identity/authorities.ts';
+
+export interface SnapshotAccess {
+  /** Undefined if no policies were applied: then the new cluster uses its policy file. */
+  readonly document: PolicyDocument | undefined;
+  readonly revocations: readonly Revocation[];
+}
+
+export interface NewCluster {
+  readonly clusterId: string;
+  /** The cluster from which the snapshot was saved. */
+  readonly oldClusterId: string;
+  /** The certificate (PEM) of the authority for agents and the administrator. */
+  readonly authority: string;
+  /** The administrator's certificate (PEM). */
+  readonly administrator: string;
+}
+
+export interface AdmittedAdministrator {
+  /** The changed policies; undefined if the policy file is used. */
+  readonly document: PolicyDocument | undefined;
+  /** The realm of certificates from the new authority. */
+  readonly realm: string;
+  /** Agents with certificates of the new authority get the same rights as before. */
+  readonly forAgents: boolean;
+  /** The changes in words. */
+  readonly changes: readonly string[];
+}
+
+/** With these, the administrator can see the cluster and grant itself all other rights. */
+const verbsNeeded: readonly ClusterVerb[] = ['cluster.status', 'acl.get', 'acl.change'];
+
+/** The name of the agents' realm in the policy.yaml that init writes. */
+const realmOfPolicyFile = 'agents';
+
+/** Matches the subject of an authority that `init` made for agents, with the first eight digits of the cluster's id. */
+const agentsAuthorityPattern = /^CN=Futurestore ([0-9a-f]{8}) agents CA$/;
+
+const authoritiesOf = ({ tls }: RealmDocument): readonly X509Certificate[] =>
+  certificatesIn(tls?.issuer ?? '');
+
+/**
+ * The clusters for which the realm's authorities were made, by the first eight digits of their ids. Only Futurestore's
+ * own authorities tell.
+ */
+const ownAuthorities = (realm: RealmDocument): readonly string[] =>
+  authoritiesOf(realm).flatMap(({ subject }) => agentsAuthorityPattern.exec(subject)?.[1] ?? []);
+
+/** The realm that already accepts this authority: a restore can keep the authorities of the old cluster. */
+const realmOfAuthority = (document: PolicyDocument, authority: string): string | undefined =>
+  Object.entries(document.realms).find(([, { tls }]) => hasKeyOf(tls?.issuer ?? '', authority))?.[0];
+
+/** The realm that accepts the old cluster's own authority; else the only realm with any authority of Futurestore's. */
+const formerRealm = (document: PolicyDocument, oldClusterId: string): string | undefined => {
+  const found = Object.entries(document.realms).flatMap(([name, realm]) => {
+    const clusters = ownAuthorities(realm);
+    return clusters.length === 0 ? [] : [{ name, clusters }];
+  });
+  const exact = found.find(({ clusters }) => clusters.some((short) => oldClusterId.startsWith(short)));
+  return (exact ?? (found.length === 1 ? found[0] : undefined))?.name;
+};
+
+/**
+ * Whether the realm would accept our certificates: we issue no revocation lists, and put an agent's name only into the
+ * CN.
+ */
+const takesOurs = (realm: RealmDocument): boolean =>
+  realm.tls?.crl === undefined &&
+  realm.tls?.identity === 'cn' &&
+  authoritiesOf(realm).length < authoritiesMax;
+
+const withAuthority = (document: PolicyDocument, name: string, authority: string): PolicyDocument => {
+  const realm = document.realms[name];
+  if (realm?.tls === undefined) return document;
+  const tls = { ...realm.tls, issuer: `${realm.tls.issuer.trimEnd()}\n${authority}` };
+  return { ...document, realms: { ...document.realms, [name]: { ...realm, tls } } };
+};
+
+const withRealm = (document: PolicyDocument, name: string, issuer: string): PolicyDocument => ({
+  ...document,
+  realms: { ...document.realms, [name]: { tls: { issuer, identity: 'cn' } } },
+});
+
+const withGrant = (document: PolicyDocument, realm: string, policy: string): PolicyDocument => ({
+  ...document,
+  policies: { ...document.policies, [policy]: [{ allow: verbsNeeded }] },
+  bindings: [...document.bindings, { realm, principal: administratorName, policies: [policy] }],
+});
+
+const mayAll = (document: PolicyDocument, realm: string): boolean => {
+  const scope = compilePolicies(document).scopeFor({ realm, name: administratorName });
+  return verbsNeeded.every((verb) => scope.allows(verb, ''));
+};
+
+const isRevoked = (
+  revocations: readonly Revocation[],
+  realm: string,
+  { administrator }: NewCluster,
+): boolean => {
+  const leaf = new X509Certificate(administrator);
+  const certificate = { serial: serialOf(leaf), issuedAtMs: validityOf(leaf).fromMs };
+  const credential = { realm, name: administratorName, certificate };
+  return new Revocations(revocations).find(credential) !== undefined;
+};
+
+/** The policies with all rights that the administrator needs in this realm; undefined if that is not possible. */
+const letIn = (
+  document: PolicyDocument,
+  realm: string,
+  forAgents: boolean,
+  changes: readonly string[],
+  { revocations }: SnapshotAccess,
+  made: NewCluster,
+): AdmittedAdministrator | undefined => {
+  if (isRevoked(revocations, realm, made)) return undefined;
+  const fits = (one: PolicyDocument): boolean =>
+    mayAll(one, realm) && Buffer.byteLength(canonicalJson(one)) <= limits.policyDocumentBytesMax;
+  if (fits(document)) return { document, realm, forAgents, changes };
+  const policy = `restored-${made.clusterId.slice(0, 8)}`;
+  const granted = withGrant(document, realm, policy);
+  const grant = `the policy ${policy} is new: with it, ${realm}:${administratorName} may see the cluster and change policies`;
+  return fits(granted) ? { document: granted, realm, forAgents, changes: [...changes, grant] } : undefined;
+};
+
+/**
+ * Lets the new administrator in, and changes nothing for agents. The realm that accepted the old cluster's authority
+ * also accepts the new one from now on, and agents keep their certificates. If there is no such realm, or the
+ * administrator is revoked in it, the new authority gets a realm of its own.
+ *
+ * Throws CONFIGURATION_INVALID if that is not enough. It never removes a rule that denies, or a revocation.
+ */
+export const admitAdministrator = (access: SnapshotAccess, made: NewCluster): AdmittedAdministrator => {
+  const { document, revocations } = access;
+  if (document === undefined) {
+    if (isRevoked(revocations, realmOfPolicyFile, made)) throw keptOut();
+    return { document, realm: realmOfPolicyFile, forAgents: true, changes: [] };
+  }
+  const pinned = realmOfAuthority(document, made.authority);
+  if (pinned !== undefined) {
+    // No second realm can have the same authority, so there is no other way in.
+    const isNamed = document.realms[pinned]?.tls?.identity === 'cn';
+    const admitted = isNamed ? letIn(document, pinned, true, [], access, made) : undefined;
+    if (admitted === undefined) throw keptOut();
+    return admitted;
+  }
+  const former = formerRealm(document, made.oldClusterId);
+  const realm = former === undefined ? undefined : document.realms[former];
+  if (former !== undefined && realm !== undefined && takesOurs(realm)) {
+    const beside = `the realm ${former} now also accepts certificates of the new authority`;
+    const joined = withAuthority(document, former, made.authority);
+    const admitted = letIn(joined, former, true, [beside], access, made);
+    if (admitted !== undefined) return admitted;
+  }
+  const own = `restored-${made.clusterId.slice(0, 8)}`;
+  const apart = `the realm ${own} is new, for certificates of the new authority: no other realm could let its administrator in`;
+  const admitted = letIn(withRealm(document, own, made.authority), own, false, [apart], access, made);
+  if (admitted === undefined) throw keptOut();
+  return admitted;
+};
+
+const keptOut = (): FuturestoreError =>
+  new FuturestoreError(
+    'CONFIGURATION_INVALID',
+    'The policies or revocations of the snapshot would lock out the administrator of the new cluster: run the same command ' +
+      'with --file-policies, which leaves them out, and apply policies with futurestore acl apply when its servers run.',
+  );

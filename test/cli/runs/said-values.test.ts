@@ -1,0 +1,107 @@
+/** What a node says in one step decides about it in the next one, and becomes a parameter. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { onTestFinished, expect, test } from 'vitest';
+import { readOrder } from '../../../src/orchestration/plans/index.ts';
+import type { Order, OrderResult } from '../../../src/orchestration/plans/index.ts';
+import { runCommand, temporaryDirectory } from '../support/command.ts';
+import { cardOf, catalogKey, FakeCluster } from './support.ts';
+
+const kinds = ['apply', 'command', 'task', 'script'] as const;
+const card = cardOf({ takes: kinds, knows: kinds, catalogKey });
+
+const inSite = (plan: string): { readonly workingDirectory: string } => {
+  const directory = temporaryDirectory();
+  const { path } = directory;
+  onTestFinished(() => directory.remove());
+  const tasks = join(path, 'modules', 'shop', 'tasks');
+  mkdirSync(tasks, { recursive: true });
+  writeFileSync(join(tasks, 'status.sh'), '');
+  const parameters = { url: { type: 'String' }, key: { type: 'Optional[String]', sensitive: true } };
+  writeFileSync(join(tasks, 'install.json'), JSON.stringify({ parameters }));
+  writeFileSync(join(tasks, 'install.sh'), '');
+  writeFileSync(join(path, 'p.yaml'), `steps:\n${plan}`);
+  return { workingDirectory: path };
+};
+
+const versions: Readonly<Record<string, string>> = { web1: '2.3', web2: '2.4' };
+
+const worker = (node: string, { work }: Order): OrderResult => {
+  if (work.kind === 'task' && work.name === 'shop::status')
+    return {
+      outcome: 'changed',
+      runs: [],
+      data: { version: versions[node] ?? '', at: { url: `of-${node}` } },
+    };
+  const output =
+    node === 'db1'
+      ? { text: 'no locale\nstandby\n', bytes: 18, stdout: 'standby\n', stderr: 'no locale\n' }
+      : { text: 'standby\n', bytes: 8 };
+  return { outcome: 'changed', runs: [], ...(work.kind === 'command' && { output }) };
+};
+
+const ordersIn = (cluster: FakeCluster, step: string) =>
+  cluster.matching(`nodes/*/orders/*/${step}.1`).map(({ key, value }) => {
+    const read = readOrder(value ?? new Uint8Array());
+    return [key.split('/')[1], read.ok && 'parameters' in read.value.work && read.value.work.parameters];
+  });
+
+const update = `
+  - { name: status, task: shop::status, targets: web* }
+  - name: update
+    task: shop::install
+    parameters: { url: $status.at.url }
+    targets: web*
+    when: status.data.version != 2.4
+  - { name: after, command: id, targets: web* }`;
+
+test('only the nodes that have something to do get an order, each with its own value', async () => {
+  const cluster = new FakeCluster({ web1: card, web2: card }, worker);
+  const { code, stdout, stderr } = await runCommand(['plan', 'run', './p.yaml'], {
+    ...inSite(update),
+    client: cluster.client,
+  });
+  expect([code, stderr]).toEqual([0, '']);
+  expect(ordersIn(cluster, 'update')).toEqual([['web1', { url: 'of-web1' }]]);
+  expect(ordersIn(cluster, 'after')).toHaveLength(2);
+  expect(stdout).toContain('update: web2 unchanged: nothing to do: status.data.version is 2.4\n');
+});
+
+test('what one node says can decide for all, by its stdout alone', async () => {
+  const cluster = new FakeCluster({ db1: card, web1: card, web2: card }, worker);
+  const plan = `
+  - { name: role, command: pg_role, targets: db1 }
+  - { name: promote, command: promote, targets: web*, when: role.output == 'primary' }
+  - { name: follow, command: follow, targets: web*, when: role.output == standby }`;
+  await runCommand(['plan', 'run', './p.yaml'], { ...inSite(plan), client: cluster.client });
+  expect(ordersIn(cluster, 'promote')).toEqual([]);
+  expect(ordersIn(cluster, 'follow')).toHaveLength(2);
+});
+
+test('a member that was too large for the outcome fails the node, and is not taken for a missing one', async () => {
+  const cluster = new FakeCluster({ web1: card, web2: card }, (node) => ({
+    outcome: 'changed',
+    runs: [],
+    data: { at: { url: 'a' }, ...(node === 'web1' && { version: '2.3' }) },
+    isDataPartial: true,
+  }));
+  const { code, stdout } = await runCommand(['plan', 'run', './p.yaml'], {
+    ...inSite(update),
+    client: cluster.client,
+  });
+  expect([code, ordersIn(cluster, 'update')]).toEqual([3, [['web1', { url: 'a' }]]]);
+  expect(stdout).toContain('the result of step status is too large, and version is not in the part');
+});
+
+test('a value that was not said fails the node, and nothing is run without it', async () => {
+  const cluster = new FakeCluster({ web1: card }, worker);
+  const plan = `
+  - { name: status, task: shop::status, targets: web1 }
+  - { name: update, task: shop::install, parameters: { url: $status.none }, targets: web1 }`;
+  const { code, stdout } = await runCommand(['plan', 'run', './p.yaml'], {
+    ...inSite(plan),
+    client: cluster.client,
+  });
+  expect([code, ordersIn(cluster, 'update')]).toEqual([3, []]);
+  expect(stdout).toContain('step status has said nothing for the parameter url');
+});

@@ -1,0 +1,218 @@
+/**
+ * The documented rules of plans, applied directly to a tree of plans. It shares no code with the compiler or the engine, and favours
+ * clarity over speed: it recomputes everything from what the nodes have done.
+ */
+export type Status = 'ok' | 'changed' | 'unchanged' | 'failed' | 'skipped';
+
+interface Common {
+  readonly name: string;
+  readonly require?: readonly string[];
+  readonly when: readonly { readonly step: string; readonly is: Status }[];
+  readonly catchErrors: boolean;
+}
+
+/** Without targets, it is an approval. */
+interface Action extends Common {
+  readonly kind: 'action';
+  readonly targets: readonly string[];
+  readonly maxFailures?: number;
+  readonly waitForAll: boolean;
+  readonly repeatOnResume: boolean;
+}
+
+interface SubPlan extends Common {
+  readonly kind: 'plan';
+  readonly items: readonly Item[];
+}
+
+/** Its command is an optional parameter without a value. */
+interface Empty extends Common {
+  readonly kind: 'empty';
+}
+
+export type Item = Action | SubPlan | Empty;
+
+export type End = 'changed' | 'unchanged' | 'failed' | 'skipped';
+
+/** A task is a step on one node, `STEP@NODE`. An approval is `STEP@`. */
+export interface History {
+  readonly tasks: ReadonlyMap<string, End | 'running'>;
+  /** Tasks that succeeded in the run that this one resumes. */
+  readonly done: ReadonlySet<string>;
+  /** Full step names, as for `--skip`. */
+  readonly skip: readonly string[];
+}
+
+interface StepStatus {
+  readonly action: Action;
+  /** Undefined while the step is in progress. */
+  readonly end: End | 'omitted' | undefined;
+  readonly nodes: ReadonlyMap<string, End | undefined>;
+  /** It runs only after a failure. */
+  readonly isRepair: boolean;
+}
+
+export interface Interpretation {
+  readonly steps: ReadonlyMap<string, StepStatus>;
+  /** Tasks that start now. */
+  readonly due: readonly string[];
+  readonly outcome: 'ok' | 'failed' | undefined;
+}
+
+/** Undefined: not known yet. */
+type Answer = boolean | undefined;
+const all = (answers: readonly Answer[]): Answer =>
+  answers.includes(false) ? false : answers.includes(undefined) ? undefined : true;
+
+/** Whether a node, or without one a whole step, may proceed. With `anyEnd`, a failure is as good as a success. */
+type Gate = (node: string | undefined, anyEnd: boolean) => Answer;
+
+/** An item as its siblings see it. */
+interface Evaluated {
+  readonly steps: readonly StepStatus[];
+  readonly canFail: boolean;
+  readonly hasFailed: boolean;
+  readonly gate: Gate;
+}
+
+interface Scope {
+  readonly prefix: string;
+  readonly gate: Gate;
+  readonly takesPart: Answer;
+  readonly isRepair: boolean;
+}
+
+const isBad = (end: StepStatus['end']): boolean => end === 'failed' || end === 'skipped';
+
+const holds = ({ steps, hasFailed }: Evaluated, is: Status): Answer => {
+  const ends = steps.map(({ end }) => end);
+  if (ends.includes(undefined)) return undefined;
+  if (is === 'failed') return hasFailed;
+  if (is === 'ok') return !hasFailed && ends.some((end) => end !== 'omitted' && end !== 'skipped');
+  return ends.some((end) => (end === 'omitted' ? 'skipped' : end) === is);
+};
+
+/**
+ * The documentation leaves open when a node is skipped: as `early` as one thing that it requires has failed, or as `late` as all of them
+ * have ended.
+ */
+export const interpret = (
+  plan: readonly Item[],
+  history: History,
+  skips: 'early' | 'late',
+): Interpretation => {
+  const allOf =
+    (gates: readonly Gate[]): Gate =>
+    (node, anyEnd) => {
+      const answers = gates.map((gate) => gate(node, anyEnd));
+      return skips === 'late' && answers.includes(undefined) ? undefined : all(answers);
+    };
+  const steps = new Map<string, StepStatus>();
+  const due: string[] = [];
+
+  const runAction = (action: Action, { prefix, gate, takesPart, isRepair }: Scope): Evaluated => {
+    const name = prefix + action.name;
+    const nodes = new Map<string, End | undefined>();
+    if (takesPart === false || history.skip.includes(name)) {
+      const status = { action, end: 'omitted', nodes, isRepair } as const;
+      steps.set(name, status);
+      return { steps: [status], canFail: true, hasFailed: false, gate };
+    }
+    const ready: string[] = [];
+    const waiting: string[] = [];
+    for (const node of action.targets.length > 0 ? action.targets : ['']) {
+      const task = history.done.has(`${name}@${node}`) ? 'unchanged' : history.tasks.get(`${name}@${node}`);
+      const may = takesPart && gate(action.waitForAll || node === '' ? undefined : node, false);
+      if (task !== undefined) nodes.set(node, task === 'running' ? undefined : task);
+      else nodes.set(node, may === false ? 'skipped' : undefined);
+      if (task === undefined && may !== false) (may === true ? ready : waiting).push(node);
+    }
+    const failures = (): number => [...nodes.values()].filter(isBad).length;
+    if (failures() > (action.maxFailures ?? Infinity))
+      for (const node of [...ready, ...waiting]) nodes.set(node, 'skipped');
+    else due.push(...ready.map((node) => `${name}@${node}`));
+    const ends = new Set(nodes.values());
+    let end: End | undefined;
+    if (takesPart === undefined || ends.has(undefined)) end = undefined;
+    else if (failures() > (action.maxFailures ?? 0)) end = ends.has('failed') ? 'failed' : 'skipped';
+    else end = ends.has('changed') ? 'changed' : 'unchanged';
+    const status = { action, end, nodes, isRepair };
+    steps.set(name, status);
+    return {
+      steps: [status],
+      canFail: true,
+      hasFailed: isBad(end),
+      gate: (node, anyEnd) => {
+        const own = node !== undefined && nodes.has(node) ? nodes.get(node) : end;
+        return takesPart && own && (anyEnd || !isBad(own));
+      },
+    };
+  };
+
+  const runPlan = (items: readonly Item[], scope: Scope): Evaluated => {
+    const evaluated = new Map<string, Evaluated>();
+    const named = (name: string): Item => items.find((item) => item.name === name) as Item;
+    /** What a step waits for that requires the item. */
+    const gateAfter = (item: Item): Gate => {
+      const { gate, steps: own } = run(item);
+      return item.catchErrors && own.length > 0 ? (node) => gate(node, true) : gate;
+    };
+    const run = (item: Item): Evaluated => {
+      const known = evaluated.get(item.name);
+      if (known !== undefined) return known;
+      const above = item.when.length > 0 ? [] : items.slice(0, items.indexOf(item));
+      const required = (item.require?.map(named) ?? above).map(gateAfter);
+      const inner: Scope = {
+        prefix: scope.prefix,
+        gate: allOf([scope.gate, ...required]),
+        takesPart: all([scope.takesPart, ...item.when.map(({ step, is }) => holds(run(named(step)), is))]),
+        isRepair: scope.isRepair || item.when.some(({ is }) => is === 'failed' || is === 'skipped'),
+      };
+      let own =
+        item.kind === 'action'
+          ? runAction(item, inner)
+          : runPlan(item.kind === 'plan' ? item.items : [], {
+              ...inner,
+              prefix: `${scope.prefix}${item.name}.`,
+            });
+      // What cannot fail leaves no gap in the order.
+      if (!own.canFail) {
+        const asked = item.when.map(
+          ({ step }): Gate =>
+            (node) =>
+              run(named(step)).gate(node, true),
+        );
+        own = { ...own, gate: allOf([own.gate, ...required, ...(own.steps.length === 0 ? asked : [])]) };
+      }
+      evaluated.set(item.name, own);
+      return own;
+    };
+    const uncaught = items.filter(({ catchErrors }) => !catchErrors).map(run);
+    return {
+      steps: items.flatMap((item) => run(item).steps),
+      canFail: uncaught.some(({ canFail }) => canFail),
+      hasFailed: uncaught.some(({ hasFailed }) => hasFailed),
+      gate: allOf(items.map(gateAfter)),
+    };
+  };
+
+  const top = runPlan(plan, { prefix: '', gate: () => true, takesPart: true, isRepair: false });
+  const isOver = top.steps.every(({ end }) => end !== undefined);
+  return { steps, due, outcome: isOver ? (top.hasFailed ? 'failed' : 'ok') : undefined };
+};
+
+/** The tasks that `plan resume` does not repeat. */
+export const doneAfter = ({ steps }: Interpretation): ReadonlySet<string> => {
+  const repaired = new Set(
+    [...steps.values()].flatMap(({ isRepair, nodes }) =>
+      [...nodes].flatMap(([node, end]) => (isRepair && end !== 'skipped' ? node : [])),
+    ),
+  );
+  return new Set(
+    [...steps].flatMap(([name, { action, nodes }]) =>
+      [...nodes].flatMap(([node, end]) =>
+        node === '' || isBad(end) || action.repeatOnResume || repaired.has(node) ? [] : `${name}@${node}`,
+      ),
+    ),
+  );
+};

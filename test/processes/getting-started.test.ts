@@ -1,0 +1,176 @@
+/**
+ * Runs the `console` blocks of the README and the getting-started pages on the cluster of `npm start -- --nodes 3`, and compares the
+ * output. In a block, `…` matches any text. A command must exit with 0 unless `echo $?` follows it. A command marked `# waits` or
+ * `# runs until Ctrl-C` stays in the background until the block is over.
+ *
+ * The page for sites with a Puppet server needs real machines: puppet-site.test.ts follows it.
+ */
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { command, eventually, freeBasePort } from '../support/process-cluster.ts';
+import { puppetVersion } from '../support/puppet-agents.ts';
+
+const readme = readFileSync('README.md', 'utf8');
+const tour = readFileSync('docs/getting-started/tour.md', 'utf8');
+const puppet = readFileSync('docs/getting-started/puppet.md', 'utf8');
+/** The demo writes this path into shell scripts, so it needs quoting. */
+const directory = mkdtempSync(join(tmpdir(), "futurestore user's tour-"));
+
+const blocksOf = (page: string, language: string): string[] =>
+  [...page.matchAll(new RegExp(`^\`\`\`${language}\n([^]*?)^\`\`\`$`, 'gm'))].map(([, text = '']) => text);
+
+interface Example {
+  readonly line: string;
+  readonly output: string;
+}
+
+const examplesOf = (block: string): Example[] =>
+  block
+    .split(/^\$ /m)
+    .slice(1)
+    .map((text) => ({ line: text.slice(0, text.indexOf('\n')), output: text.slice(text.indexOf('\n') + 1) }));
+
+/** Masks what differs between runs: ids, ports, process ids, revisions, durations, and which server leads. */
+const masked = (text: string): string =>
+  text
+    .replaceAll(/\d{8}-\d{4}-\w{6}|\b[0-9a-f]{32}\b/g, 'ID')
+    .replaceAll(/(?<=127\.0\.0\.1:|revision |valid for |server-)\d+|\d+(?= +\.futurestore)|^\d+(?=\t)/gm, 'N')
+    .replaceAll(/(?:\d+ {2,})?\b[\d.]+ ?(?:ms|s|m|min)\b/g, 'TIME')
+    .replaceAll(/\b(?:leader|follower)\b/g, 'ROLE')
+    .replaceAll(/ +/g, ' ')
+    .trim();
+
+const matches = (printed: string, documented: string): boolean => {
+  const parts = masked(documented)
+    .split(/\n?…\n?/)
+    .map((part) => part.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`));
+  return new RegExp(`^${parts.join('[^]*')}$`).test(masked(printed));
+};
+
+interface Started {
+  readonly child: ChildProcess;
+  readonly exited: Promise<unknown>;
+  printed: string;
+}
+
+const start = (line: string): Started => {
+  const script = line.replace('npx futurestore', 'exec "$0" "$1"');
+  const child = spawn('sh', ['-c', `exec 2>&1; ${script}`, process.execPath, command], {
+    cwd: directory,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const started = { child, exited: once(child, 'close'), printed: '' };
+  child.stdout.setEncoding('utf8').on('data', (text: string) => (started.printed += text));
+  return started;
+};
+
+const expectOutput = ({ printed }: Started, { line, output }: Example): void => {
+  expect.soft(matches(printed, output) ? output : printed, line).toBe(output);
+};
+
+const whenPrinted = async (started: Started, example: Example): Promise<void> => {
+  const isOver = async (): Promise<boolean> =>
+    started.child.exitCode !== null || matches(started.printed, example.output);
+  // A timeout is reported below, with the difference.
+  await eventually(example.line, isOver).catch(() => undefined);
+  expectOutput(started, example);
+};
+
+let cluster: Started;
+
+/** The tour kills and restarts server-2, its leader. Here that is whichever server was elected. */
+const forThisCluster = (line: string): string => {
+  const leaderIn = (table: string): string[] =>
+    /^(server-\d) +leader +\S+ +\S+ +(\d+)/m.exec(table)?.slice(1) ?? [];
+  const [name = '', pid = ''] = leaderIn(cluster.printed);
+  const [shownName, shownPid] = leaderIn(tour);
+  return line.replace(`kill -9 ${shownPid}`, `kill -9 ${pid}`).replace(`/${shownName}/`, `/${name}/`);
+};
+
+const runBlock = async (block: string): Promise<void> => {
+  const examples = examplesOf(block);
+  const background: (readonly [Started, Example])[] = [];
+  for (const [index, example] of examples.entries()) {
+    if (example.line === 'echo $?') continue;
+    const started = start(forThisCluster(example.line));
+    if (/# (?:waits|runs until Ctrl-C)$/.test(example.line)) {
+      background.push([started, example]);
+      await whenPrinted(started, example);
+      continue;
+    }
+    await started.exited;
+    expectOutput(started, example);
+    const next = examples[index + 1];
+    expect(started.child.exitCode, example.line).toBe(next?.line === 'echo $?' ? Number(next.output) : 0);
+  }
+  for (const [started, { line }] of background) {
+    const isEndless = line.endsWith('Ctrl-C');
+    if (isEndless) expect(started.child.kill('SIGINT'), `${line} is still running`).toBe(true);
+    await started.exited;
+    if (!isEndless) expect(started.child.exitCode, `${line}\n${started.printed}`).toBe(0);
+  }
+};
+
+const [startBlock = ''] = blocksOf(tour, 'console');
+const [startExample = { line: '', output: '' }] = examplesOf(startBlock);
+/** The pages share their first examples, which run once. */
+const done = new Set([startBlock]);
+
+const follow = async (page: string): Promise<void> => {
+  // A file is shown with its path in the first line.
+  for (const block of blocksOf(page, '(?:yaml|puppet)')) {
+    const [, file, text] = /^# (\.futurestore\S+)\n([^]*)/.exec(block) ?? [];
+    if (file !== undefined) expect(readFileSync(join(directory, file), 'utf8')).toBe(text);
+  }
+  const blocks = blocksOf(page, 'console');
+  expect(blocks.length).toBeGreaterThan(0);
+  expect(blocks.flatMap(examplesOf)).toHaveLength(page.match(/^ *\$ /gm)?.length ?? 0);
+  for (const block of blocks.filter((each) => !done.has(each))) {
+    done.add(block);
+    await runBlock(block);
+  }
+};
+
+beforeAll(async () => {
+  for (const page of [readme, puppet]) expect(page).toContain(startExample.line);
+  // The tests have built the project already.
+  expect(readFileSync('package.json', 'utf8')).toMatch(/"start": ".* dist\/cli\/futurestore\.js dev"/);
+  const dev = startExample.line.replace('npm start --', 'npx futurestore dev');
+  cluster = start(`${dev} --port ${await freeBasePort()}`);
+  await eventually(
+    'npm start is ready',
+    async () => cluster.child.exitCode !== null || cluster.printed.includes('Ctrl-C'),
+  );
+});
+
+afterAll(async () => {
+  cluster.child.kill('SIGINT');
+  await cluster.exited;
+  rmSync(directory, { recursive: true, force: true });
+});
+
+test('npm start prints what the tour shows', () => {
+  expectOutput(cluster, startExample);
+});
+
+test('the commands and the program of the README work', async () => {
+  await follow(readme);
+  mkdirSync(join(directory, 'node_modules'));
+  symlinkSync(process.cwd(), join(directory, 'node_modules', 'futurestore'));
+  const [input = ''] = blocksOf(readme, 'js');
+  const result = spawnSync(process.execPath, ['--input-type=module'], { cwd: directory, input });
+  expect(`${result.stdout.toString()}${result.stderr.toString()}`).toBe('http://web1:8080\n');
+});
+
+test.skipIf(puppetVersion === undefined)('the commands of the Puppet page work', async () => {
+  expect(cluster.printed).toContain('npx futurestore plan run .futurestore/demo/demo-puppet.yaml\n');
+  await follow(puppet);
+});
+
+test('the commands of the tour work', async () => {
+  await follow(tour);
+});
