@@ -331,7 +331,7 @@ describe('list', () => {
     expect((await runCommand(['list', '**'], { client })).stdout.split('\n')).toHaveLength(2);
   });
 
-  // Promise: secrets-stay-secret
+  // Promise: sensitive-values
   test('a sensitive value is never in a listing, even if a server sent it', async () => {
     const client = listing(1, () => future('k', { sensitive: true, value: Buffer.from('hunter2') }));
     const table = await runCommand(['list', '**', '--values'], { client });

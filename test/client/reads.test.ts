@@ -6,7 +6,7 @@ import { World, failed, futureOf, watch } from './support/world.ts';
 const got: AnswerBody = { kind: 'got', revision: 5, future: undefined };
 
 describe('reads', () => {
-  // Promise: requests-end
+  // Promise: requests-complete
   test('are sent again over the next connection, with the remaining timeout', async () => {
     const world = new World();
     const server = world.server('wss://a');
@@ -53,7 +53,7 @@ describe('reads', () => {
     expect(get).toMatchObject({ state: 'rejected', error: { code: 'PERMISSION_DENIED' } });
   });
 
-  // Promise: requests-end
+  // Promise: requests-complete
   test('are timed out by the client, which cancels them at the server', async () => {
     const world = new World();
     const server = world.server('wss://a');

@@ -215,7 +215,7 @@ describe('writes', () => {
     ]);
   });
 
-  // Promise: writes-happen-once
+  // Promise: idempotent-retries
   test('answered with SESSION_EXPIRED or STALE_REQUEST fail with OUTCOME_UNKNOWN', async () => {
     const world = new World();
     const server = world.server('wss://a');
@@ -298,7 +298,7 @@ describe('writes', () => {
     expect(write.state).toBe('fulfilled');
   });
 
-  // Promise: writes-happen-once
+  // Promise: idempotent-retries
   test('that time out say that they may still happen, and are cancelled at the server', async () => {
     const world = new World();
     const server = world.server('wss://a');
@@ -432,7 +432,7 @@ describe('writes', () => {
   });
 });
 
-// Promise: writes-happen-once
+// Promise: idempotent-retries
 test('pitfall 40: whatever fails, no write happens twice, and every answered write happened', async () => {
   for (let seed = 1; seed <= 30; seed += 1) {
     const random = randomOf(seed);

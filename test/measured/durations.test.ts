@@ -66,7 +66,7 @@ describe('how long it takes', () => {
 
   // With one server: on two processors, three servers and a client would mostly wait for a processor. The benchmark measures
   // both.
-  // Promise: log-decides-expiry
+  // Promise: consistent-expiry
   test('100,000 futures with the same deadline expire within 2 s and hold up nobody for more than 50 ms', async () => {
     cluster = await ProcessCluster.start({ servers: 1 });
     const client = await cluster.connect();

@@ -212,7 +212,7 @@ describe('a server that cannot start says that', () => {
 });
 
 describe('a server that is stopped', () => {
-  // Promise: stops-without-losses
+  // Promise: graceful-shutdown
   test('hands over leadership and its agents, and no await is lost', async () => {
     const leader = await cluster.someLeader();
     const other = cluster.ids.find((id) => id !== leader);
@@ -261,7 +261,7 @@ describe("the operators' port", () => {
     expect(await cluster.metric(1, 'futurestore_keys')).toBeGreaterThan(0);
   });
 
-  // Promise: no-majority-no-answer
+  // Promise: majority-required
   test('says that a server without a majority is not ready', async () => {
     const [alone, ...others] = cluster.ids as [number, ...number[]];
     await Promise.all(others.map((id) => cluster.kill(id)));

@@ -95,7 +95,7 @@ describe('maintenance of a server that runs', () => {
     for (const id of cluster.ids) await command('drain', String(id), '--end');
   });
 
-  // Promise: stops-without-losses
+  // Promise: graceful-shutdown
   test('drain moves the agents and the leadership of a server elsewhere, and no wait is lost', async () => {
     const drained = await cluster.someLeader();
     const before = agentsAt(drained);

@@ -96,7 +96,7 @@ describe.skipIf(version === undefined)(`HAProxy ${version} before the servers`, 
       async () => (await connections()).reduce((sum, count) => sum + count, 0) === clients.length,
     );
 
-  // Promise: stops-without-losses
+  // Promise: graceful-shutdown
   test('spreads agents, which are served on and lose no wait while one server is stopped and another one killed', async () => {
     const waits = Array.from({ length: agents }, (_, index) => agent().await(`balanced/${index}`));
     for (const wait of waits) wait.catch(() => undefined);

@@ -14,7 +14,7 @@ afterAll(async () => {
 
 const start = (file: string) => run(['server', '--config', file]);
 
-// Promise: no-second-beginning
+// Promise: no-second-bootstrap
 test('a restored cluster does not start empty if data in server.yaml names another place', async () => {
   const snapshot = cluster.path('backup.snapshot');
   const profile = ['--profile', cluster.path('admin.yaml')];
@@ -33,7 +33,7 @@ test('a restored cluster does not start empty if data in server.yaml names anoth
   expect(await start(file)).toMatchObject({ code: 9, stderr: expect.stringContaining('has had data') });
 });
 
-// Promise: no-second-beginning
+// Promise: no-second-bootstrap
 test('a cluster whose disks are not mounted does not begin anew, and has its data when they are back', async () => {
   const marked = (id: number) =>
     readdirSync(cluster.serverPath(id)).some((name) => name.endsWith('has-data'));

@@ -14,7 +14,7 @@ afterAll(async () => {
 const admin = (...args: readonly string[]) =>
   run([...args, '--profile', cluster.path('admin.yaml'), '--timeout', '30s']);
 
-// Promise: forgetful-servers-kept-out
+// Promise: outdated-disks-rejected
 test('an older copy of a data directory never takes part, ends, and is replaced', async () => {
   const back = (await cluster.someLeader()) === 3 ? 2 : 3;
   const client = await cluster.connect();

@@ -333,7 +333,7 @@ describe('futurestore.v1.json', () => {
     expect(() => decode(text)).toThrow(FuturestoreError);
   });
 
-  // Promise: secrets-stay-secret
+  // Promise: sensitive-values
   test('an error never shows the value of a future', () => {
     expect(
       JSON.stringify(

@@ -211,7 +211,7 @@ describe('the output', () => {
     expect(await part(order.replace('step', 'none'), 0)).toMatchObject({ isGone: true });
   });
 
-  // Promise: watching-changes-nothing
+  // Promise: reading-output-has-no-side-effects
   test("costs the relay neither its session nor the outcomes of the node's own writes", async () => {
     const settings = { ...node.settings, take: ['command'] } as const;
     const problems: string[] = [];

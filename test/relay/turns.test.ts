@@ -91,7 +91,7 @@ test('a kept turn goes to the next program, and no other holder can end it', asy
   await expect.poll(async () => (await read()).atWork?.rejection?.message).toBe('no quorum');
 });
 
-// Promise: turns-outlast
+// Promise: turns-survive-restarts
 test('a turn lasts until the last process of its program has exited, also across a restart of the relay', async () => {
   const [parent, command] = [program(), program()];
   await hold('a', { pids: [parent.pid, command.pid] });
@@ -155,7 +155,7 @@ test('after a lost session, a holder is the holder again and a waiter is queued 
   await expect.poll(() => client.get('nodes/web1/turns/other/granted')).toMatchObject({ state: 'pending' });
 });
 
-// Promise: turns-outlast
+// Promise: turns-survive-restarts
 test('a turn that ends after a reboot is in use until the next boot', async () => {
   const rebooting = program();
   await hold('a', { pids: [rebooting.pid] });

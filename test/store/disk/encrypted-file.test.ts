@@ -115,7 +115,7 @@ describe('an encrypted snapshot file', () => {
     }
   });
 
-  // Promise: whole-snapshots
+  // Promise: consistent-snapshots
   test('is refused with any byte changed or cut off, with and without its key', async ({ signal }) => {
     await save(small);
     const whole = readFileSync(path);

@@ -199,7 +199,7 @@ describe('a snapshot file', () => {
 });
 
 describe('damage to a snapshot file', () => {
-  // Promise: whole-snapshots
+  // Promise: consistent-snapshots
   test('is detected for any single flipped bit, and the error names the file', async ({ signal }) => {
     await save(small);
     const whole = readFileSync(path);

@@ -74,7 +74,7 @@ describe('an await', () => {
     expect(feed.counts).toEqual({ waits: 0, waitingKeys: 0, subscriptions: 0 });
   });
 
-  // Promise: awaits-for-many
+  // Promise: threshold-awaits
   test('of some of its alternatives is answered with all that are complete, each future once', () => {
     const { feed, write } = setUp();
     const alternatives = [['a'], ['b', 'c'], ['c', 'd'], ['e']];

@@ -32,7 +32,7 @@ const numbered = (count: number, head = 'nodes'): Edit[] =>
   Array.from({ length: count }, (_, at) => resolved(`${head}/n${at}/out`));
 
 describe('an await of a pattern', () => {
-  // Promise: awaits-for-many
+  // Promise: threshold-awaits
   test('is answered with all values that there are when their number is reached, in the order of keys', () => {
     const { write, awaits, settled } = setUp();
     write(resolved('nodes/b/out'), resolved('nodes/b/in'), { key: 'nodes/a/out', kind: 'rejected' });

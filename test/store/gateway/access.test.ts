@@ -115,7 +115,7 @@ describe('a revocation', () => {
 });
 
 describe('narrower policies', () => {
-  // Promise: policies-of-the-cluster
+  // Promise: cluster-wide-policies
   test('refuse requests in flight that are no longer allowed, and drop their answers', async () => {
     rig = await startGateway();
     const agent = await rig.greeted();
@@ -375,7 +375,7 @@ describe('an agent that changes access', () => {
     expect(rig.port.requests).toEqual([]);
   });
 
-  // Promise: policies-of-the-cluster
+  // Promise: cluster-wide-policies
   test('is told every problem of a document, and the document does not reach the cluster', async () => {
     const agent = await admin();
     const good = documentOf([{ allow: ['acl.change'] }]);
@@ -400,7 +400,7 @@ describe('an agent that changes access', () => {
     expect(rig.port.requests).toEqual([]);
   });
 
-  // Promise: policies-of-the-cluster
+  // Promise: cluster-wide-policies
   test('may not give a member of the document twice, because only one of them would count', async () => {
     const agent = await admin();
     const text = JSON.stringify(documentOf([{ allow: ['acl.change'] }]));

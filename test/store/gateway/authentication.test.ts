@@ -127,7 +127,7 @@ describe('a token in hello', () => {
 });
 
 describe('a token that expires', () => {
-  // Promise: proven-identity
+  // Promise: authentication
   test('is announced in time and can be renewed; otherwise the connection ends with 4001', async () => {
     // The gateway's clock jumps, so it would miss the answers to its pings.
     const rig = await start(ci, { silenceMs: Infinity });

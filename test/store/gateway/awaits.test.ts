@@ -48,7 +48,7 @@ describe('an await of a pattern', () => {
     },
   );
 
-  // Promise: awaits-for-many
+  // Promise: threshold-awaits
   test('is refused if the agent may not await every key that matches, whether there are such keys or not', async () => {
     const agent = await rig.greeted();
     const refused = ['nodes/*/out/url', '**', 'shared', 'nodes/web2/**'].map((on) =>

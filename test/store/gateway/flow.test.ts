@@ -319,7 +319,7 @@ describe('heartbeats', () => {
     expect(rig.gateway.connections).toBe(1);
   });
 
-  // Promise: proven-identity
+  // Promise: authentication
   test('end the connection with 4001 when the certificate has expired', async () => {
     await start();
     const short = await rig.greeted();

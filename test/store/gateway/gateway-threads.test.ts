@@ -183,7 +183,7 @@ describe('a server with gateways in threads', () => {
     }
   });
 
-  // Promise: failing-servers-step-aside
+  // Promise: failing-servers-step-down
   test('reports a thread that does not answer, and gives it up after a minute', async () => {
     const { gateway, first, fatal, clock, log, metrics } = await scripted(1);
     const listening = gateway.listen();

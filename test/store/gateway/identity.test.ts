@@ -56,7 +56,7 @@ const identityOf = (verdict: IdentityVerdict): Identity => {
 };
 
 describe('an identity', () => {
-  // Promise: proven-identity
+  // Promise: authentication
   test('is the exact common name, in the realm whose authority signed, even if two authorities have the same name', async () => {
     const cased = identityOf(await judge(puppet, { subject: 'CN=Web1.Example.com' }));
     expect(cased.principal).toEqual({ realm: 'puppet', name: 'Web1.Example.com' });
@@ -96,7 +96,7 @@ describe('an identity', () => {
     });
   });
 
-  // Promise: proven-identity
+  // Promise: authentication
   test.each([
     ['pitfall 50: a wildcard', 'CN=*'],
     ['pitfall 50: a wildcard for more', 'CN=**'],

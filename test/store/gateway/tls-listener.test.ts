@@ -178,7 +178,7 @@ describe('the listener for agents', () => {
     await stillServes(rig);
   });
 
-  // Promise: proven-identity
+  // Promise: authentication
   test('pitfall 51: identifies an agent after a resumed handshake, too', async () => {
     const rig = await start();
     const options = await tlsOptions(rig);

@@ -100,7 +100,7 @@ describe('a token', () => {
     expect(await judge(text, realms, endMs + 40_000)).toMatchObject({ ok: false, closeCode: 4001 });
   });
 
-  // Promise: proven-identity
+  // Promise: authentication
   test('without a signature is refused', async () => {
     const plain = new UnsecuredJWT({ sub: 'build-7' })
       .setIssuer(issuer)

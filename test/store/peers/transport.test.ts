@@ -171,7 +171,7 @@ describe('messages', () => {
 });
 
 describe('access to the peer port', () => {
-  // Promise: proven-identity
+  // Promise: authentication
   test("pitfall 55: an agent's certificate is refused, even with the name of a member", async () => {
     const ports = new Ports();
     const peer = await startPeer(1, ports);

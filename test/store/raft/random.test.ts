@@ -29,7 +29,7 @@ const runScripts = (withChanges: boolean): void => {
 };
 
 describe('random scripts', () => {
-  // Promise: one-history
+  // Promise: total-order
   test('stay safe under random faults, and converge when the faults end', { timeout }, () => {
     runScripts(false);
   });

@@ -58,7 +58,7 @@ describe('reads', () => {
     }
   });
 
-  // Promise: fresh-reads
+  // Promise: linearizable-reads
   test('pitfall 1: a new leader postpones reads until it has committed an entry of its own term', () => {
     const cluster = listCluster(3);
     cluster.elect(1);

@@ -208,7 +208,7 @@ describe('applied policies', () => {
     expect(told).toBeLessThanOrEqual(later);
   });
 
-  // Promise: policies-of-the-cluster
+  // Promise: cluster-wide-policies
   test('survive restarts, elections and snapshots, and are the first thing that a gateway is told', async () => {
     const cluster = await ServerCluster.start({ servers: 3, logRetainBytes: 16 * 1024 });
     const away = cluster.ids.find((id) => id !== cluster.leader) ?? 1;

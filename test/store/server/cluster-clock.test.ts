@@ -23,7 +23,7 @@ const setClock = (cluster: ServerCluster, id: number, wallOffsetMs: number): voi
   clock.wallOffsetMs = wallOffsetMs;
 };
 
-// Promise: log-decides-expiry
+// Promise: consistent-expiry
 describe('a server that restarts with a wrong clock', () => {
   test('takes cluster time from a server that still knows it, even if it becomes the leader itself', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });

@@ -31,7 +31,7 @@ const setup = () => {
 };
 
 describe("a server's commands", () => {
-  // Promise: one-history
+  // Promise: total-order
   test('keep their order if raft drops the last ones in the same turn in which a new leader is found', () => {
     const { commands, raft, forwarded, dropLast, submit } = setup();
     submit();

@@ -64,7 +64,7 @@ describe('a drained server', () => {
     }
   });
 
-  // Promise: stops-without-losses
+  // Promise: graceful-shutdown
   test('becomes the leader only if no other server can, and hands over as soon as possible', async () => {
     const cluster = await started(3);
     await cluster.time.run(1500);
@@ -247,7 +247,7 @@ describe('an order to drain', () => {
     expect(over).toBe(false);
   });
 
-  // Promise: stops-without-losses
+  // Promise: graceful-shutdown
   test('is refused if no server would be left for the agents', async () => {
     const alone = await started(1);
     expect(await ask(alone, 1, 1)).toMatchObject(refused('nowhere to go'));

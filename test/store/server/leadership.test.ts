@@ -45,7 +45,7 @@ describe('leadership', () => {
     }
   });
 
-  // Promise: failing-servers-step-aside
+  // Promise: failing-servers-step-down
   test('pitfall 34: is handed over after half an election timeout if the disk of the leader hangs', async () => {
     const cluster = await started(3);
     const leader = cluster.leader as number;

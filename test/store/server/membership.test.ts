@@ -4,7 +4,7 @@ import { expectServing, put, started, voters, write } from './support/members.ts
 import { describeMember, type ServerCluster } from './support/server-cluster.ts';
 
 describe('an added server', () => {
-  // Promise: harmless-newcomers
+  // Promise: learners-do-not-vote
   test('catches up and serves agents as a learner, and votes after its promotion', async () => {
     const cluster = await started(3);
     const leader = cluster.leader as number;
@@ -85,7 +85,7 @@ describe('an added server', () => {
     expect(snapshot?.configuration.learners).toEqual([]);
   });
 
-  // Promise: harmless-newcomers
+  // Promise: learners-do-not-vote
   test('waits if it is started before it is added, and does not start or disturb a cluster', async () => {
     const cluster = await started(3);
     await cluster.start(4, { join: true });
@@ -214,7 +214,7 @@ describe('a removed server', () => {
     expect(cluster.fatal).toEqual([]);
   });
 
-  // Promise: gone-for-good
+  // Promise: removal-is-permanent
   test('that was down is told when it comes back, and does not disturb the others', async () => {
     const cluster = await started(3);
     const leader = cluster.leader as number;

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { put } from './support/members.ts';
 import { ServerCluster } from './support/server-cluster.ts';
 
-// Promise: one-history
+// Promise: total-order
 test('a write that is lost with the link to the leader is not overtaken by a later one', async () => {
   const cluster = await ServerCluster.start({ servers: 3 });
   const [follower] = cluster.followers as [number];

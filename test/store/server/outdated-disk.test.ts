@@ -56,7 +56,7 @@ const expectReplaceable = async (cluster: ServerCluster, leader: number, id: num
 };
 
 describe('an older copy of a disk', () => {
-  // Promise: forgetful-servers-kept-out
+  // Promise: outdated-disks-rejected
   test('from the last run is refused and marked, cannot be started again, and its member can be replaced', async () => {
     const { cluster, leader, back, copy } = await withCopy(() => Promise.resolve());
     putBack(cluster, back, copy);

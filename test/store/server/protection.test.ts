@@ -18,7 +18,7 @@ const started = async () => {
   return { cluster, agent, outcome };
 };
 
-// Promise: secrets-stay-secret
+// Promise: sensitive-values
 test.each([
   ['sealed', 'plain', sealed, { supersede: true }, /^k is sealed, and the new value is not/],
   ['sealed', 'sensitive', sealed, sensitive, /^k is sealed, and the new value is not/],

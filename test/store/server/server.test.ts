@@ -111,7 +111,7 @@ describe('a cluster of servers', () => {
     expect(first.agent.answer(alone)).toBeUndefined();
   });
 
-  // Promise: fresh-reads
+  // Promise: linearizable-reads
   test('shows every acknowledged write to later reads on any follower', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     const leader = await cluster.newLeader();
@@ -130,7 +130,7 @@ describe('a cluster of servers', () => {
     }
   });
 
-  // Promise: fresh-reads
+  // Promise: linearizable-reads
   test('answers a stale read on a server that is cut off, and lets a linearizable read wait', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     const writer = cluster.agent(cluster.leader as number);
@@ -166,7 +166,7 @@ describe('a cluster of servers', () => {
     expect(cluster.fatal).toEqual([]);
   });
 
-  // Promise: no-majority-no-answer
+  // Promise: majority-required
   test('without a leader ends each request after its own timeout, and says that a write may still happen', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     const [alone, ...others] = cluster.ids as [number, ...number[]];
@@ -253,7 +253,7 @@ describe('a cluster of servers', () => {
     await cluster.converged();
   });
 
-  // Promise: failing-servers-step-aside
+  // Promise: failing-servers-step-down
   test('continues without a server whose disk fails', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     const bad = cluster.leader as number;
@@ -352,7 +352,7 @@ test('forwarded bytes never reach the log if they are not a valid command of the
 });
 
 describe('a member that has lost data from its disk', () => {
-  // Promise: forgetful-servers-kept-out
+  // Promise: outdated-disks-rejected
   test('pitfall 31: is refused by the others if its disk was wiped, and so cannot vote', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     const leader = cluster.leader as number;
@@ -400,7 +400,7 @@ describe('a member that has lost data from its disk', () => {
 });
 
 describe('time and sessions', () => {
-  // Promise: log-decides-expiry
+  // Promise: consistent-expiry
   test('a value expires at the same point of the log on every server, even if wall clocks differ', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     const agent = cluster.agent(cluster.leader as number);

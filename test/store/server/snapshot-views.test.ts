@@ -26,7 +26,7 @@ const readAll = async (cluster: ServerCluster, agent: Agent): Promise<SnapshotRe
 };
 
 describe('a snapshot that a client reads', () => {
-  // Promise: whole-snapshots
+  // Promise: consistent-snapshots
   test('has the state of one moment in all its parts, even if there are writes meanwhile', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     const leader = cluster.leader as number;
@@ -140,7 +140,7 @@ describe('a snapshot that a client reads', () => {
     expect(cluster.fatal).toEqual([]);
   });
 
-  // Promise: whole-snapshots
+  // Promise: consistent-snapshots
   test('has every write that was acknowledged before the request, on any server', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     const leader = cluster.leader as number;

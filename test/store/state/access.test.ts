@@ -104,7 +104,7 @@ describe('before the first command about access', () => {
 });
 
 describe('a write', () => {
-  // Promise: policies-of-the-cluster
+  // Promise: cluster-wide-policies
   test('is checked against the policies that hold at its place in the log', () => {
     applied(own);
     const narrowed = Buffer.from(canonicalJson(documentOf({ allow: ['get'], on: '**' })));

@@ -120,7 +120,7 @@ describe('pitfall 37: an old leader that was suspended cannot expire a live futu
     expect(cluster.apply(expire('k', 2, startMs + 100)).changes).toEqual([]);
   });
 
-  // Promise: log-decides-expiry
+  // Promise: consistent-expiry
   test('pitfall 37: a future that was touched after it became due does not expire', () => {
     cluster.write(op.resolve('k', 'v', { ttlMs: 10 }));
     const due = cluster.store.due(startMs + 10, 10);
@@ -144,7 +144,7 @@ describe('pitfall 37: an old leader that was suspended cannot expire a live futu
   });
 });
 
-// Promise: log-decides-expiry
+// Promise: consistent-expiry
 test('pitfall 38: a TTL does not start again after a change of leader, a restart or a snapshot', () => {
   cluster.write([op.resolve('a', 'v', { ttlMs: 1000 }), op.declare('b', { deadlineMs: 1000 })]);
   cluster.detach(1);

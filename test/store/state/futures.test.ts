@@ -145,7 +145,7 @@ describe('resolve', () => {
     expect(cluster.state('k')).toBe('resolved 2');
   });
 
-  // Promise: secrets-stay-secret
+  // Promise: sensitive-values
   test('never puts a value into an error', () => {
     cluster.write(op.resolve('k', 'secret-one', { sensitive: true }));
     expect(JSON.stringify(cluster.try(op.resolve('k', 'secret-two')))).not.toMatch(/secret/);

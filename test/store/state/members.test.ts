@@ -121,7 +121,7 @@ describe('a member', () => {
     expect(remove(0)).toEqual(refused(/0 is no member/));
   });
 
-  // Promise: gone-for-good
+  // Promise: removal-is-permanent
   test('that has left never comes back, and its id is never used again', () => {
     add('north');
     cluster.store.applyConfiguration([1, 2, 3, 4]);

@@ -167,7 +167,7 @@ test('the store has the same results, futures, members and changes as the model'
   expect(settled).toBeGreaterThan(runs.numRuns * 12);
 });
 
-// Promise: one-history
+// Promise: total-order
 test('two stores that apply the same log have the same state', () => {
   fc.assert(
     fc.property(history, (turns) => {

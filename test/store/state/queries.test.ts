@@ -111,7 +111,7 @@ describe('list', () => {
     expect(cluster.store.list(query('n/*/out', { limit: 1 })).next).toBe('n/a/out');
   });
 
-  // Promise: secrets-stay-secret
+  // Promise: sensitive-values
   test('returns no values that are sensitive, not requested or expired', () => {
     cluster.write([op.resolve('s/1', 'secret', { sensitive: true }), op.resolve('s/2', 'v', { ttlMs: 10 })]);
     expect(cluster.store.list(query('s/*')).futures.map(({ value }) => value)).toEqual([

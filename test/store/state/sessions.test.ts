@@ -18,7 +18,7 @@ describe('a write', () => {
     expect(cluster.state('k')).toBe('absent');
   });
 
-  // Promise: writes-happen-once
+  // Promise: idempotent-retries
   test('that is repeated gets its first answer, even a failure, and has no further effect', () => {
     const put = cluster.nextWrite([op.resolve('k', 'v', { supersede: true })]);
     const failing = { ...cluster.nextWrite([op.delete('none')]), answeredBelow: 1 };
