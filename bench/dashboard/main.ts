@@ -77,7 +77,7 @@ let change = 0;
 const changes = setInterval(() => store.endRun(change++), 1000 / changesPerSecond);
 try {
   console.log(
-    `${store.nodes} nodes, ${store.size} futures, ${store.waiting} waits in vain, ${changesPerSecond} changes/s`,
+    `${store.nodes} nodes, ${store.size} futures, ${store.waiting} stuck waits, ${changesPerSecond} changes/s`,
   );
   printRow('', columns);
   printRow('Right after the start', await paint(first, server.newLink()));

@@ -1,4 +1,4 @@
-/** Customers of a shop, who read its first page again and again. */
+/** Simulates customers who repeatedly request a shop's home page. */
 import { sleep } from '../../test/support/process-cluster.ts';
 
 export class Customers {

@@ -1,4 +1,4 @@
-/** Writes to an etcd without a pause, through any member that takes it, and watches how many members are away. */
+/** Writes continuously to an etcd cluster through any available member, and tracks how many members are down. */
 import { sleep } from '../../test/support/process-cluster.ts';
 
 const pauseMs = 100;
@@ -84,7 +84,7 @@ export class EtcdClient {
       const answer = await this.#ask(`${member}/v3/kv/range`, { ...ownKeys, count_only: true });
       if (answer?.ok === true) return Number((JSON.parse(answer.text) as { readonly count?: string }).count);
     }
-    throw new Error('no member of etcd answers');
+    throw new Error('no etcd member is responding');
   }
 
   /** What it still asks ends with etcd. */

@@ -1,4 +1,4 @@
-/** Shows the agents of an example: as a table that changes on a terminal, elsewhere as one line for each event. */
+/** Shows the progress of an example's agents: a live table on a terminal, otherwise one line per event. */
 import { performance } from 'node:perf_hooks';
 
 export interface Row {

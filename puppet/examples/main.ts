@@ -24,7 +24,7 @@ const main = async (): Promise<number> => {
   const missing = example.programs.filter((program) => !hasProgram(program));
   if (!puppetVersion) missing.unshift('puppet');
   if (missing.length > 0) {
-    process.stderr.write(`this example needs ${missing.join(', ')}, which is not on this machine\n`);
+    process.stderr.write(`this example needs programs that are not installed: ${missing.join(', ')}\n`);
     return 1;
   }
   console.log(`${example.title} (Puppet ${puppetVersion})`);
@@ -40,7 +40,7 @@ const main = async (): Promise<number> => {
   const result = await runExample(example, table);
   console.log(result.said);
   console.log(
-    `${((performance.now() - startMs) / 1000).toFixed(1)} s with the cluster's start, one run for each node`,
+    `${((performance.now() - startMs) / 1000).toFixed(1)} s including cluster startup, with one Puppet run per node`,
   );
   return result.worked ? 0 : 1;
 };

@@ -1,6 +1,6 @@
 /**
- * The example `patch`: the plan of this name updates a package on each member of a real etcd, one after the other, while a client goes on
- * writing. Then an update breaks the first member, and the plan leaves the others alone.
+ * The `patch` example: the built-in plan updates a package on each member of a real etcd cluster, one at a time, while a client keeps
+ * writing. A second update breaks the first member, and the plan stops before it reaches the others.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -10,7 +10,7 @@ import { PlanNodes, type PlanOutput } from './plan-nodes.ts';
 const members = ['etcd1', 'etcd2', 'etcd3'];
 
 const expectation = (what: string, holds: boolean): void => {
-  if (!holds) throw new Error(`this does not hold: ${what}`);
+  if (!holds) throw new Error(`expectation failed: ${what}`);
 };
 
 /** Gives what the client saw, or throws. */
@@ -38,17 +38,17 @@ const runPatch = async (output: PlanOutput): Promise<string> => {
     };
     await nodes.run('patch', parameters);
     expectation('all members have the new version', versions() === '1.1,1.1,1.1');
-    expectation('never more than one member was away', client.mostAway === 1);
+    expectation('at most one member was down at a time', client.mostAway === 1);
 
     publish('broken');
     await nodes.run('patch', { ...parameters, check_tries: 2 }, 'failed');
     expectation('only the first member has the broken version', versions() === 'broken,1.1,1.1');
 
     const { written, failed } = client;
-    expectation('no write has failed', written > 0 && failed === 0);
-    expectation('etcd has all that was written', (await client.kept()) >= written);
-    return `A majority was always there: etcd has taken ${written} writes meanwhile, none has failed, and it has kept them all.
-apt-get was a stand-in here, with a package whose update restarts the real etcd of the node.`;
+    expectation('no write failed', written > 0 && failed === 0);
+    expectation('etcd kept every write', (await client.kept()) >= written);
+    return `A majority was always available: etcd accepted and kept ${written} writes, and none failed.
+This example used a mock apt-get, with one package whose update restarts the node's real etcd.`;
   } finally {
     client?.leave();
     await nodes.close();
@@ -57,7 +57,7 @@ apt-get was a stand-in here, with a package whose update restarts the real etcd 
 
 export const patch = {
   name: 'patch',
-  title: 'the plan patch updates an etcd of three members, one after the other, and stops at a broken update',
+  title: 'the patch plan updates three etcd members one at a time, and stops at a broken update',
   programs: ['etcd', 'curl'],
   run: runPatch,
 } as const;

@@ -1,4 +1,4 @@
-/** Nodes that take orders from plans. All of them are this machine, so each one has a relay, a Puppet and ports of its own. */
+/** Nodes that accept orders from plans. All run on this machine, each with its own relay, Puppet configuration and ports. */
 import { spawn } from 'node:child_process';
 import {
   chmodSync,
@@ -162,9 +162,7 @@ export class PlanNodes {
       stream?.on('data', (text: Buffer) => (said += text.toString()));
     const code = await new Promise<number | null>((ended) => child.once('close', ended));
     if (code !== exitCodes[expected])
-      throw new Error(
-        `the plan ${plan} ended with exit code ${code} instead of ${exitCodes[expected]}\n${said}`,
-      );
+      throw new Error(`the plan ${plan} exited with code ${code} instead of ${exitCodes[expected]}\n${said}`);
   }
 
   /** Ends the services that the classes have started, by the process ids in their files. */

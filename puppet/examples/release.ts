@@ -1,6 +1,6 @@
 /**
- * The example `release`: one plan builds a shop, and others put new versions on its web servers, while customers go on reading it. The
- * third version has a mistake, so the plan puts the second one back.
+ * The `release` example: one plan builds a shop, and another deploys new versions to its web servers while customers keep using it. The
+ * third version is broken, so the plan rolls back to the second.
  */
 import { execFileSync } from 'node:child_process';
 import { textOf } from '../../src/client/index.ts';
@@ -11,7 +11,7 @@ import { PlanNodes, type PlanOutput } from './plan-nodes.ts';
 export const release = {
   name: 'release',
   title:
-    'plans build a shop with PostgreSQL and HAProxy, replace its web servers one by one, and take a bad version back',
+    'plans build a shop with PostgreSQL and HAProxy, update its web servers one at a time, and roll back a bad version',
   programs: ['haproxy', 'python3', 'curl', 'openssl', 'postgres', 'psql'],
   run: (output: PlanOutput) => runRelease({ web: 3, versions: ['1', '2', '3'], output }),
 } as const;
@@ -56,10 +56,10 @@ export const runRelease = async ({ web, versions, output }: ReleaseOptions): Pro
     if (failures.length > 0 || pages === 0)
       throw new Error(`${failures.length} of ${pages + failures.length} requests failed: ${failures[0]}`);
     const page = (await (await fetch(url)).text()).trim();
-    if (page !== `The shop, version ${last}`) throw new Error(`after all, the shop says: ${page}`);
+    if (page !== `The shop, version ${last}`) throw new Error(`the shop serves the wrong version: ${page}`);
     const sales = salesOn(nodes, 'db1');
     await eventually('the replica has all sales', async () => salesOn(nodes, 'db2') === sales);
-    return `Customers read ${pages} pages meanwhile, and no request failed. Now the shop says: ${page}\nThe replica has all ${sales} sales.`;
+    return `Customers read ${pages} pages, and no request failed. The home page is now: ${page}\nThe replica has all ${sales} sales.`;
   } finally {
     await customers?.leave();
     await nodes.close();

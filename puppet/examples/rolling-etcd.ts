@@ -1,6 +1,6 @@
 /**
- * The example `rolling-etcd`: a plan changes a setting of a real etcd, one member at a time, while a client goes on writing. Then it tries
- * a setting that etcd refuses: the first member does not come back, and the plan leaves the others alone.
+ * The `rolling-etcd` example: a plan changes a setting of a real etcd cluster, one member at a time, while a client keeps writing. It then
+ * tries an invalid setting: the first member fails to restart, and the plan stops before it reaches the others.
  */
 import { EtcdClient } from './etcd-client.ts';
 import { PlanNodes, type PlanOutput } from './plan-nodes.ts';
@@ -9,7 +9,7 @@ const members = ['etcd1', 'etcd2', 'etcd3'];
 const gibibyte = 2 ** 30;
 
 const expectation = (what: string, holds: boolean): void => {
-  if (!holds) throw new Error(`this does not hold: ${what}`);
+  if (!holds) throw new Error(`expectation failed: ${what}`);
 };
 
 /** Gives what the client saw, or throws. */
@@ -21,7 +21,7 @@ const runRollingEtcd = async (output: PlanOutput): Promise<string> => {
     client = new EtcdClient(members.map((name) => `http://127.0.0.1:${nodes.port(name)}`));
 
     await nodes.run('etcd', { quota: `${4 * gibibyte}` });
-    expectation('never more than one member was away', client.mostAway === 1);
+    expectation('at most one member was down at a time', client.mostAway === 1);
     const quotas = await client.metrics('etcd_server_quota_backend_bytes');
     expectation(
       'all members have the new quota',
@@ -31,15 +31,15 @@ const runRollingEtcd = async (output: PlanOutput): Promise<string> => {
     // etcd wants a number of bytes.
     await nodes.run('etcd', { quota: '8GB' }, 'failed');
     const [first, ...others] = await client.metrics('etcd_server_quota_backend_bytes');
-    expectation('the first member is away', first === undefined);
+    expectation('the first member is down', first === undefined);
     expectation(
-      'the others are as before',
+      'the other members are unchanged',
       others.every((quota) => quota === 4 * gibibyte),
     );
 
     const { written } = client;
-    expectation('etcd has all that was written', written > 0 && (await client.kept()) >= written);
-    return `A majority was always there: etcd has taken ${written} writes meanwhile, and has kept them all.`;
+    expectation('etcd kept every write', written > 0 && (await client.kept()) >= written);
+    return `A majority was always available: etcd accepted and kept ${written} writes.`;
   } finally {
     client?.leave();
     await nodes.close();
@@ -48,7 +48,7 @@ const runRollingEtcd = async (output: PlanOutput): Promise<string> => {
 
 export const rollingEtcd = {
   name: 'rolling-etcd',
-  title: 'a plan changes an etcd of three members, the next one only when the last one is healthy',
+  title: 'a plan reconfigures three etcd members one at a time, with a health check after each',
   programs: ['etcd', 'curl'],
   run: runRollingEtcd,
 } as const;

@@ -1,4 +1,4 @@
-/** Runs one example: starts its cluster, its relays and its agents, and stops everything in the end. */
+/** Runs one example: starts its cluster, relays and Puppet agents, and stops them afterwards. */
 import { copyFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { performance } from 'node:perf_hooks';
@@ -108,7 +108,7 @@ const applyAll = async (
       row.endMs = performance.now();
     };
     table.change(agent.name, set, `is ${state}`);
-    return code === 2 || code === 0 ? '' : `${agent.name} ended with exit code ${code}:\n${output}`;
+    return code === 2 || code === 0 ? '' : `${agent.name} exited with code ${code}:\n${output}`;
   });
   return (await Promise.all(runs)).filter((text) => text !== '');
 };
@@ -134,7 +134,7 @@ const outcomes = async (example: Example, client: Client): Promise<string> => {
     const { status } = jsonOf(run) as { readonly status: string };
     return `${example.agents[at]?.name ?? ''} ${status}`;
   });
-  return `the runs' outcomes, as futures: ${texts.join(', ')}`;
+  return `outcomes of the Puppet runs, read from futures: ${texts.join(', ')}`;
 };
 
 export const runExample = async (example: Example, table: LiveTable): Promise<Result> => {

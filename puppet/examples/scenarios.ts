@@ -1,4 +1,4 @@
-/** The examples: the agents of each one, and a check that the services really work together. */
+/** Defines the examples: each one's agents, and a check that their services work together. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 
@@ -34,14 +34,14 @@ const expectation = (holds: boolean, otherwise: string): void => {
 
 const joined = ({ work }: Places): string => {
   const nodes = readFileSync(work('cp1', 'nodes'), 'utf8').trim().split('\n').toSorted();
-  expectation(nodes.join() === 'worker1,worker2', `these have joined: ${nodes.join(', ')}`);
-  return `the API knows ${nodes.join(' and ')}`;
+  expectation(nodes.join() === 'worker1,worker2', `expected both workers to join, got: ${nodes.join(', ')}`);
+  return `${nodes.join(' and ')} joined the cluster`;
 };
 
 const pages = ({ address, port }: Places): string => {
   const texts = ['web1', 'web2'].map((name) => curl(`http://${address(name)}:${port(name)}/`));
-  texts.forEach((text, at) => expectation(text === `42 rows for web${at + 1}`, `a page says ${text}`));
-  return `the web servers show what the database gave them: ${texts.join('; ')}`;
+  texts.forEach((text, at) => expectation(text === `42 rows for web${at + 1}`, `unexpected page: ${text}`));
+  return `the web servers serve data from the database: ${texts.join('; ')}`;
 };
 
 const members = ({ port, work }: Places): string => {
@@ -54,11 +54,14 @@ const members = ({ port, work }: Places): string => {
     .filter((line) => line.includes('started'));
   expectation(
     started.length === 4,
-    `etcd has ${started.length} members that are started: see ${work('etcd4', 'etcd.log')}`,
+    `etcd has ${started.length} started members: see ${work('etcd4', 'etcd.log')}`,
   );
   run('put', 'from', 'futures');
-  expectation(run('get', 'from', '--print-value-only') === 'futures', 'etcd did not keep what was put');
-  return 'four etcd members are started, and serve a put and a get through the fourth';
+  expectation(
+    run('get', 'from', '--print-value-only') === 'futures',
+    'etcd did not return the value that was written',
+  );
+  return 'four etcd members are running, and the fourth served a put and a get';
 };
 
 export const examples: readonly Example[] = [
@@ -75,7 +78,7 @@ export const examples: readonly Example[] = [
   },
   {
     name: 'database',
-    title: 'a database waits for the addresses of its web tier, which waits for its address and password',
+    title: "a database waits for its web servers' addresses, and they wait for its address and password",
     agents: [
       { name: 'db1', manifest: 'database.pp' },
       { name: 'web1', manifest: 'web.pp' },
@@ -86,7 +89,7 @@ export const examples: readonly Example[] = [
   },
   {
     name: 'etcd',
-    title: 'three etcd members wait for the peer URLs of all, and the first one takes in a fourth',
+    title: "three etcd members wait for each other's peer URLs, and the first one adds a fourth",
     agents: [
       { name: 'etcd1', manifest: 'member.pp' },
       { name: 'etcd2', manifest: 'member.pp' },

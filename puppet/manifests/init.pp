@@ -59,13 +59,13 @@ class futurestore (
   if $members.length < $servers.length {
     $names = ($servers ? { Hash => $servers.keys, default => $servers }).downcase
     $repeated = $members.keys.filter |$name| { ($names - [$name]).length + 1 < $names.length }
-    fail("futurestore::servers names ${repeated.join(' and ')} twice: name each server once")
+    fail("futurestore::servers lists ${repeated.join(' and ')} twice: list each server once")
   }
 
   # Where the node's own Puppet has its certificate.
   $puppet = $facts.get('futurestore.puppet')
   unless $puppet {
-    fail('the node has no fact `futurestore`: its agent must fetch plugins (pluginsync) before its run')
+    fail('the fact `futurestore` is missing: the Puppet agent must download plugins (pluginsync) before it requests a catalog')
   }
 
   contain futurestore::package

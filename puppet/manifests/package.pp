@@ -59,8 +59,8 @@ class futurestore::package {
       unless $facts.get('futurestore.installed') {
         notify { 'futurestore has no package file':
           message => @("END"/L),
-            The module futurestore has no package for ${facts['os']['family']} ${facts['os']['architecture']}, so it must come from \
-            a package repository. If you have none, copy the packages of `npm run package` into the module's folder `files` \
+            The futurestore module has no package for ${facts['os']['family']} ${facts['os']['architecture']}, so it must come from \
+            a package repository. If you have none, copy the packages built by `npm run package` into the module's `files` directory \
             on the Puppet server.
             |-END
           before  => Package['futurestore'],

@@ -24,8 +24,8 @@ class futurestore::policy {
   $recover = '/usr/bin/futurestore acl recover --config /etc/futurestore/server.yaml'
   # Without a decision, applied policies are not replaced: they may have rules that Hiera lacks.
   $advice = @("END"/L)
-    futurestore acl apply has overridden the policies in Hiera, so an administrator who is removed there keeps all rights. \
-    Set futurestore::policy_source to hiera (Puppet replaces the applied policies) or to acl (they stay)
+    futurestore acl apply has overridden the policies in Hiera, so an administrator who is removed from Hiera keeps all permissions. \
+    Set futurestore::policy_source to hiera (Puppet replaces the applied policies) or to acl (the applied policies are kept)
     |-END
   if $futurestore::policy_source != 'acl' {
     exec { 'futurestore: the policies of Hiera are in force':

@@ -25,7 +25,7 @@ class futurestore::relay (
       default => $futurestore::endpoints,
     }
     if $endpoints.empty {
-      fail('Futurestore has no servers: name them in Hiera as futurestore::servers')
+      fail('No Futurestore servers are configured: set futurestore::servers in Hiera')
     }
 
     $authority = $futurestore::ca ? {

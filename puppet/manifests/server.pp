@@ -20,7 +20,7 @@ class futurestore::server (
     $certname = $trusted['certname']
     $members = $futurestore::members
     unless $certname in $members {
-      fail("${certname} is no server of Futurestore: name it in Hiera in futurestore::servers")
+      fail("${certname} is not a Futurestore server: add it to futurestore::servers in Hiera")
     }
 
     # A server does not start with the data of another number. So a list that was shortened or sorted would stop one after the other.
@@ -28,8 +28,8 @@ class futurestore::server (
     $number = $facts.dig('futurestore', 'numbers', $cluster)
     if $futurestore::servers =~ Array and $number and $number != $members[$certname] {
       fail(@("END"/L))
-        ${certname} is server ${number} of Futurestore, but has place ${members[$certname]} in futurestore::servers. Write the numbers \
-        of `futurestore member list` there, as in { ${certname}: ${number}, ... }
+        ${certname} is Futurestore server ${number}, but is at position ${members[$certname]} in futurestore::servers. Use a hash with \
+        the numbers from `futurestore member list`, such as { ${certname}: ${number}, ... }
         |-END
     }
 
@@ -39,8 +39,8 @@ class futurestore::server (
     $is_serving = $facts.dig('futurestore', 'connected') and $running in $facts.get('futurestore.numbers', {})
     if $goes_by_name and $is_serving and $running != $cluster {
       fail(@("END"/L))
-        futurestore::cluster has changed to ${futurestore::cluster}, but ${certname} is a server of a cluster that still runs. Write \
-        the old name there. To begin anew, first stop all servers and empty their disks
+        futurestore::cluster has changed to ${futurestore::cluster}, but ${certname} belongs to a cluster that is still running. Restore \
+        the previous name. To create a new cluster, first stop all servers and empty their disks
         |-END
     }
 
@@ -100,7 +100,7 @@ class futurestore::server (
     if $directory =~ Pattern[/\A\//] {
       if $directory !~ /\A(\/[\w.@+-]+)+\/?\z/ or $directory =~ /\A\/(home|root|tmp|var\/tmp|run\/user)(\/|\z)/ {
         fail(@("END"/L))
-          The server cannot save backups in ${directory}: choose a directory of its own, such as /srv/futurestore-backups, with \
+          The server cannot save backups in ${directory}: choose a dedicated directory, such as /srv/futurestore-backups, with \
           no spaces, and outside /home, /root, /tmp and /var/tmp, which its sandbox hides
           |-END
       }

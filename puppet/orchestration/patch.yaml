@@ -1,31 +1,32 @@
-description: Update packages on nodes, a few at a time, and restart the machines that need it
+description: Update packages on nodes, a few at a time, and reboot the nodes that need it
 parameters:
-  nodes: { type: TargetSpec, description: 'such as etcd*, or role=web' }
+  nodes: { type: TargetSpec, description: 'the nodes to update, such as etcd* or role=web' }
   updates: { type: "Enum['all', 'security']", default: all }
-  packages: { type: 'Optional[Array[String[1]]]', description: 'only these, as ["openssl"]' }
+  packages:
+    { type: 'Optional[Array[String[1]]]', description: 'update only these packages, such as ["openssl"]' }
   old_libraries:
     type: "Optional[Enum['report', 'restart', 'reboot']]"
-    description: name the services that still use replaced libraries (default), restart them, or reboot the machine
-  update_timeout: { type: 'Optional[String[1]]', description: for the update of one node (default 1h) }
-  at_once: { type: 'Integer[1]', default: 1, description: how many nodes may be at work }
+    description: report services that still use replaced libraries (default), restart them, or reboot the node
+  update_timeout: { type: 'Optional[String[1]]', description: time limit for each node (default 1h) }
+  at_once: { type: 'Integer[1]', default: 1, description: how many nodes to update at once }
   turn:
     type: Optional[String[1]]
-    description: the turn that the nodes share with their ordinary runs, as in futurestore_turn
+    description: the name of a futurestore_turn to share with regular Puppet runs
   reboot:
     type: "Variant[Boolean, Enum['if_required'], Hash]"
     default: if_required
-    description: false for never, or a map as the word reboot has it in a step
+    description: false to never reboot, or a map with the options of a step's reboot keyword
   check:
     type: Optional[String[1]]
     description: a command that fails until the node is healthy, such as curl -fs localhost/health
-  check_tries: { type: 'Integer[1]', default: 60, description: one every 5 seconds }
+  check_tries: { type: 'Integer[1]', default: 60, description: attempts at 5-second intervals }
   failures:
     type: 'Variant[Integer[0], Pattern[/%$/]]'
     default: 0
-    description: after more of them no other node begins. A number, or a share such as 10%
+    description: how many nodes may fail before no more are started. A number, or a percentage such as 10%
 timeout: 7d
 steps:
-  - name: healthy # Whoever updates a cluster that has lost a member could stop it
+  - name: healthy # Updating a cluster that has already lost a member could take it down
     command: $check
     targets: $nodes
     repeat_on_resume: true

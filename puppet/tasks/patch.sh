@@ -1,5 +1,5 @@
 #!/bin/sh
-# The task futurestore::patch: updates packages with apt or dnf, and says which versions have changed. patch.json has its parameters.
+# The task futurestore::patch: updates packages with apt or dnf, and reports the changed versions. patch.json defines its parameters.
 set -u
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive
 # For the scripts of packages.
@@ -29,8 +29,8 @@ quietly() {
 listed() { sort -u | awk '{ printf "%s%s", (NR > 1 ? ", " : ""), $0 }'; }
 
 cannot_tell() { # reason, packages, remedy
-  echo "updates are waiting for $2"
-  echo "can't tell security updates from others: $1. $3, or use updates=all"
+  echo "updates are available for $2"
+  echo "cannot identify security updates: $1. $3, or use updates=all"
   return 1
 }
 
@@ -78,7 +78,7 @@ if uses_apt; then
     # Another program may still be installing them.
     [ -z "$(half_way)" ] || wait_for_dpkg
     broken=$(half_way | listed)
-    [ -z "$broken" ] || fail "an earlier installation has not ended: $broken. Repair it with: dpkg --configure -a"
+    [ -z "$broken" ] || fail "an earlier installation did not finish: $broken. Repair it with: dpkg --configure -a"
   }
   # apt does not wait for another program that fetches lists or packages.
   patiently() {
@@ -145,7 +145,7 @@ if uses_apt; then
     kept_back >"$work/kept"
     [ "$updates" = security ] || return 0
     if ! has_security_source; then
-      why='this machine has no source of packages named *-security'
+      why='this machine has no package source named *-security'
       waiting=$({ would; cat "$work/kept"; } | cut -d ' ' -f 1 | listed)
       [ -z "$waiting" ] || { cannot_tell "$why" "$waiting" 'Add such a source'; return; }
       echo "$why, so it may not be offered security updates" >>"$work/notes"
@@ -162,7 +162,7 @@ if uses_apt; then
   review() { :; }
 else
   manager=dnf
-  dnf=$(command -v dnf || command -v yum) || fail 'there is neither apt-get nor dnf on this machine'
+  dnf=$(command -v dnf || command -v yum) || fail 'neither apt-get nor dnf is installed'
   # dnf 5 would cut its lines at 80 characters.
   export DNF5_FORCE_COLUMNS=250 FORCE_COLUMNS=250
   # rpm forgets that a scriptlet has failed. This file has a line 'NAME TRANSACTION' for each such package, until it is installed again.
@@ -179,7 +179,7 @@ else
     while [ "$((tries -= 1))" -gt 0 ] && is_rpm_busy; do sleep 1; done
     duplicates || return 0
     tail -n 20 "$work/duplicates" >&2
-    fail 'an earlier installation has not ended: packages are installed in two versions. See `dnf check`, and repair it with `dnf remove --duplicates`, or remove the old versions and reinstall the new ones'
+    fail 'an earlier installation did not finish: packages are installed in two versions. See `dnf check`, and repair it with `dnf remove --duplicates`, or remove the old versions and reinstall the new ones'
   }
   last_installation() { rpm -q --qf '%{NAME} %{INSTALLTID}\n' "$1" | grep -v ' is not installed$' | sort | tail -n 1; }
   refuse_damage() {
@@ -187,7 +187,7 @@ else
     broken=$(while read -r name transaction; do
       [ "$(last_installation "$name")" != "$name $transaction" ] || echo "$name"
     done <"$failed_scriptlets" | listed)
-    [ -z "$broken" ] || fail "a scriptlet of $broken has failed in an earlier update. Fix the cause and run \`dnf reinstall\` for the package, or remove $failed_scriptlets if it is harmless"
+    [ -z "$broken" ] || fail "a scriptlet of $broken failed in an earlier update. Fix the cause and run \`dnf reinstall\` for the package, or remove $failed_scriptlets if it is harmless"
     [ "$noop" = true ] || rm -f "$failed_scriptlets"
   }
   # By default, dnf may use lists that are two days old, and go on without a source that can't be read.
@@ -218,7 +218,7 @@ else
         cannot_tell "$why" "$waiting" 'Mirror it with its metadata'
         return
       fi
-      echo "can't tell whether the updates of $waiting are for security: $why" >>"$work/notes"
+      echo "cannot determine whether the updates for $waiting are security updates: $why" >>"$work/notes"
     done
   }
   plan() {
@@ -264,7 +264,7 @@ else
       -e 's/.*rror in [^ ]* scriptlet: \([^ ]*\)-[0-9]*:.*/\1/p' "$work/transaction")
     for name in $broken; do last_installation "$name" >>"$failed_scriptlets"; done
     grep -E -B 6 -A 4 "$failure" "$work/transaction" | tail -n 19
-    echo "a scriptlet of $(printf '%s\n' "${broken:-a package}" | listed) has failed, so the installation may be incomplete. Fix the cause, and run \`dnf reinstall\` for the package"
+    echo "a scriptlet of $(printf '%s\n' "${broken:-a package}" | listed) failed, so the installation may be incomplete. Fix the cause, and run \`dnf reinstall\` for the package"
     return 1
   }
   review() { pending $(only) >"$work/left" && note_kept <"$work/left"; }
@@ -319,7 +319,7 @@ handle_old_libraries() {
         refused="$refused $service"
       fi
     done
-    [ -z "$refused" ] || fail "these services did not start again:$refused. See \`systemctl status\`"
+    [ -z "$refused" ] || fail "these services failed to restart:$refused. See \`systemctl status\`"
     find_old_libraries
   fi
   for kind in services processes; do

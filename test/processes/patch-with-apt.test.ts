@@ -131,7 +131,7 @@ describe.skipIf(!isPossible)('with apt, the task patch', () => {
     offer('stable', { name: 'db', version: '2', postinst: 'exit 1' });
     expect(patch()).toMatch(/^failed/);
     for (const parameters of [{}, { PT_packages: '["db"]' }])
-      expect(patch(parameters)).toContain('failed: an earlier installation has not ended: db.');
+      expect(patch(parameters)).toContain('failed: an earlier installation did not finish: db.');
   });
 
   test('takes a trigger that has not run for an unfinished installation', () => {
@@ -139,17 +139,17 @@ describe.skipIf(!isPossible)('with apt, the task patch', () => {
     install({ name: 'initramfs', version: '1' });
     execFileSync('dpkg-trigger', [`--admindir=${at('var/lib/dpkg')}`, '--no-await', 'update-initramfs']);
     expect(patch({ PT_packages: '[]' })).toContain(
-      'failed: an earlier installation has not ended: initramfs.',
+      'failed: an earlier installation did not finish: initramfs.',
     );
   });
 
   test("says that it can't tell security updates from others without a source for them", () => {
     install({ name: 'ssl', version: '1' });
     offer('site', { name: 'ssl', version: '1' });
-    expect(patch({ PT_updates: 'security' })).toMatch(/^nothing to update\n.* no source .*-security/);
+    expect(patch({ PT_updates: 'security' })).toMatch(/^nothing to update\n.* no package source .*-security/);
     offer('mirror', { name: 'ssl', version: '2' });
     expect(patch({ PT_updates: 'security' })).toMatch(
-      /^failed: updates are waiting for ssl\ncan't tell security updates from others/,
+      /^failed: updates are available for ssl\ncannot identify security updates/,
     );
   });
 

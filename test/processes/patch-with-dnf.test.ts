@@ -147,15 +147,14 @@ describe.each([
       '[off]\nname=off\nbaseurl=file:///none\nenabled=0\nskip_if_unavailable=0\n',
     );
     expect(patch(security)).toBe(
-      "openssl 1-1 -> 2-1\ncan't tell whether the updates of editor.noarch are for security: the repository vendor has no advisories (updateinfo)\n",
+      'openssl 1-1 -> 2-1\ncannot determine whether the updates for editor.noarch are security updates: the repository vendor has no advisories (updateinfo)\n',
     );
   });
 
   test("fails if no repository, or not the system's own, says which updates are for security", () => {
     install('openssl', 'glibc', 'editor');
     offer('mirror', ['openssl']);
-    const refusal =
-      /^failed: [^]*can't tell security updates from others: the repository mirror has no advisories/;
+    const refusal = /^failed: [^]*cannot identify security updates: the repository mirror has no advisories/;
     expect(patch(security)).toMatch(refusal);
     offer('mirror', ['glibc']);
     offer('extras', ['editor'], ['editor']);
@@ -175,10 +174,10 @@ describe.each([
     offer('base', ['kernel-core']);
     write('changes/full', '');
     expect(patch()).toMatch(
-      /^failed: [^]*No space left on device[^]*\na scriptlet of kernel-core has failed.*\n$/,
+      /^failed: [^]*No space left on device[^]*\na scriptlet of kernel-core failed.*\n$/,
     );
     const only = { PT_packages: '[]' };
-    expect(patch(only)).toMatch(/^failed: a scriptlet of kernel-core has failed in an earlier update/);
+    expect(patch(only)).toMatch(/^failed: a scriptlet of kernel-core failed in an earlier update/);
     // A transaction is known by its second.
     ask('rm /full && sleep 1 && dnf -y reinstall kernel-core-2');
     expect(patch(only)).toBe('nothing to update\n');
@@ -189,6 +188,6 @@ describe.each([
     install('openssl', 'interrupted');
     offer('base', ['interrupted']);
     expect(inside('dnf -y upgrade; exit $?').status).toBe(137);
-    expect(patch()).toMatch(/^failed: [^]*interrupted[^]*an earlier installation has not ended/);
+    expect(patch()).toMatch(/^failed: [^]*interrupted[^]*an earlier installation did not finish/);
   });
 });

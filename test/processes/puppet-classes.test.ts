@@ -98,7 +98,7 @@ describe.skipIf(missing !== undefined)('a server that Puppet has set up', () => 
     const list = '/etc/futurestore/puppet-crl.pem';
     const newer = await machine.ask(`cd /var/lib/puppet/ssl &&
       openssl ca -config /root/ca.conf -gencrl -crldays 60 -cert certs/ca.pem -keyfile ca.key 2>/dev/null | tee ${list}`);
-    expect(await apply(0)).toContain('the CA gives no revocation list');
+    expect(await apply(0)).toContain('cannot fetch the revocation list from the CA');
     expect(await machine.ask(`cat ${list}`)).toBe(newer);
   });
 

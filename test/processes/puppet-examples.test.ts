@@ -51,7 +51,7 @@ const shown = async (name: string): Promise<string> => {
 describe('Puppet agents that need each other are done in one run each', () => {
   test.skipIf(!possible.has('etcd'))('a real etcd of three, and a fourth member that joins it', async () => {
     const text = await shown('etcd');
-    expect(text).toContain('four etcd members are started');
+    expect(text).toContain('four etcd members are running');
     expect(text).toContain('etcd1 changed, etcd2 changed, etcd3 changed, etcd4 changed');
   });
 
@@ -59,7 +59,7 @@ describe('Puppet agents that need each other are done in one run each', () => {
     'workers that join by a token, a database and its web tier that wait for each other',
     async () => {
       const [kubernetes, database] = await Promise.all([shown('kubernetes'), shown('database')]);
-      expect(kubernetes).toContain('the API knows worker1 and worker2');
+      expect(kubernetes).toContain('worker1 and worker2 joined the cluster');
       expect(database).toContain('42 rows for web1; 42 rows for web2');
     },
   );
@@ -73,7 +73,7 @@ describe.concurrent('Plans change real services', () => {
     'a shop is built at once, and a bad version is taken back while no request fails',
     async () => {
       const said = await runRelease({ web: 2, versions: ['1', '3'], output: 'ignore' });
-      expect(said).toContain('no request failed. Now the shop says: The shop, version 1');
+      expect(said).toContain('no request failed. The home page is now: The shop, version 1');
     },
     planTimeoutMs,
   );
@@ -82,7 +82,7 @@ describe.concurrent('Plans change real services', () => {
     'an etcd gets a new setting one member at a time, and a bad one only on the first',
     async ({ skip }) => {
       skip(!isLong, onlyInLongRuns);
-      expect(await rollingEtcd.run('ignore')).toContain('A majority was always there');
+      expect(await rollingEtcd.run('ignore')).toContain('A majority was always available');
     },
     planTimeoutMs,
   );
@@ -90,7 +90,7 @@ describe.concurrent('Plans change real services', () => {
   test.skipIf(!possible.has('patch'))(
     'an etcd is updated one member at a time while no write fails, and a broken update stays on the first',
     async () => {
-      expect(await patch.run('ignore')).toContain('none has failed');
+      expect(await patch.run('ignore')).toContain('none failed');
     },
     planTimeoutMs,
   );

@@ -180,12 +180,12 @@ describe.skipIf(!puppetVersion)(`the Puppet module, with Puppet ${puppetVersion}
       expect(output).toContain('agents:b may not await nodes/a/out/secret: no policy allows it');
       expect(output).toContain('agents:b may not await nodes/c/out/secret: no policy allows it');
       expect(output).toContain(
-        'there is no option "patience": there are timeout, default, any, least_generation',
+        'unknown option "patience" (valid options: timeout, default, any, least_generation)',
       );
       expect(output).toContain(
         "nodes/a/out/pub/secret is sensitive: write Sensitive(Deferred('futurestore::await', ['nodes/a/out/pub/secret']))",
       );
-      expect(output).toContain('a sensitive value, which is not shown, does not fit its parameter');
+      expect(output).toContain('a sensitive value (redacted) is not valid for its parameter');
       for (const title of ['slow', 'denied', 'denied-too', 'gated', 'wrong', 'open', 'epp'])
         expect(content('b', `three-${title}`), title).toBeUndefined();
       expect(content('b', 'three-default')).toBe('instead');
@@ -259,7 +259,7 @@ describe.skipIf(!puppetVersion)(`the Puppet module, with Puppet ${puppetVersion}
     expect(code, output).toBe(2);
     // What an earlier run has published is no change.
     expect(output).not.toContain('steady');
-    expect(output).toContain('published (queued: no server can be reached now');
+    expect(output).toContain('published (queued: no server is reachable');
     for (const id of cluster.ids) cluster.startServer(id);
     await cluster.ready();
     await settled('nodes/a/out/pub/queued');

@@ -103,16 +103,14 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
       expect(errorOf(output, resource), resource).toContain(`=> Deferred('sprintf', ['…%s…', ${call}])`);
     expect(errorOf(output, 'Notify[on ')).toContain('the title contains the value of nodes/b/out/host');
     for (const title of ['data', 'list'])
-      expect(errorOf(output, `${title}]`)).toContain('and not a text, since the future is JSON');
+      expect(errorOf(output, `${title}]`)).toContain('not String, because the future is JSON');
     expect(errorOf(output, 'collected]')).toContain('before the value is known');
-    expect(errorOf(output, 'Strict[refused]')).toContain(
-      'a sensitive value, which is not shown, does not fit',
-    );
+    expect(errorOf(output, 'Strict[refused]')).toContain('a sensitive value (redacted) is not valid');
     expect(output).not.toContain(secret);
     // Later versions of Puppet take a Deferred here.
     if (puppetVersion?.startsWith('7.')) {
       expect(errorOf(output, 'Exec[check]')).toContain(
-        'takes no Deferred as unless. Pass the value in the environment',
+        'does not accept a Deferred for unless. Pass the value in the environment',
       );
     }
     for (const title of ['text', 'template', 'argument', 'mode', 'data', 'list', 'collected'])
@@ -195,7 +193,7 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     const [a, b, c] = await Promise.all([first.ended, middle.ended, last.ended]);
     expect(a.code, a.output).toBe(2);
     expect(b.code, b.output).toBe(6);
-    expect(b.output).toContain('Exec[make] failed (in an earlier run; no new one has begun within 1s)');
+    expect(b.output).toContain('Exec[make] failed (in an earlier Puppet run; no new one started within 1s)');
     expect(b.output).toContain('with NO_CA: there is none');
     expect(c.code, c.output).toBe(2);
     expect([content('b', 'link'), content('c', 'link')]).toEqual(['a', 'b']);
@@ -215,7 +213,7 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     const ended = await admin.get('nodes/a/run');
     expect(ended && jsonOf(ended)).toMatchObject({
       outcome: 'cancelled',
-      cause: 'the run was ended by SIGTERM',
+      cause: 'the Puppet run was stopped by SIGTERM',
       completed: false,
     });
     await admin.reject('nodes/a/in/token', { code: 'NO', message: 'not yet' });
@@ -420,9 +418,9 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     expect(output).toContain(`/${secret}/awaited does not exist`);
     for (const text of [outcome, rejected?.rejection?.message, kept?.rejection?.message]) {
       expect(text).not.toContain(secret);
-      expect(text).toMatch(/quoted\][^{}]*see the log of the run/);
+      expect(text).toMatch(/quoted\][^{}]*see the Puppet log/);
     }
-    for (const harmless of ['/nowhere does not exist', 'nodes/b/out/never', 'ended with exit code 1'])
+    for (const harmless of ['/nowhere does not exist', 'nodes/b/out/never', 'exited with code 1'])
       expect(outcome).toContain(harmless);
   });
 

@@ -83,8 +83,7 @@ describe.skipIf(missing !== undefined)('servers that Puppet has set up', { timeo
     await Promise.race([third.run(bothWait), runs]);
     expect(await downtimes()).toEqual(before);
     await third.ask(`${turn} true`);
-    for (const output of await runs)
-      expect(output).toMatch(/is ready\]: Triggered.*the other nodes may go on/s);
+    for (const output of await runs) expect(output).toMatch(/is ready\]: Triggered.*released the turn/s);
     const times = (await downtimes()).toSorted(([one], [other]) => one - other).flat();
     expect(times).toEqual(times.toSorted((one, other) => one - other));
     expect(times[0]).toBeGreaterThan(Math.max(...before.flat()));
@@ -118,7 +117,7 @@ describe.skipIf(missing !== undefined)('servers that Puppet has set up', { timeo
 
   test('start without a turn in their first run', async () => {
     for (const output of await Promise.all(all.map((machine) => apply(machine, []))))
-      expect(output).not.toContain("this node's turn");
+      expect(output).not.toContain('acquired the turn');
   });
 
   test('restart one after the other after a change in Hiera', () => expectRollingRestart(['alice']));
@@ -131,7 +130,7 @@ describe.skipIf(missing !== undefined)('servers that Puppet has set up', { timeo
   test('restart without a turn if there is no majority', async () => {
     await Promise.all([second, third].map((machine) => machine.ask('systemctl stop futurestore-server')));
     const [, started] = await downtime(first);
-    expect(await apply(first, ['bob'])).not.toContain("this node's turn");
+    expect(await apply(first, ['bob'])).not.toContain('acquired the turn');
     expect((await downtime(first))[1]).toBeGreaterThan(started);
   });
 });

@@ -145,14 +145,14 @@ describe.skipIf(!puppetVersion)(`puppet agent ${puppetVersion}, with a server's 
       status: 'unchanged',
       catalog: { cached: 'on_failure' },
       outcome: 'failed',
-      cause: 'the new catalog did not compile, so the old one was applied',
+      cause: 'the catalog failed to compile, so the cached catalog was applied',
     });
     server.isDown = true;
     const down = await agents.runServed(db).ended;
     server.isDown = false;
     expect(await catalogOf(), down.output).toMatchObject({
       catalog: { cached: 'on_failure' },
-      cause: 'no new catalog came from the Puppet server, so the old one was applied',
+      cause: 'the Puppet server returned no catalog, so the cached catalog was applied',
     });
   });
 

@@ -162,7 +162,7 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     writeFileSync(settings, `futurestore::servers: [${servers.slice(1).join(', ')}]\n`);
     const { output } = await runPuppet('fs1.site');
     rmSync(settings);
-    expect(output).toContain('fs1.site is server 2 of Futurestore, but has place 1');
+    expect(output).toContain('fs1.site is Futurestore server 2, but is at position 1');
     expect(await on('fs1.site').ask('systemctl is-active futurestore-server')).toBe('active');
   });
 

@@ -103,7 +103,7 @@ describe.skipIf(!puppetVersion)(`waits of Puppet ${puppetVersion}`, () => {
       );
     });
     expect((await ended).output).toContain(
-      'no value for nodes/c/out/prot within 8s: nobody has announced nodes/c/out/prot',
+      'no value for nodes/c/out/prot within 8s: nodes/c/out/prot has not been declared',
     );
     expect(await outcomeOf('a')).toMatchObject({ outcome: 'timed_out', status: 'failed' });
   });
@@ -116,7 +116,7 @@ describe.skipIf(!puppetVersion)(`waits of Puppet ${puppetVersion}`, () => {
        notify { 'something independent': }`,
     ).ended;
     expect(output).toMatch(
-      /Error: .*Notify\[early\]: it waits for nodes\/b\/out\/own, which Futurestore_value/,
+      /Error: .*Notify\[early\]: this resource waits for nodes\/b\/out\/own, which Futurestore_value/,
     );
     expect(output).toContain('something independent');
   });

@@ -216,9 +216,9 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', () => {
       const args = ['--tags', 'futurestore_order', '--no-usecacheonfailure'];
       return (await agents.runServed(name, { args, env: { FUTURESTORE_CLASS: `${order}/1` } }).ended).output;
     };
-    expect(await asked(web)).toContain(`${web} gets no class for the order ${order}: there is no such order`);
+    expect(await asked(web)).toContain(`cannot compile order ${order} for ${web}: the order does not exist`);
     expect(await asked(db)).toContain(
-      `${db} gets no class for the order ${order}: it is not being carried out`,
+      `cannot compile order ${order} for ${db}: the order is not in progress`,
     );
   });
 
@@ -226,7 +226,7 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', () => {
     await cluster.kill(1);
     await agents.connected('puppet', false);
     const { code, output } = await agents.runServed(web, { args: ['--no-usecacheonfailure'] }).ended;
-    expect(output).toContain(`Hiera cannot read nodes/${web}/out/release: the servers do not answer`);
+    expect(output).toContain(`Hiera cannot read nodes/${web}/out/release: the servers are not responding`);
     expect(code).toBe(1);
   });
 });

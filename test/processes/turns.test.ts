@@ -137,7 +137,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     writeFileSync(agents.path('db1', 'work', 'sick'), '');
     const broken = await agents.apply('db1', manifest('db1', 'b')).ended;
     expect(broken.output).toContain(
-      'this node keeps its turn, so that the others do not do the same: Exec[healthy] failed',
+      'this node keeps its turn, so that other nodes do not fail in the same way: Exec[healthy] failed',
     );
     const waiting = agents.apply('db2', manifest('db2', 'b'));
     await expect
@@ -154,11 +154,11 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     // The policies of this cluster hide from db2 what has failed on db1.
     await expect
       .poll(() => waiting.output())
-      .toContain('waiting for the turn of galera: db1 has the turn; it has not gone on');
+      .toContain('waiting for turn galera: db1 has the turn; it has not gone on');
     appendFileSync(cluster.path('restarts'), 'repaired\n');
     rmSync(agents.path('db1', 'work', 'sick'));
     const repaired = await agents.apply('db1', manifest('db1', 'b')).ended;
-    expect(repaired.output).toContain('an earlier run has not given it back');
+    expect(repaired.output).toContain('the turn was still held from an earlier Puppet run');
     expect((await waiting.ended).code).toBe(2);
     expect(restarts()).toBe('db1 begins\ndb1 ends\nrepaired\ndb2 begins\ndb2 ends\n');
   });
@@ -191,7 +191,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     writeFileSync(`${goOn}.db2-q`, '');
     const same = await agents.apply('db2', slow('db2', 'q')).ended;
     expect(same.code, same.output).toBe(2);
-    expect(same.output).toContain('the plan that has the turn goes on');
+    expect(same.output).toContain('returned the turn to the plan that holds it');
     expect(restarts()).toMatch(/plan begins\ndb2 begins\ndb2 ends\n$/);
     writeFileSync(`${goOn}.plan`, '');
     writeFileSync(`${goOn}.db1-q`, '');
@@ -245,7 +245,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     await expect.poll(restarts).toBe('db1 begins\ndb1 ends\n');
     const { code, output } = await agents.apply('db1', inClass).ended;
     expect([code, restarts()], output).toEqual([2, 'db1 begins\ndb1 ends\ndb1 begins\ndb1 ends\n']);
-    expect(output).toContain('the other nodes may go on');
+    expect(output).toContain('released the turn');
     expect((await client.list('nodes/*/turns/galera/*')).futures).toEqual([]);
   });
 
@@ -305,10 +305,10 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
                           'class': guards => Class['empty']; 'text': guards => 'mysql' }`,
     );
     for (const problem of [
-      'Exec[restrat], which is not in the catalog',
-      'plain], which cannot be refreshed',
-      'Class[Empty], which contains no service',
-      'mysql, which is not in the catalog',
+      'Exec[restrat] in guards is not in the catalog',
+      'plain] in guards cannot be refreshed',
+      'Class[Empty] in guards contains no service',
+      'mysql in guards is not in the catalog',
     ])
       expect(output).toContain(problem);
     expect(existsSync(own('my.cnf'))).toBe(false);
@@ -325,7 +325,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     agents.startRelay('db1');
     await agents.connected('db1');
     expect([code, notes], output).toEqual([6, []]);
-    expect(output).toMatch(/Error: .*Futurestore_turn\[gone\]: the Futurestore relay does not answer/);
+    expect(output).toMatch(/Error: .*Futurestore_turn\[gone\]: cannot reach the Futurestore relay/);
     await take('db2', 'gone', '--', 'true').ended;
     expect((await apply(rest)).notes).toEqual(['restart']);
   });
@@ -368,7 +368,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect([written(own('log')), await isKept()], first.output).toEqual(['restart\nhealthy\n', true]);
     repair('healthy');
     const { output } = await agents.apply('db1', site, { env }).ended;
-    expect(output).toContain('an earlier run has not given it back');
+    expect(output).toContain('the turn was still held from an earlier Puppet run');
     expect(written(own('log'))).toBe('restart\nhealthy\nhealthy\n');
     await expect.poll(isKept).toBe(false);
   });
@@ -415,7 +415,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     agents.startRelay('db1');
     await agents.connected('db1');
     expect(code, output).toBe(2);
-    expect(output).toContain('the other nodes wait until the next run');
+    expect(output).toContain("other nodes wait until this node's next Puppet run");
     const next = await apply(rest);
     expect(await isKept(), next.output).toBe(false);
   });
@@ -448,7 +448,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     sicken('healthy');
     const sick = await apply(rest);
     expect([sick.notes, await isKept()], sick.output).toEqual([['restart', 'healthy'], true]);
-    expect(sick.output).toContain('do not do the same: Exec[healthy] failed');
+    expect(sick.output).toContain('do not fail in the same way: Exec[healthy] failed');
     repair('healthy');
     const well = await apply(rest);
     expect([well.notes, await isKept()], well.output).toEqual([['healthy'], false]);
@@ -500,7 +500,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect((await apply(rest)).notes).toEqual(['prepare']);
     repair('prepare');
     const { output } = await apply(rest, '--skip_tags', 'futurestore_turn');
-    expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered.*the other nodes may go on/s);
+    expect(output).toMatch(/acquired the turn.*Exec\[restart\]: Triggered.*released the turn/s);
   });
 
   test('a restart that has failed in a turn is tried again before the check', async () => {
@@ -592,7 +592,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
       include mysql`;
     const wrong = await apply(until("Class['mysql']"));
     expect([wrong.notes, await isKept()], wrong.output).toEqual([['other'], false]);
-    expect(wrong.output).toContain('until names Class[Mysql], which begins before this turn');
+    expect(wrong.output).toContain('Class[Mysql] in until starts before this turn');
     const { notes, output } = await apply(until("Exec['healthy']"));
     expect(notes, output).toEqual(['other', 'restart', 'healthy']);
   });
@@ -609,7 +609,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     repair('prepare');
     expect((await ordered(note('restart'))).output).not.toContain('Triggered');
     const { output } = await apply(rest);
-    expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered/s);
+    expect(output).toMatch(/acquired the turn.*Exec\[restart\]: Triggered/s);
   });
 
   test('a restart that has failed stays due in a run that does not learn of the kept turn', async () => {
@@ -636,7 +636,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const idle = await ordered(turn);
     expect([idle.code, await isKept()], idle.output).toEqual([0, true]);
     const notified = await ordered(`notify { 'changed': } ~> ${turn}`);
-    expect(notified.output).toContain('Exec[restart] is still due in this turn');
+    expect(notified.output).toContain('this turn has a pending restart of Exec[restart]');
     repair('restart');
     const { notes, output } = await apply(rest);
     expect([notes, await isKept()], output).toEqual([['restart'], false]);
@@ -650,9 +650,9 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const rest = `schedule { 'never': period => never } ${note('restart', `refreshonly => true, ${parameter}`)}
       futurestore_turn { '${turn}': } ~> Exec['restart']`;
     await apply(rest);
-    expect((await apply(rest)).output).not.toContain("this node's turn");
+    expect((await apply(rest)).output).not.toContain('acquired the turn');
     const { output } = await apply(rest.replace(parameter, ''));
-    expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered/s);
+    expect(output).toMatch(/acquired the turn.*Exec\[restart\]: Triggered/s);
   });
 
   test('a check that comes before the restart fails its turn, and not the whole run', async () => {
@@ -662,7 +662,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
        futurestore_turn { 'before': until => Exec['healthy'] } ~> Exec['restart']`,
     );
     expect(notes, output).toEqual(['other']);
-    expect(output).toContain('until names Exec[healthy], which begins before Exec[restart]');
+    expect(output).toContain('Exec[healthy] in until starts before Exec[restart]');
   });
 
   test.each([
@@ -674,7 +674,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
       `define inner { futurestore_turn { $title: ${until} } } define outer { inner { $title: } }
        ${note('healthy')} outer { '${turn}': } ~> ${note('restart')}`,
     );
-    expect(output).toMatch(/it is this node's turn.*Exec\[restart\]: Triggered.*the other nodes may go on/s);
+    expect(output).toMatch(/acquired the turn.*Exec\[restart\]: Triggered.*released the turn/s);
   });
 
   test('an ordered class that lacks the restart leaves its turn due', async () => {

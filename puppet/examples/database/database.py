@@ -1,4 +1,4 @@
-"""A very small database: it answers those whose address is allowed and who know the password. Arguments: directory, port."""
+"""A very small database: it serves clients that have an allowed address and the password. Arguments: directory, port."""
 import base64
 import http.server
 import pathlib

@@ -1,4 +1,4 @@
-# The database and the web servers see what the other side publishes. Only the web servers see the password.
+# The database and the web servers can read each other's values. Only the web servers can read the password.
 realms:
   agents: { tls: { issuer: ca/agents.pem, identity: cn }, vars: { node: cn } }
 policies:

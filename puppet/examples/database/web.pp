@@ -1,4 +1,4 @@
-# A web server gives its address to the database, which allows only known clients, and gets the database's address and password.
+# A web server publishes its address for the database, which allows only known clients, and awaits the database's address and password.
 $dir = $facts['example_dir']
 $port = $facts['example_port']
 $node = $facts['example_node']
@@ -33,5 +33,5 @@ exec { 'start the web server':
   require => Exec['fill the page from the database'],
 }
 
-# This is last in the manifest and applied first, since it needs no other node. So the database does not wait long for it.
+# Last in the manifest but applied first, because it depends on no other node. The database therefore does not wait long for it.
 futurestore_value { "nodes/${node}/out/web/address": value => $facts['example_address'] }

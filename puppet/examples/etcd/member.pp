@@ -25,7 +25,7 @@ file { "${dir}/members":
 
 futurestore_value { "nodes/${node}/out/etcd/peer-url": value => $peer_url }
 
-# The first member adds the fourth. etcd refuses that for some seconds after its start, so the command tries again.
+# The first member adds the fourth. etcd refuses that for a few seconds after it starts, so the command retries.
 if $node == $members[0] {
   file { "${dir}/fourth": ensure => file, content => Deferred('futurestore::await', ['nodes/etcd4/out/etcd/peer-url']) }
 

@@ -1,4 +1,4 @@
-# The members see each other's peer URLs, and the settings that the first member has for the fourth.
+# The members can read each other's peer URLs, and the settings that the first member publishes for the fourth.
 realms:
   agents: { tls: { issuer: ca/agents.pem, identity: cn }, vars: { node: cn } }
 policies:

@@ -1,4 +1,4 @@
-"""A very small API server: who has the token may join. Arguments: its directory and its port."""
+"""A very small API server: any node with the token may join. Arguments: its directory and its port."""
 import http.server
 import json
 import pathlib

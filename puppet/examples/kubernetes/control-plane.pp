@@ -1,5 +1,5 @@
-# The first control-plane node makes the cluster's certificate, starts the API (a small stand-in with real TLS) and makes a join
-# token. It publishes the API's address, the token, and the hash of the API's key.
+# The first control-plane node creates the cluster's certificate and a join token, and starts the API (a small mock with real TLS). It
+# publishes the API's address, the token, and the hash of the API's key.
 $dir = $facts['example_dir']
 $port = $facts['example_port']
 $node = $facts['example_node']

@@ -1,4 +1,4 @@
-# Only workers see what the control plane publishes for joining.
+# Only workers can read the join details that the control plane publishes.
 realms:
   agents: { tls: { issuer: ca/agents.pem, identity: cn }, vars: { node: cn } }
 policies:

@@ -1,4 +1,4 @@
-# A worker installs everything first, then waits for the address and the token, and joins. The token is in no log.
+# A worker installs everything first, then waits for the address and the token, and joins. The token is never logged.
 $dir = $facts['example_dir']
 $node = $facts['example_node']
 
@@ -32,5 +32,5 @@ exec { 'join':
 
 futurestore_value { "nodes/${node}/out/joined": value => true, require => Exec['join'] }
 
-# This is last in the manifest and applied first, since it needs no other node.
+# Last in the manifest but applied first, because it depends on no other node.
 file { "${dir}/motd": ensure => file, content => "This is ${node}.\n" }

@@ -1,4 +1,4 @@
-# The usual policies. All nodes see the addresses of the shop, but only those that need it see the way to the database.
+# The default policies. All nodes can read the shop's addresses, but only those that use the database can read its connection details.
 realms:
   agents: { tls: { issuer: ca/agents.pem, identity: cn }, vars: { node: cn } }
 policies:

@@ -1,4 +1,4 @@
-# The usual policies. The members see each other's peer URLs.
+# The default policies. The members can read each other's peer URLs.
 realms:
   agents: { tls: { issuer: ca/agents.pem, identity: cn }, vars: { node: cn } }
 policies:

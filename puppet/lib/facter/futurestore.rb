@@ -1,6 +1,6 @@
 # frozen_string_literal: true
 
-# Every run collects its facts before it has a catalog. So this is where Puppet is extended.
+# Every Puppet run collects facts before it has a catalog, so the module installs its extensions of Puppet here.
 if defined?(Puppet) && Puppet.respond_to?(:version)
   require_relative '../puppet_x/futurestore/hooks' unless defined?(PuppetX::Futurestore::Hooks)
   require_relative '../puppet_x/futurestore/ordered_run' unless defined?(PuppetX::Futurestore::OrderedRun)
@@ -23,7 +23,7 @@ Facter.add(:futurestore) do
   end
 end
 
-# Only in a run for an order: what the Puppet server is to compile.
+# Set only while an order is executed: it identifies the class that the Puppet server should compile.
 Facter.add(:futurestore_order) do
   setcode { PuppetX::Futurestore::OrderedRun::WANTED if defined?(PuppetX::Futurestore::OrderedRun) }
 end

@@ -1,4 +1,4 @@
-description: Build the shop, everything at once
+description: Build all parts of the shop in parallel
 parameters:
   version: { type: String }
   web: { type: 'Array[String]', default: [web1, web2, web3] }
@@ -9,7 +9,7 @@ steps:
   - name: replica
     apply: shop::replica
     targets: db2
-    require: [] # at once, as all of these: each catalog awaits what it needs from the others, just in time
+    require: [] # starts immediately: each catalog awaits the values that it needs from the others
   - name: web
     apply: shop::web
     parameters: { version: $version }

@@ -1,7 +1,7 @@
 description: Release a version of the shop, one web server at a time
 parameters:
   version: { type: String }
-  last: { type: String, description: The version to go back to if the new one has a mistake }
+  last: { type: String, description: The version to roll back to if the new one fails }
   web: { type: 'Array[String]', default: [web1, web2, web3] }
 steps:
   - name: web
@@ -9,7 +9,7 @@ steps:
     parameters: { version: $version }
     targets: $web
     concurrency: 1
-    check: { apply: shop::healthy, tries: 3, try_sleep: 1s } # on each one, before the next one begins
+    check: { apply: shop::healthy, tries: 3, try_sleep: 1s } # on each node, before the next one starts
     max_failures: 0
   - name: smoke
     apply: shop::smoke_test

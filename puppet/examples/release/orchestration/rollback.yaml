@@ -1,4 +1,4 @@
-description: Put a version of the shop back, one web server at a time
+description: Roll the shop back to a version, one web server at a time
 parameters:
   version: { type: String }
   web: { type: TargetSpec }

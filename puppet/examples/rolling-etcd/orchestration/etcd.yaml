@@ -1,12 +1,12 @@
-description: Start an etcd, or change it one member at a time
+description: Start an etcd cluster, or reconfigure it one member at a time
 parameters:
   quota: { type: String, description: How many bytes etcd may store }
-  at_once: { type: Integer, default: 1, description: New members wait for each other and must all begin }
+  at_once: { type: Integer, default: 1, description: New members wait for each other and must start together }
 steps:
   - name: member
     apply: etcd::member
     parameters: { quota: $quota }
     targets: etcd*
     concurrency: $at_once
-    check: etcd::healthy # on each one, before the next one begins
-    max_failures: 0 # if one does not come back, the others are not touched
+    check: etcd::healthy # on each node, before the next one starts
+    max_failures: 0 # if one fails to restart, the others are left unchanged

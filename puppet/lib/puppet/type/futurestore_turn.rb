@@ -11,10 +11,11 @@ Puppet::Type.newtype(:futurestore_turn) do
         }
         futurestore_turn { 'galera': guards => Service['mysql'], until => Exec['galera is healthy'] }
 
-    Whatever notifies the service, the run takes the turn before the restart, and does everything else while it waits. The next node
-    continues when the resource in `until` has been applied. If that fails, this node keeps its turn. A run without a restart takes no turn.
+    The Puppet run acquires the turn before any restart of the service, and applies other resources while it waits. It releases the
+    turn when the resource in `until` has been applied. If that resource fails, the node keeps the turn. A Puppet run that restarts
+    nothing does not acquire the turn.
 
-    What the turn notifies is guarded, too: `File['/etc/mysql/my.cnf'] ~> Futurestore_turn['galera'] ~> Service['mysql']`.
+    Resources that the turn notifies are also guarded: `File['/etc/mysql/my.cnf'] ~> Futurestore_turn['galera'] ~> Service['mysql']`.
   DOC
 
   newparam(:name, namevar: true) do
@@ -22,7 +23,7 @@ Puppet::Type.newtype(:futurestore_turn) do
 
     validate do |value|
       unless value.is_a?(String) && value.match?(/\A[A-Za-z0-9._~@:=-]+\z/)
-        raise ArgumentError, "#{value.inspect} is no name for a turn: use A-Z a-z 0-9 . _ ~ @ : = -"
+        raise ArgumentError, "#{value.inspect} is not a valid turn name: use only A-Z a-z 0-9 . _ ~ @ : = -"
       end
     end
   end
@@ -38,7 +39,7 @@ Puppet::Type.newtype(:futurestore_turn) do
 
     munge do |value|
       number = Integer(value)
-      raise ArgumentError, "at_most has to be a whole number from 1 on, not #{value.inspect}" unless number.positive?
+      raise ArgumentError, "at_most must be a positive integer, not #{value.inspect}" unless number.positive?
 
       number
     end
@@ -64,7 +65,7 @@ Puppet::Type.newtype(:futurestore_turn) do
     return if self[:until].nil?
 
     @check ||= catalog.resource(self[:until].to_s) ||
-               raise(Puppet::Error, "#{ref}: until has to be one resource of the catalog, such as Exec['healthy'], not #{self[:until]}")
+               raise(Puppet::Error, "#{ref}: until must be a single resource in the catalog, such as Exec['healthy'], not #{self[:until]}")
   end
 
   # @return [Array<Puppet::Type>] the resources in `guards`
@@ -91,12 +92,12 @@ Puppet::Type.newtype(:futurestore_turn) do
 
   def guarded_by(reference)
     named = catalog.resource(reference.to_s) if reference.to_s.match?(/\A[\w:]+\[.+\]\z/m)
-    raise Puppet::Error, "guards names #{reference}, which is not in the catalog: name a resource such as Service['haproxy']" unless named
+    raise Puppet::Error, "#{reference} in guards is not in the catalog: specify a resource such as Service['haproxy']" unless named
 
     container = named.is_a?(Puppet::Type.type(:component))
     found = container ? catalog.downstream_from_vertex(named).keys.select { |one| one.type == :service } : [named]
     return found if found.any? { |one| one.respond_to?(:refresh) }
 
-    raise Puppet::Error, "guards names #{reference}, which #{container ? 'contains no service' : 'cannot be refreshed'}: name the service itself"
+    raise Puppet::Error, "#{reference} in guards #{container ? 'contains no service' : 'cannot be refreshed'}: specify the service itself"
   end
 end

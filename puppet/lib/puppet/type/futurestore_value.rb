@@ -5,16 +5,16 @@ require_relative '../../puppet_x/futurestore/hooks' unless defined?(PuppetX::Fut
 
 Puppet::Type.newtype(:futurestore_value) do
   @doc = <<~DOC
-    Publishes the value of a future. `require`, `->` and `notify` decide when. The future is declared when the Puppet run starts, with
-    this agent as its producer, and rejected if the resource fails.
+    Publishes the value of a future. Use `require`, `->` or `notify` to control when. The future is declared when the Puppet run
+    starts, with this node as its producer, and rejected if the resource fails.
 
         futurestore_value { "nodes/${trusted['certname']}/out/port":
           value   => 5432,
           require => Service['postgresql'],
         }
 
-    Exactly one of `value`, `source` and `command` gives the value. If the store has the same value already, nothing changes.
-    Another value replaces it. `ensure => rejected` tells the nodes that wait that no value will come, and why.
+    Set exactly one of `value`, `source` and `command`. If the future already has the same value, nothing changes; otherwise the
+    value is replaced. `ensure => rejected` notifies waiting nodes that no value will come, and why.
   DOC
 
   newproperty(:ensure) do
@@ -43,33 +43,33 @@ Puppet::Type.newtype(:futurestore_value) do
 
     validate do |value|
       unless value.is_a?(String) && value.match?(%r{\A[A-Za-z0-9._~@:=-]+(/[A-Za-z0-9._~@:=-]+){0,15}\z})
-        raise ArgumentError, "#{value.inspect} is no key: it has up to 16 segments of A-Z a-z 0-9 . _ ~ @ : = -, with slashes between"
+        raise ArgumentError, "#{value.inspect} is not a valid key: use up to 16 segments of A-Z a-z 0-9 . _ ~ @ : = -, separated by slashes"
       end
     end
   end
 
   newparam(:value) do
-    desc 'The value. A string is published unchanged; a number, a boolean, an array or a hash as JSON. It may be Deferred, anywhere ' \
-         'in it. A `Sensitive` one is published as sensitive.'
+    desc 'The value. A string is published unchanged; a number, a boolean, an array or a hash as JSON. It may contain Deferreds ' \
+         'at any depth. A `Sensitive` value is published as sensitive.'
   end
 
   newparam(:source) do
-    desc 'The absolute path of a file on this machine whose content is the value. Each run reads it.'
+    desc 'The absolute path of a file on the node whose content is the value. Every Puppet run reads it.'
 
     validate do |value|
-      raise ArgumentError, "source has to be an absolute path, not #{value.inspect}" unless Puppet::Util.absolute_path?(value.to_s)
+      raise ArgumentError, "source must be an absolute path, not #{value.inspect}" unless Puppet::Util.absolute_path?(value.to_s)
     end
   end
 
   newparam(:command) do
-    desc 'A command whose standard output, without one newline at its end, is the value: a string for `/bin/sh -c`, or an array ' \
+    desc 'A command whose standard output, without the final newline, is the value: a string for `/bin/sh -c`, or an array ' \
          '(the program and its arguments). It runs only while the future has no value (or it has expired or was rejected), and ' \
          'again when the resource is notified.'
 
     validate do |value|
       texts = value.is_a?(Array) ? value : [value]
       unless texts.any? && texts.all? { |one| one.is_a?(String) && !one.empty? }
-        raise ArgumentError, 'command has to be a text or an array of texts'
+        raise ArgumentError, 'command must be a non-empty string or an array of non-empty strings'
       end
     end
   end
@@ -82,7 +82,7 @@ Puppet::Type.newtype(:futurestore_value) do
   end
 
   newparam(:user) do
-    desc 'The user that the command runs as, in `/`. Default: the user of the agent, which is root.'
+    desc 'The user that the command runs as, in `/`. Default: the user of the Puppet agent, usually root.'
 
     validate do |value|
       own = [Process.uid.to_s, Etc.getpwuid(Process.uid)&.name]
@@ -107,19 +107,19 @@ Puppet::Type.newtype(:futurestore_value) do
   end
 
   newparam(:sensitive, boolean: true, parent: Puppet::Parameter::Boolean) do
-    desc 'Whether the value is a secret: shown in no listing, log or report, and awaited with `Sensitive(Deferred(…))`. A ' \
-         '`Sensitive` value always is.'
+    desc 'Whether the value is a secret, which is kept out of listings, logs and reports, and must be awaited with ' \
+         '`Sensitive(Deferred(…))`. A `Sensitive` value is always a secret.'
     defaultto false
   end
 
   newparam(:sealed_for) do
-    desc "The only nodes that can read the value: certnames, or terms such as `role=web`, which match the extensions of " \
-         'the certificates. A Puppet run seals it again if the readers have changed. A sealed value is always a secret.'
+    desc "The only nodes that can read the value: certnames, or terms such as `role=web`, which match certificate " \
+         'extensions. A Puppet run seals the value again if the readers have changed. A sealed value is always a secret.'
 
     validate do |value|
       names = Array(value)
       unless names.any? && names.all? { |one| one.is_a?(String) && !one.empty? }
-        raise ArgumentError, "sealed_for has to name nodes, or choose them, as in 'role=web', not #{value.inspect}"
+        raise ArgumentError, "sealed_for must be certnames or terms such as 'role=web', not #{value.inspect}"
       end
     end
     munge { |value| Array(value) }
@@ -131,21 +131,21 @@ Puppet::Type.newtype(:futurestore_value) do
   end
 
   newparam(:reason) do
-    desc 'With `ensure => rejected`: the explanation. Each resource that waits for the future fails with this text.'
+    desc 'With `ensure => rejected`: the explanation. Each resource that waits for the future fails with this message.'
   end
 
   validate do
     given = %i[value source command].reject { |name| self[name].nil? }
     if self[:ensure] == :rejected
-      raise ArgumentError, "reason has to say why #{self[:key]} is rejected" if self[:reason].to_s.empty?
-      raise ArgumentError, "#{given.first} has no place in a rejection" if given.any?
-      raise ArgumentError, 'sealed_for has no place in a rejection, which everybody can read' if self[:sealed_for]
+      raise ArgumentError, "ensure => rejected requires a reason for rejecting #{self[:key]}" if self[:reason].to_s.empty?
+      raise ArgumentError, "#{given.first} cannot be used with ensure => rejected" if given.any?
+      raise ArgumentError, 'sealed_for cannot be used with ensure => rejected: rejections are not encrypted' if self[:sealed_for]
     elsif given.size != 1
-      raise ArgumentError, "exactly one of value, source and command has to be given, not #{given.empty? ? 'none' : given.join(' and ')}"
+      raise ArgumentError, "exactly one of value, source and command must be set, got #{given.empty? ? 'none' : given.join(' and ')}"
     elsif self[:user] && !self[:command]
-      raise ArgumentError, 'user is for command'
+      raise ArgumentError, 'user can only be used with command'
     elsif self[:reason]
-      raise ArgumentError, 'reason is for ensure => rejected'
+      raise ArgumentError, 'reason can only be used with ensure => rejected'
     end
   end
 

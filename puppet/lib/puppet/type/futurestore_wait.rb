@@ -6,7 +6,7 @@ require_relative '../../puppet_x/futurestore/hooks' unless defined?(PuppetX::Fut
 Puppet::Type.newtype(:futurestore_wait) do
   @doc = <<~DOC
     Holds back the resources that depend on it until its futures have values. It also works where Puppet
-    resolves Deferreds before the run.
+    resolves Deferreds before it applies the catalog.
 
         futurestore_wait { 'the database':
           keys   => ['nodes/db1/out/address', 'nodes/db1/out/port'],
@@ -37,7 +37,7 @@ Puppet::Type.newtype(:futurestore_wait) do
   end
 
   newparam(:keys) do
-    desc 'A key, or several.'
+    desc 'The key to wait for, or an array of keys.'
     munge { |value| Array(value) }
   end
 
@@ -52,11 +52,11 @@ Puppet::Type.newtype(:futurestore_wait) do
   end
 
   newparam(:timeout) do
-    desc "How long to wait once nothing else is left to do, in seconds or as '90s', '10m'. Default: the agent's setting."
+    desc "How long to wait once nothing else is left to do, in seconds or as '90s', '10m'. Default: `timeout` in futurestore.yaml."
   end
 
   newparam(:least_generation) do
-    desc 'Earlier generations are ignored.'
+    desc 'The lowest generation to accept. Earlier generations are ignored.'
     munge { |value| Integer(value) }
   end
 

@@ -6,7 +6,7 @@ require_relative 'values'
 
 module PuppetX
   module Futurestore
-    # Tells the classes of this node, as the future nodes/<certname>/classes. So operators can choose nodes by them.
+    # Publishes this node's classes as the future nodes/<certname>/classes, so that selectors can use them.
     module Classes
       MAX = 2000
       # Every catalog has these.
@@ -31,7 +31,7 @@ module PuppetX
         relay.write('resolve', { 'key' => key, 'supersede' => true }.merge(Values.to_request(text, Values::JSON_TYPE)))
       rescue Failure => e
         hint = ' (futurestore acl upgrade adds the rule)' if e.code == 'PERMISSION_DENIED'
-        Puppet.info("Futurestore: nobody can choose this node by its classes: #{e.message}#{hint}")
+        Puppet.info("Futurestore: cannot publish this node's classes for selectors: #{e.message}#{hint}")
       end
 
       # Whether this run applies a class or a catalog of an order, and not the node's own catalog.

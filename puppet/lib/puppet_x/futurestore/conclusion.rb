@@ -6,7 +6,7 @@ require_relative 'messages'
 
 module PuppetX
   module Futurestore
-    # Says how a run went in one word of a closed list, and why in a sentence.
+    # Summarizes a Puppet run as an outcome from a fixed list, and a sentence that gives the cause.
     class Conclusion
       # What a resource's failure means for the run, by the code of the future's failure. Any other one is 'failed'.
       OUTCOMES = { 'TIMED_OUT' => 'timed_out', 'CIRCULAR_WAIT' => 'stuck' }.freeze
@@ -39,11 +39,11 @@ module PuppetX
 
       def ended_early
         case @error
-        when SignalException then ['cancelled', "the run was ended by #{@error.signm.empty? ? 'a signal' : @error.signm}"]
+        when SignalException then ['cancelled', "the Puppet run was stopped by #{@error.signm.empty? ? 'a signal' : @error.signm}"]
         when Puppet::Agent::RunTimeoutError
-          ['timed_out', "the run took longer than Puppet's runtimeout of #{Durations.text(Puppet[:runtimeout] * 1000)}"]
+          ['timed_out', "the Puppet run exceeded its runtimeout of #{Durations.text(Puppet[:runtimeout] * 1000)}"]
         else
-          ['cancelled', 'the run was stopped'] if Puppet::Application.stop_requested? || @error.is_a?(SystemExit)
+          ['cancelled', 'the Puppet run was stopped'] if Puppet::Application.stop_requested? || @error.is_a?(SystemExit)
         end
       end
 
@@ -71,7 +71,7 @@ module PuppetX
         return unless @report.cached_catalog_status == 'on_failure'
 
         refused = @report.logs.any? { |log| log.message.match?(/\ACould not retrieve catalog.*Error 500 on SERVER/m) }
-        "#{refused ? 'the new catalog did not compile' : 'no new catalog came from the Puppet server'}, so the old one was applied"
+        "#{refused ? 'the catalog failed to compile' : 'the Puppet server returned no catalog'}, so the cached catalog was applied"
       end
 
       def resources
@@ -84,9 +84,9 @@ module PuppetX
       # The exception's message may quote a secret. Puppet's log has it.
       def incomplete
         return if @report.transaction_completed
-        return 'there was no catalog to apply: see the log of the run' unless @run
+        return 'there was no catalog to apply: see the Puppet log' unless @run
 
-        "the run did not come to its end#{" (#{@error.class.name})" if @error}: see its log"
+        "the Puppet run did not complete#{" (#{@error.class.name})" if @error}: see the Puppet log"
       end
 
       def code

@@ -4,8 +4,8 @@ require_relative 'many_need'
 
 module PuppetX
   module Futurestore
-    # What is known of the catalog's Deferred values that call a function of Futurestore: which futures each one needs, and
-    # whether its result is handled as Sensitive.
+    # Tracks the catalog's Deferred values that call a Futurestore function: which futures each one needs, and whether its result is
+    # treated as Sensitive.
     module Deferreds
       # Where a function of ours is called from.
       # sensitive: the Deferred is in Sensitive(…). lazy: it is resolved just before its resource. needs: the futures of
@@ -27,8 +27,8 @@ module PuppetX
         end
       end
 
-      EARLY = 'this resource needs the value of a Deferred before the value is known. Write the value to a file of its own, and ' \
-              'read the file here (for concat::fragment: source in place of content)'
+      EARLY = 'this resource reads a Deferred before the value is known. Write the value to a separate file and ' \
+              'read that file here (for concat::fragment, use source instead of content)'
 
       class << self
         # @return [Place, nil] the place of the call that is under way; nil: it is not called by a Deferred
@@ -113,9 +113,9 @@ module PuppetX
           data = places.map(&:data).compact.first
           return unless data
 
-          "the value is data (#{data}) and not a text, since the future is JSON or there are several. Let the agent make a text " \
-            "of it: Deferred('inline_epp', ['<%= $value %>', { 'value' => Deferred('futurestore::await', …) }]), with " \
-            '$value[name] for one member'
+          "the value has type #{data}, not String, because the future is JSON or several keys were awaited. Convert it " \
+            "on the node: Deferred('inline_epp', ['<%= $value %>', { 'value' => Deferred('futurestore::await', …) }]), with " \
+            '$value[name] for a single field'
         end
 
         private
@@ -126,8 +126,8 @@ module PuppetX
           return result unless result.is_a?(Puppet::Pops::Types::PSensitiveType::Sensitive)
           return result.unwrap if place.sensitive
 
-          raise Failure.new('this Deferred returns a sensitive value: write Sensitive(Deferred(…)) around the whole of it, ' \
-                            'so that the value is shown nowhere', code: 'INVALID_ARGUMENT')
+          raise Failure.new('this Deferred returns a sensitive value: wrap the whole parameter value in Sensitive(…) ' \
+                            'to keep it out of logs and reports', code: 'INVALID_ARGUMENT')
         end
 
         def places

@@ -2,7 +2,7 @@
 
 module PuppetX
   module Futurestore
-    # Durations as manifests have them: a number of seconds, or a text such as '500ms', '90s', '10m', '2h' or '1d'.
+    # Parses and formats durations in manifests: a number of seconds, or a string such as '500ms', '90s', '10m', '2h' or '1d'.
     module Durations
       UNITS_MS = { 'ms' => 1, 's' => 1000, 'm' => 60_000, 'h' => 3_600_000, 'd' => 86_400_000 }.freeze
       MAX_MS = 10 * 365 * 86_400_000
@@ -14,7 +14,7 @@ module PuppetX
         return ms if ms && ms >= 0 && ms <= MAX_MS
 
         raise ArgumentError,
-              "#{name} has to be a number of seconds or a text such as '90s', '10m' or '2h', up to ten years, not #{value.inspect}"
+              "#{name} must be a number of seconds or a duration such as '90s', '10m' or '2h', up to ten years, not #{value.inspect}"
       end
 
       def self.parsed(value)

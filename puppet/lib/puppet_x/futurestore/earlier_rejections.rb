@@ -5,8 +5,8 @@ require_relative 'errors'
 
 module PuppetX
   module Futurestore
-    # Tells the rejections of a producer's earlier run from those of its present one. When a producer has been repaired and all
-    # nodes run again, its old rejection stands until its new run has begun. That must not fail the nodes that wait for it.
+    # Distinguishes rejections from a producer's earlier Puppet run from those of its current one. When all nodes run again after a repair,
+    # the old rejection remains until the producer's new Puppet run starts, and must not fail the waiting nodes.
     class EarlierRejections
       # A run that ended without the value leaves these. Any other code is a decision, which holds until it is changed.
       CODES = %w[PRODUCER_FAILED OMITTED PRODUCER_LOST DEADLINE_EXCEEDED].freeze

@@ -4,7 +4,7 @@ require 'puppet'
 
 module PuppetX
   module Futurestore
-    # What went wrong with a future. It fails the one resource that needs the future.
+    # An error that concerns a future. It fails only the resource that needs the future.
     class Failure < Puppet::Error
       # Codes that say nothing about the future: the servers or the relay gave no answer.
       NO_ANSWER = %w[UNAVAILABLE CONNECTION_CLOSED TOO_MANY_REQUESTS RATE_LIMITED QUEUE_FULL SESSION_EXPIRED].freeze

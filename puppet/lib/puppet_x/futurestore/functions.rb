@@ -4,7 +4,7 @@ require_relative 'hooks' unless defined?(PuppetX::Futurestore::Hooks)
 
 module PuppetX
   module Futurestore
-    # The functions for manifests, with what they have in common: where they may be called, noop, and sensitive values.
+    # Implements the manifest functions and their shared rules: where they may be called, noop mode, and sensitive values.
     module Functions
       class << self
         def await(scope, keys, options)
@@ -53,7 +53,7 @@ module PuppetX
           return value('get', future) if future && future['state'] == 'resolved'
           return options['default'] if options.key?('default')
 
-          raise Failure.new("#{key} has no value now#{": it is #{future['state']}" if future} (give a default, or use " \
+          raise Failure.new("#{key} has no value#{": it is #{future['state']}" if future} (set a default, or use " \
                             'futurestore::await)', code: 'NO_VALUE')
         end
 
@@ -79,14 +79,14 @@ module PuppetX
         def deferred_only(scope, name)
           return if Deferreds.place || scope.compiler.is_a?(Puppet::Parser::ScriptCompiler)
 
-          raise Puppet::ParseError, "only the agent can call #{name}, just before it applies the resource: write Deferred('#{name}', [...])"
+          raise Puppet::ParseError, "#{name} cannot be called during compilation, only on the Puppet agent: write Deferred('#{name}', [...])"
         end
 
         def only(options, name, known)
           unknown = options.keys - known
           return if unknown.empty?
 
-          raise Failure.new("#{name} has no option #{unknown.first.inspect}, only #{known.join(', ')}", code: 'INVALID_ARGUMENT')
+          raise Failure.new("#{name}: unknown option #{unknown.first.inspect} (valid options: #{known.join(', ')})", code: 'INVALID_ARGUMENT')
         end
 
         def noop?
@@ -121,7 +121,7 @@ module PuppetX
 
           key = secret['key']
           raise Failure.new("#{key} is sensitive: write Sensitive(Deferred('futurestore::#{name}', ['#{key}'])), with Sensitive around " \
-                            'the whole value of the parameter, so that it is shown nowhere', code: 'INVALID_ARGUMENT')
+                            'the whole parameter value, to keep it out of logs and reports', code: 'INVALID_ARGUMENT')
         end
       end
     end

@@ -4,8 +4,8 @@ require 'set'
 
 module PuppetX
   module Futurestore
-    # Which resources a futurestore_turn guards, and which ones check them. In Puppet's graph, a class or a defined type is a pair of
-    # marks (whits) with its resources between them.
+    # Determines which resources a futurestore_turn guards, and which ones check them. In Puppet's graph, a class or a defined type is a
+    # pair of markers (whits) with its resources between them.
     class Guard
       def self.turn?(resource)
         resource.is_a?(Puppet::Type) && resource.class.name == :futurestore_turn
@@ -40,8 +40,8 @@ module PuppetX
 
         inside = checks.flat_map { |one| bounds(one) }
         early = (@own + (@targets - inside)).find { |one| after(@first).include?(one) }
-        early && "until names #{@resource.check.ref}, which begins before #{early.equal?(@resource) ? 'this turn' : early}, so it " \
-                 "cannot check the restart: name a resource that can come after it, such as Exec['healthy']"
+        early && "#{@resource.check.ref} in until starts before #{early.equal?(@resource) ? 'this turn' : early}, so it " \
+                 "cannot check the restart: specify a resource that can be applied afterwards, such as Exec['healthy']"
       end
 
       def order_targets

@@ -16,8 +16,8 @@ require_relative 'transaction'
 
 module PuppetX
   module Futurestore
-    # The places where Puppet is extended so that it knows of futures. Each extension is a Module#prepend that calls what was
-    # there. docs/internals/puppet.md says why each one is needed.
+    # Installs the extensions that make Puppet aware of futures. Each is a Module#prepend that calls the original method.
+    # docs/internals/puppet.md explains why each is needed.
     module Hooks
       # The versions that this was tried with, or that have the same source in these places.
       VERSIONS = Gem::Requirement.new('>= 7.17', '< 10')
@@ -61,9 +61,9 @@ module PuppetX
         end
 
         Puppet[:preprocess_deferred] = false unless Puppet.settings.set_by_config?(:preprocess_deferred)
-        Puppet.warning("Futurestore does not know Puppet #{Puppet.version}" \
-                       "#{": there is no #{missing.join(', ')}" if missing.any?}. Waiting holds up later resources, " \
-                       'a future that fails ends the run, and nothing is declared: use futurestore_wait')
+        Puppet.warning("Futurestore does not support Puppet #{Puppet.version}" \
+                       "#{" (missing methods: #{missing.join(', ')})" if missing.any?}. Awaits block later resources, " \
+                       'a failed await aborts the Puppet run, and no futures are declared. Use futurestore_wait')
       end
 
       # Whether every refresh passes through this module, which turns rely on.

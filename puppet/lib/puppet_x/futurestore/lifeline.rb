@@ -6,8 +6,8 @@ require_relative 'errors'
 
 module PuppetX
   module Futurestore
-    # A connection to the relay that lasts as long as this process. If the process dies, the relay rejects the futures that the
-    # run has announced, so that nobody waits for them.
+    # A lease: a connection to the relay that lasts as long as this process. If the process dies, the relay rejects the futures that the
+    # Puppet run declared, so that other nodes stop waiting for them.
     class Lifeline
       ANSWER_S = 5
 

@@ -4,7 +4,7 @@ require_relative 'need'
 
 module PuppetX
   module Futurestore
-    # A number of values: of the keys that match a pattern, or of several keys.
+    # A wait for a minimum number of values, among the keys that match a pattern or in a list of keys.
     class ManyNeed < Need
       OPTIONS = %w[timeout default at_least].freeze
 
@@ -14,8 +14,8 @@ module PuppetX
         @at_least = options['at_least'] || 1
         return if @at_least.is_a?(Integer) && @at_least.positive? && (@single || @at_least <= @keys.size)
 
-        most = " and at most #{@keys.size}, the number of keys" unless @single
-        raise ArgumentError, "at_least has to be a whole number from 1 on#{most}, not #{@at_least.inspect}"
+        most = " no greater than the number of keys (#{@keys.size})" unless @single
+        raise ArgumentError, "at_least must be a positive integer#{most}, not #{@at_least.inspect}"
       end
 
       def counted?

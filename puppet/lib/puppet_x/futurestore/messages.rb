@@ -5,10 +5,10 @@ require_relative 'values'
 
 module PuppetX
   module Futurestore
-    # What Puppet has said of a resource, as far as it may go into the store, where other nodes read it. A provider may quote a
-    # secret, also a part of one or in another spelling. So of a resource with a secret, only this module's own words are passed on.
+    # Filters Puppet's messages about a resource before they go into the store, where other nodes can read them. A provider may quote a
+    # secret, even in part or encoded, so for a resource with a secret only this module's own messages are forwarded.
     module Messages
-      WITHHELD = 'the message may quote a sensitive value: see the log of the run'
+      WITHHELD = 'the message may quote a sensitive value: see the Puppet log'
       OWN_TYPES = %i[futurestore_value futurestore_wait futurestore_turn].freeze
 
       # Prepended to Puppet::Type. Puppet marks a property that is Sensitive, but forgets it of any other parameter.

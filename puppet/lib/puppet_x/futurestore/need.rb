@@ -158,7 +158,7 @@ module PuppetX
 
         case @state
         when :timed_out then raise timed_out(relay)
-        when :stopped then raise Failure.new("the run is being stopped, so it does not wait for #{self}", code: 'CANCELLED')
+        when :stopped then raise Failure.new("the Puppet run is stopping, so it no longer waits for #{self}", code: 'CANCELLED')
         when :failed then raise rejected(@rejections.values.last) if @rejections.any?
         end
         deadline = deadline_ms(relay.settings)
@@ -230,9 +230,9 @@ module PuppetX
 
       def timed_out(relay)
         text = "no value for #{self} within #{Durations.text(timeout_ms(relay.settings))}"
-        return Failure.new("#{text}: the relay reaches no server", code: 'UNAVAILABLE') unless relay.connected?
+        return Failure.new("#{text}: the relay cannot reach any server", code: 'UNAVAILABLE') unless relay.connected?
 
-        Failure.new("#{text}: #{missing(relay)} (futurestore waits says more; give it longer with timeout, or a default)",
+        Failure.new("#{text}: #{missing(relay)} (see futurestore waits for details; increase timeout or set a default)",
                     code: 'TIMED_OUT')
       end
 
@@ -240,13 +240,13 @@ module PuppetX
       def missing(relay)
         @keys.first(MISSING_MAX).filter_map { |key| story(key, relay.future(key)) }.first || 'its producer is late'
       rescue Failure
-        'nobody has published it, or its producer is late'
+        'it has not been declared, or its producer is late'
       end
 
       def story(key, future)
-        return "nobody has announced #{key}" unless future
+        return "#{key} has not been declared" unless future
         return future['sealedProblem'] if future['sealedProblem']
-        return "#{future['producer']} has announced #{key}, and not published it yet" if future['state'] == 'pending'
+        return "#{future['producer']} has declared #{key} but not yet published it" if future['state'] == 'pending'
 
         "the value of #{key} has expired" if future['state'] == 'expired'
       end
@@ -263,18 +263,18 @@ module PuppetX
       def check_keys(keys)
         return if !@keys.empty? && @keys.all? { |key| key.is_a?(String) && !key.empty? }
 
-        raise ArgumentError, "a key or a list of keys is wanted, not #{keys.inspect}"
+        raise ArgumentError, "expected a key or an array of keys, got #{keys.inspect}"
       end
 
       def check_options(options)
         known = self.class::OPTIONS
         unknown = options.keys - known
-        raise ArgumentError, "there is no option #{unknown.first.inspect}: there are #{known.join(', ')}" if unknown.any?
+        raise ArgumentError, "unknown option #{unknown.first.inspect} (valid options: #{known.join(', ')})" if unknown.any?
 
         least = options['least_generation']
         return if least.nil? || (least.is_a?(Integer) && least.positive?)
 
-        raise ArgumentError, "least_generation has to be a whole number from 1 on, not #{least.inspect}"
+        raise ArgumentError, "least_generation must be a positive integer, not #{least.inspect}"
       end
     end
 

@@ -4,7 +4,7 @@ require 'json'
 
 module PuppetX
   module Futurestore
-    # What the module's classes have to know of a node.
+    # Collects the facts that the module's classes need about a node.
     module Node
       MANIFEST = '/usr/lib/futurestore/package.json'
       # A server leaves a file here as soon as it has data. The name has its number and the id of its cluster.

@@ -4,8 +4,7 @@ require_relative 'need'
 
 module PuppetX
   module Futurestore
-    # Decides which of the resources that are ready comes next: the first one that has all it needs. If none has, it waits
-    # until one has.
+    # Chooses the next resource to apply: the first ready resource whose futures all have values. If there is none, it waits.
     class Order
       NONE = [].freeze
       # While there is something else to do, the relay is asked at most this often.

@@ -6,13 +6,12 @@ require_relative 'values'
 
 module PuppetX
   module Futurestore
-    # Runs on the Puppet server. A node that carries out an order asks for a catalog with the fact `futurestore_order`, which only names
-    # the order. What the order says is read from the store, below the name that the node's certificate proves. So a node gets no class
-    # that nobody has ordered for it.
+    # Runs on the Puppet server. A node that executes an order requests a catalog with the fact `futurestore_order`, which only identifies
+    # the order. The order itself is read from the store, under the certname of the node's certificate, so a node cannot get a class that
+    # was not ordered for it.
     #
-    # The catalog has the ordered class alone. Of site.pp, node blocks and the node classifier, only the variables and the defaults of
-    # resources hold, and the resources that only serve others: classes and Hiera may depend on them. So one compiler is extended, for
-    # this catalog.
+    # The catalog contains only the ordered class. From site.pp, node blocks and the node classifier it keeps the variables, resource
+    # defaults and passive resources, because classes and Hiera may depend on them. Only this catalog's compiler is extended.
     module OrderedClass
       # By this tag the agent knows that it has got what it asked for.
       TAG = 'futurestore_order'
@@ -26,7 +25,7 @@ module PuppetX
         #   together: then there are several, with spaces in between, and one that goes on is enough
         # @param socket [String, nil] that of this machine's relay. nil: the one in the settings
         def compile(compiler, wanted, socket)
-          refuse('futurestore::orders() must come before everything that site.pp declares') if declared?(compiler)
+          refuse('futurestore::orders() must be called before any declaration in site.pp') if declared?(compiler)
 
           node = compiler.node.trusted_data['certname']
           section = section_of(Relay.at(socket), node, wanted.to_s.split)
@@ -57,17 +56,17 @@ module PuppetX
             problem = problem_with(future, relay.future("#{key}/result"), node)
             return class_in(future, number.to_i) unless problem
 
-            problem = "#{node} gets no class for the order #{run}/#{order}: #{problem}"
+            problem = "cannot compile order #{run}/#{order} for #{node}: #{problem}"
           end
-          refuse(problem || 'the fact futurestore_order names no order')
+          refuse(problem || 'the fact futurestore_order is empty')
         end
 
         def problem_with(order, result, node)
-          return 'there is no such order' unless order && order['state'] == 'resolved'
+          return 'the order does not exist' unless order && order['state'] == 'resolved'
           # Policies should not let it write its orders in the first place.
-          return 'the node itself has written it' if order['producer'].to_s.split(':', 2).last == node
+          return 'the order was written by the node itself' if order['producer'].to_s.split(':', 2).last == node
 
-          'it is not being carried out' unless result && result['state'] == 'pending'
+          'the order is not in progress' unless result && result['state'] == 'pending'
         end
 
         def class_in(order, number)
@@ -75,7 +74,7 @@ module PuppetX
           section = work['sections'][number - 1] if work['kind'] == 'apply' && number.positive?
           return section if section && section['kind'] == 'class'
 
-          refuse("the order #{order['key']} has no class with the number #{number}")
+          refuse("order #{order['key']} has no class at position #{number}")
         end
 
         def check_class(name, environment)

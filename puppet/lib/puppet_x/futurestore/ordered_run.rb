@@ -6,9 +6,9 @@ require_relative 'errors'
 
 module PuppetX
   module Futurestore
-    # A run of the agent for one class of an order, which the Puppet server compiles: see OrderedClass. The relay starts it with
-    # FUTURESTORE_CLASS, and with a tag that no resource has. So nothing is applied unless this module is there and takes the tag away.
-    # With FUTURESTORE_ONLY_COMPILE, nothing is applied in any case. Then the catalog can also be the node's ordinary one.
+    # A Puppet agent run for one ordered class, which the Puppet server compiles (see OrderedClass). The relay starts it with
+    # FUTURESTORE_CLASS and a tag that no resource has, so nothing is applied unless this module is present and removes the tag. With
+    # FUTURESTORE_ONLY_COMPILE, nothing is ever applied, and the catalog may also be the node's regular one.
     module OrderedRun
       # @return [String, nil] what the server is asked for. Programs that this run starts must not ask for it, too.
       WANTED = ENV.delete('FUTURESTORE_CLASS')
@@ -30,7 +30,7 @@ module PuppetX
           return catalog if catalog.nil? || WANTED.nil?
 
           unless catalog.tagged?('futurestore_order')
-            raise Puppet::Error, 'the Puppet server knows nothing of orders: a manifest that comes first there must call futurestore::orders()'
+            raise Puppet::Error, 'the Puppet server is not set up for orders: call futurestore::orders() at the top of its first manifest'
           end
 
           Puppet[:tags] = ''

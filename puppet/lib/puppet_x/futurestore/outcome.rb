@@ -12,7 +12,7 @@ require_relative 'values'
 
 module PuppetX
   module Futurestore
-    # Publishes how a run went, as the future nodes/<certname>/run.
+    # Publishes the outcome of a Puppet run as the future nodes/<certname>/run.
     module Outcome
       # This many failed resources are listed.
       FAILED_MAX = 20
@@ -60,7 +60,7 @@ module PuppetX
         relay.write('resolve', body.merge(Values.to_request(JSON.generate(outcome), Values::JSON_TYPE)))
         (run ? run.record : Record.new(Run.new_id)).end(outcome, relay)
       rescue Failure => e
-        Puppet.warning("Futurestore: the outcome of this run is not published: #{e.message}")
+        Puppet.warning("Futurestore: cannot publish the outcome of this Puppet run: #{e.message}")
       end
 
       # When a catalog does not compile, the agent applies the one that it has cached, and the report says "unchanged".

@@ -7,8 +7,8 @@ require_relative 'relay'
 
 module PuppetX
   module Futurestore
-    # The keys that a run is to publish. They are declared when the run begins. Those whose resource has failed are rejected when
-    # it ends, so that nobody waits for them.
+    # Tracks the keys that a Puppet run will publish. They are declared when it starts. Any that are still unpublished when it finishes are
+    # rejected, so that other nodes stop waiting for them.
     class Promises
       # Of the text of a rejection.
       MESSAGE_MAX = 1000
@@ -33,7 +33,7 @@ module PuppetX
       rescue RelayUnreachable => e
         Puppet.warning("Futurestore: #{e.message}")
       rescue Failure => e
-        Puppet.warning("Futurestore: not every key is declared: #{e.message}")
+        Puppet.warning("Futurestore: some keys could not be declared: #{e.message}")
       end
 
       # Declares a key, which the run owes from then on.
@@ -62,7 +62,7 @@ module PuppetX
       def declare_again
         @owed.each_key { |key| announce({ 'key' => key }, @run.lifeline) }
       rescue Failure => e
-        Puppet.debug { "Futurestore: not every key is declared again: #{e.message}" }
+        Puppet.debug { "Futurestore: some keys could not be declared again: #{e.message}" }
       end
 
       # @return [Hash{String => Puppet::Type}] the keys that are still to come, with the resources that publish them
@@ -97,7 +97,7 @@ module PuppetX
       rescue RelayUnreachable => e
         return if @owed.empty?
 
-        Puppet.err("Futurestore: the nodes that wait for #{@owed.keys.join(', ')} could not be told that no value will come: " + e.message)
+        Puppet.err("Futurestore: cannot reject #{@owed.keys.join(', ')}, so waiting nodes were not notified: " + e.message)
       end
 
       private
@@ -152,7 +152,7 @@ module PuppetX
         body = { 'key' => key, 'code' => code, 'message' => message[0, MESSAGE_MAX] }
         body['if_generation'] = generation if generation
         relay.write('reject', body)
-        Puppet.notice("Futurestore: #{key} is rejected with #{code}: #{message}")
+        Puppet.notice("Futurestore: #{key} was rejected with #{code}: #{message}")
       rescue RelayUnreachable
         raise
       rescue Failure => e
@@ -169,20 +169,20 @@ module PuppetX
 
       # The schedule ended during the run, after the key was declared. A later run publishes it.
       def out_of_schedule(key, publisher)
-        Puppet.notice("Futurestore: #{key} stays pending: the schedule of #{publisher.ref} ended before its turn")
+        Puppet.notice("Futurestore: #{key} stays pending: the schedule of #{publisher.ref} ended before the resource was applied")
       end
 
       # @return [Array(String, String)] code and message
       def reason(publisher, failed, cause)
         return ['PRODUCER_FAILED', "#{failed.resource} failed on #{Puppet[:certname]}: #{error_of(failed)}"] if failed
-        return ['OMITTED', "the run of #{Puppet[:certname]} ended early (#{cause.class.name}), before it was published"] if cause
+        return ['OMITTED', "the Puppet run on #{Puppet[:certname]} was aborted (#{cause.class.name}) before publishing the value"] if cause
 
-        ['OMITTED', "the run of #{Puppet[:certname]} ended without publishing it#{": #{publisher.ref} was skipped" if publisher}"]
+        ['OMITTED', "the Puppet run on #{Puppet[:certname]} finished without publishing the value#{": #{publisher.ref} was skipped" if publisher}"]
       end
 
       def error_of(status)
         message = Messages.of_failure(status, @run)
-        message.empty? ? 'see its log' : message.sub(/\Achange from .*? failed: /, '')
+        message.empty? ? 'see the Puppet log' : message.sub(/\Achange from .*? failed: /, '')
       end
 
       # Queued writes may have reached the servers by now. Nobody else would hear that one was refused. The output of a command is
@@ -192,7 +192,7 @@ module PuppetX
           answer = relay.queued(id)
           next if answer['state'] != 'failed' || answer.dig('error', 'code') == 'ALREADY_SETTLED'
 
-          resource.err("was queued and then refused: #{answer.dig('error', 'message')}")
+          resource.err("the servers refused the queued value: #{answer.dig('error', 'message')}")
         end
       rescue Failure => e
         Puppet.debug { "Futurestore: queue: #{e.message}" }

@@ -6,7 +6,7 @@ require_relative 'values'
 
 module PuppetX
   module Futurestore
-    # The future nodes/<certname>/runs/<id>: pending while the run lasts, and then its outcome. The last few are kept.
+    # The future nodes/<certname>/runs/<id>, which is pending during a Puppet run and then holds its outcome. The last few are kept.
     class Record
       KEPT = 3
 
@@ -22,7 +22,7 @@ module PuppetX
 
         relay.write('declare', 'key' => key, 'lifeline' => lifeline.name, 'deadline_ms' => relay.settings.declare_deadline_ms)
       rescue Failure => e
-        invisible('while it lasts', e)
+        unrecorded('start', e)
       end
 
       # A resource was given the values of these futures.
@@ -38,14 +38,14 @@ module PuppetX
         # Without servers, the list would only keep the run from ending. The next run deletes them.
         forget_older(relay) if relay.connected?
       rescue Failure => e
-        invisible('among the runs of this node', e)
+        unrecorded('result', e)
       end
 
       private
 
-      def invisible(where, error)
+      def unrecorded(what, error)
         hint = ' (futurestore acl upgrade adds the rule)' if error.code == 'PERMISSION_DENIED'
-        Puppet.info("Futurestore: this run is not visible #{where}: #{error.message}#{hint}")
+        Puppet.info("Futurestore: cannot record the #{what} of this Puppet run: #{error.message}#{hint}")
       end
 
       def key

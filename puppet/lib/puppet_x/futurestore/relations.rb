@@ -4,7 +4,7 @@ require_relative 'run'
 
 module PuppetX
   module Futurestore
-    # What Puppet does with a resource before its turn, when its Deferred values are not resolved yet.
+    # Extends what Puppet does with a resource before applying it, while its Deferred values are still unresolved.
     module Relations
       # Prepended to Puppet::Type. A type works out its automatic relationships (a file's folder, the files in an exec's
       # command) from its parameters. Where it cannot do that with a Deferred, Puppet would end the run and name no resource.
@@ -34,10 +34,10 @@ module PuppetX
 
         deferred = resource.enum_for(:eachparameter).select { |one| Deferreds.in_value(one.value).any? }.map(&:name).join(' and ')
         if resource.type != :exec
-          return "Puppet #{Puppet.version} cannot work with a Deferred as #{deferred} here (#{error.class.name})"
+          return "Puppet #{Puppet.version} does not accept a Deferred for #{deferred} here (#{error.class.name})"
         end
 
-        "an exec of Puppet #{Puppet.version} takes no Deferred as #{deferred}. Pass the value in the environment: " \
+        "in Puppet #{Puppet.version}, exec does not accept a Deferred for #{deferred}. Pass the value in the environment: " \
           "environment => Deferred('sprintf', ['VALUE=%s', Deferred('futurestore::await', …)]), and use \"$VALUE\" in the command " \
           'with provider => shell'
       end

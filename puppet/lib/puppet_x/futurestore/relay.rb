@@ -9,8 +9,8 @@ require_relative 'settings'
 
 module PuppetX
   module Futurestore
-    # The relay on this machine: HTTP and JSON over its Unix socket. Each request has a connection of its own, so a restart of
-    # the relay does no harm.
+    # A client for this node's relay: HTTP and JSON over its Unix socket. Each request uses a new connection, so a relay restart is
+    # harmless.
     class Relay
       # Net::HTTP with a Unix socket under it.
       class Http < Net::HTTP
@@ -113,12 +113,12 @@ module PuppetX
       # @raise [Failure] `unanswered?` where the servers do not answer
       def future(key, cached: true)
         answer = get_json("/v1/futures/#{escape(key)}?timeout_ms=#{ASK_MS}", ASK_MS)
-        raise Failure.new('the servers do not answer', code: 'UNAVAILABLE') if answer['from'] == 'cache' && !cached
+        raise Failure.new('the servers are not responding', code: 'UNAVAILABLE') if answer['from'] == 'cache' && !cached
 
         answer['future']
       rescue Failure => e
         return nil if e.code == 'NOT_FOUND'
-        raise Failure.new("the servers do not answer: #{e.message}", code: 'UNAVAILABLE') if e.code == 'TIMED_OUT'
+        raise Failure.new("the servers are not responding: #{e.message}", code: 'UNAVAILABLE') if e.code == 'TIMED_OUT'
 
         raise
       end
@@ -168,7 +168,7 @@ module PuppetX
       rescue Failure => e
         raise unless e.code == 'NOT_FOUND'
 
-        raise Failure.new('the relay of this node is older than sealed values: update it', code: 'VERSION_NOT_SUPPORTED')
+        raise Failure.new('the relay on this node is too old for sealed values: upgrade it', code: 'VERSION_NOT_SUPPORTED')
       end
 
       # Tells the cluster what the run waits for.
@@ -224,9 +224,9 @@ module PuppetX
 
         raise failure(answer, body)
       rescue SystemCallError, IOError, Timeout::Error, SocketError, Net::ProtocolError, JSON::ParserError => e
-        raise RelayUnreachable, "the Futurestore relay does not answer on #{socket} (#{reason(e)}): #{advice(e)}"
+        raise RelayUnreachable, "cannot reach the Futurestore relay at #{socket} (#{reason(e)}): #{advice(e)}"
       rescue ArgumentError => e
-        raise RelayUnreachable, "#{socket} is no path of a socket: #{e.message}"
+        raise RelayUnreachable, "#{socket} is not a valid socket path: #{e.message}"
       end
 
       # Not the exception's own message: a parser quotes what it read, which may be a secret.
@@ -234,9 +234,9 @@ module PuppetX
         return 'permission denied' if refused?(error)
 
         case error
-        when Errno::ENOENT then 'there is no such socket'
-        when Errno::ECONNREFUSED then 'nobody listens'
-        when Timeout::Error then 'it took too long'
+        when Errno::ENOENT then 'no such socket'
+        when Errno::ECONNREFUSED then 'connection refused'
+        when Timeout::Error then 'timed out'
         else error.class.name
         end
       end
@@ -249,12 +249,12 @@ module PuppetX
       def advice(error)
         return 'run this program as a member of the group that owns the socket' if refused?(error)
 
-        "start it, or name its socket in #{Settings.file || 'FUTURESTORE_SOCKET'}"
+        "start the relay, or set its socket path in #{Settings.file || 'FUTURESTORE_SOCKET'}"
       end
 
       def failure(answer, body)
         error = body.is_a?(Hash) && body['error'].is_a?(Hash) ? body['error'] : {}
-        Failure.new(error['message'] || "the relay answered #{answer.code}",
+        Failure.new(error['message'] || "the relay returned HTTP status #{answer.code}",
                     code: error['code'] || 'INTERNAL', details: error['details'] || {})
       end
     end

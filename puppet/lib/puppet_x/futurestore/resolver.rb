@@ -5,8 +5,8 @@ require_relative 'text_awaits'
 
 module PuppetX
   module Futurestore
-    # Prepended to Puppet::Pops::Evaluator::DeferredResolver, which turns the Deferreds of a catalog into values that are
-    # resolved later. Notes what each one needs, and repairs or marks those that Puppet would get wrong.
+    # Prepended to Puppet::Pops::Evaluator::DeferredResolver, which turns a catalog's Deferreds into lazily resolved values. Records which
+    # futures each one needs, and corrects or flags those that Puppet would handle wrongly.
     module Resolver
       # The functions that wait.
       NEEDS = { 'futurestore::await' => Need, 'futurestore::list' => ManyNeed }.freeze

@@ -7,9 +7,9 @@ require_relative 'classes'
 
 module PuppetX
   module Futurestore
-    # Restarts that are due: a resource has changed and notifies another one, which has not been refreshed yet. When that one
-    # is skipped, or the run is ended, Puppet forgets the restart, and the next run finds the first resource unchanged. So due
-    # restarts are kept in the agent's state directory, and the next run delivers them, once.
+    # Tracks pending restarts: a changed resource has notified another one, which has not been refreshed yet. If that resource is skipped
+    # or the Puppet run is stopped, Puppet forgets the restart, and the next Puppet run sees no change. Pending restarts are therefore
+    # saved in the agent's state directory, and the next Puppet run performs them once.
     class Restarts
       FILE = 'futurestore_restarts.json'
       # A catalog that was not applied for this long is no longer the node's.
@@ -52,7 +52,7 @@ module PuppetX
           kept = File.exist?(file) ? JSON.parse(File.read(file, encoding: 'utf-8')) : {}
           kept.is_a?(Hash) ? kept : {}
         rescue JSON::ParserError, SystemCallError => e
-          Puppet.warning("Futurestore: #{file}, which has the restarts that are due, cannot be read (#{e.class.name})")
+          Puppet.warning("Futurestore: cannot read pending restarts from #{file} (#{e.class.name})")
           {}
         end
 
@@ -149,7 +149,7 @@ module PuppetX
         restart = @earlier.delete(name_of(resource))
         return unless resource.respond_to?(:refresh)
 
-        resource.info("was to be refreshed for #{restart['from']} in an earlier run")
+        resource.info("a refresh from #{restart['from']} is pending from an earlier Puppet run")
         notify(resource, resource)
       end
 
@@ -166,7 +166,7 @@ module PuppetX
         Puppet::Util.replace_file(Restarts.file, 0o600) { |file| file.write(JSON.generate(@due)) }
         @saved = @due.dup
       rescue SystemCallError => e
-        Puppet.err("Futurestore: restarts that are due could not be kept in #{Restarts.file}: #{e.message}")
+        Puppet.err("Futurestore: cannot save pending restarts to #{Restarts.file}: #{e.message}")
       end
 
       private

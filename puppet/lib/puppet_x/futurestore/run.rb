@@ -13,7 +13,7 @@ require_relative 'waiting'
 
 module PuppetX
   module Futurestore
-    # One application of a catalog, from its first resource to its last.
+    # The state of one Puppet run, from the catalog's first resource to its last.
     class Run
       RELAY_SERVICE = 'futurestore-relay'
       # How long a relay that has just begun may take to reach a server.
@@ -181,7 +181,7 @@ module PuppetX
         patience_ms = [relay.settings.producer_patience_ms, need.timeout_ms(relay.settings)].min
         return true if need.waited_ms < patience_ms
 
-        rejection['note'] = " (in an earlier run; no new one has begun within #{Durations.text(patience_ms)})"
+        rejection['note'] = " (in an earlier Puppet run; no new one started within #{Durations.text(patience_ms)})"
         false
       end
 

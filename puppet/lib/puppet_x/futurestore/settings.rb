@@ -6,17 +6,17 @@ require_relative 'errors'
 
 module PuppetX
   module Futurestore
-    # The agent's settings: `futurestore.yaml` in Puppet's confdir. All have defaults. An unknown setting is an error.
+    # The module's settings: `futurestore.yaml` in Puppet's confdir. All have defaults. An unknown setting is an error.
     class Settings
       DEFAULT_SOCKET = '/run/futurestore-relay/relay.sock'
 
       # name => [default, meaning]
       KNOWN = {
-        'socket' => [DEFAULT_SOCKET, "the relay's socket (the environment's FUTURESTORE_SOCKET comes first)"],
-        'timeout' => ['10m', 'how long an await waits that has no timeout of its own'],
-        'relay_patience' => ['60s', 'how long a run waits for a relay that does not answer'],
-        'producer_patience' => ['2m', 'how long an await waits for a new run of a producer whose last run failed'],
-        'declare_deadline' => ['1h', 'how long declared keys stay pending when a run is lost without a trace'],
+        'socket' => [DEFAULT_SOCKET, "the relay's socket (FUTURESTORE_SOCKET overrides it)"],
+        'timeout' => ['10m', 'the default timeout of an await'],
+        'relay_patience' => ['60s', 'how long to wait for an unresponsive relay'],
+        'producer_patience' => ['2m', 'how long an await waits for a failed producer to run again'],
+        'declare_deadline' => ['1h', 'how long declared keys stay pending if a Puppet run is lost'],
         'publish_run' => [true, 'whether nodes/<certname>/run is published'],
       }.freeze
 
@@ -33,12 +33,12 @@ module PuppetX
         return {} unless path && File.exist?(path)
 
         content = YAML.safe_load(File.read(path, encoding: 'utf-8')) || {}
-        raise Failure.new("#{path} has to be a map of settings", code: 'CONFIGURATION_INVALID') unless content.is_a?(Hash)
+        raise Failure.new("#{path} must contain a YAML map of settings", code: 'CONFIGURATION_INVALID') unless content.is_a?(Hash)
 
         unknown = content.keys - KNOWN.keys
         return content if unknown.empty?
 
-        raise Failure.new("#{path} has the unknown setting #{unknown.first.inspect}: there are #{KNOWN.keys.join(', ')}",
+        raise Failure.new("#{path} has the unknown setting #{unknown.first.inspect} (valid settings: #{KNOWN.keys.join(', ')})",
                           code: 'CONFIGURATION_INVALID')
       rescue Psych::Exception, SystemCallError => e
         raise Failure.new("#{path} cannot be read: #{e.message}", code: 'CONFIGURATION_INVALID')

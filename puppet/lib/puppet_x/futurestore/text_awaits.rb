@@ -4,8 +4,8 @@ require_relative 'errors'
 
 module PuppetX
   module Futurestore
-    # Finds an await that was put into a text while the catalog was compiled, as in "http://${host}/" or in a template.
-    # Its value is not known then, so Puppet writes the call itself into the text: `Deferred({'name' => 'futurestore::await' …`.
+    # Detects an await that was interpolated into a string at compile time, as in "http://${host}/" or in a template. Its value is unknown
+    # then, so Puppet writes the call itself into the string: `Deferred({'name' => 'futurestore::await' …`.
     module TextAwaits
       # How Puppet, `to_yaml` and Ruby's `inspect` write a Deferred that is, or contains, a call of ours.
       WRITTEN = /Deferred\(\{'name' => .*futurestore::|!ruby\/object.*name: futurestore::|@name="futurestore::/m.freeze
@@ -26,8 +26,8 @@ module PuppetX
       # @return [String] what is wrong and how to write it. It does not quote the text, which may contain a secret.
       def self.advice(parameter, text)
         key, call = called(text)
-        "#{parameter} is a text that was made when the catalog was compiled, and the value of #{key} is not known then. " \
-          "Let the agent make the text: #{parameter} => Deferred('sprintf', ['…%s…', #{call}]), or for a template " \
+        "#{parameter} is a string that was built at compile time, when the value of #{key} is not known. " \
+          "Build the string on the node: #{parameter} => Deferred('sprintf', ['…%s…', #{call}]), or for a template " \
           "Deferred('inline_epp', ['…<%= $value %>…', { 'value' => #{call} }])"
       end
 

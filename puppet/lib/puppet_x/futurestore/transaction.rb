@@ -69,7 +69,7 @@ module PuppetX
 
       # The message of a parameter that refuses a value may quote the value.
       def futurestore_unfit(places, error)
-        return "a sensitive value, which is not shown, does not fit its parameter (#{error.class.name})" if places.any?(&:sensitive)
+        return "a sensitive value (redacted) is not valid for its parameter (#{error.class.name})" if places.any?(&:sensitive)
 
         [error.message, Deferreds.data_advice(places)].compact.join(': ')
       end

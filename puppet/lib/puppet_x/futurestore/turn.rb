@@ -6,7 +6,8 @@ require_relative 'turn_command'
 
 module PuppetX
   module Futurestore
-    # One run's request for a turn. The relay implements the protocol (POST /v1/turn); the run waits for it as for any other need.
+    # A Puppet run's request for a turn. The relay implements the protocol (POST /v1/turn); the Puppet run waits for the turn as it does
+    # for a future.
     class Turn < Need
       # While the key that should end the wait has a value and the turn is not held yet, one request waits this long.
       RETRY_MS = 1000
@@ -96,7 +97,7 @@ module PuppetX
         until held?
           raise @failure if @failure
           raise Failure.new(@given_up, code: 'CIRCULAR_WAIT') if @given_up
-          raise Failure.new("the run is being stopped, so it does not wait for #{self}", code: 'CANCELLED') if stopping?
+          raise Failure.new("the Puppet run is stopping, so it no longer waits for #{self}", code: 'CANCELLED') if stopping?
           raise timed_out(relay) if @state == :timed_out
 
           self.state = :timed_out if !relay.patiently(deadline) { acquire(RETRY_MS) } && Durations.now_ms >= deadline
@@ -107,7 +108,7 @@ module PuppetX
       end
 
       def to_s
-        "the turn of #{@name}"
+        "turn #{@name}"
       end
 
       private
@@ -152,11 +153,11 @@ module PuppetX
 
       def refusal(error)
         hint = ' (futurestore acl upgrade adds the rule)' if error.code == 'PERMISSION_DENIED' && !error.message.include?('acl upgrade')
-        Failure.new("no turn of #{@name}: #{error.message}#{hint}", code: error.code, details: error.details)
+        Failure.new("cannot acquire #{self}: #{error.message}#{hint}", code: error.code, details: error.details)
       end
 
       def timed_out(relay)
-        Failure.new(["no turn of #{@name} within #{Durations.text(timeout_ms(relay.settings))}", @why].compact.join(': '), code: 'TIMED_OUT')
+        Failure.new(["could not acquire #{self} within #{Durations.text(timeout_ms(relay.settings))}", @why].compact.join(': '), code: 'TIMED_OUT')
       end
     end
   end

@@ -5,8 +5,8 @@ require_relative 'errors'
 
 module PuppetX
   module Futurestore
-    # Replaces POST /v1/turn where the relay is too old to have it. The node's own `futurestore turn` holds the turn, and runs a shell
-    # that exits when this run says so. If the run dies, the shell fails, so the node keeps its turn.
+    # The fallback for relays that are too old to have POST /v1/turn. The node's own `futurestore turn` holds the turn, and runs a shell
+    # that exits when the Puppet run tells it to. If the Puppet run dies, the shell fails, so the node keeps its turn.
     class TurnCommand
       HELD = 'futurestore-turn-is-held'
       SHELL = "echo #{HELD}; read code; exit ${code:-1}"
@@ -48,7 +48,7 @@ module PuppetX
         @relay.status
         { 'state' => 'waiting', 'awaited' => "#{@key}/granted", 'why' => last_line }
       rescue IOError, SystemCallError => e
-        raise Failure, "futurestore turn, which this node's older relay needs, has failed: #{last_line || e.message}"
+        raise Failure, "futurestore turn (used because this node's relay is older than the module) failed: #{last_line || e.message}"
       end
 
       def start(body)
@@ -68,7 +68,7 @@ module PuppetX
         held? ? @pipe.puts(healthy ? 0 : 1) : Process.kill('TERM', @pipe.pid)
         @process.join(EXIT_S)
       rescue IOError, SystemCallError => e
-        raise Failure, "futurestore turn has exited early: #{last_line || e.message}"
+        raise Failure, "futurestore turn exited early: #{last_line || e.message}"
       end
 
       def held?

@@ -7,8 +7,8 @@ require_relative 'turn'
 
 module PuppetX
   module Futurestore
-    # The turns of a run. Every refresh passes through `admit`, so a guarded resource is never refreshed without its turns, whatever has
-    # notified it. A turn ends when Puppet is past all of its resources and its check.
+    # Manages the turns of a Puppet run. Every refresh passes through `admit`, so a guarded resource is never refreshed without its turns,
+    # whatever notified it. A turn ends when Puppet has processed all of its resources and its check.
     class Turns
       # @param run [Run]
       def initialize(run)
@@ -116,7 +116,7 @@ module PuppetX
 
       def refusal(guard)
         @run.fault(guard.resource) ||
-          missing(guard)&.then { |name| "#{name} is still due in this turn, which does not notify it in this catalog: run the node's own catalog" }
+          missing(guard)&.then { |name| "this turn has a pending restart of #{name} that this catalog cannot perform: apply the node's regular catalog" }
       end
 
       # The class of an order may have the turn without its restart. It cannot finish what an earlier run has left of that turn.
@@ -133,12 +133,12 @@ module PuppetX
       end
 
       def start(guard)
-        guard.resource.notice("it is this node's turn")
+        guard.resource.notice("acquired the turn")
         coming = guard.probes
         # The check belongs to the restart, so --tags does not separate them.
         coming.each { |probe| probe.tag(*@run.transaction.tags) }
         if @turns[guard].grant == 'kept'
-          guard.resource.notice('an earlier run has not given it back')
+          guard.resource.notice('the turn was still held from an earlier Puppet run')
           # Without a check, only a restart can show that the node is healthy again.
           coming = guard.services unless guard.resource.check
         end
@@ -155,22 +155,22 @@ module PuppetX
         return release(guard, turn) unless (reason = trouble(guard))
         return turn.close('leave') unless turn.grant == 'kept' || guard.work.any? { |one| touched?(one) }
 
-        guard.resource.err("this node keeps its turn, so that the others do not do the same: #{reason}")
+        guard.resource.err("this node keeps its turn, so that other nodes do not fail in the same way: #{reason}")
         turn.close('keep', reason)
       rescue Failure => e
-        guard.resource.warning("the other nodes wait until the next run: #{e.message}") if turn.grant
+        guard.resource.warning("cannot update the turn, so other nodes wait until this node's next Puppet run: #{e.message}") if turn.grant
       end
 
       def release(guard, turn)
         turn.close('release')
-        guard.resource.notice(turn.grant == 'shared' ? 'the plan that has the turn goes on' : 'the other nodes may go on')
+        guard.resource.notice(turn.grant == 'shared' ? 'returned the turn to the plan that holds it' : 'released the turn')
       end
 
       # @return [String, nil] why the node is not known to be healthy
       def trouble(guard)
         failed = guard.ends.filter_map { |one| @run.promises.culprit(one) }.first
         return "#{failed.resource} failed: #{Messages.of_failure(failed, @run)}" if failed
-        return "the run ended early (#{@run.error.class.name})" if @run.error
+        return "the Puppet run was aborted (#{@run.error.class.name})" if @run.error
 
         omitted = left(guard).first || guard.work.find { |one| @run.restarts.unfinished?(one) }
         omitted ||= guard.proofs.first if guard.proofs.all? { |one| one.noop? || @run.transaction.resource_status(one).skipped? }

@@ -6,7 +6,7 @@ require_relative 'errors'
 
 module PuppetX
   module Futurestore
-    # Converts between values as Puppet has them and values as futures have them: bytes and a content type.
+    # Converts between Puppet values and the values of futures, which are bytes with a content type.
     module Values
       JSON_TYPE = 'application/json'
       TEXT_TYPE = 'text/plain; charset=utf-8'

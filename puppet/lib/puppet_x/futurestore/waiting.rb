@@ -8,8 +8,8 @@ require_relative 'errors'
 
 module PuppetX
   module Futurestore
-    # Tells the cluster what the run waits for, and which keys come only afterwards, while nothing else is left to do. So the
-    # cluster can find nodes that wait for each other, and tell one of them.
+    # While a Puppet run is blocked, reports to the cluster what it waits for and which keys it will publish afterwards. The cluster uses
+    # these reports to detect deadlocks, and notifies one of the nodes involved.
     class Waiting
       # Many values come soon. Only a longer wait is worth the writes.
       SOON_MS = 300
@@ -98,7 +98,7 @@ module PuppetX
       end
 
       def own_circle(resource, key, publisher)
-        "it waits for #{key}, which #{publisher.ref}#{position(publisher)} publishes only after #{resource.ref}: " \
+        "this resource waits for #{key}, which #{publisher.ref}#{position(publisher)} publishes only after #{resource.ref}: " \
           'publish it earlier, or do not wait for it here'
       end
 
@@ -129,7 +129,7 @@ module PuppetX
       rescue Failure => e
         denied = e.code == 'PERMISSION_DENIED'
         Puppet.public_send(denied ? :warning : :debug,
-                           "Futurestore: the cluster does not notice if this run and others wait for each other: #{e.message}" \
+                           "Futurestore: the cluster cannot detect deadlocks that involve this Puppet run: #{e.message}" \
                            "#{' (futurestore acl upgrade adds the rule)' if denied}")
         !e.unanswered?
       end

@@ -2,7 +2,7 @@
 
 # Waits for a future and returns its value. Use it as a Deferred: the Puppet agent applies everything else first.
 #
-# @example The address of a database, as soon as it is known
+# @example Wait for a database's address
 #   file { '/etc/app/db': content => Deferred('futurestore::await', ['nodes/db1/out/address']) }
 # @example A secret
 #   content => Sensitive(Deferred('futurestore::await', ['nodes/db1/out/password']))

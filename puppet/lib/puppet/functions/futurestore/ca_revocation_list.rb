@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
-# The complete revocation list, if the catalog is compiled on Puppet's CA. With enable-infra-crl, the CA gives agents a list without
-# ordinary nodes.
+# Returns the complete revocation list if the catalog is compiled on Puppet's CA. With enable-infra-crl, the list that the CA serves to
+# agents omits ordinary nodes.
 Puppet::Functions.create_function(:'futurestore::ca_revocation_list') do
   dispatch :ca_revocation_list do
     return_type 'Optional[String]'

@@ -4,7 +4,7 @@
 # finishes without the value, waiting nodes are notified. Use it as a Deferred.
 #
 # @example
-#   notify { 'the ticket is on its way': message => Deferred('futurestore::declare', ['nodes/web1/out/ticket', { deadline => '10m' }]) }
+#   notify { 'declare the ticket': message => Deferred('futurestore::declare', ['nodes/web1/out/ticket', { deadline => '10m' }]) }
 Puppet::Functions.create_function(:'futurestore::declare', Puppet::Functions::InternalFunction) do
   # @param key The key.
   # @param options

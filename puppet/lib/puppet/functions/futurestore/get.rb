@@ -6,7 +6,7 @@
 #   content => Deferred('futurestore::get', ['shared/motd', { default => 'Welcome.' }])
 Puppet::Functions.create_function(:'futurestore::get', Puppet::Functions::InternalFunction) do
   # @param key The key.
-  # @param options `default`: the value if there is none. Without it a missing value is an error.
+  # @param options `default`: the result if the future has no value. Without it, a missing value is an error.
   # @return [Any] a string, or data if the future is JSON
   dispatch :get do
     scope_param

@@ -4,7 +4,7 @@
 # controls the data, so only the keys listed in hiera.yaml are used.
 #
 # @example hiera.yaml
-#   - name: What releases have set
+#   - name: Values set by releases
 #     data_hash: futurestore::hiera
 #     uri: nodes/%{trusted.certname}/out/release
 #     options: { keys: ['profile::shop::version'] }
@@ -28,7 +28,7 @@ Puppet::Functions.create_function(:'futurestore::hiera') do
     return {} unless future && future['state'] == 'resolved'
 
     data = PuppetX::Futurestore::Values.to_puppet(future)
-    raise Puppet::DataBinding::LookupError, "#{options['uri']} is no map, so it can't be a level of Hiera" unless data.is_a?(Hash)
+    raise Puppet::DataBinding::LookupError, "#{options['uri']} is not a hash, so it cannot be used as a Hiera level" unless data.is_a?(Hash)
 
     data.slice(*options['keys'])
   rescue PuppetX::Futurestore::Failure => e
@@ -36,6 +36,6 @@ Puppet::Functions.create_function(:'futurestore::hiera') do
   end
 
   def wrong_options(_options, _context)
-    "this level of hiera.yaml needs 'uri', the key of a future, and in 'options' the list 'keys', which it may set"
+    "this level of hiera.yaml needs 'uri' (the key of a future) and, under 'options', 'keys' (the Hiera keys that the future may set)"
   end
 end

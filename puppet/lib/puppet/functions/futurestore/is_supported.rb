@@ -1,6 +1,6 @@
 # frozen_string_literal: true
 
-# Whether there is a package for a system. If not, the log says so once for each kind of system, and not in every run of every such node.
+# Returns whether a package exists for an operating system. If not, logs one warning per kind of system, not one per Puppet run.
 Puppet::Functions.create_function(:'futurestore::is_supported') do
   dispatch :supported? do
     param 'Optional[Hash]', :os

@@ -2,7 +2,7 @@
 
 require 'json'
 
-# A value as one line of a YAML file.
+# Formats a value as JSON, for use on one line of a YAML file.
 Puppet::Functions.create_function(:'futurestore::json') do
   dispatch :json do
     param 'Data', :value

@@ -2,7 +2,7 @@
 
 require 'puppet/util/package/version/debian'
 
-# The newest package for a node in the module's folder `files`, as `npm run package` names it.
+# Finds the newest package for a node in the module's `files` directory, by the file names that `npm run package` produces.
 Puppet::Functions.create_function(:'futurestore::package_file', Puppet::Functions::InternalFunction) do
   dispatch :package_file do
     scope_param

@@ -3,10 +3,10 @@
 require 'openssl'
 require 'set'
 
-# The revocation list of Puppet's CA as it is now. An agent's own copy grows old: Puppet 7 never refreshes it.
+# Fetches the current revocation list from Puppet's CA. The agent's own copy can be stale: Puppet 7 never refreshes it.
 Puppet::Functions.create_function(:'futurestore::revocation_list') do
-  # @param present The file with the list of an earlier run. It stays while the CA is down, or revoked nodes would get in again.
-  # @param complete The CA's own file, if the catalog was compiled there.
+  # @param present The file that an earlier Puppet run wrote. It is kept while the CA is down, so that revoked nodes stay locked out.
+  # @param complete The content of the CA's own file, if the catalog was compiled there.
   dispatch :revocation_list do
     optional_param 'String', :present
     optional_param 'Optional[String]', :complete
@@ -26,7 +26,7 @@ Puppet::Functions.create_function(:'futurestore::revocation_list') do
   def fetch(fallback)
     Puppet.runtime[:http].create_session.route_to(:ca).get_certificate_revocation_list.last
   rescue Puppet::HTTP::HTTPError, Puppet::SSL::SSLError => e
-    Puppet.warning("Futurestore: the CA gives no revocation list, so #{fallback} is used: #{e.message}")
+    Puppet.warning("Futurestore: cannot fetch the revocation list from the CA, using #{fallback}: #{e.message}")
     File.read(fallback)
   end
 

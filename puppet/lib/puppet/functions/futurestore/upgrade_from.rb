@@ -3,7 +3,7 @@
 require 'json'
 require 'puppet/util/package/version/debian'
 
-# The module's own version as packages write it, if that is newer than the installed one.
+# Returns the module's version in package notation, if it is newer than the installed version.
 Puppet::Functions.create_function(:'futurestore::upgrade_from', Puppet::Functions::InternalFunction) do
   dispatch :upgrade_from do
     scope_param

@@ -2,7 +2,7 @@
 
 require 'yaml'
 
-# A configuration file of Futurestore.
+# Formats settings as a Futurestore configuration file.
 Puppet::Functions.create_function(:'futurestore::yaml') do
   dispatch :yaml do
     param 'Hash', :settings

@@ -5,7 +5,7 @@ require 'timeout'
 require_relative '../../../puppet_x/futurestore/hooks' unless defined?(PuppetX::Futurestore::Hooks)
 
 Puppet::Type.type(:futurestore_value).provide(:relay) do
-  desc 'Through the Futurestore relay on this machine.'
+  desc 'Publishes through the Futurestore relay on this node.'
 
   # @return [Symbol] absent, pending, resolved, rejected, expired; unknown: no server answers, and nothing was published before
   def state
@@ -64,9 +64,9 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
 
   def why_queued
     refusal = relay.refusal
-    return 'no server can be reached now, the relay sends it as soon as one can' unless refusal
+    return 'no server is reachable; the relay will send the value when it reconnects' unless refusal
 
-    "the servers refuse this relay, which sends it once they accept the relay again: #{refusal}"
+    "the servers refuse this relay; it will send the value once they accept it again: #{refusal}"
   end
 
   def relay
@@ -187,7 +187,7 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
   def file
     File.binread(resource[:source])
   rescue SystemCallError => e
-    raise Puppet::Error, "#{resource[:source]}, whose content is to be published, cannot be read: #{e.message}"
+    raise Puppet::Error, "cannot read the source file #{resource[:source]}: #{e.message}"
   end
 
   def output
@@ -201,9 +201,9 @@ Puppet::Type.type(:futurestore_value).provide(:relay) do
     result = Timeout.timeout(resource[:command_timeout], Timeout::Error) { Puppet::Util::Execution.execute(words, options) }
     return result.to_s.b.chomp unless result.exitstatus != 0
 
-    raise Puppet::Error, "the command for #{resource[:key]} ended with exit code #{result.exitstatus}, so nothing is published"
+    raise Puppet::Error, "the command for #{resource[:key]} exited with code #{result.exitstatus}, so nothing was published"
   rescue Timeout::Error
     raise Puppet::Error, "the command for #{resource[:key]} took longer than #{resource[:command_timeout].to_i} s " \
-                         '(command_timeout), so nothing is published'
+                         '(command_timeout), so nothing was published'
   end
 end

@@ -3,7 +3,7 @@
 require_relative '../../../puppet_x/futurestore/hooks' unless defined?(PuppetX::Futurestore::Hooks)
 
 Puppet::Type.type(:futurestore_wait).provide(:relay) do
-  desc 'Through the Futurestore relay on this machine.'
+  desc 'Waits through the Futurestore relay on this node.'
 
   # @return [Symbol] available; pending: a value is missing
   def state

@@ -27,7 +27,7 @@ class Shop(http.server.BaseHTTPRequestHandler):
 
 
 class Server(http.server.ThreadingHTTPServer):
-    # Whoever is being served gets the whole page before the shop closes.
+    # Requests in progress finish before the server exits.
     daemon_threads = False
 
 

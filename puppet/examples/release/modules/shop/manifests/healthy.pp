@@ -1,4 +1,4 @@
-# Fails if the web server of this node does not answer.
+# Fails if this node's web server does not respond.
 class shop::healthy {
   exec { 'the first page':
     path    => $facts['path'],

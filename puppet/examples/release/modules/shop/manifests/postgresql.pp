@@ -1,4 +1,4 @@
-# PostgreSQL with data of its own, which the command `fill` makes in the folder `data`.
+# A PostgreSQL instance. The `fill` command creates its `data` directory.
 define shop::postgresql (String $fill, Array[String] $environment = []) {
   $dir = $facts['example_dir']
   $port = $facts['example_port']

@@ -1,4 +1,4 @@
-# The shop's database. It publishes how to reach it, with a password that nobody chose: a service file of PostgreSQL's clients.
+# The shop's database. It publishes its connection details, with a generated password, as a PostgreSQL service file.
 class shop::primary {
   $dir = $facts['example_dir']
   $service = "[shop]\\nhost=127.0.0.1\\nport=${facts['example_port']}\\nuser=shop\\ndbname=postgres\\npassword="

@@ -1,4 +1,4 @@
-# A copy of the database, which follows it from then on. It begins as soon as the primary has published how to reach it.
+# A streaming replica of the database. It starts as soon as the primary has published its connection details.
 class shop::replica {
   $service = "${facts['example_dir']}/service"
 

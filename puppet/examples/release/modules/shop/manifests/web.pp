@@ -1,4 +1,4 @@
-# A web server of the shop. It awaits the way to the database, and publishes its own address for the load balancer.
+# One of the shop's web servers. It awaits the database's connection details, and publishes its own address for the load balancer.
 class shop::web (String $version) {
   $dir = $facts['example_dir']
   $address = "127.0.0.1:${facts['example_port']}"

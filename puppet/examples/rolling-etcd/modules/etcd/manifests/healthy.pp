@@ -1,4 +1,4 @@
-# Waits until the member of this node takes part in its etcd again. Fails if it has ended.
+# Waits until this node's etcd member has rejoined its cluster. Fails if the process has exited.
 class etcd::healthy {
   exec { 'etcd is healthy':
     path     => $facts['path'],

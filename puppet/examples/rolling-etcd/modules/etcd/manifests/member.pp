@@ -1,4 +1,4 @@
-# A member of an etcd of three. It publishes its peer URL and awaits those of all. It is restarted if its settings change.
+# One of three etcd members. It publishes its peer URL, awaits all three URLs, and restarts when its settings change.
 class etcd::member (String $quota) {
   $dir = $facts['example_dir']
   $port = Integer($facts['example_port'])
