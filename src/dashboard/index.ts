@@ -1,13 +1,14 @@
 /**
- * The dashboard: a local page that says what is wrong now, and what to do about it.
+ * The dashboard: a local web page that shows current incidents and how to fix them.
  *
- * Owns the page, the models that it shows, the history of incidents in the store, and the small server behind it. The same server shows the token game of a net from a file. That server runs on the operator's own machine, as the
- * operator, and is an ordinary client of the cluster. May call client, nets, orchestration, plans, protocol and scopes.
+ * Owns the page, its view models, the incident history in the store, and the local server. That server runs on the operator's machine,
+ * with the operator's identity, as an ordinary client of the cluster. It also serves the Petri net simulator (the token game). May call
+ * client, nets, orchestration, plans, protocol and scopes.
  *
  * Promises:
- * - Only who has the link gets in, and only from this machine. Other pages in the same browser and other users get nothing.
+ * - Access requires the one-time link, and works only from this machine. Other sites in the same browser and other users get no data.
  * - No sensitive value leaves the local server.
- * - The page shows what the viewer may see, and offers what the viewer may do.
+ * - The page shows only the data and actions that the viewer's policies allow.
  */
 export { openBrowser } from './server/browser.ts';
 export { openDashboard } from './server/dashboard.ts';

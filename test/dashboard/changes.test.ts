@@ -38,6 +38,8 @@ describe('the changes between two views', () => {
   });
 
   test('are refused for another view', () => {
-    expect(() => withChanges({ rows: 1 }, { fields: { rows: { patches: [] } } })).toThrow('another view');
+    expect(() => withChanges({ rows: 1 }, { fields: { rows: { patches: [] } } })).toThrow(
+      'does not match the view',
+    );
   });
 });

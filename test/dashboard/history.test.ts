@@ -100,7 +100,12 @@ describe('an incident', () => {
   test('that let nobody write is written down afterwards, and what could not be seen is not over', () => {
     const chronicle = new Chronicle();
     look(chronicle, [db9], minuteMs);
-    const leaderless: PresentIncident = { ...db9, id: 'b2', what: 'No server leads', sinceMs: nowMs };
+    const leaderless: PresentIncident = {
+      ...db9,
+      id: 'b2',
+      what: 'The cluster has no leader',
+      sinceMs: nowMs,
+    };
     const beganMs = nowMs;
     look(chronicle, [leaderless], minuteMs, false);
     const lastMs = nowMs - 2000;

@@ -76,7 +76,7 @@ test('that a server leads again is seen while all other questions are still unan
   const since = (): number | undefined => {
     const view = followed.view();
     const rows = view?.kind === 'now' ? view.incidents.rows : [];
-    return rows.find(({ what }) => what === 'No server leads')?.sinceMs;
+    return rows.find(({ what }) => what === 'The cluster has no leader')?.sinceMs;
   };
   await expect.poll(since).toBeDefined();
   const begunMs = since();

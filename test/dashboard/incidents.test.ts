@@ -54,7 +54,7 @@ describe('an incident', () => {
     const plan = (...atWork: readonly string[]) => [{ plan: 'release', run: 'r1', atWork }];
     const then = (...atWork: readonly string[]): readonly string[] =>
       incidentsOf([away], plan(...atWork)).map((incident) => toldOf(incident).effect);
-    expect(then('db9', 'web1')).toEqual(['release stands still.']);
+    expect(then('db9', 'web1')).toEqual(['release is stalled.']);
     expect(then('db9', 'web2')).toEqual(['']);
     expect(then()).toEqual(['']);
   });
@@ -112,6 +112,6 @@ test.each([
     ['db1', 'web01.example.com', 'web02.example.com', 'web03.example.com'],
     'db1 and web01.example.com–web03.example.com',
   ],
-  [['a', 'b', 'c', 'd', 'e', 'f'], 'a, b, c and others, 6 in all'],
+  [['a', 'b', 'c', 'd', 'e', 'f'], 'a, b, c and others, 6 in total'],
   [['mon'], 'mon'],
 ])('nodes are named as people would: %j', (names, text) => expect(rangesText(names)).toBe(text));

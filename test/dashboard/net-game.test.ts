@@ -66,8 +66,8 @@ describe('the token game of a file', () => {
   test('does not fire what lacks a token, and says so', () => {
     const { play } = gameOf(disks);
     const view = play({ name: 'fire', transition: 2 });
-    expect(view).toMatchObject({ steps: 0, problem: expect.stringContaining('one can’t fire now') });
-    expect(play({ name: 'fire', transition: 99 }).problem).toContain('can’t fire');
+    expect(view).toMatchObject({ steps: 0, problem: expect.stringContaining('one cannot fire now') });
+    expect(play({ name: 'fire', transition: 99 }).problem).toContain('cannot fire');
     expect(play({ name: 'next' }).problem).toBeUndefined();
   });
 
@@ -92,7 +92,10 @@ describe('the token game of a file', () => {
   test('replays a trace step by step, and stops where it is not possible', () => {
     const { play } = gameOf(disks, 'one takes a,two takes b,one');
     expect(play({ name: 'next' }, { name: 'next' })).toMatchObject({ taken: 2, steps: 3 });
-    expect(play({ name: 'next' })).toMatchObject({ taken: 2, problem: expect.stringContaining('one can’t') });
+    expect(play({ name: 'next' })).toMatchObject({
+      taken: 2,
+      problem: expect.stringContaining('one cannot'),
+    });
     const refused = play({ name: 'replay', trace: 'three' });
     expect(refused).toMatchObject({ taken: 2, problem: expect.stringContaining('no transition "three"') });
     expect(play({ name: 'replay', trace: '{"trace":["two takes b"]}' })).toMatchObject({

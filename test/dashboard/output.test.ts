@@ -119,7 +119,7 @@ describe('What nodes have printed', () => {
     expect(groups).toMatchObject([
       { nodes: { first: ['web3'] }, tone: 'bad', status: 'failed with exit code 3' },
       { nodes: { total: 2, first: ['web1', 'web2'] }, status: 'changed', lines: [{ text: 'active' }] },
-      { nodes: { first: ['web4'] }, lines: [], none: 'It has printed nothing.' },
+      { nodes: { first: ['web4'] }, lines: [], none: 'No output.' },
     ]);
     expect(groups[0]?.lines.map(({ text }) => text)).toEqual(['failed', '<b>no\ufffd space']);
   });
@@ -152,7 +152,7 @@ test('What Puppet has said is asked of the node, and a node that keeps it no lon
   const late = lookAt(forgetful, false).output;
   await expect
     .poll(() => outputView(painter, topic, late).groups[0]?.none, { timeout: 5000 })
-    .toBe('The node keeps nothing of it any more.');
+    .toBe('The node no longer has this output.');
 });
 
 describe('What a node prints now', () => {
@@ -185,7 +185,9 @@ describe('What a node prints now', () => {
       ...nobody,
       batch: () => Promise.reject(new FuturestoreError('PERMISSION_DENIED', 'no')),
     });
-    await expect.poll(() => outputView(painter, topic, output).groups[0]?.none).toContain('The policies');
+    await expect
+      .poll(() => outputView(painter, topic, output).groups[0]?.none)
+      .toContain('You lack permission');
   });
 });
 

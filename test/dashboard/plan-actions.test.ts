@@ -71,7 +71,7 @@ test('only the first of two answers to a question counts, and the other person i
   const approve = { name: 'approve', run, step: 'release', plan: 'release' } as const;
   const rejection = { code: 'REFUSED', message: 'not on a Friday' };
   const refused = future(key, 'bob', { state: 'rejected', rejection });
-  const told = 'The step release asks nothing now: bob has refused release (not on a Friday).';
+  const told = 'Step release is not waiting for approval: bob has refused release (not on a Friday).';
 
   // Between the question to the store and the answer.
   const batch: Client['batch'] = (operations) => {
@@ -83,13 +83,13 @@ test('only the first of two answers to a question counts, and the other person i
   expect(cluster.futures.get(key)).toBe(refused);
 
   cluster.futures.delete(key);
-  expect(await click(approve)).toBe('The step release is approved.');
+  expect(await click(approve)).toBe('Step release was approved.');
 });
 
 test('a node does again what the question has shown, and nothing else', async () => {
   finished(agent, 'ok');
   await expect(click({ ...rerun, run: '20261220-0700-aaaaaa' })).rejects.toThrow(
-    'web1 has done something else since you have seen this',
+    'web1 has run another step since this dialog was opened',
   );
   expect(newRuns()).toEqual([]);
   expect(await click(rerun)).toContain('web1 does it again');
@@ -128,10 +128,10 @@ test('a node that is gone for good is forgotten, but not one that has come back,
   };
   const left = (): readonly string[] => cluster.matching('nodes/db1/**').map(({ key }) => key);
   store('pending');
-  await expect(click({ name: 'forget', node: 'db1' })).rejects.toThrow('db1 is there again');
+  await expect(click({ name: 'forget', node: 'db1' })).rejects.toThrow('db1 is connected again');
   store('rejected');
   await expect(click({ name: 'forget', node: '*' })).rejects.toThrow('* is not the name of a node');
   expect(left()).toEqual(keys);
-  expect(await click({ name: 'forget', node: 'db1' })).toBe('db1 is forgotten.');
+  expect(await click({ name: 'forget', node: 'db1' })).toBe('The records of db1 were deleted.');
   expect(left()).toEqual(['nodes/db1/out/url']);
 });

@@ -71,23 +71,23 @@ describe('the run of a plan as a net', () => {
       [1, 0, 0, 0, 0],
       [500, 0, 0, 0, 0],
     ]);
-    expect(lanes[0]).toMatchObject({ atOnce: 20, atWorkDetail: '1 told to begin' });
+    expect(lanes[0]).toMatchObject({ atOnce: 20, atWorkDetail: '1 starting' });
     expect(lanes[0]?.tokens.failed.first).toEqual(['web3']);
     expect(latest.map(({ who, text }) => `${who} ${text}`)).toEqual([
-      'web2 had nothing to change in web',
-      'web1 is done with web',
+      'web2 made no changes in web',
+      'web1 finished web',
       'web3 failed in web',
-      'web4 was told to begin with web',
+      'web4 was ordered to start web',
     ]);
   });
 
   test('says in words when a step begins, and from which places a line leads to it', () => {
     const [web, smoke, announce, undo] = view().lanes;
-    expect(web).toMatchObject({ begins: 'Begins with the plan', gates: [] });
-    expect(smoke).toMatchObject({ begins: 'Begins when web is ok', gates: [{ step: 'web', place: 'done' }] });
+    expect(web).toMatchObject({ begins: 'Starts with the run', gates: [] });
+    expect(smoke).toMatchObject({ begins: 'Starts when web is ok', gates: [{ step: 'web', place: 'done' }] });
     expect(announce).toMatchObject({ isQuestion: true, work: 'asks: Send them?' });
     expect(undo).toMatchObject({
-      begins: 'Begins when web has ended and smoke has failed',
+      begins: 'Starts when web has finished and smoke failed',
       gates: [
         { step: 'web', place: 'done' },
         { step: 'web', place: 'failed' },

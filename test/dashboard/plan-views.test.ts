@@ -114,7 +114,7 @@ describe('a run of a plan', () => {
         what: 'web2 failed in release',
         effect: 'no space',
         sinceMs: nowMs - 60_000,
-        next: expect.stringContaining('Repair the cause'),
+        next: expect.stringContaining('Fix the cause'),
         details: [{ topic: { kind: 'plan-run', plan: 'release', run, step: 'release' } }],
       },
     ]);
@@ -156,10 +156,8 @@ describe('a run of a plan', () => {
     });
     expect(incidents()).toContainEqual(
       expect.objectContaining({
-        what: 'db9 keeps its turn of etcd',
-        effect: expect.stringContaining(
-          'web1 does not begin. db9: it has ended without giving its turn back',
-        ),
+        what: 'db9 still holds turn etcd',
+        effect: expect.stringContaining('web1 cannot start. db9: it has ended without giving its turn back'),
         next: expect.stringContaining('futurestore turns etcd --release db9'),
       }),
     );
@@ -237,7 +235,7 @@ describe('a run of a plan', () => {
     facts.addRun('web1', 'r1', { outcome: 'changed' }, nowMs - 60_000);
     facts.addWait('lb1', ['nodes/web1/out/url']);
     facts.states.set('nodes/web1/out/url', future('nodes/web1/out/url', 'web1', { state: 'expired' }));
-    expect(incidents().flatMap(({ actions }) => actions.map(({ label }) => label))).toContain('Run it again');
+    expect(incidents().flatMap(({ actions }) => actions.map(({ label }) => label))).toContain('Rerun');
   });
 
   test('tells of the turn that its failed node keeps, and does not blame an older failure of that node', () => {
@@ -254,7 +252,7 @@ describe('a run of a plan', () => {
       future('nodes/web1/turns/etcd/granted', 'ann', { revision: 2 }),
     ])
       facts.plans.turns.lines.set(part.key, part);
-    const told = incidents().filter(({ effect }) => effect.includes('web1 does not begin'));
+    const told = incidents().filter(({ effect }) => effect.includes('web1 cannot start'));
     expect(told).toMatchObject([{ what: 'web2 failed in release' }]);
   });
 
@@ -346,7 +344,7 @@ describe('a run of a plan', () => {
       {
         weight: 'question',
         what: 'release asks: Go on?',
-        effect: 'Then comes puppet agent on web1 and web2, one at a time.',
+        effect: 'Next: puppet agent on web1 and web2, one at a time.',
         held: { total: 2 },
       },
     ]);
@@ -390,14 +388,14 @@ describe('a run of a plan', () => {
     const asking = { ...plan, steps: [step, ask] };
     const value = writePlanRun({ plan: asking, noop: false, skip: [] });
     facts.addPlanPart(resolved(planRunKey('release', run), value));
-    const effect = 'Nothing comes after it. 1 of 2 nodes failed before.';
+    const effect = 'No steps depend on this approval. 1 of 2 nodes have failed so far.';
     expect(incidents()).toContainEqual(expect.objectContaining({ what: 'release asks: Go on?', effect }));
   });
 });
 
 test.each([
   ['1.2.3', {}],
-  ['none: its agent runs by its own schedule', { ownSchedule: {} }],
+  ['none (the Puppet agent runs on its own schedule)', { ownSchedule: {} }],
 ])('a node says which relay it has: %s', (text, more) => {
   const own = { version: '1.2.3', takes: ['agent'] as const, variables: {}, start: '1' };
   const card = { ...own, writtenAtMs: nowMs, ...more };

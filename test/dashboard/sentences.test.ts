@@ -50,16 +50,20 @@ const read = (): readonly string[] => {
 test('the producer came back, and no run of it makes the value', () => {
   db1Is('there');
   facts.addRun('db1', 'r1', { outcome: 'changed' }, nowMs - 3 * minuteMs);
-  expect(read()).toEqual(['db1 stopped before it published its url. web1 waits for it. [Run Puppet on db1]']);
+  expect(read()).toEqual([
+    'db1 stopped before it published its url. web1 is waiting for it. [Run Puppet on db1]',
+  ]);
 });
 
 test('the relay of the producer has lost its directory, and is there again', () => {
   const gone = { producerGoneSinceMs: nowMs - 2 * minuteMs, producerLostAtMs: nowMs + 8 * minuteMs };
   db1Is('there', gone);
-  expect(read()).toEqual(['db1 stopped before it published its url. web1 waits for it. [Run Puppet on db1]']);
+  expect(read()).toEqual([
+    'db1 stopped before it published its url. web1 is waiting for it. [Run Puppet on db1]',
+  ]);
   // What only a person at the machine can do has no button.
   db1Is('away', gone);
-  expect(read()).toEqual(['db1 is away. web1 waits for its url.']);
+  expect(read()).toEqual(['db1 is offline. web1 is waiting for its url.']);
 });
 
 test('the run that was to make the value has failed: that is the cause', () => {
@@ -67,26 +71,26 @@ test('the run that was to make the value has failed: that is the cause', () => {
   const outcome = { outcome: 'failed', cause: 'Service[postgresql] failed: exit code 1' };
   facts.addRun('db1', 'r1', outcome, nowMs - 3 * minuteMs);
   expect(read()).toEqual([
-    'db1 failed. Service[postgresql] failed: exit code 1. web1 waits for db1’s url. [Run Puppet on db1]',
+    'db1 failed. Service[postgresql] failed: exit code 1. web1 is waiting for db1’s url. [Run Puppet on db1]',
   ]);
 });
 
 test('the value has expired', () => {
   db1Is('there', { state: 'expired', expiresAtMs: nowMs - 4 * minuteMs });
-  expect(read()).toEqual(['db1 let its url expire. web1 waits for it. [Run Puppet on db1]']);
+  expect(read()).toEqual(['db1 let its url expire. web1 is waiting for it. [Run Puppet on db1]']);
 });
 
 test('the producer has been away for so long that its value was given up', () => {
   const rejection = { code: 'PRODUCER_LOST', message: 'its connection was lost' };
   db1Is('away', { state: 'rejected', rejection });
   facts.addRun('db1', 'r1', { outcome: 'lost' }, nowMs - 5 * minuteMs);
-  expect(read()).toEqual(['db1 is away. web1 waits for db1’s url.']);
+  expect(read()).toEqual(['db1 is offline. web1 is waiting for db1’s url.']);
 });
 
 test('nobody waits for a node that is away', () => {
   facts = new FakeFacts();
   db1Is('away', { state: 'resolved' });
-  expect(read()).toEqual(['db1 is away. Nobody waits for it now. [Forget db1]']);
+  expect(read()).toEqual(['db1 is offline. No client is waiting for it. [Forget db1]']);
 });
 
 test('a node is away because a plan restarts its machine, which is nothing to look at', () => {
@@ -103,5 +107,5 @@ test('a node is away because a plan restarts its machine, which is nothing to lo
   facts.addPlanPart(future(orderResultKey(orderAt), 'db1', { changedAtMs: nowMs - minuteMs }));
   expect(read()).toEqual([]);
   add(orderResultKey(orderAt), writeOrderResult({ outcome: 'changed', runs: [] }));
-  expect(read()).toEqual(['db1 is away. Nobody waits for it now. [Forget db1]']);
+  expect(read()).toEqual(['db1 is offline. No client is waiting for it. [Forget db1]']);
 });

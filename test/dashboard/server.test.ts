@@ -297,7 +297,7 @@ describe('a tab', () => {
     await expect.poll(() => kindsOf(tab)).toEqual(['not-shown']);
     expect(tab.messages[0]).toMatchObject({
       id: 1,
-      reason: expect.stringMatching(/can't be a (key|name): ./),
+      reason: expect.stringMatching(/is not a valid (key|name): ./),
     });
     expect(source.followed).toBe(0);
   });

@@ -35,9 +35,9 @@ test.each([
 ])('a kept turn is one incident, with its reason and its waiters: %j', (atWork, reason) => {
   expect(rows([...holding(atWork), queued])).toMatchObject([
     {
-      what: 'db1 keeps its turn of galera',
+      what: 'db1 still holds turn galera',
       weight: 'bad',
-      effect: `db2 waits for the turn. db1: ${reason}`,
+      effect: `db2 is waiting for the turn. db1: ${reason}`,
       actions: [{ request: { name: 'release' }, command: 'futurestore turns galera --release db1' }],
     },
   ]);

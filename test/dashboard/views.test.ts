@@ -75,7 +75,7 @@ describe('what is wrong now', () => {
     expect(calm.waits).toBe(0);
     expect(incidents).toMatchObject({ total: 1, rows: [{ held: { total: 2 } }] });
     expect(told()).toEqual([
-      'db1 and web1 wait for each other. lb1 and mon1 wait for them. No waiting helps.',
+      'db1 and web1 are deadlocked. lb1 and mon1 are waiting for them. Waiting longer will not help.',
     ]);
     const view = waitView(painter, { key: 'nodes/db1/out/y', window });
     expect(view.chain.map(({ key, who }) => [key, who])).toEqual([
@@ -97,8 +97,8 @@ describe('what is wrong now', () => {
     for (const node of ['web1', 'web2', 'db1']) facts.addRun(node, 'r1');
     const { incidents, calm } = nowView(painter, window);
     expect(told()).toEqual([
-      'db8 is away. web1 and app1 wait for 2 of its values, and 2 more wait for them in turn.',
-      'db9 is away. web1 waits for its schema, and 2 more wait for it in turn.',
+      'db8 is offline. web1 and app1 are waiting for 2 of its values, and 2 more are blocked indirectly.',
+      'db9 is offline. web1 is waiting for its schema, and 2 more are blocked indirectly.',
     ]);
     expect(incidents.rows[1]).toMatchObject({
       sinceMs: nowMs - 30_000,
@@ -113,7 +113,7 @@ describe('what is wrong now', () => {
   test('is a key that nobody has announced, and what may be meant', () => {
     facts.addWait('web1', ['nodes/db1/out/prot']);
     facts.waits = { ...facts.waits, near: new Map([['nodes/db1/out/prot', 'nodes/db1/out/port']]) };
-    expect(told()).toEqual(['Nobody has announced nodes/db1/out/prot. web1 waits for it.']);
+    expect(told()).toEqual(['nodes/db1/out/prot has not been declared. web1 is waiting for it.']);
     expect(nowView(painter, window).incidents.rows[0]?.next).toContain('nodes/db1/out/port');
   });
 
@@ -142,13 +142,15 @@ describe('what is wrong now', () => {
     facts.troubleSince.set('the cluster', nowMs - 4000).set('server 2', nowMs - 9000);
     facts.status = cluster(...members);
     expect(told()).toEqual([
-      'No server leads. Nothing can be written. server-2 can’t be reached.',
+      'The cluster has no leader. Writes are unavailable. server-2 cannot be reached.',
       'a failed. x',
       'server-1: its certificate ends soon.',
     ]);
     facts.troubleSince.delete('the cluster');
     facts.status = cluster(member(1, 'leader'), member(2, 'unreachable'), member(3, 'follower'));
-    expect(told()[1]).toBe('server-2 is down. The other 2 go on. If one more fails, nothing can be written.');
+    expect(told()[1]).toBe(
+      'server-2 is down. The other 2 servers are still running. If one more fails, writes become unavailable.',
+    );
   });
 
   test('is counted until somebody snoozes it, and everybody sees who is on it', () => {
@@ -283,8 +285,10 @@ describe('a filter', () => {
 
   test('says what is wrong with it', () => {
     expect(shown('role=wep')).toBe('no node has role=wep: did you mean web?');
-    expect(shown('class=a')).toBe('The classes are being read');
-    expect(shown('nodes { x }')).toBe('Only commands ask PuppetDB and read files: futurestore nodes');
+    expect(shown('class=a')).toBe('Loading classes…');
+    expect(shown('nodes { x }')).toBe(
+      'The dashboard cannot query PuppetDB or read files: use futurestore nodes',
+    );
   });
 });
 
@@ -337,7 +341,7 @@ describe('10,000 nodes, of which 1,000 wait in vain', () => {
   test('each fact is looked at a few times, and for the next view only what it shows', () => {
     const { incidents } = nowView(painter, window);
     expect(incidents.total).toBe(waiting / 2);
-    expect(incidents.rows[0]?.what).toContain('wait for each other');
+    expect(incidents.rows[0]?.what).toContain('are deadlocked');
     expect(facts.looks).toBeLessThan(10 * (nodes + waiting));
     facts.states.looks = facts.records.looks = facts.runs.looks = 0;
     nowView(painter, { from: 400, count: 50 });

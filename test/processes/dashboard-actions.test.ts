@@ -95,7 +95,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await page.getByRole('button', { name: `${label}…` }).click();
     return page.getByRole('dialog').locator('code').innerText();
   };
-  const leave = (): Promise<void> => page.getByRole('button', { name: 'Leave it' }).click();
+  const leave = (): Promise<void> => page.getByRole('button', { name: 'Go back' }).click();
   const press = async (label: string): Promise<void> => {
     await ask(label);
     const dialog = page.getByRole('dialog');
@@ -126,7 +126,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await expect.poll(shown).toContain('Send the customers to the new version?');
     await press('Approve');
     expect(await resumed).toMatchObject({ code: 0 });
-    await expect.poll(shown).toContain('Nothing waits in vain');
+    await expect.poll(shown).toContain('Nothing needs attention');
   });
 
   test('a run is cancelled, and goes on later', async () => {
@@ -138,7 +138,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await go('#/');
     await expect.poll(shown).toContain('Send the customers to the new version?');
     expect(await pasteInstead('Approve')).toMatchObject({ code: 0 });
-    await expect.poll(shown).toContain('Nothing waits in vain');
+    await expect.poll(shown).toContain('Nothing needs attention');
     await go(`#/plans/release/${await startPlan()}`);
     expect(await pasteInstead('Cancel the run')).toMatchObject({ code: 0 });
     await expect.poll(shown).toContain('cancelled by admin');
@@ -182,8 +182,8 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
 
   test('a node does its last work again', async () => {
     await go('#/nodes/web1');
-    await press('Run it again');
-    expect(await pasteInstead('Run it again')).toMatchObject({ code: 0 });
+    await press('Rerun');
+    expect(await pasteInstead('Rerun')).toMatchObject({ code: 0 });
     await go('#/plans');
     await expect.poll(async () => (await shown()).match(/rerun/g)?.length).toBe(2);
   });
@@ -196,7 +196,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await leave();
     expect(await paste(drain)).toMatchObject({ code: 0 });
     await expect.poll(shown).toContain('draining');
-    await press('End the drain');
+    await press('Stop draining');
     await expect.poll(shown).not.toContain('draining');
   });
 
@@ -213,7 +213,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     };
     const id = await startPlan();
     await expect.poll(() => on(`#/plans/release/${id}`)).toEqual(['Cancel the run…', 'Approve…', 'Refuse…']);
-    await expect.poll(() => on('#/nodes/web2')).toEqual(['Run it again…']);
+    await expect.poll(() => on('#/nodes/web2')).toEqual(['Rerun…']);
     expect(await on('#/cluster')).toEqual([]);
     await on(`#/plans/release/${id}`);
     await press('Cancel the run');
@@ -225,9 +225,9 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
 
   test('the access of a node is revoked, and given back', async () => {
     await go('#/nodes/web1');
-    expect(await pasteInstead('Revoke its access')).toMatchObject({ code: 0 });
+    expect(await pasteInstead('Revoke access')).toMatchObject({ code: 0 });
     await expect.poll(shown).toContain('revoked');
-    await press('Give its access back');
+    await press('Restore access');
     await expect.poll(shown).not.toContain('revoked');
   });
 });

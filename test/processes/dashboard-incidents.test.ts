@@ -163,11 +163,11 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
   };
   const serversInStatus = async (): Promise<readonly string[]> => {
     const { members } = (await told('status')) as Servers;
-    if (!members.some(({ role }) => role === 'leader')) return ['No server leads'];
+    if (!members.some(({ role }) => role === 'leader')) return ['The cluster has no leader'];
     return members.flatMap(({ name, role }) => (role === 'unreachable' ? [`${name} is down`] : []));
   };
   const serversOnPage = async (): Promise<readonly string[]> =>
-    (await whats()).filter((what) => /^server-|server leads$/.test(what));
+    (await whats()).filter((what) => /^server-|has no leader$/.test(what));
   /** The page says of the servers what `status` says, and as soon. */
   const serversAre = async (...troubles: readonly string[]): Promise<void> => {
     await expect.poll(serversInStatus).toEqual(troubles);
@@ -199,7 +199,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
       .catch(() => undefined);
 
   test('is calm while all goes well', async () => {
-    await expect.poll(() => page.locator('h1').innerText()).toBe('Nothing waits in vain');
+    await expect.poll(() => page.locator('h1').innerText()).toBe('Nothing needs attention');
     expect(await faultsOf(page)).toEqual([]);
   });
 
@@ -212,9 +212,9 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     expect(await missingValue(key)).toMatchObject({ vain: false });
     expect(await whats()).toEqual([]);
     await clientOf('db2').close();
-    const { text } = await incidentOfWait('db2 is away', key, 'gone');
-    expect(text).toMatch(/db2 is away since \d\d:\d\d/);
-    expect(text).toMatch(/(lb1 and mon1|mon1 and lb1) wait for its url\./);
+    const { text } = await incidentOfWait('db2 is offline', key, 'gone');
+    expect(text).toMatch(/db2 is offline \(since \d\d:\d\d\)/);
+    expect(text).toMatch(/(lb1 and mon1|mon1 and lb1) are waiting for its url\./);
     // Not those who wait.
     expect(await whats()).toHaveLength(1);
     expect(await faultsOf(page)).toEqual([]);
@@ -225,7 +225,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     const stopped = 'db2 stopped before it published its url';
     const { buttons } = await incidentOfWait(stopped, key, 'abandoned');
     expect(buttons).toEqual(['Run Puppet on db2…']);
-    await isOver('db2 is away');
+    await isOver('db2 is offline');
     // The page of the value gives the same advice.
     await page.locator('article.incident summary').first().click();
     await page.locator('article.incident details li a').first().click();
@@ -261,12 +261,12 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
         contentType: waitingRecordContentType,
       });
     }
-    const unknown = `Nobody has announced ${misspelt}`;
+    const unknown = `${misspelt} has not been declared`;
     const { text } = await incidentOfWait(unknown, misspelt, 'unannounced');
     expect(text).toContain('nodes/db2/out/port');
-    expect(text).toContain('web1 waits for it.');
+    expect(text).toContain('web1 is waiting for it.');
     await incidentOfWait('db2 let its token expire', expired, 'expired');
-    await incidentOfWait('web2 and web3 wait for each other', own, 'circle');
+    await incidentOfWait('web2 and web3 are deadlocked', own, 'circle');
     expect(await whats()).toHaveLength(3);
 
     end.abort();
@@ -276,7 +276,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     await clientOf('web2').resolve(own, '2');
     await waitIsOver(unknown, misspelt);
     await waitIsOver('db2 let its token expire', expired);
-    await waitIsOver('web2 and web3 wait for each other', own);
+    await waitIsOver('web2 and web3 are deadlocked', own);
     await clientOf('web3').resolve(other, '3');
     for (const { name } of circle) await clientOf(name).delete(`nodes/${name}/waiting/deaf`);
   });
@@ -306,7 +306,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     if (web2 !== undefined) web2.fails = undefined;
     await press('Resume');
     const question = await incident('release asks: Send the customers to the new version?');
-    expect(question.text).toContain('Then comes profile::haproxy on lb1 and mon1, one at a time.');
+    expect(question.text).toContain('Next: profile::haproxy on lb1 and mon1, one at a time.');
     expect(question.buttons).toEqual(['Approve…', 'Refuse…']);
     const asks = 'Send the customers to the new version?';
     expect(await told('plan', 'status')).toMatchObject({ steps: [{}, { asks }, {}] });
@@ -328,7 +328,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     await cluster.kill(first);
     const down = `server-${first} is down`;
     await serversAre(down);
-    expect((await incident(down)).text).toContain('If one more fails, nothing can be written.');
+    expect((await incident(down)).text).toContain('If one more fails, writes become unavailable.');
     await page.goto(new URL('/#/cluster', dashboard.link).href);
     await expect.poll(() => page.locator('main').innerText()).toContain('unreachable');
     const dead = page.getByRole('listitem').filter({ hasText: `server-${first}` });
@@ -337,19 +337,19 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
 
     // What has followed from it is no incident of its own.
     await cluster.kill(second);
-    await serversAre('No server leads');
+    await serversAre('The cluster has no leader');
     cluster.startServer(second);
     await serversAre(down);
 
     await clientOf('lb1').resolve('nodes/lb1/runs/dark1', { json: { outcome: 'failed', cause: 'no power' } });
     await incident('lb1 failed');
     await Promise.all([leader, second].map((id) => cluster.kill(id)));
-    await expect.poll(() => page.locator('h1').innerText()).toBe('Nobody knows what is wrong now');
+    await expect.poll(() => page.locator('h1').innerText()).toBe('The current status is unknown');
     expect(await page.locator('main').innerText()).toContain('lb1 failed');
     for (const id of cluster.ids) cluster.startServer(id);
     await cluster.ready();
     await clientOf('lb1').resolve('nodes/lb1/runs/dark2', { json: { outcome: 'changed' } });
-    await expect.poll(() => page.locator('h1').innerText()).toBe('Nothing waits in vain');
+    await expect.poll(() => page.locator('h1').innerText()).toBe('Nothing needs attention');
     await serversAre();
   });
 
@@ -374,7 +374,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     await isOver('web3 failed');
     const past = other.locator('.line.past', { hasText: 'web3 failed' });
     await past.getByRole('link').click();
-    await expect.poll(() => other.locator('main').innerText()).toContain('It is over');
+    await expect.poll(() => other.locator('main').innerText()).toContain('Ended');
     await expect.poll(() => other.locator('main').innerText()).toContain('admin: a new disk comes at 9');
     expect(await faultsOf(other)).toEqual([]);
     await context.close();
@@ -391,7 +391,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     await expect.poll(() => page.locator('h1').innerText()).toBe('This page needs a new link');
     const tab = await page.context().newPage();
     await tab.goto(dashboard.link);
-    await expect.poll(() => page.locator('h1').innerText()).toBe('Nothing waits in vain');
+    await expect.poll(() => page.locator('h1').innerText()).toBe('Nothing needs attention');
     await tab.close();
   });
 
@@ -403,7 +403,7 @@ describe.skipIf(chromiumFile === undefined)('the first page', () => {
     const href = await page.locator('.line.past a').first().getAttribute('href');
     expect(href).toMatch(/^#\/incidents\/shop-production\.[0-9a-f]{8}\//);
     await page.goto(new URL('/#/incidents/other.00000000/a1', dashboard.link).href);
-    await expect.poll(() => page.locator('h1').innerText()).toBe('This link is about another cluster');
+    await expect.poll(() => page.locator('h1').innerText()).toBe('This link is for another cluster');
   });
 
   test('are written down by a service that has the rights in the documents', async () => {

@@ -69,12 +69,12 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
 
   test('a link lets one browser in, and is taken from its address', async () => {
     await page.goto(link);
-    await expect.poll(() => title()).toBe('Nothing waits in vain');
+    await expect.poll(() => title()).toBe('Nothing needs attention');
     expect(page.url()).not.toContain('link=');
     expect(await faults()).toEqual([]);
     const tab = await context.newPage();
     await tab.goto(new URL('/', link).href);
-    await expect.poll(() => title(tab)).toBe('Nothing waits in vain');
+    await expect.poll(() => title(tab)).toBe('Nothing needs attention');
     await tab.close();
 
     const other = await browser.newContext();
@@ -83,7 +83,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     await expect.poll(() => stranger.locator('body').innerText()).toContain('works only once');
     const later = await other.newPage();
     await later.goto(new URL('/#/cluster', link).href);
-    await expect.poll(() => later.locator('body').innerText()).toContain('has not been let in');
+    await expect.poll(() => later.locator('body').innerText()).toContain('has no dashboard session');
     await other.close();
   });
 
@@ -128,20 +128,20 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     expect(await faults()).toEqual([]);
 
     await page.getByText('Details').first().click();
-    await page.getByRole('link', { name: `Runs of ${stuck.name}` }).click();
+    await page.getByRole('link', { name: `Puppet runs on ${stuck.name}` }).click();
     await expect.poll(() => title()).toBe(stuck.name);
-    await page.getByRole('button', { name: 'Revoke its access' }).click();
+    await page.getByRole('button', { name: 'Revoke access' }).click();
     await expect
       .poll(() => page.getByRole('dialog').innerText())
       .toContain(`futurestore acl revoke agents:${stuck.name}`);
     expect(await faults()).toEqual([]);
-    await page.getByRole('button', { name: 'Leave it' }).click();
+    await page.getByRole('button', { name: 'Go back' }).click();
 
     await page.goBack();
     await stuck.client.resolve(stuck.own, 'published before the wait');
     await Promise.all(runs);
     await runNode({ ...stuck, own: `${stuck.own}/again` }, 'r2');
-    await expect.poll(() => title()).toBe('Nothing waits in vain');
+    await expect.poll(() => title()).toBe('Nothing needs attention');
   });
 
   test('a sensitive value does not reach the browser', async () => {
@@ -202,7 +202,7 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     onTestFinished(async () => void (await own.stop()));
     const tab = await context.newPage();
     await tab.goto(`${own.link}/cluster`);
-    await expect.poll(() => tab.locator('main').innerText()).toContain('see the runs of all nodes');
+    await expect.poll(() => tab.locator('main').innerText()).toContain('see the Puppet runs of all nodes');
     expect(await title(tab)).toBe('Servers');
     await tab.close();
   });
@@ -212,15 +212,15 @@ describe.skipIf(chromiumFile === undefined)('the dashboard', () => {
     onTestFinished(async () => void (await own.stop()));
     const tab = await context.newPage();
     await tab.goto(`${own.link}/futures/nodes/db1/out/port`);
-    await expect.poll(() => tab.locator('main').innerText()).toContain('Has a value');
+    await expect.poll(() => tab.locator('main').innerText()).toContain('Resolved');
     const revoked = await run(['acl', 'revoke', 'agents:db1', '--profile', cluster.path('admin.yaml')]);
     expect(revoked).toMatchObject({ code: 0 });
-    await expect.poll(() => tab.locator('.line-notice').innerText()).toContain('tries again');
-    expect(await tab.locator('main').innerText()).toContain('Has a value');
+    await expect.poll(() => tab.locator('.line-notice').innerText()).toContain('retries every');
+    expect(await tab.locator('main').innerText()).toContain('Resolved');
     const restored = await run(['acl', 'restore', 'agents:db1', '--profile', cluster.path('admin.yaml')]);
     expect(restored).toMatchObject({ code: 0 });
     await expect.poll(() => tab.locator('.line-notice').innerText()).toBe('');
-    await expect.poll(() => tab.locator('main').innerText()).toContain('Has a value');
+    await expect.poll(() => tab.locator('main').innerText()).toContain('Resolved');
     await tab.close();
   });
 

@@ -85,10 +85,10 @@ describe.skipIf(chromiumFile === undefined)('the token game in a browser', () =>
     await page.getByRole('button', { name: 'Step back' }).click();
     await expect.poll(tokens).toEqual(['b: 1']);
     await page.getByRole('textbox').fill('{"trace":["there","there"]}');
-    await page.getByRole('button', { name: 'Begin the replay' }).click();
+    await page.getByRole('button', { name: 'Start replay' }).click();
     await page.getByRole('button', { name: 'Next step (2 left)' }).click();
     await page.getByRole('button', { name: 'Next step (1 left)' }).click();
-    await expect.poll(() => page.locator('main').innerText()).toContain('there can’t fire now');
+    await expect.poll(() => page.locator('main').innerText()).toContain('there cannot fire now');
     expect(await faultsOf(page)).toEqual([]);
   });
 
@@ -96,20 +96,20 @@ describe.skipIf(chromiumFile === undefined)('the token game in a browser', () =>
     const id = '20261220-0731-k3f9x2';
     const plan = planOfWork('release', { kind: 'agent', tags: [] }, ['web1', 'web2'], { concurrency: 1 });
     await open(['dashboard', '--profile', cluster.path('admin.yaml')], `/plans/release/${id}/net`);
-    await expect.poll(() => page.locator('main').innerText()).toContain('There is no such run');
+    await expect.poll(() => page.locator('main').innerText()).toContain('Run not found');
     const admin = await cluster.connect({ profile: cluster.path('admin.yaml') });
     const value = Buffer.from(writePlanRun({ plan, noop: false, skip: [] }));
     await admin.resolve(planRunKey('release', id), value);
-    await expect.poll(tokens).toEqual(['at work: 1', 'to come: 1']);
+    await expect.poll(tokens).toEqual(['queued: 1', 'running: 1']);
     expect(await faultsOf(page)).toEqual([]);
     const web1 = await cluster.connect({ profile: cluster.path('agents', 'web1.yaml') });
     const result = Buffer.from(writeOrderResult({ outcome: 'changed', runs: [] }));
     await web1.resolve(`${orderKey('web1', id, 'release.1')}/result`, result);
     // The next node has begun.
-    await expect.poll(tokens).toEqual(['at work: 1', 'done: 1']);
-    await expect.poll(() => page.locator('main').innerText()).toContain('web1 is done with release');
-    await page.getByRole('link', { name: 'Steps and times' }).click();
+    await expect.poll(tokens).toEqual(['done: 1', 'running: 1']);
+    await expect.poll(() => page.locator('main').innerText()).toContain('web1 finished release');
+    await page.getByRole('link', { name: 'Show the timeline' }).click();
     await page.getByRole('link', { name: 'As a net' }).click();
-    await expect.poll(tokens).toEqual(['at work: 1', 'done: 1']);
+    await expect.poll(tokens).toEqual(['done: 1', 'running: 1']);
   });
 });

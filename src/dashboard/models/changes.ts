@@ -1,6 +1,6 @@
 /**
- * The difference between two views, so that a small change of a long view is a small message. What did not change keeps its identity
- * when a patch is applied, so a page has to draw only what is new.
+ * Computes and applies the difference between two views, so that a small change to a long view is a small message. Unchanged parts keep
+ * their identity when a patch is applied, so the page redraws only what changed.
  */
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -67,13 +67,13 @@ const changesOfRows = (before: readonly unknown[], after: readonly unknown[]): P
 const patched = (before: unknown, patch: Patch): unknown => {
   if ('put' in patch) return patch.put;
   if ('fields' in patch) {
-    if (!isFields(before)) throw new Error('the changes are for another view: these fields need an object');
+    if (!isFields(before)) throw new Error('the patch does not match the view: expected an object');
     const without = new Set(patch.without);
     const kept = Object.entries(before).filter(([name]) => !without.has(name));
     const changed = Object.entries(patch.fields).map(([name, inner]) => [name, patched(before[name], inner)]);
     return Object.fromEntries([...kept, ...changed]);
   }
-  if (!Array.isArray(before)) throw new Error('the changes are for another view: these rows need a list');
+  if (!Array.isArray(before)) throw new Error('the patch does not match the view: expected a list');
   const old: readonly unknown[] = before;
   const rows = patch.rows?.map((row) => (typeof row === 'number' ? old[row] : row.put)) ?? [...old];
   for (const [place, inner] of patch.patches) rows[place] = patched(rows[place], inner);

@@ -1,4 +1,4 @@
-/** What the page and its local server share. These files run in both, so they import nothing else. */
+/** The types and helpers that the page and the local server share. These files run in both, so they import nothing else. */
 export * from './changes.ts';
 export * from './messages.ts';
 export * from './net-game.ts';

@@ -1,8 +1,8 @@
 /**
- * What the page and its local server tell each other: JSON texts over one WebSocket at `/live`.
+ * The protocol between the page and the local server: JSON messages over one WebSocket at `/live`.
  *
- * The first message of the page is `hello`. The server answers `welcome` or `refused`. Then the page follows topics. For each it gets
- * the whole view once, and after that only changes.
+ * The page first sends `hello`, and the server answers `welcome` or `refused`. The page then subscribes to topics. For each, it receives
+ * the whole view once, and then only changes.
  */
 import type { Patch } from './changes.ts';
 import type { GameMove } from './net-game.ts';

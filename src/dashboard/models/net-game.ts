@@ -1,4 +1,4 @@
-/** The token game of a net: whoever looks at it says what fires. */
+/** The view and moves of the token game, in which the user chooses which of a net's transitions fire. */
 import type { NetShapes } from './net-shapes.ts';
 
 /** The layout of a larger net takes long, and nobody finds a way through the picture. */

@@ -1,4 +1,4 @@
-/** What a drawing of a net is made of. */
+/** The shapes in a drawing of a net. */
 import type { Tone } from './parts.ts';
 
 export interface Point {

@@ -1,8 +1,8 @@
 /**
- * What the views have in common.
+ * Types that the views share.
  *
- * Texts may contain whatever users wrote. Invisible characters are already shown as escapes. All times are cluster time, in milliseconds
- * since 1970.
+ * Strings may contain arbitrary user input, with invisible characters already escaped. All times are cluster time, in milliseconds since
+ * 1970.
  */
 import type { Topic } from './topics.ts';
 

@@ -1,6 +1,6 @@
 /**
- * The run of a plan as a net. Each step is a lane, and its nodes are tokens, which move from place to place. So a step on 500 nodes is as
- * easy to read as one on three.
+ * A plan run as a net. Each step is a lane, and its nodes are tokens that move between places, so a step on 500 nodes is as easy to read as
+ * one on three.
  */
 import type { Happening, Names, Tone } from './parts.ts';
 

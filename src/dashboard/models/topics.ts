@@ -1,4 +1,4 @@
-/** What a page can show. Each topic has an address of its own, which can be sent to a colleague. */
+/** The topics that the page can show. Each has its own URL, which can be shared with a colleague. */
 
 /** A part of a long list: the server sends only the rows that are seen. */
 export interface Window {

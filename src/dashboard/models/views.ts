@@ -1,4 +1,4 @@
-/** What each topic shows, as plain data. Rows have an `id`, by which a page keeps them apart while the list changes. */
+/** Each topic's view, as plain data. Rows have an `id` that identifies them while their list changes. */
 import type { Action, Happening, Link, Names, Rows, Tone } from './parts.ts';
 import type { Topic } from './topics.ts';
 import type { NetGameView } from './net-game.ts';
@@ -8,7 +8,7 @@ import type { PlanNetView } from './plan-net.ts';
 export interface ToldIncident {
   /** Stands in its address. It stays the same for the same cause. */
   readonly id: string;
-  /** What has happened, without a time: 'db9 is away'. */
+  /** What has happened, without a time: 'db9 is offline'. */
   readonly what: string;
   /** How the time is added: 'since 02:41' for a state, 'at 02:41' for an event. */
   readonly moment: 'since' | 'at';

@@ -1,4 +1,4 @@
-/** The page of the dashboard. It shows what its address names, and draws it again when the cluster changes. */
+/** The dashboard's entry point. Renders the page that the URL names, and updates it when the cluster changes. */
 import { render } from 'preact';
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
@@ -53,8 +53,8 @@ function PageOf({ place }: { readonly place: Place }): JSX.Element {
     case 'nowhere':
       return (
         <>
-          <Heading title="No such page">There is no page with this address</Heading>
-          <Empty title="Perhaps a part of the address is missing" />
+          <Heading title="Page not found">Page not found</Heading>
+          <Empty title="Check that the URL is complete" />
         </>
       );
     default:

@@ -1,4 +1,4 @@
-/** The page of `futurestore net simulate --browser`: the token game of one net. */
+/** The entry point for `futurestore net simulate --browser`: the token game for one net. */
 import { render } from 'preact';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';

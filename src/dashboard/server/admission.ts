@@ -1,4 +1,4 @@
-/** Who may look: the browser that has opened a link, and nobody else. */
+/** Access control for the local server: only a browser that has opened a link is admitted. */
 import { createHash, randomBytes } from 'node:crypto';
 
 const hashOf = (secret: string): string => createHash('sha256').update(secret).digest('base64url');
@@ -36,8 +36,8 @@ export class Admission {
     const hash = hashOf(secret);
     if (!this.#links.delete(hash)) {
       const reason = this.#usedLinks.has(hash)
-        ? 'This link has been used. It works only once.'
-        : 'This link is not valid. Perhaps the dashboard has been started again since.';
+        ? 'This link has already been used. It works only once.'
+        : 'This link is not valid. The dashboard may have been restarted.';
       return { ok: false, reason, advice: this.#advice };
     }
     this.#usedLinks.add(hash);
@@ -50,8 +50,8 @@ export class Admission {
     if (this.#sessions.has(hashOf(session))) return { ok: true, session };
     const reason =
       session === ''
-        ? 'This browser has not been let in yet.'
-        : 'The dashboard has been started again since this browser was let in.';
+        ? 'This browser has no dashboard session.'
+        : 'This browser’s session ended when the dashboard was restarted.';
     return { ok: false, reason, advice: this.#advice };
   }
 }

@@ -1,4 +1,4 @@
-/** The files of the page. Only these can be read through the local server, by their exact names. */
+/** The page's static files. The local server serves only these, by their exact names. */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -59,7 +59,7 @@ export const readAssets = (directory = builtFiles, start = 'page.html'): Readonl
   for (const name of packages) add(addressOfPackage(name), resolve(name), '.js');
   const page = assets.get(`/page/${start}`);
   if (page === undefined)
-    throw new Error(`the dashboard's page is missing in ${directory}: run npm run build`);
+    throw new Error(`the dashboard's page is missing from ${directory}: run npm run build`);
   assets.set('/', { ...page, content: withPreloads(page.content) });
   return assets;
 };

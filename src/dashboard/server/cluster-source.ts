@@ -1,4 +1,4 @@
-/** The cluster as the operator's own client sees it. */
+/** Provides the page's data from the cluster, through the operator's own client. */
 import { setMaxListeners } from 'node:events';
 import type { Client, ClientState } from '../../client/index.ts';
 import { nameOf } from '../../orchestration/waits/index.ts';
@@ -98,9 +98,7 @@ export class ClusterSource implements Source {
       const { code, message } = state.error;
       // Another client may have taken the principal's only connection. The two would push each other out for ever.
       if (code === 'CONNECTION_CLOSED')
-        this.#cut(
-          `It does not come back by itself: repair the cause, and start the dashboard again. The cause: ${message}`,
-        );
+        this.#cut(`The dashboard will not reconnect. Fix the problem and restart it. Cause: ${message}`);
       else this.#tryAgainLater(message);
     }
     this.#changed();
@@ -113,7 +111,7 @@ export class ClusterSource implements Source {
 
   #tryAgainLater(cause: string): void {
     this.#cut(
-      `Repair the cause: the dashboard tries again every ${refusedPauseMs / 1000} s. The cause: ${cause}`,
+      `The dashboard retries every ${refusedPauseMs / 1000} s until the problem is fixed. Cause: ${cause}`,
     );
     clearTimeout(this.#refusedTimer);
     this.#refusedTimer = setTimeout(() => {
@@ -342,7 +340,7 @@ const viewOf = (painter: Painter, topic: Topic, { known, output }: Looked): Show
     case 'plan-net':
       return planNetView(painter, topic);
     case 'net-game':
-      return { kind: 'not-shown', reason: 'The command futurestore net simulate FILE --browser plays nets.' };
+      return { kind: 'not-shown', reason: 'To play a net, run futurestore net simulate FILE --browser.' };
     default:
       return topic satisfies never;
   }

@@ -69,7 +69,7 @@ const startOnPort = async (
   } catch (error) {
     if (!(error instanceof Error && 'code' in error && error.code === 'EADDRINUSE')) throw error;
     if (port === undefined) return start(0);
-    const advice = 'choose another with --port, or leave it out';
+    const advice = 'choose another with --port, or omit the option';
     throw new FuturestoreError('CONFIGURATION_INVALID', `port ${port} is in use: ${advice}`, {
       cause: error,
     });

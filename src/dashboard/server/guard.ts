@@ -1,4 +1,4 @@
-/** Which requests are answered at all, and what browsers are told to forbid. */
+/** Checks the origin of requests, and defines the security headers. */
 import type { IncomingMessage } from 'node:http';
 
 /** Only this address: other names for this machine could also be names of somebody else's page. */
@@ -12,18 +12,18 @@ export const originOf = (port: number): string => `http://${loopback}:${port}`;
  */
 export const problemOfRequest = ({ headers }: IncomingMessage, port: number): string | undefined => {
   if (headers.host !== `${loopback}:${port}`)
-    return `the dashboard answers only at ${originOf(port)}: open it there`;
+    return `the dashboard is served only at ${originOf(port)}: open that URL`;
   const isNavigation = headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document';
   const site = headers['sec-fetch-site'];
   if (!isNavigation && site !== undefined && site !== 'same-origin' && site !== 'none')
-    return 'the dashboard does not answer other pages';
+    return 'the dashboard refuses cross-origin requests';
   return undefined;
 };
 
 /** A browser always names the origin of a WebSocket. */
 export const problemOfUpgrade = (request: IncomingMessage, port: number): string | undefined =>
   problemOfRequest(request, port) ??
-  (request.headers.origin === originOf(port) ? undefined : 'the dashboard does not answer other pages');
+  (request.headers.origin === originOf(port) ? undefined : 'the dashboard refuses cross-origin requests');
 
 export const headersOf = (port: number): Readonly<Record<string, string>> => ({
   'Content-Security-Policy': [

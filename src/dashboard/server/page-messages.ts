@@ -1,11 +1,11 @@
-/** Reads what a page sends. */
+/** Parses and validates messages from the page. */
 import * as v from 'valibot';
 import { isSegment, keyProblem } from '../../protocol/scopes/index.ts';
 import { windowCountMax, type PageMessage, type Topic } from '../models/index.ts';
 
 const id = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const secret = v.pipe(v.string(), v.maxLength(200));
-const segment = v.pipe(v.string(), v.check(isSegment, 'it is not one segment of a key'));
+const segment = v.pipe(v.string(), v.check(isSegment, 'must be a single key segment'));
 /** People paste long lists and messages. The size of a message is the limit. */
 const text = v.string();
 const moment = v.pipe(v.number(), v.safeInteger());
@@ -102,7 +102,7 @@ export const problemOfTopic = (topic: Topic): string | undefined => {
     case 'wait':
     case 'future': {
       const problem = keyProblem(topic.key);
-      return problem === undefined ? undefined : `"${topic.key}" can't be a key: ${problem}`;
+      return problem === undefined ? undefined : `"${topic.key}" is not a valid key: ${problem}`;
     }
     case 'node':
       return problemOfNames(topic.node);
@@ -134,5 +134,5 @@ export const problemOfTopic = (topic: Topic): string | undefined => {
 
 const problemOfNames = (...names: readonly string[]): string | undefined => {
   const wrong = names.find((name) => !isSegment(name));
-  return wrong === undefined ? undefined : `"${wrong}" can't be a name: a name is one segment of a key`;
+  return wrong === undefined ? undefined : `"${wrong}" is not a valid name: it must be a single key segment`;
 };

@@ -1,4 +1,4 @@
-/** The local server: files of the page by HTTP, and everything else over one WebSocket for each tab. */
+/** The local server. It serves the page's files over HTTP, and everything else over one WebSocket per tab. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -111,10 +111,10 @@ const answer = (request: IncomingMessage, response: ServerResponse, site: Site):
   const problem = problemOfRequest(request, site.port);
   if (problem !== undefined) return refuse(403, problem);
   if (request.method !== 'GET' && request.method !== 'HEAD')
-    return refuse(405, 'the dashboard has only pages to read', { Allow: 'GET, HEAD' });
+    return refuse(405, 'the dashboard accepts only GET and HEAD requests', { Allow: 'GET, HEAD' });
   const [path = ''] = (request.url ?? '').split('?');
   const asset = site.assets.get(path);
-  if (asset === undefined) return refuse(404, `there is no such page: open ${originOf(site.port)}`);
+  if (asset === undefined) return refuse(404, `page not found: open ${originOf(site.port)}`);
   response.writeHead(200, {
     ...site.headers,
     'Content-Type': asset.type,
@@ -163,7 +163,7 @@ const receive = (
   socket.on('message', (data: RawData, isBinary: boolean) => {
     const message = isBinary || !Buffer.isBuffer(data) ? undefined : readPageMessage(data.toString());
     if (message === undefined || (message.kind === 'hello') !== (visit === undefined)) {
-      socket.close(1008, 'this is no message of the page: reload it');
+      socket.close(1008, 'invalid message: reload the page');
       return;
     }
     if (message.kind !== 'hello') {

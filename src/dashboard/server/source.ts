@@ -1,4 +1,4 @@
-/** What the visitors of the page look at. */
+/** The interface between the local server and its data source: a cluster or a token game. */
 import type { ActionRequest, GameMove, Line, Topic, View } from '../models/index.ts';
 
 export type Shown = View | { readonly kind: 'not-shown'; readonly reason: string };

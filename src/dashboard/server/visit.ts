@@ -1,4 +1,4 @@
-/** One browser tab that looks at the cluster. */
+/** One browser tab's subscriptions. */
 import { changesBetween } from '../models/index.ts';
 import type { Line, PageMessage, ServerMessage, Topic, View } from '../models/index.ts';
 import { problemOfTopic } from './page-messages.ts';

@@ -167,6 +167,9 @@ describe('an action', () => {
     const { live } = startWithView();
     const result = live.act(request);
     live.closed();
-    expect(await result).toMatchObject({ kind: 'failed', reason: expect.stringContaining('nobody knows') });
+    expect(await result).toMatchObject({
+      kind: 'failed',
+      reason: expect.stringContaining('Check whether the action took effect'),
+    });
   });
 });

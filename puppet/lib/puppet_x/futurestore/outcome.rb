@@ -24,7 +24,7 @@ module PuppetX
 
       # @param run [Run, nil] nil: no catalog was applied
       # @param error [Exception, nil] what ended the run early
-      # @return [Hash] the fields that the module's README describes
+      # @return [Hash] the fields that REFERENCE.md describes
       def self.of(report, run, error)
         statuses = report.resource_statuses.values
         failed = statuses.select { |one| one.failed? || one.failed_to_restart? }

@@ -1,11 +1,11 @@
-/** How the parts of the page reach what it knows. */
+/** Hooks that give components access to the page's live data. */
 import { createContext } from 'preact';
 import { useContext, useEffect, useReducer, useRef, useState } from 'preact/hooks';
 import type { Action, Topic, View, ViewOf } from '../../models/index.ts';
 import type { Live, Shown } from '../state/live.ts';
 
 const missing = (): never => {
-  throw new Error('a part of the page is drawn outside of the page');
+  throw new Error('a component was rendered outside PageContext');
 };
 
 export interface Page {

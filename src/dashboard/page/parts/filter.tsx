@@ -1,4 +1,4 @@
-/** The field above a long list that shows only some of it. What is typed becomes part of the address. */
+/** The filter field above a long list. The filter is stored in the URL. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { addressOf } from '../state/address.ts';

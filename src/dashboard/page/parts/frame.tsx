@@ -1,4 +1,4 @@
-/** What is around every page: the way to the others, how many things are wrong, and whether the line is cut. */
+/** The frame around every page: navigation, the incident count, and the connection status. */
 import type { JSX } from 'preact';
 import { useRef } from 'preact/hooks';
 import { addressOf, type Place } from '../state/address.ts';
@@ -9,7 +9,7 @@ import { SignOf } from './signs.tsx';
 import { plural, Span } from './texts.tsx';
 
 const pages: readonly (readonly [place: Place, text: string, kinds: readonly Place['kind'][]])[] = [
-  [{ kind: 'now' }, 'Wrong now', ['now', 'incidents', 'incident']],
+  [{ kind: 'now' }, 'Incidents', ['now', 'incidents', 'incident']],
   [{ kind: 'waits', filter: '' }, 'Waits', ['waits', 'wait', 'future']],
   [{ kind: 'plan-runs' }, 'Plans', ['plan-runs', 'plan-run', 'plan-net']],
   [{ kind: 'nodes', filter: '' }, 'Nodes', ['nodes', 'node']],
@@ -25,7 +25,7 @@ export function Navigation({ place }: { readonly place: Place }): JSX.Element {
   return (
     <header class="top">
       <a class="skip" href="#main" onClick={skipToMain}>
-        To the content
+        Skip to content
       </a>
       {name !== '' && (
         <p class="cluster-name">
@@ -56,7 +56,7 @@ export function Navigation({ place }: { readonly place: Place }): JSX.Element {
 }
 
 const countText = (troubles: number): string =>
-  troubles === 0 ? 'Nothing is wrong' : `${plural(troubles, 'thing')} wrong`;
+  troubles === 0 ? 'Nothing needs attention' : plural(troubles, 'active incident');
 
 /** The fragment of the address says which page it is, so it can't be used for jumps in a page. */
 const skipToMain = (event: Event): void => {
@@ -97,7 +97,7 @@ export function Viewer(): JSX.Element | null {
   if (contact.kind !== 'open') return null;
   return (
     <footer>
-      You are <bdi>{contact.principal}</bdi>, and see what this principal may see.
+      Connected as <bdi>{contact.principal}</bdi>. You see only what this principal has permission to see.
     </footer>
   );
 }
@@ -111,8 +111,8 @@ export function LineNotice(): JSX.Element {
         <div class="line-cut">
           <SignOf sign="caution" />
           <p>
-            The command behind this page does not answer. You see how things were{' '}
-            <AgoUnheard sinceMs={contact.sinceMs} />. If it has ended, start it again, and this page goes on:
+            The dashboard process is not responding, so this page is out of date{' '}
+            <AgoUnheard sinceMs={contact.sinceMs} />. If the process has exited, restart it with:
           </p>
           <Command text={restart} />
         </div>
@@ -121,8 +121,8 @@ export function LineNotice(): JSX.Element {
           <div class="line-cut">
             <SignOf sign="caution" />
             <p>
-              The line to the cluster is cut. You see how things were <AgoUnheard sinceMs={line.sinceMs} />.{' '}
-              <span>{line.reason}</span>
+              The connection to the cluster is lost, so this page is out of date{' '}
+              <AgoUnheard sinceMs={line.sinceMs} />. <span>{line.reason}</span>
             </p>
           </div>
         )
@@ -134,7 +134,7 @@ export function LineNotice(): JSX.Element {
 /** A screen reader would read the whole notice again each second. */
 const AgoUnheard = ({ sinceMs }: { readonly sinceMs: number }): JSX.Element => (
   <span aria-hidden="true">
-    <Span sinceMs={sinceMs} /> ago
+    (last updated <Span sinceMs={sinceMs} /> ago)
   </span>
 );
 
@@ -150,6 +150,6 @@ export const Refused = ({
     <h1>This page needs a new link</h1>
     <p>{reason}</p>
     <p>{advice}</p>
-    <p>As soon as the link is open in another tab, this one goes on where it was.</p>
+    <p>Once you open the new link in another tab, this tab reconnects automatically.</p>
   </main>
 );

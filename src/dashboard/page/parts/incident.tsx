@@ -1,4 +1,4 @@
-/** Incidents, wherever they are shown: what has happened, whom it holds up, what to do, and who is on it. */
+/** Renders an incident: what happened, which nodes it blocks, what to do, and who has claimed it. */
 import type { JSX } from 'preact';
 import type { IncidentNote, IncidentRow, Names, PastIncident, ToldIncident } from '../../models/index.ts';
 import { LongText } from './long-text.tsx';
@@ -13,7 +13,7 @@ const signs: Readonly<Record<IncidentRow['weight'], Sign>> = {
   caution: 'caution',
 };
 
-/** 'db9 is away since 02:41' */
+/** 'db9 is offline (since 02:41)', 'web3 failed at 02:41' */
 export const Sentence = ({
   incident: { what, moment, sinceMs },
 }: {
@@ -23,8 +23,9 @@ export const Sentence = ({
     <bdi>{what}</bdi>
     {sinceMs !== undefined && (
       <span class="moment">
-        {` ${moment} `}
+        {moment === 'since' ? ' (since ' : ' at '}
         <Moment atMs={sinceMs} />
+        {moment === 'since' && ')'}
       </span>
     )}
   </>
@@ -68,7 +69,7 @@ export const IncidentCard = ({ incident, isAlone = false }: IncidentCardProps): 
       </div>
       {held.total > 0 && <Held held={held} />}
       {notes.length > 0 && (
-        <ul class="notes" aria-label="What people say">
+        <ul class="notes" aria-label="Notes">
           {notes.map((note) => (
             <li key={note.id}>
               <NoteText note={note} />
@@ -99,7 +100,7 @@ export const IncidentCard = ({ incident, isAlone = false }: IncidentCardProps): 
 /** Who waits, each with the way to its page. */
 const Held = ({ held: { total, first } }: { readonly held: Names }): JSX.Element => (
   <p class="held">
-    Held up:{' '}
+    Blocked:{' '}
     {first.map((node, index) => (
       <span key={node}>
         {index > 0 && ', '}
@@ -117,10 +118,10 @@ const NoteText = ({
 }): JSX.Element => (
   <>
     <strong>
-      <bdi>{who}</bdi> {isOnIt ? 'is on it' : 'says'}
+      <bdi>{who}</bdi> {isOnIt ? 'is on it' : 'left a note'}
     </strong>{' '}
     <span class="note">
-      since <Moment atMs={atMs} />
+      {isOnIt ? 'since' : 'at'} <Moment atMs={atMs} />
       {snoozedUntilMs !== undefined && (
         <>
           , snoozed until <Moment atMs={snoozedUntilMs} />
@@ -147,7 +148,7 @@ export const Period = ({
       ' – now'
     ) : (
       <>
-        {isLate === true ? ' – at the latest ' : ' – '}
+        {isLate === true ? ' – no later than ' : ' – '}
         <Moment atMs={untilMs} besideMs={sinceMs} />
         {isLate !== true && (
           <span class="note">

@@ -1,4 +1,4 @@
-/** A list of any length. Only the rows near those that are seen are in the page, and only these are asked for. */
+/** A virtualized list. Only the rows near the viewport are requested and rendered. */
 import { Component } from 'preact';
 import type { ComponentChild, JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';

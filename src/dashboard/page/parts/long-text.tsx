@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 
-/** What programs and people have written, cut after three lines. A button shows the rest. */
+/** Long text, truncated after three lines. A button shows the rest. */
 export function LongText({ text }: { readonly text: string }): JSX.Element {
   const element = useRef<HTMLParagraphElement>(null);
   const [isCut, setIsCut] = useState(false);

@@ -1,4 +1,4 @@
-/** A net with its tokens. When a transition fires, it lights up for a moment, and the tokens move. */
+/** Draws a net and its tokens. When a transition fires, it is briefly highlighted and the tokens move. */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { ArcShape, NetShapes, PlaceShape, Point, TransitionShape } from '../../models/index.ts';

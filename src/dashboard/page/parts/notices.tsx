@@ -1,4 +1,4 @@
-/** What a page says when it has nothing to show, or not everything. */
+/** Page headings, and the notices for data that is loading, empty or incomplete. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { View } from '../../models/index.ts';
@@ -50,13 +50,13 @@ export function Showing<SomeView extends View>({
   if (shown.kind === 'asked')
     return (
       <p class="asked" role="status">
-        Asking the cluster …
+        Loading…
       </p>
     );
   return (
     <>
       <Heading title={title}>{title}</Heading>
-      <Empty title="This can’t be shown to you">
+      <Empty title="This page cannot be shown">
         <p>{shown.reason}</p>
       </Empty>
     </>
@@ -78,10 +78,10 @@ export const Empty = ({ title, children }: EmptyProps): JSX.Element => (
 /** A page that says that nothing is wrong must also say where it could not look. */
 export const Unseen = ({ reasons }: { readonly reasons: readonly string[] }): JSX.Element | null =>
   reasons.length === 0 ? null : (
-    <section class="unseen" aria-label="Not everything could be looked at">
+    <section class="unseen" aria-label="Some information is unavailable">
       <SignOf sign="caution" />
       <div>
-        <p>Not everything could be looked at:</p>
+        <p>Some information is unavailable:</p>
         <ul>
           {reasons.map((reason) => (
             <li key={reason}>{reason}</li>

@@ -1,4 +1,4 @@
-/** What nodes print in a step. They are asked for it only while somebody looks. */
+/** The output of a step's nodes. It is requested only while it is visible. */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { PrintedGroup, PrintedLine, ShownOutput, Topic } from '../../models/index.ts';
@@ -38,16 +38,18 @@ export function Output({ of, shown }: OutputProps): JSX.Element {
 
 function Groups({ of }: Pick<OutputProps, 'of'>): JSX.Element {
   const shown = useTopic<'output'>({ kind: 'output', ...of });
-  if (shown.kind === 'asked') return <p class="note">Asking for it…</p>;
+  if (shown.kind === 'asked') return <p class="note">Loading…</p>;
   if (shown.kind === 'not-shown') return <p class="note">{shown.reason}</p>;
   const { groups, others } = shown.view;
   return (
     <>
-      {groups.length === 0 && others === 0 && <p class="note">Nothing yet.</p>}
+      {groups.length === 0 && others === 0 && <p class="note">No output yet.</p>}
       {groups.map((group) => (
         <Group key={group.id} group={group} isAlone={of.node !== undefined} />
       ))}
-      {others > 0 && <p class="note">{plural(others, 'more node')}: each has its output on its own page.</p>}
+      {others > 0 && (
+        <p class="note">{plural(others, 'more node')} not shown. See each node’s page for its output.</p>
+      )}
     </>
   );
 }
@@ -68,7 +70,7 @@ const Group = ({
     {none === undefined ? <Lines lines={lines} label={`Output of ${id}`} /> : <p class="note">{none}</p>}
     {command !== undefined && (
       <>
-        <p class="note">This is only the end. All of it:</p>
+        <p class="note">Only the last lines are shown. To see the full output, run:</p>
         <Command text={command} />
       </>
     )}

@@ -1,4 +1,4 @@
-/** Actions: a button, then a question that says what will happen, with the command that does the same. */
+/** Action buttons and their confirmation dialog, which explains the effect and shows the equivalent command. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { argument, type Action, type ActionRequest } from '../../models/index.ts';
@@ -99,7 +99,7 @@ export function Question({ action, close }: QuestionProps): JSX.Element {
             ))}
           </ul>
         )}
-        {action.isFinal && <p class="note">This can’t be taken back.</p>}
+        {action.isFinal && <p class="note">This cannot be undone.</p>}
         {action.text !== undefined && (
           <label>
             {action.text.label}
@@ -112,7 +112,7 @@ export function Question({ action, close }: QuestionProps): JSX.Element {
         )}
         {action.spans !== undefined && (
           <label>
-            For
+            Duration
             <select value={forMs} onChange={(event) => setForMs(Number(event.currentTarget.value))}>
               {action.spans.map((span) => (
                 <option key={span.ms} value={span.ms}>
@@ -124,18 +124,18 @@ export function Question({ action, close }: QuestionProps): JSX.Element {
         )}
         {command !== undefined && (
           <div>
-            <p class="note">The same in a terminal:</p>
+            <p class="note">Equivalent command:</p>
             <Command text={command} />
           </div>
         )}
         <div role="status">
-          {progress.kind === 'doing' && <Status sign="busy">Working on it</Status>}
+          {progress.kind === 'doing' && <Status sign="busy">In progress</Status>}
           {isDone && <Status sign="good">{progress.text}</Status>}
           {progress.kind === 'failed' && <Status sign="bad">{progress.reason}</Status>}
         </div>
         <div class="answers">
           <button type="button" autofocus onClick={() => dialog.current?.close()}>
-            {isDone ? 'Close' : 'Leave it'}
+            {isDone ? 'Close' : 'Go back'}
           </button>
           {!isDone && (
             <button
@@ -158,7 +158,7 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
   const copy = (): void => {
     navigator.clipboard.writeText(text).then(
       () => setLabel('Copied'),
-      () => setLabel('Select it and copy it by hand'),
+      () => setLabel('Copy failed: select it manually'),
     );
   };
   return (

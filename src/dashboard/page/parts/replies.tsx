@@ -1,4 +1,4 @@
-/** What somebody can say about an incident, for everybody. */
+/** The actions for claiming, snoozing and annotating an incident. All viewers see the result. */
 import type { JSX } from 'preact';
 import type { Action, IncidentRow } from '../../models/index.ts';
 import { useContact } from './context.ts';
@@ -15,26 +15,26 @@ const repliesTo = ({ id: incident, notes }: IncidentRow, viewer: string): readon
   const own = notes.find(({ who }) => who === viewer);
   const isOnIt = own?.isOnIt === true;
   const request = { name: 'note', incident, text: '', forMs: 0 } as const;
-  const text = { label: 'Note, if you like', isNeeded: false };
+  const text = { label: 'Note (optional)', isNeeded: false };
   const onIt: Action = {
     request: { ...request, isOnIt: true },
     label: 'I’m on it',
-    question: 'Everybody who looks at this cluster sees that you take care of it.',
+    question: 'Everyone who views this cluster will see that you are handling this incident.',
     text,
     isFinal: false,
   };
   const snooze: Action = {
     request: { ...request, isOnIt },
     label: 'Snooze',
-    question: 'It moves to the end of the list, for everybody, and is not counted until then.',
+    question: 'While snoozed, the incident moves to the end of the list and is not counted, for all viewers.',
     text,
     spans,
     isFinal: false,
   };
   const takeBack: Action = {
     request: { name: 'take-back-note', incident },
-    label: 'Take back what I said',
-    question: 'You are no longer on it, and it is not snoozed by you any more.',
+    label: 'Remove my note',
+    question: 'This removes your note, your claim and your snooze from the incident.',
     isFinal: false,
   };
   return [...(isOnIt ? [] : [onIt]), snooze, ...(own === undefined ? [] : [takeBack])];

@@ -1,7 +1,7 @@
 import type { RefObject } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 
-/** The part of a drawing that is on the screen, and some more around it. */
+/** Tracks the visible part of a drawing, plus a margin. */
 interface SeenPart {
   readonly left: number;
   readonly top: number;

@@ -1,4 +1,4 @@
-/** Signs for how something stands. Each has a shape of its own, and always a word beside it: colour alone says nothing. */
+/** Status icons. Each has a distinct shape and a label, so that status never depends on colour alone. */
 import type { ComponentChildren, JSX } from 'preact';
 import type { Tone } from '../../models/index.ts';
 

@@ -1,4 +1,4 @@
-/** Small texts: names, keys, times, links. A name of a user never changes the direction of the text around it. */
+/** Inline elements: names, keys, times and links. User-supplied names never change the direction of the surrounding text. */
 import type { ComponentChildren, JSX } from 'preact';
 import type { Names, Topic } from '../../models/index.ts';
 import { addressOf, type Place } from '../state/address.ts';

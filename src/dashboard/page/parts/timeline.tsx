@@ -1,4 +1,4 @@
-/** Steps as rows on a common time axis. Below a step are the targets that need a look; a button shows all of them. */
+/** A run's steps on a shared time axis. Each step lists the targets that need attention; a link shows all of them. */
 import { createContext } from 'preact';
 import type { CSSProperties, JSX } from 'preact';
 import { useContext, useRef } from 'preact/hooks';
@@ -52,7 +52,7 @@ export function Timeline({ view, open, look }: TimelineProps): JSX.Element {
               {step.name === open && view.targets !== undefined ? (
                 <LongList
                   list={view.targets}
-                  label={`Nodes of ${step.name}`}
+                  label={`Nodes in step ${step.name}`}
                   guess={36}
                   look={look}
                   draw={drawTarget}
@@ -146,7 +146,7 @@ const Shares = ({ counts }: Pick<StepRow, 'counts'>): JSX.Element => (
 const countOf = ({ counts }: StepRow): number => counts.reduce((sum, { count }) => sum + count, 0);
 
 const Counts = ({ step: { name, counts } }: { readonly step: StepRow }): JSX.Element => (
-  <ul class="counts" aria-label={`Nodes of ${name}`}>
+  <ul class="counts" aria-label={`Nodes in step ${name}`}>
     {counts.map(({ status, tone, count }) => (
       <li key={status}>
         <Status sign={tone}>
@@ -169,7 +169,7 @@ function Target({ target }: { readonly target: TargetRow }): JSX.Element {
         </span>
         <span class="note">
           {status}
-          {attempt > 1 && `, try ${attempt}`}
+          {attempt > 1 && `, attempt ${attempt}`}
         </span>
       </div>
       <div class="track">{bar !== undefined && <span class={`bar ${tone}`} style={placed(bar)} />}</div>
@@ -197,7 +197,7 @@ function AllTargets({ view: { plan, run }, step, isOpen }: AllTargetsProps): JSX
   return (
     <p class="all-targets">
       <To place={{ kind: 'plan-run', plan, run, ...(!isOpen && { step: step.name }) }}>
-        {isOpen ? 'Show only those that need a look' : `Show all ${plural(total, 'node')}`}
+        {isOpen ? 'Show fewer nodes' : `Show all ${plural(total, 'node')}`}
       </To>
     </p>
   );

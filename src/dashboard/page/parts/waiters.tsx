@@ -1,4 +1,4 @@
-/** Who waits for a key, and where. */
+/** Lists the clients that wait for a key, and where they wait. */
 import type { JSX } from 'preact';
 import type { Rows, Waiter, Window } from '../../models/index.ts';
 import { LongList } from './long-list.tsx';
@@ -7,7 +7,7 @@ import { plural, Span, ToNode } from './texts.tsx';
 
 const drawWaiter = ({ who, node, place, run, server, sinceMs, isVain }: Waiter): JSX.Element => (
   <div class="line">
-    <Status sign={isVain ? 'bad' : 'waiting'}>{isVain ? 'In vain' : 'Waiting'}</Status>
+    <Status sign={isVain ? 'bad' : 'waiting'}>{isVain ? 'Stuck' : 'Waiting'}</Status>
     <span class="name">{node === who ? <ToNode node={node} /> : <bdi>{who}</bdi>}</span>
     <span class="detail">
       {place !== undefined && (
@@ -17,13 +17,13 @@ const drawWaiter = ({ who, node, place, run, server, sinceMs, isVain }: Waiter):
       )}
       {run !== undefined && (
         <>
-          {' in run '}
+          {' in Puppet run '}
           <bdi>{run}</bdi>
         </>
       )}
       {server !== undefined && (
         <>
-          {' through '}
+          {' via '}
           <bdi>{server}</bdi>
         </>
       )}
@@ -41,7 +41,7 @@ interface WaitersProps {
 
 export const Waiters = ({ waiters, look }: WaitersProps): JSX.Element => (
   <section>
-    <h2>{waiters.total === 0 ? 'Nobody waits for it' : `${plural(waiters.total, 'wait')} for it`}</h2>
+    <h2>{waiters.total === 0 ? 'No waits for this key' : `${plural(waiters.total, 'wait')} for this key`}</h2>
     {waiters.total > 0 && <LongList list={waiters} label="Waits" guess={40} look={look} draw={drawWaiter} />}
   </section>
 );

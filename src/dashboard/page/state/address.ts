@@ -1,6 +1,6 @@
 /**
- * The address of each page: the part behind `#`, for example `#/nodes/web1`. It says what the page shows, so it can be sent to a
- * colleague, and the back button works.
+ * Converts between pages and URL fragments such as `#/nodes/web1`. The fragment identifies the page, so URLs can be shared and the back
+ * button works.
  */
 import { linkPrefix, type Topic } from '../../models/index.ts';
 

@@ -1,4 +1,4 @@
-/** How a page gets in: by the secret of a new link, or by the session that an earlier link has begun. */
+/** Authenticates the page, with the secret from a new link or the session from an earlier one. */
 import type { PageMessage } from '../../models/index.ts';
 import { linkOf } from './address.ts';
 import { Live } from './live.ts';

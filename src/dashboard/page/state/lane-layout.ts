@@ -1,10 +1,10 @@
 /**
- * Where everything goes in the net of a plan's run. Each step is a lane, with its places from left to right:
+ * Lays out the net of a plan run. Each step is a lane, with its places from left to right:
  *
- *     to come ─ begins ─ at work ─ ends ─ done
- *            └─ skips ─ left out └─ fails ─ failed
+ *     queued ─ begins ─ running ─ ends ─ done
+ *           └─ skips ─ skipped  └─ fails ─ failed
  *
- * What a step needs of earlier ones is a line that leaves their lane on the right and comes in above its own.
+ * A dependency is a line that leaves the earlier step's lane on the right and enters the later step's lane from above.
  */
 import type {
   ArcShape,
@@ -57,8 +57,8 @@ export const shapeId = (lane: string, part: LanePlace | LaneTransition): string 
 /** The names of a lane's places and transitions, which are other ones if a person is asked. */
 export const placeNames = ({ isQuestion }: Pick<Lane, 'isQuestion'>): Readonly<Record<LanePlace, string>> =>
   isQuestion
-    ? { toCome: 'to come', atWork: 'asked', done: 'approved', failed: 'refused', leftOut: 'left out' }
-    : { toCome: 'to come', atWork: 'at work', done: 'done', failed: 'failed', leftOut: 'left out' };
+    ? { toCome: 'queued', atWork: 'asked', done: 'approved', failed: 'refused', leftOut: 'skipped' }
+    : { toCome: 'queued', atWork: 'running', done: 'done', failed: 'failed', leftOut: 'skipped' };
 
 /** For each source of a gate a track on the right. Two sources can have the same one, above each other. */
 const tracksOf = (lanes: readonly Lane[]): ReadonlyMap<string, number> => {
@@ -227,12 +227,12 @@ const laneShapes = (lane: Lane, top: number, columnAt: (column: number) => numbe
 const transitionName = ({ id, isQuestion }: Lane, part: LaneTransition): string => {
   const words: Readonly<Record<LaneTransition, string>> = isQuestion
     ? {
-        begins: 'is asked',
+        begins: 'asks for approval',
         ends: 'is approved',
         fails: 'is refused',
-        skips: 'is left out',
+        skips: 'is skipped',
         cancels: 'is cancelled',
       }
-    : { begins: 'begins', ends: 'ends well', fails: 'fails', skips: 'is left out', cancels: 'is cancelled' };
+    : { begins: 'starts', ends: 'succeeds', fails: 'fails', skips: 'is skipped', cancels: 'is cancelled' };
   return `${id} ${words[part]}`;
 };

@@ -1,4 +1,4 @@
-/** What has fired in the net of a plan's run, as far as two markings tell. */
+/** Infers which transitions fired in a plan run's net by comparing two markings. */
 import type { Lane, LanePlace } from '../../models/index.ts';
 import { laneTransitions, shapeId, type LaneTransition } from './lane-layout.ts';
 import type { Firing } from './net-shapes.ts';

@@ -1,8 +1,7 @@
 /**
- * What the page knows, kept up to date by the messages of its local server. Has no socket and no clock of its own, so tests need no
- * browser.
+ * The page's state, updated by messages from the local server. It has no socket or clock of its own, so tests need no browser.
  *
- * Messages change the data at once, but whoever draws it hears of it once a frame, however many arrive.
+ * Messages update the data immediately, but listeners are notified at most once per frame.
  */
 import { withChanges } from '../../models/index.ts';
 import type {
@@ -108,7 +107,7 @@ export class Live {
       answer({
         kind: 'failed',
         reason:
-          'The connection ended before the answer came, so nobody knows whether it was done. Look before you try again.',
+          'The connection was lost before the result arrived. Check whether the action took effect before you retry.',
       });
     this.#actions.clear();
     if (this.#contact.kind === 'away' || this.#contact.kind === 'refused') return;

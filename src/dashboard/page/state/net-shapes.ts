@@ -1,4 +1,4 @@
-/** How tokens move in the drawing of a net, and what of it is seen. */
+/** Geometry for drawing a net: the paths of moving tokens, and which shapes are visible. */
 import type { ArcShape, NetShapes, Point } from '../../models/index.ts';
 
 /** A transition has fired, perhaps many times at once. */

@@ -1,4 +1,4 @@
-/** The connection with the local server. It comes back by itself. */
+/** The WebSocket connection to the local server. It reconnects automatically. */
 import { livePath } from '../../models/index.ts';
 import type { PageMessage, ServerMessage } from '../../models/index.ts';
 import type { Live } from './live.ts';

@@ -1,4 +1,4 @@
-/** Spans of time in words, and a scale for an axis of time. */
+/** Formats durations, and chooses the ticks of a time axis. */
 
 const second = 1000;
 const minute = 60 * second;

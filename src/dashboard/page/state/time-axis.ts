@@ -1,4 +1,4 @@
-/** The time axis of a run: from its beginning to now, and a part on the right for the steps that are still to come. */
+/** A run's time axis: from its start to now, with space on the right for steps that have not started. */
 import type { PlanRunView } from '../../models/index.ts';
 import { tickText, ticksUntil } from './spans.ts';
 

@@ -1,4 +1,4 @@
-/** The servers, who has led them, and what changed in the last hour. */
+/** The Cluster page: the servers, past leaders, and the last hour's changes. */
 import type { JSX } from 'preact';
 import type { Happening, ServerRow } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
@@ -30,8 +30,8 @@ export function ClusterPage(): JSX.Element {
               <Server key={server.id} server={server} />
             ))}
           </ul>
-          <Happenings title="Changed in the last hour" happenings={changes} none="Nothing has changed." />
-          <Happenings title="Who led" happenings={leaders} none="No change of the leader is known." />
+          <Happenings title="Changes in the last hour" happenings={changes} none="No changes." />
+          <Happenings title="Leader history" happenings={leaders} none="No leader changes observed." />
         </>
       )}
     </Showing>
@@ -45,7 +45,7 @@ const countText = ({ length }: readonly ServerRow[]): string =>
 const numbers: readonly (readonly [name: string, of: (server: ServerRow) => number])[] = [
   ['Agents', ({ agents }) => agents],
   ['Keys', ({ keys }) => keys],
-  ['Behind', ({ lag }) => lag],
+  ['Lag', ({ lag }) => lag],
 ];
 
 const Server = ({ server }: { readonly server: ServerRow }): JSX.Element => (

@@ -1,4 +1,4 @@
-/** One future: its value, who made it, who waits for it, and who has used which generation. */
+/** The page for one future: its value, its producer, its waiters, and which generation each node used. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { FutureUse, FutureView, ShownValue } from '../../models/index.ts';
@@ -12,12 +12,12 @@ import { Waiters } from '../parts/waiters.tsx';
 import { firstWindow } from '../state/row-heights.ts';
 
 const stateTexts: Readonly<Record<FutureView['state'], string>> = {
-  pending: 'Announced, no value yet',
-  resolved: 'Has a value',
-  rejected: 'Failed',
-  expired: 'Too old',
-  absent: 'Nobody has announced it',
-  hidden: 'You may not see it',
+  pending: 'Pending',
+  resolved: 'Resolved',
+  rejected: 'Rejected',
+  expired: 'Expired',
+  absent: 'Not declared',
+  hidden: 'Permission denied',
 };
 
 export function FuturePage({ futureKey }: { readonly futureKey: string }): JSX.Element {
@@ -39,15 +39,13 @@ export function FuturePage({ futureKey }: { readonly futureKey: string }): JSX.E
             <Facts view={view} />
             <p class="ways">
               <Actions actions={view.actions} />
-              {view.story !== undefined && (
-                <To place={{ kind: 'wait', key: view.key }}>The way to the cause</To>
-              )}
+              {view.story !== undefined && <To place={{ kind: 'wait', key: view.key }}>Trace the cause</To>}
             </p>
           </header>
           {view.state !== 'hidden' && (
             <>
               <Waiters waiters={view.waiters} look={look} />
-              <Section title="Used by" rows={view.uses} none="No run has used it.">
+              <Section title="Used by" rows={view.uses} none="No recent Puppet run used this value.">
                 {(use) => <Use use={use} />}
               </Section>
             </>
@@ -66,13 +64,13 @@ function Value({ value }: { readonly value: ShownValue }): JSX.Element {
           <pre dir="auto" tabIndex={0}>
             {value.text}
           </pre>
-          {!value.isWhole && <figcaption>Only the beginning is shown.</figcaption>}
+          {!value.isWhole && <figcaption>The value is truncated.</figcaption>}
         </figure>
       );
     case 'bytes':
-      return <p class="note">{value.size.toLocaleString('en')} bytes that are not text</p>;
+      return <p class="note">{value.size.toLocaleString('en')} bytes of binary data</p>;
     case 'sensitive':
-      return <p class="note">The value is secret, so it never comes to this page.</p>;
+      return <p class="note">The value is sensitive, so it is never sent to the browser.</p>;
     default:
       return value satisfies never;
   }
@@ -95,7 +93,7 @@ const Facts = ({ view }: { readonly view: FutureView }): JSX.Element => (
   <dl class="facts">
     {view.generation > 0 && <Fact name="Generation">{view.generation}</Fact>}
     {view.producer !== undefined && (
-      <Fact name="Made by">
+      <Fact name="Producer">
         <bdi>{view.producer}</bdi>
       </Fact>
     )}
@@ -105,7 +103,7 @@ const Facts = ({ view }: { readonly view: FutureView }): JSX.Element => (
       </Fact>
     )}
     {view.deadlineAtMs !== undefined && (
-      <Fact name="Fails without a value">
+      <Fact name="Deadline">
         <Until atMs={view.deadlineAtMs} />
       </Fact>
     )}
@@ -124,12 +122,12 @@ const Facts = ({ view }: { readonly view: FutureView }): JSX.Element => (
 
 const Use = ({ use: { node, run, generation, isOld } }: { readonly use: FutureUse }): JSX.Element => (
   <div class="line">
-    <Status sign={isOld ? 'caution' : 'good'}>{isOld ? 'Old' : 'Present'}</Status>
+    <Status sign={isOld ? 'caution' : 'good'}>{isOld ? 'Outdated' : 'Current'}</Status>
     <span class="name">
       <ToNode node={node} />
     </span>
     <span class="detail">
-      generation {generation}, in run <bdi>{run}</bdi>
+      generation {generation}, in Puppet run <bdi>{run}</bdi>
     </span>
   </div>
 );

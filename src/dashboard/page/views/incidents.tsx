@@ -1,4 +1,4 @@
-/** What was wrong in the last week, and one incident at its own address. */
+/** The incident history for the last week, and the page for one incident. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { IncidentView, PastIncident } from '../../models/index.ts';
@@ -16,20 +16,20 @@ export function IncidentsPage(): JSX.Element {
   const [window, look] = useState(firstWindow);
   const shown = useTopic({ kind: 'incidents', window });
   return (
-    <Showing shown={shown} title="The last week">
+    <Showing shown={shown} title="Incident history">
       {({ past, isKnown, isWritten }) => (
         <>
           <header class="summary">
-            <Heading title="The last week">What was wrong in the last week</Heading>
+            <Heading title="Incident history">Incidents in the last week</Heading>
             <p class="note">
               {isWritten
-                ? 'Dashboards write this down for as long as one of them runs, also if nobody looks at it.'
-                : 'This dashboard writes nothing down, because the policies do not let you resolve incidents/*. Others may do it.'}
+                ? 'Incidents are recorded while at least one dashboard is running, even with no browser open.'
+                : 'This dashboard does not record incidents, because you lack permission to resolve incidents/*. Other dashboards may record them.'}
             </p>
           </header>
           {past.total === 0 ? (
-            <Empty title={isKnown ? 'Nothing is written down' : 'You may not see it'}>
-              {!isKnown && <p>The policies do not let you subscribe to incidents/**.</p>}
+            <Empty title={isKnown ? 'No incidents recorded' : 'Permission denied'}>
+              {!isKnown && <p>You lack permission to subscribe to incidents/**.</p>}
             </Empty>
           ) : (
             <LongList list={past} label="Incidents" guess={44} look={look} draw={drawPast} />
@@ -54,7 +54,7 @@ export function IncidentPage({ cluster, id, atMs }: IncidentPageProps): JSX.Elem
         <>
           <Incident view={view} />
           {view.others.length > 0 && (
-            <Section title="The same, at other times" rows={view.others} none="">
+            <Section title="Other occurrences" rows={view.others} none="">
               {drawPast}
             </Section>
           )}
@@ -72,9 +72,9 @@ const Incident = ({
   if (!isHere)
     return (
       <>
-        <Heading title="Another cluster">This link is about another cluster</Heading>
+        <Heading title="Another cluster">This link is for another cluster</Heading>
         <Empty title={cluster}>
-          <p>Run futurestore dashboard with your profile of that cluster, and open the link again.</p>
+          <p>Run futurestore dashboard with your profile for that cluster, and open the link again.</p>
         </Empty>
       </>
     );
@@ -83,7 +83,7 @@ const Incident = ({
       <>
         <header class="summary">
           <p class="above">
-            <Status sign="bad">It goes on</Status>
+            <Status sign="bad">Ongoing</Status>
           </p>
           <Heading title={present.what}>
             <Sentence incident={present} />
@@ -97,10 +97,10 @@ const Incident = ({
   if (past !== undefined) return <Past past={past} />;
   return (
     <>
-      <Heading title="Incident">Nobody remembers this incident</Heading>
-      <Empty title="It is over">
+      <Heading title="Incident">Incident not found</Heading>
+      <Empty title="It is no longer active, and has no record">
         <p>
-          What was wrong is kept for a week. <To place={{ kind: 'incidents' }}>See what is there</To>
+          Incidents are kept for a week. <To place={{ kind: 'incidents' }}>View the history</To>
         </p>
       </Empty>
     </>
@@ -110,18 +110,18 @@ const Incident = ({
 const Past = ({ past }: { readonly past: PastIncident }): JSX.Element => (
   <header class="summary">
     <p class="above">
-      <Status sign="good">It is over</Status>
+      <Status sign="good">Ended</Status>
     </p>
     <Heading title={past.what}>
       <bdi>{past.what}</bdi>
     </Heading>
     <p class="story">
       <Period past={past} />
-      {past.nodes > 0 && `, ${plural(past.nodes, 'node')} concerned`}
+      {past.nodes > 0 && `, ${plural(past.nodes, 'node')} affected`}
     </p>
     {past.effect !== '' && <LongText text={past.effect} />}
     {past.said.length > 0 && (
-      <ul aria-label="What people said">
+      <ul aria-label="Notes">
         {past.said.map((text) => (
           <li key={text}>
             <bdi>{text}</bdi>

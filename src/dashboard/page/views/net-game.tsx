@@ -1,4 +1,4 @@
-/** The token game of a net: a click on a transition that can fire moves the tokens. */
+/** The token game: clicking an enabled transition fires it and moves the tokens. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { drawnNodesMax, type GameMove, type NetGameView } from '../../models/index.ts';
@@ -45,20 +45,19 @@ const Game = ({ view, play }: GameProps): JSX.Element => {
         </Heading>
         <p class="note">
           {plural(places, 'place')} and {plural(transitions, 'transition')}.
-          {picture !== undefined &&
-            ' Click a transition with a bold frame: it takes tokens and gives tokens.'}
+          {picture !== undefined && ' Click a transition with a bold border to fire it.'}
         </p>
       </header>
       <Controls view={view} play={play} />
       {picture === undefined ? (
         <p class="empty">
-          This net has more than {drawnNodesMax} places and transitions, too many for a picture. Play it with
-          the lists below.
+          This net has more than {drawnNodesMax} places and transitions, too many to draw. Use the lists below
+          to play it.
         </p>
       ) : (
         <Board view={view} picture={picture} play={play} />
       )}
-      <Said text={last && `${last.name} has fired. ${plural(enabled.total, 'transition')} can fire now.`} />
+      <Said text={last && `${last.name} fired. ${plural(enabled.total, 'transition')} can fire now.`} />
       <div class="game-lists">
         <CanFire view={view} play={play} />
         <Tokens view={view} />
@@ -79,7 +78,7 @@ const Game = ({ view, play }: GameProps): JSX.Element => {
       </div>
       <Replay play={play} />
       <section>
-        <h2>The same in a terminal</h2>
+        <h2>Equivalent command</h2>
         <Command text={command} />
       </section>
     </>
@@ -106,13 +105,13 @@ const Controls = ({ view, play }: GameProps): JSX.Element => {
         Step back
       </button>
       <button type="button" disabled={isOver} onClick={() => play({ name: 'next' })}>
-        {isReplay ? `Next step (${(steps - taken).toLocaleString('en')} left)` : 'Any step'}
+        {isReplay ? `Next step (${(steps - taken).toLocaleString('en')} left)` : 'Random step'}
       </button>
       <button type="button" disabled={isOver} aria-pressed={goesOn} onClick={() => setIsRunning(!goesOn)}>
-        {goesOn ? 'Pause' : 'Play by itself'}
+        {goesOn ? 'Pause' : 'Autoplay'}
       </button>
       <button type="button" disabled={steps === 0} onClick={() => play({ name: 'restart' })}>
-        Start again
+        Restart
       </button>
       <label>
         Seed{' '}
@@ -129,7 +128,7 @@ const Controls = ({ view, play }: GameProps): JSX.Element => {
       </label>
       <div role="status">
         {problem !== undefined && <Status sign="bad">{problem}</Status>}
-        {isOver && <Status sign="off">Nothing can fire any more</Status>}
+        {isOver && <Status sign="off">No transition can fire</Status>}
       </div>
     </div>
   );
@@ -215,7 +214,7 @@ function Board({ view, picture, play }: BoardProps): JSX.Element {
             key={by}
             type="button"
             class="quiet"
-            aria-label={by === 1 ? 'Larger' : 'Smaller'}
+            aria-label={by === 1 ? 'Zoom in' : 'Zoom out'}
             disabled={zoom(by) === undefined}
             onClick={() => setScale(zoom(by) ?? scale)}
           >
@@ -239,8 +238,8 @@ const listedAtFirst = 30;
 
 const CanFire = ({ view: { enabled }, play }: GameProps): JSX.Element => (
   <section>
-    <h2>Can fire now</h2>
-    {enabled.total === 0 && <p class="none">Nothing.</p>}
+    <h2>Enabled transitions</h2>
+    {enabled.total === 0 && <p class="none">None.</p>}
     <ul class="can-fire" role="list">
       {enabled.first.slice(0, listedAtFirst).map(({ id, name }) => (
         <li key={id}>
@@ -257,7 +256,7 @@ const CanFire = ({ view: { enabled }, play }: GameProps): JSX.Element => (
 const Tokens = ({ view: { marked } }: Pick<GameProps, 'view'>): JSX.Element => (
   <section>
     <h2>Tokens</h2>
-    {marked.total === 0 && <p class="none">There are none.</p>}
+    {marked.total === 0 && <p class="none">None.</p>}
     <ul role="list">
       {marked.first.slice(0, listedAtFirst).map(({ id, name, tokens }) => (
         <li key={id}>
@@ -283,10 +282,12 @@ const Replay = ({ play }: Pick<GameProps, 'play'>): JSX.Element => {
     <section>
       <h2>Replay a trace</h2>
       <form class="replay" onSubmit={replay}>
-        <label for="trace">What futurestore net check --json prints, or names with commas between</label>
+        <label for="trace">
+          The output of futurestore net check --json, or comma-separated transition names
+        </label>
         <textarea id="trace" ref={field} rows={3} required maxLength={traceLengthMax} spellcheck={false} />
         <p>
-          <button type="submit">Begin the replay</button>
+          <button type="submit">Start replay</button>
         </p>
       </form>
     </section>

@@ -1,4 +1,4 @@
-/** One node: what it does, awaits and owes, and how its last runs went. */
+/** The page for one node: its status, its waits, the values that it has yet to publish, and its recent Puppet runs. */
 import type { JSX } from 'preact';
 import type { NodeOrder, NodeView, NodeWait, OutdatedValue, OwedKey, RunRow } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
@@ -41,8 +41,8 @@ export function NodePage({ node }: { readonly node: string }): JSX.Element {
           {view.isKnown ? (
             <Parts view={view} />
           ) : (
-            <Empty title="Nothing is known of this node">
-              <p>It has never run here, or you may not see its keys.</p>
+            <Empty title="Unknown node">
+              <p>This node has never reported to the cluster, or you lack permission to see its keys.</p>
             </Empty>
           )}
         </>
@@ -64,16 +64,20 @@ const Facts = ({ facts }: Pick<NodeView, 'facts'>): JSX.Element => (
 
 const Parts = ({ view }: { readonly view: NodeView }): JSX.Element => (
   <>
-    <Section title="Waits for" rows={view.waits} none="It waits for nothing.">
+    <Section title="Waiting for" rows={view.waits} none="This node is not waiting for any value.">
       {(wait) => <WaitText wait={wait} />}
     </Section>
-    <Section title="Owes others" rows={view.owes} none="Nobody waits for a value of this node.">
+    <Section
+      title="Values to publish"
+      rows={view.owes}
+      none="No client is waiting for a value from this node."
+    >
       {(owed) => <OwedText owed={owed} />}
     </Section>
     {view.restartsOwed.length > 0 && (
       <section>
-        <h2>Restarts that are still due</h2>
-        <p>They were due in an earlier run, and will be made in the next one.</p>
+        <h2>Pending restarts</h2>
+        <p>An earlier Puppet run did not complete these restarts. The next one will perform them.</p>
         <ul class="plain">
           {view.restartsOwed.map((resource) => (
             <li key={resource}>
@@ -84,7 +88,7 @@ const Parts = ({ view }: { readonly view: NodeView }): JSX.Element => (
       </section>
     )}
     {view.outdated.length > 0 && (
-      <Section title="Works with old values" rows={view.outdated} none="">
+      <Section title="Outdated values in use" rows={view.outdated} none="">
         {(value) => <OutdatedText value={value} />}
       </Section>
     )}
@@ -93,7 +97,7 @@ const Parts = ({ view }: { readonly view: NodeView }): JSX.Element => (
         {(order) => <OrderText node={view.node} order={order} />}
       </Section>
     )}
-    <Section title="Last runs" rows={view.runs} none="No run is known.">
+    <Section title="Recent Puppet runs" rows={view.runs} none="No Puppet runs recorded.">
       {(run) => <RunText run={run} />}
     </Section>
   </>
@@ -106,7 +110,7 @@ const WaitText = ({
 }): JSX.Element => (
   <div class="entry">
     <p class="what">
-      <Status sign={isVain ? 'bad' : 'waiting'}>{isVain ? 'In vain' : 'Waiting'}</Status>
+      <Status sign={isVain ? 'bad' : 'waiting'}>{isVain ? 'Stuck' : 'Waiting'}</Status>
       <span class="since">
         for <Span sinceMs={sinceMs} />
       </span>
@@ -136,7 +140,7 @@ const WaitText = ({
 const OwedText = ({ owed: { key, place, waiters, sinceMs } }: { readonly owed: OwedKey }): JSX.Element => (
   <div class="line">
     <Status sign={waiters > 0 ? 'waiting' : 'off'}>
-      {waiters > 0 ? plural(waiters, 'wait') : 'No wait'}
+      {waiters > 0 ? plural(waiters, 'wait') : 'No waits'}
     </Status>
     <span class="name">
       <ToFuture futureKey={key} />
@@ -156,12 +160,12 @@ const OwedText = ({ owed: { key, place, waiters, sinceMs } }: { readonly owed: O
 
 const OutdatedText = ({ value: { key, used, present } }: { readonly value: OutdatedValue }): JSX.Element => (
   <div class="line">
-    <Status sign="caution">Old</Status>
+    <Status sign="caution">Outdated</Status>
     <span class="name">
       <ToFuture futureKey={key} />
     </span>
     <span class="detail">
-      used generation {used}, and there is generation {present} now
+      used generation {used}; the current generation is {present}
     </span>
   </div>
 );

@@ -1,4 +1,4 @@
-/** All nodes, those in trouble first. */
+/** The Nodes page: all nodes, unhealthy ones first. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { NodeRow } from '../../models/index.ts';
@@ -39,10 +39,12 @@ export function NodesPage({ filter }: { readonly filter: string }): JSX.Element 
                 </li>
               ))}
             </ul>
-            <Filter kind="nodes" filter={filter} label="Name, status, or words such as role=web" />
+            <Filter kind="nodes" filter={filter} label="Name, status, or a selector such as role=web" />
           </header>
           {nodes.total === 0 ? (
-            <Empty title={filter === '' ? 'No node has run yet' : (problem ?? 'No node matches this')} />
+            <Empty
+              title={filter === '' ? 'No nodes have reported yet' : (problem ?? 'No nodes match the filter')}
+            />
           ) : (
             <LongList list={nodes} label="Nodes" guess={40} look={look} draw={drawNode} />
           )}

@@ -1,4 +1,4 @@
-/** The first page: what is wrong now, since when, whom it holds up, and what to do. */
+/** The home page: current incidents, when they started, which nodes they block, and what to do. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { IncidentRow, NowView } from '../../models/index.ts';
@@ -19,7 +19,7 @@ export function NowPage(): JSX.Element {
   const { contact, line } = useContact();
   const isLive = contact.kind !== 'away' && line.kind === 'live';
   return (
-    <Showing shown={shown} title="What is wrong now">
+    <Showing shown={shown} title="Incidents">
       {({ incidents, snoozed, past, calm, unseen }) => (
         <>
           {incidents.total === snoozed || !isLive ? (
@@ -29,13 +29,19 @@ export function NowPage(): JSX.Element {
               <Heading title={countText(incidents.total - snoozed)}>
                 {countText(incidents.total - snoozed)}
               </Heading>
-              {snoozed > 0 && <p class="note">{snoozed} more at the end of the list: snoozed</p>}
+              {snoozed > 0 && <p class="note">{snoozed} more snoozed, at the end of the list</p>}
             </header>
           )}
           <Unseen reasons={unseen} />
           {incidents.total > 0 && (
             <>
-              <LongList list={incidents} label="What is wrong" guess={200} look={look} draw={drawIncident} />
+              <LongList
+                list={incidents}
+                label="Active incidents"
+                guess={200}
+                look={look}
+                draw={drawIncident}
+              />
               {isLive && (
                 <p class="rest">
                   <Going calm={calm} />
@@ -45,11 +51,11 @@ export function NowPage(): JSX.Element {
           )}
           {past.length > 0 && (
             <>
-              <Section title="What was wrong before" rows={past} none="">
+              <Section title="Recent incidents" rows={past} none="">
                 {drawPast}
               </Section>
               <p class="rest">
-                <To place={{ kind: 'incidents' }}>All of the last week</To>
+                <To place={{ kind: 'incidents' }}>All incidents in the last week</To>
               </p>
             </>
           )}
@@ -60,14 +66,14 @@ export function NowPage(): JSX.Element {
 }
 
 const countText = (count: number): string =>
-  count === 1 ? 'One thing needs you' : `${count.toLocaleString('en')} things need you`;
+  count === 1 ? '1 incident needs attention' : `${count.toLocaleString('en')} incidents need attention`;
 
-/** `isLive`: false while the line to the cluster is cut. What was calm may be wrong by now, and what was wrong may be over. */
+/** `isLive`: false while disconnected from the cluster. The last known state may then be out of date. */
 const Calm = ({ calm, isLive }: Pick<NowView, 'calm'> & { readonly isLive: boolean }): JSX.Element => (
   <div class="calm">
     <SignOf sign={isLive ? 'good' : 'caution'} />
-    <Heading title={isLive ? 'Nothing is wrong' : 'Not known'}>
-      {isLive ? 'Nothing waits in vain' : 'Nobody knows what is wrong now'}
+    <Heading title={isLive ? 'Nothing needs attention' : 'Status unknown'}>
+      {isLive ? 'Nothing needs attention' : 'The current status is unknown'}
     </Heading>
     {isLive && (
       <p>
@@ -77,13 +83,16 @@ const Calm = ({ calm, isLive }: Pick<NowView, 'calm'> & { readonly isLive: boole
   </div>
 );
 
+/** '3 nodes and 1 server healthy.', or no sentence if all counts are zero. */
+const countsText = (counts: Readonly<Record<string, number>>, status: string): readonly string[] => {
+  const parts = Object.entries(counts).flatMap(([noun, count]) => (count > 0 ? [plural(count, noun)] : []));
+  return parts.length === 0 ? [] : [`${listText(parts)} ${status}.`];
+};
+
 const Going = ({ calm }: Pick<NowView, 'calm'>): JSX.Element | null => {
-  const parts = [
-    calm.nodes > 0 && plural(calm.nodes, 'node'),
-    calm.servers > 0 && plural(calm.servers, 'server'),
-    calm.runs > 0 && plural(calm.runs, 'run'),
-    calm.plans > 0 && plural(calm.plans, 'plan'),
-    calm.waits > 0 && plural(calm.waits, 'wait'),
-  ].filter((part) => part !== false);
-  return parts.length === 0 ? null : <>These go on as they should: {listText(parts)}.</>;
+  const sentences = [
+    ...countsText({ node: calm.nodes, server: calm.servers }, 'healthy'),
+    ...countsText({ 'Puppet run': calm.runs, 'plan run': calm.plans, wait: calm.waits }, 'in progress'),
+  ];
+  return sentences.length === 0 ? null : <>{sentences.join(' ')}</>;
 };

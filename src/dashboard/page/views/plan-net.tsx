@@ -1,4 +1,4 @@
-/** The run of a plan as its net: the nodes are tokens, and each step is a lane. */
+/** A plan run drawn as a net: nodes are tokens, and each step is a lane. */
 import type { JSX } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
 import { lanePlaces } from '../../models/index.ts';
@@ -40,14 +40,17 @@ export function PlanNetPage({ plan, run }: PlanNetPageProps): JSX.Element {
               </div>
             )}
             <p>
-              <To place={{ kind: 'plan-run', plan, run }}>Steps and times of this run</To>
+              <To place={{ kind: 'plan-run', plan, run }}>Show the timeline</To>
             </p>
           </header>
           {view.isKnown ? (
             <PlanNet view={view} />
           ) : (
-            <Empty title="There is no such run">
-              <p>Only the newest runs of a plan are kept. Or you may not see it.</p>
+            <Empty title="Run not found">
+              <p>
+                Only a plan’s most recent runs are kept. This one may have been deleted, or you may lack
+                permission to see it.
+              </p>
             </Empty>
           )}
         </>
@@ -82,12 +85,12 @@ function PlanNet({ view }: { readonly view: PlanNetView }): JSX.Element {
     <>
       <Lanes plan={plan} run={run} lanes={lanes} />
       <p class="note">
-        Each dot is a node, and a number stands for many. A dashed line shows what must be done before a step
-        begins.
+        Each dot is a node, and larger groups are shown as a number. Dashed lines show which steps must finish
+        before another starts.
       </p>
       <Said text={newest && `${newest.who} ${newest.text}`} />
       {latest.length > 0 && (
-        <Section title="What happened last" rows={latest} none="Nothing yet.">
+        <Section title="Recent events" rows={latest} none="Nothing yet.">
           {({ atMs, who, text }) => (
             <p class="line latest">
               <span>
@@ -100,7 +103,7 @@ function PlanNet({ view }: { readonly view: PlanNetView }): JSX.Element {
           )}
         </Section>
       )}
-      <Section title="Who is where" rows={lanes} none="The plan has no steps.">
+      <Section title="Nodes by step" rows={lanes} none="The plan has no steps.">
         {(lane) => <WhoIsWhere lane={lane} />}
       </Section>
     </>
@@ -131,7 +134,7 @@ function Lanes({ plan, run, lanes }: LanesProps): JSX.Element {
         height={height}
         viewBox={`0 0 ${width} ${height}`}
         role="img"
-        aria-label={`The net of ${plan}. “Who is where” below says the same in words.`}
+        aria-label={`The net of ${plan}. “Nodes by step” below has the same information as text.`}
       >
         <NetPicture shapes={shapes} marking={marking} fired={fired} />
       </svg>

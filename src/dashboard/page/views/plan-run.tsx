@@ -1,4 +1,4 @@
-/** The run of a plan: steps from top to bottom, time from left to right. */
+/** The page for one plan run: steps from top to bottom, time from left to right. */
 import type { JSX } from 'preact';
 import { useCallback, useState } from 'preact/hooks';
 import type { PlanRunView } from '../../models/index.ts';
@@ -30,8 +30,11 @@ export function PlanRunPage({ plan, run, step }: PlanRunPageProps): JSX.Element 
           {view.isKnown ? (
             <Timeline view={view} open={step} look={look} />
           ) : (
-            <Empty title="There is no such run">
-              <p>Only the newest runs of a plan are kept. Or you may not see it.</p>
+            <Empty title="Run not found">
+              <p>
+                Only a plan’s most recent runs are kept. This one may have been deleted, or you may lack
+                permission to see it.
+              </p>
             </Empty>
           )}
         </>
@@ -44,7 +47,7 @@ const RunHeader = ({ view }: { readonly view: PlanRunView }): JSX.Element => (
   <header class="summary">
     <p class="above">
       <Status sign={view.tone}>{view.status}</Status>
-      {view.isNoop && <span class="badge">Changes nothing (noop)</span>}
+      {view.isNoop && <span class="badge">Dry run (noop)</span>}
     </p>
     <Heading title={`${view.plan}: ${view.status}`}>
       <bdi>{view.plan}</bdi>

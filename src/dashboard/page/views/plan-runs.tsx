@@ -1,4 +1,4 @@
-/** The runs of all plans, the newest first. */
+/** The Plans page: all plan runs, newest first. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ComingRun, PlanRunRow } from '../../models/index.ts';
@@ -33,13 +33,13 @@ const drawRun = ({ plan, run, tone, status, detail, startedAtMs, startedBy }: Pl
 
 const drawComing = ({ schedule, plan, by, time, leftOut }: ComingRun): JSX.Element => (
   <li key={schedule}>
-    <bdi>{plan}</bdi> begins on {time}
+    <bdi>{plan}</bdi> starts on {time}
     <span class="note">
       {' schedule '}
       <bdi>{schedule}</bdi>
       {', by '}
       <bdi>{by}</bdi>
-      {leftOut !== undefined && `; the last time was left out: ${leftOut}`}
+      {leftOut !== undefined && `; the previous run was skipped: ${leftOut}`}
     </span>
   </li>
 );
@@ -52,17 +52,17 @@ export function PlanRunsPage(): JSX.Element {
       {({ runs, coming }) => (
         <>
           <header class="summary">
-            <Heading title="Plans">Runs of plans</Heading>
-            {runs.total > 0 && <p>{plural(runs.total, 'run')}, the newest first</p>}
-            {coming.length > 0 && <ul aria-label="Coming runs">{coming.map(drawComing)}</ul>}
+            <Heading title="Plans">Plan runs</Heading>
+            {runs.total > 0 && <p>{plural(runs.total, 'run')}, newest first</p>}
+            {coming.length > 0 && <ul aria-label="Upcoming runs">{coming.map(drawComing)}</ul>}
           </header>
           {runs.total === 0 ? (
             <Empty title="No plan has run yet">
-              <p>A plan applies catalogs on many nodes, in order. Start one with:</p>
+              <p>A plan runs steps on many nodes in a defined sequence. Start one with:</p>
               <Command text="futurestore plan run PLAN" />
             </Empty>
           ) : (
-            <LongList list={runs} label="Runs of plans" guess={40} look={look} draw={drawRun} />
+            <LongList list={runs} label="Plan runs" guess={40} look={look} draw={drawRun} />
           )}
         </>
       )}

@@ -1,4 +1,4 @@
-/** Why one key has no value: the way from the key to the cause, and who waits for it. */
+/** Explains why a key has no value: the chain of waits that leads to the cause, and who is waiting. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ChainLink, WaitView } from '../../models/index.ts';
@@ -20,11 +20,9 @@ export function WaitPage({ waitKey }: { readonly waitKey: string }): JSX.Element
           <header class="summary">
             <p class="above">
               {story === undefined ? (
-                <Status sign="good">The value is there</Status>
+                <Status sign="good">Resolved</Status>
               ) : (
-                <Status sign={isVain ? 'bad' : 'waiting'}>
-                  {isVain ? 'Nobody is at work on it' : 'Awaited'}
-                </Status>
+                <Status sign={isVain ? 'bad' : 'waiting'}>{isVain ? 'Stuck' : 'Waiting'}</Status>
               )}
             </p>
             <Heading title={key}>
@@ -34,7 +32,7 @@ export function WaitPage({ waitKey }: { readonly waitKey: string }): JSX.Element
             {advice !== undefined && <p class="advice">{advice}</p>}
             <p class="ways">
               <Actions actions={actions} />
-              <To place={{ kind: 'future', key }}>About this future</To>
+              <To place={{ kind: 'future', key }}>View this future</To>
             </p>
           </header>
           <Chain {...way} />
@@ -51,7 +49,7 @@ function Chain({ chain, closes }: Pick<WaitView, 'chain' | 'closes'>): JSX.Eleme
   const circleFrom = closes === undefined ? chain.length : chain.findIndex(({ key }) => key === closes);
   return (
     <section>
-      <h2>The way to the cause</h2>
+      <h2>Chain of waits</h2>
       <ol class="chain">
         {chain.map((link, index) => (
           <li
@@ -67,7 +65,8 @@ function Chain({ chain, closes }: Pick<WaitView, 'chain' | 'closes'>): JSX.Eleme
       </ol>
       {closes !== undefined && (
         <p class="circle-text">
-          … and that is where it began: <strong>these wait for each other</strong>, so no waiting helps.
+          The chain leads back to an earlier key. <strong>This is a deadlock</strong>: waiting longer will not
+          help.
         </p>
       )}
     </section>
@@ -91,17 +90,17 @@ const LinkText = ({
     </p>
     <p>
       {who === undefined ? (
-        'Nobody who could publish it is known.'
+        'No producer is known for this key.'
       ) : isLast && closes === undefined && waitsAt === undefined ? (
         <>
-          It is up to <ToNode node={who} />.
+          Its producer is <ToNode node={who} />.
         </>
       ) : (
         <>
           <ToNode node={who} /> publishes it
           {publishedBy !== undefined && (
             <>
-              {' by '}
+              {' with '}
               <bdi class="resource">{publishedBy}</bdi>
             </>
           )}

@@ -1,4 +1,4 @@
-/** Everybody who waits, grouped by what is missing. */
+/** The Waits page: all waits, grouped by the missing value. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { MissingKey } from '../../models/index.ts';
@@ -13,7 +13,7 @@ import { firstWindow } from '../state/row-heights.ts';
 const drawMissing = ({ what, key, story, isVain, sinceMs, waiters }: MissingKey): JSX.Element => (
   <article class="entry">
     <p class="what">
-      <Status sign={isVain ? 'bad' : 'waiting'}>{isVain ? 'In vain' : 'Waiting'}</Status>
+      <Status sign={isVain ? 'bad' : 'waiting'}>{isVain ? 'Stuck' : 'Waiting'}</Status>
       <span class="since">
         for <Span sinceMs={sinceMs} />
       </span>
@@ -40,16 +40,16 @@ export function WaitsPage({ filter }: { readonly filter: string }): JSX.Element 
   const [window, look] = useState(firstWindow);
   const shown = useTopic({ kind: 'waits', filter, window });
   return (
-    <Showing shown={shown} title="Who waits">
+    <Showing shown={shown} title="Waits">
       {({ missing, vain, unseen }) => (
         <>
           <header class="summary">
-            <Heading title="Who waits">Who waits for what</Heading>
+            <Heading title="Waits">Waits</Heading>
             <p>
               {plural(missing.total, 'missing value')}
               {vain > 0 && (
                 <>
-                  , <strong>nobody is at work on {vain.toLocaleString('en')} of them</strong>
+                  , <strong>{vain.toLocaleString('en')} stuck</strong>
                 </>
               )}
             </p>
@@ -57,7 +57,7 @@ export function WaitsPage({ filter }: { readonly filter: string }): JSX.Element 
           </header>
           <Unseen reasons={unseen} />
           {missing.total === 0 ? (
-            <Empty title={filter === '' ? 'Nobody waits for anything' : 'No wait matches this'} />
+            <Empty title={filter === '' ? 'No client is waiting' : 'No waits match the filter'} />
           ) : (
             <LongList list={missing} label="Missing values" guess={120} look={look} draw={drawMissing} />
           )}

@@ -1,4 +1,4 @@
-/** Does what a page asks for, as the viewer. */
+/** Performs the actions that the page requests, with the viewer's identity. */
 import type { Client } from '../../../client/index.ts';
 import { forgetNodes, planTexts, releaseTurn } from '../../../orchestration/operations/index.ts';
 import type { OperationContext, StoreClient } from '../../../orchestration/operations/index.ts';
@@ -45,22 +45,22 @@ export const act = async (actor: Actor, plans: PlansPicture, request: ActionRequ
       const { agents, graceMs } = await client.drainServer(request.server, { timeoutMs });
       return agents === 0
         ? 'The server is drained. It had no agents.'
-        : `The server is being drained: its ${agents} agents leave within ${Math.ceil(graceMs / 1000)} s.`;
+        : `The server is draining: its ${agents} agents will move within ${Math.ceil(graceMs / 1000)} s.`;
     }
     case 'end-drain':
       await client.drainServer(request.server, { end: true, timeoutMs });
-      return 'The server takes agents again.';
+      return 'The server accepts agents again.';
     case 'revoke': {
       const principal = parsePrincipal(request.principal);
-      if (principal === undefined) throw new Error(`${request.principal} is no principal`);
+      if (principal === undefined) throw new Error(`${request.principal} is not a valid principal`);
       await client.revoke({ kind: 'principal', ...principal }, { timeoutMs });
-      return `${request.principal} is revoked.`;
+      return `Revoked access for ${request.principal}.`;
     }
     case 'restore': {
       const principal = parsePrincipal(request.principal);
-      if (principal === undefined) throw new Error(`${request.principal} is no principal`);
+      if (principal === undefined) throw new Error(`${request.principal} is not a valid principal`);
       await client.restore({ kind: 'principal', ...principal }, { timeoutMs });
-      return `${request.principal} has its access again.`;
+      return `Restored access for ${request.principal}.`;
     }
     case 'rerun':
       return rerunAction(context, request);
@@ -83,17 +83,17 @@ export const act = async (actor: Actor, plans: PlansPicture, request: ActionRequ
       };
       const key = noteKey(incident, nameOf(actor.principal));
       await client.resolve(key, { json: value }, { supersede: true, timeoutMs });
-      return forMs > 0 ? 'It is snoozed, for everybody.' : 'Everybody can see it now.';
+      return forMs > 0 ? 'The incident is snoozed for all viewers.' : 'Your note is visible to all viewers.';
     }
     case 'take-back-note':
       await client.delete(noteKey(request.incident, nameOf(actor.principal)), { timeoutMs });
-      return 'What you had said is gone.';
+      return 'Your note was removed.';
     case 'name-cluster': {
       const name = request.text.trim();
       if (name === '' || name.length > clusterNameLengthMax)
-        throw new Error(`A name has 1 to ${clusterNameLengthMax} characters.`);
+        throw new Error(`The name must have 1 to ${clusterNameLengthMax} characters.`);
       await client.resolve(clusterNameKey, name, { supersede: true, timeoutMs });
-      return `The cluster is called ${name}.`;
+      return `The cluster is now named ${name}.`;
     }
     case 'approve':
     case 'refuse':
@@ -108,17 +108,17 @@ const releaseAction = async (
   { turn, node, reason: typed }: Extract<ActionRequest, { readonly name: 'release' }>,
 ): Promise<string> => {
   const reason = typed.trim().slice(0, noteLengthMax);
-  if (reason === '') throw new Error('Give a reason, which everyone can see.');
-  const late = `${node} no longer keeps its turn of ${turn}, so nothing was released.`;
+  if (reason === '') throw new Error('Enter a reason. It will be visible to everyone.');
+  const late = `${node} no longer holds turn ${turn}, so nothing was released.`;
   await releaseTurn(context, { turn, node, reason, when: 'kept' }).catch(
     refusedAs({ not_found: late, turn_in_use: late }),
   );
-  return `The turn of ${node} is released.`;
+  return `Released turn ${turn} on ${node}.`;
 };
 
 const forgetAction = async (context: OperationContext, node: string): Promise<string> => {
   await forgetNodes(context, [node]).catch(
-    refusedAs({ node_connected: `${node} is there again, so it can’t be forgotten.` }),
+    refusedAs({ node_connected: `${node} is connected again, so it cannot be forgotten.` }),
   );
-  return `${node} is forgotten.`;
+  return `The records of ${node} were deleted.`;
 };

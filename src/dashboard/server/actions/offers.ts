@@ -1,4 +1,4 @@
-/** The actions that a page offers, each with the question before it and the command that does the same. */
+/** The actions that the page offers, each with its confirmation text and its equivalent command. */
 import type { MemberStatus } from '../../../client/index.ts';
 import {
   approvalKey,
@@ -53,10 +53,10 @@ const shownWork = (lines: readonly string[]): readonly string[] => [
     .map((line) =>
       line.length <= workLengthMax
         ? line
-        : `${line.slice(0, workLengthMax)}… and ${line.length - workLengthMax} more characters: the command below shows all`,
+        : `${line.slice(0, workLengthMax)}… and ${line.length - workLengthMax} more characters: the command below shows everything`,
     ),
   ...(lines.length > workLinesMax
-    ? [`${lines.length - workLinesMax} more steps: the command below shows all`]
+    ? [`${lines.length - workLinesMax} more steps: the command below shows everything`]
     : []),
 ];
 
@@ -83,15 +83,15 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
       [...nodes].every((node) => rights.may('resolve', orderKey(node, '*', '*'))));
   const revoke = (principal: string): Action => ({
     request: { name: 'revoke', principal },
-    label: 'Revoke its access',
-    question: `All servers close the connections of ${principal} and refuse new ones. Whoever waits for its values gets an error. futurestore acl restore takes it back.`,
+    label: 'Revoke access',
+    question: `All servers will disconnect ${principal} and refuse its connections. Clients that wait for its values will get an error. Undo this with futurestore acl restore.`,
     command: command('acl', 'revoke', principal),
     isFinal: false,
   });
   const restore = (principal: string): Action => ({
     request: { name: 'restore', principal },
-    label: 'Give its access back',
-    question: `All servers let ${principal} in again.`,
+    label: 'Restore access',
+    question: `All servers will accept connections from ${principal} again.`,
     command: command('acl', 'restore', principal),
     isFinal: false,
   });
@@ -102,7 +102,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
     return [
       {
         request: { name: 'rerun', node, run: run.facts.id, step: step.name },
-        label: 'Run it again',
+        label: 'Rerun',
         question: `${node} does step ${step.name} of the plan ${run.facts.plan} again, with your rights. ${run.startedBy} has written what it does:`,
         work: shownWork([stepText(step)]),
         command: command('rerun', node),
@@ -118,7 +118,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
       {
         request: { name: 'run', nodes },
         label: `Run Puppet on ${names}`,
-        question: `${names}: the Puppet agent runs now, with your rights.`,
+        question: `This starts a Puppet run on ${names} now, using your permissions.`,
         command: command('run', ...nodes),
         isFinal: false,
       },
@@ -140,8 +140,8 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
         return [
           {
             request: { name: 'end-drain', server: id },
-            label: 'End the drain',
-            question: `${name} takes agents again. Those that have left stay where they are until you rebalance.`,
+            label: 'Stop draining',
+            question: `${name} will accept agents again. Agents that have moved stay on their current servers until you rebalance.`,
             command: command('drain', String(id), '--end'),
             isFinal: false,
           },
@@ -151,7 +151,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
         {
           request: { name: 'drain', server: id },
           label: 'Drain',
-          question: `${name} takes no new agents, its ${connections} agents move to other servers, and it gives up the lead if it has it. This lasts until you end the drain or restart the server.`,
+          question: `${name} will stop accepting agents, move its ${connections} agents to other servers, and transfer leadership if it is the leader. This lasts until you stop draining or restart the server.`,
           command: command('drain', String(id)),
           isFinal: false,
         },
@@ -163,7 +163,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
             {
               request: { name: 'forget', node },
               label: `Forget ${node}`,
-              question: `Only if ${node} is gone for good: what is known of it and its runs is deleted, and nobody misses it any more. The values that it has published stay.`,
+              question: `Do this only if ${node} is gone permanently. Its node record and Puppet run history are deleted, and it is no longer reported as offline. Its published values are kept.`,
               command: command('nodes', '--forget', node),
               isFinal: true,
             },
@@ -174,8 +174,8 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
         ? [
             {
               request: { name: 'release', turn, node, reason: '' },
-              label: `Release the turn of ${node}`,
-              question: `The next node starts at once, even if ${node} is still down. Release ${turn} only if ${node} is healthy again, or the cluster can do without it.`,
+              label: `Release the turn on ${node}`,
+              question: `The next node starts immediately, even if ${node} is still down. Release ${turn} only if ${node} is healthy again, or the cluster can do without it.`,
               command: command('turns', turn, '--release', node),
               text: { label: 'Reason', option: '--reason', isNeeded: true },
               isFinal: true,
@@ -230,7 +230,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
             {
               request: { name: 'name-cluster', text: '' },
               label: 'Name the cluster',
-              question: 'The name stands on every page and in links, for everybody.',
+              question: 'The name appears on every page and in links, for all viewers.',
               command: command('resolve', '--supersede', clusterNameKey),
               text: { label: 'Name', isNeeded: true },
               isFinal: false,
@@ -246,7 +246,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
               {
                 request: { name: 'approve' as const, ...answer },
                 label: 'Approve',
-                question: `${asks} The run goes on as soon as you approve it.`,
+                question: `${asks} If you approve, the run continues immediately.`,
                 command: command('plan', 'approve', id, step),
                 isFinal: true,
               },
@@ -257,7 +257,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
               {
                 request: { name: 'refuse' as const, ...answer, reason: '' },
                 label: 'Refuse',
-                question: `${asks} The step fails if you refuse it, with your reason.`,
+                question: `${asks} If you refuse, the step fails with your reason.`,
                 command: command('plan', 'refuse', id, step),
                 text: { label: 'Reason', option: '--reason', isNeeded: true },
                 isFinal: true,

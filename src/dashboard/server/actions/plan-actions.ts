@@ -31,7 +31,7 @@ export const refusedAs =
 
 const addressOf = ({ byRun }: PlansPicture, run: string): RunAddress => {
   const state = byRun.get(run);
-  if (state === undefined) throw new Error(`The run ${run} is no longer there.`);
+  if (state === undefined) throw new Error(`Run ${run} no longer exists.`);
   return { plan: state.facts.plan, run };
 };
 
@@ -42,10 +42,10 @@ export const rerunAction = async (
   // The viewer has agreed to the step that the page showed.
   const confirm = ([last]: readonly LastWork[]): void => {
     if (last?.run !== run || last.step.name !== step)
-      throw new Error(`${node} has done something else since you have seen this: look at it again.`);
+      throw new Error(`${node} has run another step since this dialog was opened: review it again.`);
   };
   const started = await rerunNodes(context, await namedTargets(context, [node]), { confirm }).catch(
-    refusedAs({ not_found: `Nothing is known that ${node} could do again: use futurestore run.` }),
+    refusedAs({ not_found: `${node} has no recorded step to rerun: use futurestore run.` }),
   );
   return `${node} does it again, in the run ${started.run} of the plan rerun.`;
 };
@@ -62,8 +62,8 @@ export const cancelAction = async (
   run: string,
 ): Promise<string> => {
   const { cancelled } = await cancelRun(context, addressOf(plans, run)).catch(refusedAs({}));
-  if (!cancelled) throw new Error(`The run ${run} had ended already.`);
-  return `The run ${run} is cancelled.`;
+  if (!cancelled) throw new Error(`Run ${run} has already finished.`);
+  return `Run ${run} was cancelled.`;
 };
 
 export const resumeAction = async (
@@ -73,11 +73,11 @@ export const resumeAction = async (
 ): Promise<string> => {
   const started = await resumeRun(context, addressOf(plans, run)).catch(
     refusedAs({
-      still_running: `The run ${run} goes on.`,
-      run_changed: `Somebody has changed the run ${run} since it has ended.`,
+      still_running: `Run ${run} is still running.`,
+      run_changed: `Run ${run} was modified after it finished.`,
     }),
   );
-  return `The run ${started.run} goes on where this one has ended.`;
+  return `Resumed as run ${started.run}.`;
 };
 
 export const answerAction = async (
@@ -89,7 +89,7 @@ export const answerAction = async (
   const refusal = request.name === 'refuse' ? request.reason : undefined;
   await answerStep(context, addressOf(plans, run), { step, refusal }).catch((error: unknown) => {
     const earlier = error instanceof NoQuestionError ? error.earlierAnswer : '';
-    return refusedAs({ no_question: `The step ${step} asks nothing now${earlier}.` })(error);
+    return refusedAs({ no_question: `Step ${step} is not waiting for approval${earlier}.` })(error);
   });
-  return `The step ${step} is ${refusal === undefined ? 'approved' : 'refused'}.`;
+  return `Step ${step} was ${refusal === undefined ? 'approved' : 'refused'}.`;
 };

@@ -1,4 +1,4 @@
-/** What the viewer may do, so that nothing else is offered. The servers decide again when it is done. */
+/** Reads the viewer's permissions, so that only permitted actions are offered. The servers still authorize each action. */
 import { FuturestoreError, type AccessState, type Client } from '../../../client/index.ts';
 import { nameOf } from '../../../orchestration/waits/index.ts';
 import {

@@ -1,4 +1,4 @@
-/** Follows the cluster, and keeps what the views need. */
+/** Watches the cluster, and keeps the data that the views need. */
 import type { ClusterStatus, Future } from '../../../client/index.ts';
 import {
   allWaits,
@@ -154,12 +154,9 @@ export class ClusterFacts implements Facts {
       return new FollowedKeys({ client, patterns, read, put, changed, signal });
     };
     this.#followed = new Map<string, FollowState>([
-      ['runs', follow(runsPattern, runOf, (key, run) => this.#putRun(key, run))],
-      [
-        'waiting runs',
-        follow(waitingRecordsPattern, recordOf, (key, record) => this.#putRecord(key, record)),
-      ],
-      ['plans', follow(runRecordsPattern, planPartOf, (key, future) => this.#putPlanPart(key, future))],
+      ['Puppet runs', follow(runsPattern, runOf, (key, run) => this.#putRun(key, run))],
+      ['waits', follow(waitingRecordsPattern, recordOf, (key, record) => this.#putRecord(key, record))],
+      ['plan runs', follow(runRecordsPattern, planPartOf, (key, future) => this.#putPlanPart(key, future))],
       [
         'orders',
         follow(ordersOfNodePattern('*'), planPartOf, (key, future) => this.#putPlanPart(key, future)),
@@ -235,7 +232,7 @@ export class ClusterFacts implements Facts {
 
   get unseen(): readonly string[] {
     const silent = this.#waits.silent.map(
-      ({ name, reason }) => `Who waits at ${name} is not known: ${reason}`,
+      ({ name, reason }) => `Cannot list the waits on ${name}: ${reason}`,
     );
     return [...this.#unread, ...silent];
   }
@@ -253,7 +250,7 @@ export class ClusterFacts implements Facts {
 
   get #unread(): readonly string[] {
     return [
-      ...(this.#isReady && this.isRead ? [] : ['The dashboard is still reading what is in the store.']),
+      ...(this.#isReady && this.isRead ? [] : ['The dashboard is still loading data from the store.']),
       ...this.#hidden,
       ...(this.#statusProblem === '' ? [] : [this.#statusProblem]),
       ...this.#unseen,
@@ -269,8 +266,8 @@ export class ClusterFacts implements Facts {
     return [
       ...[...this.#followed]
         .filter(([, keys]) => keys.isLimited)
-        .map(([what]) => `The policies do not let you see the ${what} of all nodes.`),
-      ...(this.#maySeeServers ? [] : ['The policies do not let you see the servers.']),
+        .map(([what]) => `You lack permission to see the ${what} of all nodes.`),
+      ...(this.#maySeeServers ? [] : ['You lack permission to see the status of the servers.']),
     ];
   }
 
@@ -380,11 +377,11 @@ export class ClusterFacts implements Facts {
       }
     };
     await Promise.all([
-      ask('The time of the cluster is not known', async () => {
+      ask('Cannot read the cluster time', async () => {
         this.#clockAheadMs = (await this.#client.clock({ timeoutMs })) - Date.now();
       }),
-      ask('Who waits is not known', () => this.#askWaits(shownKeys, problems)),
-      ask('Which nodes are connected is not known', () => this.#askConnections()),
+      ask('Cannot list the waits', () => this.#askWaits(shownKeys, problems)),
+      ask('Cannot list the connected nodes', () => this.#askConnections()),
     ]);
     this.#unseen = problems;
   }
@@ -399,7 +396,7 @@ export class ClusterFacts implements Facts {
       this.#status = undefined;
       this.#statusProblem = this.#signal.aborted
         ? ''
-        : `The servers are not known: ${error instanceof Error ? error.message : 'unknown error'}`;
+        : `Cannot read the status of the servers: ${error instanceof Error ? error.message : 'unknown error'}`;
       // The trouble may go on, so its beginning is not forgotten.
       return;
     }
@@ -446,7 +443,7 @@ export class ClusterFacts implements Facts {
     const unknown = [...wanted].filter((key) => !this.#askedKeys.has(key));
     const asked = [...unknown, ...this.#askedKeys].slice(0, keysPerSurvey);
     if (unknown.length > asked.length)
-      problems.push(`${unknown.length - asked.length} awaited keys have not been looked at yet.`);
+      problems.push(`${unknown.length - asked.length} awaited keys have not been checked yet.`);
     const states = await statesOf(this.#reader, asked, timeoutMs);
     for (const key of asked) {
       // Behind those that were not asked for this time.

@@ -1,4 +1,4 @@
-/** What the dashboard knows of the cluster, as plain data. The views are computed from this alone. */
+/** The dashboard's knowledge of the cluster, as plain data. The views are computed from this alone. */
 import type { ClusterStatus, Future, OpenAwait, SilentServer } from '../../../client/index.ts';
 import type { NodeRun, StoredRecord, TurnLines } from '../../../orchestration/waits/index.ts';
 import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';

@@ -1,4 +1,4 @@
-/** Keys that are followed by subscription, as long as the dashboard runs. */
+/** Keeps a subscription to a set of keys for as long as the dashboard runs. */
 import { FuturestoreError, type Future, type SubscriptionEvent } from '../../../client/index.ts';
 
 export interface Subscribing {

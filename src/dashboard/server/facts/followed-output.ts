@@ -1,4 +1,4 @@
-/** What orders print, for one page that looks at it. Nodes send nothing before it is asked for, and nothing after the page is left. */
+/** Streams the output of orders for one page. Nodes send output only between the page's request and its closing. */
 import { FuturestoreError } from '../../../client/index.ts';
 import { OutputReader, printedLine, type OutputClient } from '../../../orchestration/outputs/index.ts';
 import type { PrintedLine } from '../../models/index.ts';
@@ -90,15 +90,15 @@ export class FollowedOutput {
         });
       }
       if (this.#orders.get(order)?.isWhole !== true)
-        put({ isWhole: true, problem: 'The node keeps nothing of it any more.' });
+        put({ isWhole: true, problem: 'The node no longer has this output.' });
     } catch (error) {
       if (signal.aborted) return;
       const isForbidden = error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED';
       put({
         isWhole: true,
         problem: isForbidden
-          ? 'The policies do not let you ask the node for it.'
-          : `It can’t be read: ${error instanceof Error ? error.message : 'unknown error'}`,
+          ? 'You lack permission to request output from this node.'
+          : `Cannot read the output: ${error instanceof Error ? error.message : 'unknown error'}`,
       });
     }
   }

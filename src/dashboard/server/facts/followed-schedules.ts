@@ -1,4 +1,4 @@
-/** The schedules of plans. They are followed from the first time that somebody looks at them. */
+/** Plan schedules. The subscription starts when they are first viewed. */
 import { knownSchedule, type KnownSchedule } from '../../../orchestration/schedules/index.ts';
 import type { Future } from '../../../client/index.ts';
 import { schedulePartOf, scheduleRecordsPattern, stateKeyOfSchedule } from '../../../protocol/keys/index.ts';

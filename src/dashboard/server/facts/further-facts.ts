@@ -1,4 +1,4 @@
-/** Groups of nodes, and their classes. They are followed from the first time that a filter has such words: the classes of all nodes are many. */
+/** Node groups and classes. They can be large, so the subscription starts only when a filter first uses them. */
 import { classesIn, groupsIn, type FurtherFacts } from '../../../orchestration/plans/index.ts';
 import { groupKey, groupOfKey, nodeClassesKey, nodeOfKey } from '../../../protocol/keys/index.ts';
 import { FollowedKeys, type FollowedKeysOptions } from './followed-keys.ts';

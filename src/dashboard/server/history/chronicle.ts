@@ -1,4 +1,4 @@
-/** Decides what is written about incidents. Pure: the recorder passes what is there now, and writes the result. */
+/** Decides what to record about incidents. Pure: the recorder passes in the current state and writes the result. */
 import type { ToldIncident } from '../../models/index.ts';
 import { weekMs, type IncidentRecord, type IncidentTime, type Note } from './records.ts';
 

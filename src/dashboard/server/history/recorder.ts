@@ -1,4 +1,4 @@
-/** Writes down what is wrong and when it ends, for as long as this dashboard runs, whether anybody looks at it or not. */
+/** Records incidents and when they end, for as long as this dashboard runs, even with no browser open. */
 import { deleteOperation, FuturestoreError, resolveOperation, type Client } from '../../../client/index.ts';
 import { pause } from '../facts/followed-keys.ts';
 import { Chronicle, type HistoryWrite, type Look } from './chronicle.ts';

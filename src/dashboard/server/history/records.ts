@@ -1,8 +1,8 @@
 /**
- * What the store keeps of incidents, for everybody:
+ * The incident history in the store, shared by all dashboards:
  *
- * - `incidents/ID`: when it was, each time in the last week. Written by whichever dashboard notices it first.
- * - `incidents/ID/notes/NAME`: what one person says about it. Only this person's dashboard writes it, so the servers vouch for the name.
+ * - `incidents/ID`: each occurrence in the last week. Written by whichever dashboard notices it first.
+ * - `incidents/ID/notes/NAME`: one user's note. It is valid only if that user wrote it, so the servers authenticate the name.
  */
 import * as v from 'valibot';
 import type { Future } from '../../../client/index.ts';

@@ -1,5 +1,5 @@
 /**
- * Who is in any of several sets, without a copy of them. A thousand incidents can hold up the same ten thousand nodes, and share these
+ * The union of several sets of names, without copying them. A thousand incidents can block the same ten thousand nodes, and share these
  * sets.
  */
 export class Crowd implements Iterable<string> {

@@ -1,4 +1,4 @@
-/** Since when nodes fail for one cause, as far as the runs tell that the store still has. */
+/** Groups failing nodes by cause, and dates each failure from the Puppet runs that the store still has. */
 import { sameCause, toneOf, type NodeRun, type NodeState } from '../../../orchestration/waits/index.ts';
 
 /** A node has failed until its next run has ended. */

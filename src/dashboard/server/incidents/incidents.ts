@@ -1,4 +1,4 @@
-/** Finds out which symptoms have one cause. Pure: the same symptoms always make the same incidents. */
+/** Groups symptoms by root cause. Pure: the same symptoms always produce the same incidents. */
 import { createHash } from 'node:crypto';
 import { Crowd } from './crowd.ts';
 import type { Symptom, Thing } from './symptom.ts';

@@ -1,4 +1,4 @@
-/** Nodes whose last run has failed, one symptom for each cause. */
+/** Symptoms for offline nodes, and for nodes whose last Puppet run failed (one per cause). */
 import type { NodeState } from '../../../orchestration/waits/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import type { Window } from '../../models/index.ts';
@@ -12,23 +12,26 @@ import { rangesText, verb } from './texts.ts';
 
 interface Words {
   readonly what: string;
-  /** `them`: 'it' for a single node. */
+  /** `them`: the node's name, or 'these nodes'. */
   readonly next: (them: string) => string;
 }
 
 /** For each outcome: what is said of the nodes, and what to do. */
 const words: Readonly<Record<string, Words>> = {
   stuck: {
-    what: 'waited in vain',
-    next: (them) => `Publish one of the values before the wait, and run ${them} again.`,
+    what: 'failed in a deadlock',
+    next: (them) => `Publish one of the values before the wait, then run Puppet on ${them} again.`,
   },
   lost: {
-    what: 'lost the connection during a run',
-    next: (them) => `Start the machine, or its relay, and run ${them} again.`,
+    what: 'lost the connection during a Puppet run',
+    next: (them) => `Start the node or its relay, then run Puppet on ${them} again.`,
   },
-  timed_out: { what: 'took too long', next: (them) => `Find out what took so long, and run ${them} again.` },
+  timed_out: {
+    what: 'timed out',
+    next: (them) => `Find out what took so long, then run Puppet on ${them} again.`,
+  },
 };
-const usual: Words = { what: 'failed', next: (them) => `Repair the cause, and run ${them} again.` };
+const usual: Words = { what: 'failed', next: (them) => `Fix the cause, then run Puppet on ${them} again.` };
 
 const wordsFor = (status: string): Words =>
   (Object.hasOwn(words, status) ? words[status] : undefined) ?? usual;
@@ -66,12 +69,12 @@ const awayNodes = ({ nodes, waits, plans, facts, offers }: Parts): readonly Symp
       because: [],
       broken: [node],
       held: [],
-      what: `${node} is away`,
+      what: `${node} is offline`,
       moment: 'since',
       ...(sinceMs !== undefined && { sinceMs }),
       effect: '',
-      next: `Start ${node}, or its relay, again: that can't be done from here. Then run it.`,
-      more: { text: `About ${node}`, topic: { kind: 'node', node } },
+      next: `Start ${node} or its relay (the dashboard cannot do this), then run Puppet on it.`,
+      more: { text: `View ${node}`, topic: { kind: 'node', node } },
     })),
     ...unmissed(
       all.filter(({ node }) => !awaited.has(node)),
@@ -102,15 +105,15 @@ const unmissed = (away: readonly NodeState[], offers: Parts['offers']): readonly
       because: [],
       broken: names,
       held: [],
-      what: `${rangesText(names)} ${verb(names.length, 'is', 'are')} away`,
+      what: `${rangesText(names)} ${verb(names.length, 'is', 'are')} offline`,
       moment: 'since',
       sinceMs: Math.min(...away.map(({ sinceMs = Infinity }) => sinceMs)),
-      effect: `Nobody waits for ${names.length === 1 ? 'it' : 'them'} now.`,
-      next: "Start the machine, or its relay, again if it should be there. That can't be done from here.",
+      effect: `No client is waiting for ${names.length === 1 ? 'it' : 'them'}.`,
+      next: 'If this is unexpected, start the node or its relay. The dashboard cannot do this.',
       more:
         names.length === 1
-          ? { text: `About ${first.node}`, topic: { kind: 'node', node: first.node } }
-          : { text: 'All nodes that are away', topic: { kind: 'nodes', filter: 'away', window: firstRows } },
+          ? { text: `View ${first.node}`, topic: { kind: 'node', node: first.node } }
+          : { text: 'All offline nodes', topic: { kind: 'nodes', filter: 'away', window: firstRows } },
       actions: () => (names.length === 1 ? offers.toForget(first.node) : []),
     },
   ];
@@ -142,13 +145,13 @@ const failedNodes = ({ nodes, plans, facts, offers }: Parts): readonly Symptom[]
       moment: 'at',
       sinceMs: wasOverBefore ? sinceMs : Math.min(sinceMs, writtenSinceMs(facts, incidentIdOf(of))),
       wasOverBefore,
-      effect: detail === '' ? `The last run ended with ${status}.` : detail,
-      next: next(names.length === 1 ? 'it' : 'them'),
+      effect: detail === '' ? `Outcome of the last Puppet run: ${status}.` : detail,
+      next: next(names.length === 1 ? only : 'these nodes'),
       more:
         names.length === 1
-          ? { text: `Runs of ${only}`, topic: { kind: 'node', node: only } }
+          ? { text: `Puppet runs on ${only}`, topic: { kind: 'node', node: only } }
           : {
-              text: 'All nodes in trouble',
+              text: 'All nodes with this outcome',
               topic: { kind: 'nodes', filter: status, window: firstRows },
             },
       actions: () => offers.toRun(names, plans, facts.nodes),

@@ -1,4 +1,4 @@
-/** What is wrong with plans: runs that have failed, nodes that have failed in a run that goes on, and questions without an answer. */
+/** Symptoms for plans: failed runs, failed nodes in a run that is still in progress, and pending approvals. */
 import { inLine, turnAdvice, turnTrouble, whoHoldsUp } from '../../../orchestration/waits/index.ts';
 import type { Step, StepView } from '../../../orchestration/plans/index.ts';
 import { concurrencyOf, isSigned } from '../../../orchestration/plans/index.ts';
@@ -111,12 +111,12 @@ const about = ({ facts: { plan, id } }: RunState, step?: string) =>
 /** What to do about a run that has ended badly. */
 const nextAfter = ({ facts: { run } }: RunState, isOnlyLate: boolean): string => {
   if (run.plan.steps.length === 0)
-    return 'Correct the plan, and add its schedule again with --replace. Or mend what the plan needs: the next run begins by itself.';
+    return 'Correct the plan and add its schedule again with --replace, or fix what the plan depends on. The next run starts automatically.';
   if (run.plan.steps.some(isSigned))
-    return 'Repair the cause, and give the command with --key again: what was signed is good for one time.';
+    return 'Fix the cause, then repeat the command with --key. A signed order is valid only once.';
   return isOnlyLate
-    ? 'Resume the run to go on with the rest now. If a schedule has begun it, the next run does so.'
-    : 'Repair the cause, then resume the run: what was ok is not repeated.';
+    ? 'Resume the run to finish the remaining work now. If a schedule started it, the next scheduled run will do so.'
+    : 'Fix the cause, then resume the run. Work that succeeded is not repeated.';
 };
 
 const failedPlan = (run: RunState, offers: Picture['offers']): Symptom => {
@@ -148,7 +148,8 @@ export const symptomsOfRun = (run: RunState, offers: Picture['offers']): readonl
     byCause(failedTargets(run.facts, view)).map((group) => ({ ...group, step: view.name })),
   );
   const { plan } = run.facts;
-  const next = 'Repair the cause. The others go on where they can, and you can resume the run afterwards.';
+  const next =
+    'Fix the cause. Other nodes continue where possible, and you can resume the run when it finishes.';
   const failed = failures.map(({ first: { cause }, sinceMs, all, step }): Symptom => ({
     ...about(run, step),
     weight: 'bad',
@@ -195,10 +196,10 @@ const heldUp = (
       ],
       broken: [node],
       held: [new Set(waiting)],
-      what: `${plan} waits for ${node}, which keeps its turn of ${turn}`,
+      what: `${plan} is waiting for ${node}, which still holds turn ${turn}`,
       moment: 'since',
       sinceMs: (atWork ?? granted).changedAtMs,
-      effect: `${rangesText(waiting)} ${verb(waiting.length, 'does', 'do')} not begin. ${node}: ${turnTrouble(holder) ?? ''}`,
+      effect: `${rangesText(waiting)} cannot start. ${node}: ${turnTrouble(holder) ?? ''}`,
       next: turnAdvice(holder),
     },
   ];
@@ -238,7 +239,7 @@ const question = (run: RunState, step: string, asks: string, offers: Picture['of
     effect: [comingText(after), failuresText(run)].filter((text) => text !== '').join(' '),
     next:
       answers.length === 0
-        ? 'Somebody who may answer it has to. You may not.'
+        ? 'You lack permission to answer. Ask someone who can approve this step.'
         : 'Approve it, or refuse it with a reason.',
     actions: () => answers,
   };
@@ -254,7 +255,7 @@ const stepsAfter = (steps: readonly Step[], step: string): readonly Step[] => {
 /** 'profile::ok on web1–web4, one at a time' */
 const stepWorkText = (step: Step): string => {
   const { work, targets } = step;
-  if (work.kind === 'approve') return `the next question: ${work.text}`;
+  if (work.kind === 'approve') return `another approval: ${work.text}`;
   const atOnce = concurrencyOf(step);
   const turns = atOnce >= targets.length ? '' : `, ${atOnce === 1 ? 'one' : atOnce} at a time`;
   return `${workText(work)} on ${rangesText(targets)}${turns}`;
@@ -262,10 +263,10 @@ const stepWorkText = (step: Step): string => {
 
 const comingText = (after: readonly Step[]): string => {
   const [first, ...others] = after;
-  if (first === undefined) return 'Nothing comes after it.';
+  if (first === undefined) return 'No steps depend on this approval.';
   const more =
     others.length === 0 ? '' : `, and ${others.length} more ${verb(others.length, 'step', 'steps')}`;
-  return `Then comes ${stepWorkText(first)}${more}.`;
+  return `Next: ${stepWorkText(first)}${more}.`;
 };
 
 const failuresText = (run: RunState): string => {
@@ -273,5 +274,5 @@ const failuresText = (run: RunState): string => {
   const failed = new Set(steps.flatMap((view) => failedTargets(run.facts, view).map(({ node }) => node)));
   if (failed.size === 0) return '';
   const all = new Set(steps.flatMap(({ targets }) => targets.map(({ node }) => node)));
-  return `${failed.size} of ${all.size} nodes failed before.`;
+  return `${failed.size} of ${all.size} nodes have failed so far.`;
 };

@@ -1,8 +1,8 @@
-/** Servers that are down or behind, and a cluster without a leader. */
+/** Symptoms for servers that are down or lagging, and for a cluster without a leader. */
 import type { MemberStatus } from '../../../client/index.ts';
 import type { Facts } from '../facts/facts.ts';
 import type { Symptom } from './symptom.ts';
-import { rangesText } from './texts.ts';
+import { rangesText, verb } from './texts.ts';
 
 /** Log entries. A server that is this far behind would be a poor leader, and answers with old values. */
 const lagMax = 10_000;
@@ -45,9 +45,9 @@ export const serverSymptoms = ({
       of: 'the cluster',
       weight: 'bad',
       moment: 'since',
-      what: 'No server leads',
-      effect: `Nothing can be written.${down.length === 0 ? '' : ` ${rangesText(down.map(({ name }) => name))} can’t be reached.`}`,
-      next: 'Start servers until more than half of them run and reach each other.',
+      what: 'The cluster has no leader',
+      effect: `Writes are unavailable.${down.length === 0 ? '' : ` ${rangesText(down.map(({ name }) => name))} cannot be reached.`}`,
+      next: 'Start servers until a majority of them are running and can reach each other.',
     });
   for (const member of members) {
     const { name, warnings = [] } = member;
@@ -61,9 +61,9 @@ export const serverSymptoms = ({
         because: isLed ? [] : ['the cluster'],
         weight: 'bad',
         moment: 'since',
-        what: isDown(member) ? `${name} is down` : `${name} is behind`,
+        what: isDown(member) ? `${name} is down` : `${name} is lagging`,
         effect: isDown(member) ? spareText(members.length, down.length) : `${name}: ${problem}.`,
-        next: 'See whether it runs, and what its log says.',
+        next: 'Check that the server is running, and read its log.',
       });
     for (const warning of warnings)
       symptoms.push({
@@ -73,7 +73,7 @@ export const serverSymptoms = ({
         moment: 'since',
         what: `${name}: ${warning}`,
         effect: '',
-        next: 'Do it soon: nothing has failed yet.',
+        next: 'Nothing has failed yet, but address this soon.',
       });
   }
   return symptoms;
@@ -84,8 +84,9 @@ const spareText = (members: number, down: number): string => {
   const spare = Math.ceil(members / 2) - 1 - down;
   if (spare < 0) return '';
   const left = members - down;
-  const others = left === 1 ? 'The other one goes on' : `The other ${left} go on`;
+  const others =
+    left === 1 ? 'The other server is still running' : `The other ${left} servers are still running`;
   return spare === 0
-    ? `${others}. If one more fails, nothing can be written.`
-    : `${others}, and ${spare} more can fail before nothing can be written.`;
+    ? `${others}. If one more fails, writes become unavailable.`
+    : `${others}. The cluster can tolerate ${spare} more ${verb(spare, 'failure', 'failures')}.`;
 };

@@ -1,4 +1,4 @@
-/** What is wrong, as one part of the picture knows it. Several symptoms can have one cause, and are one incident then. */
+/** A symptom is one observed problem. Symptoms that share a root cause form one incident. */
 import type { Action, Link } from '../../models/index.ts';
 
 /** What can be in trouble. `run` is the run of a plan. */
@@ -27,7 +27,7 @@ export interface Symptom {
   readonly broken: readonly string[];
   /** Who waits because of it. Symptoms may share these sets, since thousands can wait for a thousand things. */
   readonly held: readonly ReadonlySet<string>[];
-  /** What has happened, without a time: 'db9 is away'. */
+  /** What has happened, without a time: 'db9 is offline'. */
   readonly what: string;
   /** How a moment is added to `what`: 'since 02:41' for a state, 'at 02:41' for an event. */
   readonly moment: 'since' | 'at';

@@ -1,4 +1,4 @@
-/** How names stand in a sentence. */
+/** Formats lists of names for use in sentences. */
 
 import type { Crowd } from './crowd.ts';
 
@@ -45,7 +45,7 @@ export const rangesText = (names: readonly string[]): string => {
   end();
   const shown = parts.slice(0, parts.length <= namedMax + 1 ? parts.length : namedMax);
   const isWhole = shown.length === parts.length;
-  return isWhole ? list.format(shown) : `${shown.join(', ')} and others, ${names.length} in all`;
+  return isWhole ? list.format(shown) : `${shown.join(', ')} and others, ${names.length} in total`;
 };
 
 /** The last part of a key says what it is: 'url'. */

@@ -1,4 +1,4 @@
-/** An incident in a few sentences, for the page and for the history. */
+/** Describes an incident in a few sentences, for the page and the history. */
 import type { ToldIncident } from '../../models/index.ts';
 import type { Incident } from './incidents.ts';
 import { verb } from './texts.ts';
@@ -17,7 +17,7 @@ export const toldOf = ({ id, symptoms, stopped, sinceMs }: Incident): ToldIncide
   const sentences = [
     first.effect,
     ...consequences.slice(0, consequencesTold),
-    plans.length === 0 ? '' : `${list.format(plans)} ${verb(plans.length, 'stands', 'stand')} still.`,
+    plans.length === 0 ? '' : `${list.format(plans)} ${verb(plans.length, 'is', 'are')} stalled.`,
   ];
   return {
     id,

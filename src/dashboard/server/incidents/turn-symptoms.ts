@@ -1,4 +1,4 @@
-/** Turns that a node keeps although nothing is running there. They are described as `futurestore turns` describes them. */
+/** Symptoms for turns that a node keeps although nothing is running on it. The explanations come from `futurestore turns`. */
 import { hasTurn, isWaiting, turnAdvice, turnTrouble } from '../../../orchestration/waits/index.ts';
 import type { TurnSeeker } from '../../../orchestration/waits/index.ts';
 import type { Picture } from '../views/picture.ts';
@@ -19,20 +19,20 @@ export const keptTurn = (
   const waiters =
     waiting.size === 0
       ? ''
-      : `${namesText(new Crowd([waiting]))} ${verb(waiting.size, 'waits', 'wait')} for the turn. `;
+      : `${namesText(new Crowd([waiting]))} ${verb(waiting.size, 'is', 'are')} waiting for the turn. `;
   return {
     of: turnOn(holder),
     weight: waiting.size === 0 ? 'caution' : 'bad',
     because: [`node ${node}`],
     broken: [node],
     held: waiting.size === 0 ? [] : [waiting],
-    what: `${node} keeps its turn of ${turn}`,
+    what: `${node} still holds turn ${turn}`,
     moment: 'since',
     sinceMs: (atWork ?? granted).changedAtMs,
     effect: `${waiters}${node}: ${turnTrouble(holder) ?? ''}`,
-    consequence: `${waiters}${node} keeps its turn of ${turn}.`,
+    consequence: `${waiters}${node} still holds turn ${turn}.`,
     next: turnAdvice(holder),
-    more: { text: `${node} keeps its turn of ${turn}`, topic: { kind: 'node', node } },
+    more: { text: `${node} still holds turn ${turn}`, topic: { kind: 'node', node } },
     actions: () => offers.toRelease(turn, node),
   };
 };

@@ -1,4 +1,4 @@
-/** Waits that have nobody at work on them. */
+/** Symptoms for stuck waits. */
 import { lineFor, nameOf, whoHoldsUp } from '../../../orchestration/waits/index.ts';
 import { turnPartOf, turnPartsPattern } from '../../../protocol/waiting/index.ts';
 import type { Action, Window } from '../../models/index.ts';
@@ -76,14 +76,14 @@ const waitersText = (group: readonly WaitCause[], what: string): string => {
   const others =
     behind === 0
       ? ''
-      : `, and ${behind.toLocaleString('en')} more ${verb(behind, 'waits', 'wait')} for ${direct.size === 1 ? 'it' : 'them'} in turn`;
-  return `${namesText(direct)} ${verb(direct.size, 'waits', 'wait')} for ${what}${others}.`;
+      : `, and ${behind.toLocaleString('en')} more ${verb(behind, 'is', 'are')} blocked indirectly`;
+  return `${namesText(direct)} ${verb(direct.size, 'is', 'are')} waiting for ${what}${others}.`;
 };
 
 /** What is said of the node that has promised a value. */
 const deeds: Readonly<Record<string, (value: string) => string>> = {
   abandoned: (value) => `stopped before it published ${value}`,
-  rejected: (value) => `could not make ${value}`,
+  rejected: (value) => `failed to produce ${value}`,
   expired: (value) => `let ${value} expire`,
   earlier: (value) => `has not renewed ${value}`,
 };
@@ -105,7 +105,7 @@ const missingValues = (group: Group, parts: Parts): Symptom => {
     of: `key ${key}`,
     because: owner === undefined ? [] : [`node ${owner}`],
     broken: [],
-    what: isPattern ? `Too few values of ${key}` : `Nobody has announced ${key}`,
+    what: isPattern ? `Too few values match ${key}` : `${key} has not been declared`,
     effect: waitersText(group, 'it'),
     consequence: waitersText(group, key),
     ...(owner !== undefined && { actions: () => toRun(owner, parts) }),
@@ -129,20 +129,20 @@ const brokenPromise = (
       of: `node ${node}`,
       because: [],
       broken: [node],
-      what: `${node} is away`,
+      what: `${node} is offline`,
       effect: waitersText(group, value),
     };
   const { ending } = parts.waits.storyOf(key).story;
-  const reason = ending.kind === 'rejected' ? ` ${node} says: ${ending.message}` : '';
+  const reason = ending.kind === 'rejected' ? ` ${node} reported: ${ending.message}` : '';
   return {
     of: `values of ${node}`,
     because: [`node ${node}`],
     broken: [node],
-    what: `${node} ${deeds[cause]?.(value) ?? `has not made ${value}`}`,
+    what: `${node} ${deeds[cause]?.(value) ?? `has not published ${value}`}`,
     effect: `${waitersText(group, group.length === 1 ? 'it' : 'them')}${reason}`,
     consequence: waitersText(
       group,
-      group.length === 1 ? `${node}’s ${valueName(key)}` : `${group.length} values of ${node}`,
+      group.length === 1 ? `${node}’s ${valueName(key)}` : `${group.length} values from ${node}`,
     ),
     actions: () => toRun(node, parts),
   };
@@ -160,10 +160,10 @@ const circle = (cause: WaitCause, { waits }: Parts): Symptom => {
     of: `circle ${cause.missing.key}`,
     because: [],
     broken: [...members],
-    what: `${namesText(new Crowd([members]))} wait for each other`,
+    what: `${namesText(new Crowd([members]))} are deadlocked`,
     effect:
       behind.size === 0
-        ? 'No waiting helps.'
-        : `${namesText(behind)} ${verb(behind.size, 'waits', 'wait')} for them. No waiting helps.`,
+        ? 'They are waiting for each other, so waiting longer will not help.'
+        : `${namesText(behind)} ${verb(behind.size, 'is', 'are')} waiting for them. Waiting longer will not help.`,
   };
 };

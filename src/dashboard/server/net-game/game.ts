@@ -1,4 +1,4 @@
-/** A token game that somebody plays: what has fired, what can, and the way back. Has no clock and no I/O. */
+/** The state of a token game: what has fired, what can fire, and undo. It has no clock and no I/O. */
 import {
   enabledTransitions,
   fire,
@@ -138,8 +138,9 @@ export class Game {
   #fire(transition: number): boolean {
     const name = this.#net.transitions[transition]?.name;
     if (name === undefined || !isEnabled(this.#incidence, this.#marking, transition)) {
-      const first = this.#incidence.priorities === undefined ? '' : ', or one with a higher priority can';
-      this.#problem = `${name ?? 'This transition'} can’t fire now: a place before it has too few tokens${first}.`;
+      const first =
+        this.#incidence.priorities === undefined ? '' : ', or a transition with a higher priority is enabled';
+      this.#problem = `${name ?? 'This transition'} cannot fire now: an input place has too few tokens${first}.`;
       return false;
     }
     fire(this.#incidence, this.#marking, transition);

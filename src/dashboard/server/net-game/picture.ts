@@ -1,4 +1,4 @@
-/** The drawing of a net from a file. */
+/** Converts a net from a file into shapes to draw. */
 import { drawingOf, nodeSize, type Net } from '../../../orchestration/nets/index.ts';
 import { drawnNodesMax, type NetGameView, type Point } from '../../models/index.ts';
 

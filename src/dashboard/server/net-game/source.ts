@@ -1,4 +1,4 @@
-/** A token game for the page. All tabs show the same game. */
+/** Provides a token game to the page. All tabs show the same game. */
 import type { Net } from '../../../orchestration/nets/index.ts';
 import { argument, type GameMove, type NetGameView, type Topic } from '../../models/index.ts';
 import type { Followed, Shown, Source } from '../source.ts';
@@ -42,12 +42,12 @@ export class NetGameSource implements Source {
   }
 
   follow(topic: Topic): Followed {
-    const other: Shown = { kind: 'not-shown', reason: 'Here is only the token game of a net.' };
+    const other: Shown = { kind: 'not-shown', reason: 'This server only provides a token game.' };
     return { view: () => (topic.kind === 'net-game' ? this.#view : other), close: () => undefined };
   }
 
   act(): Promise<string> {
-    return Promise.reject(new Error('A token game has no cluster.'));
+    return Promise.reject(new Error('A token game is not connected to a cluster.'));
   }
 
   play(move: GameMove): void {

@@ -1,4 +1,4 @@
-/** What a filter means if it has the words by which commands and plans choose nodes. */
+/** Evaluates a filter as a selector, if it looks like one. */
 import { selectNodes, type KnownNode } from '../../../orchestration/plans/index.ts';
 import type { Picture } from './picture.ts';
 
@@ -17,6 +17,6 @@ export const chosenNodes = (
   const [wanted] = selected.wanted;
   if (wanted === undefined) return selected.problems.join('; ');
   return wanted.kind === 'groups' || wanted.kind === 'classes'
-    ? `The ${wanted.kind} are being read`
-    : 'Only commands ask PuppetDB and read files: futurestore nodes';
+    ? `Loading ${wanted.kind}…`
+    : 'The dashboard cannot query PuppetDB or read files: use futurestore nodes';
 };

@@ -1,4 +1,4 @@
-/** The servers, and what has happened lately. */
+/** The view of the servers and recent events. */
 import type { MemberStatus } from '../../../client/index.ts';
 import type { Happening, ServerRow, Tone, ViewOf } from '../../models/index.ts';
 import { problemOfServer } from '../incidents/server-symptoms.ts';
@@ -19,7 +19,9 @@ export const clusterView = ({ facts, nodes, offers }: Picture): ViewOf<'cluster'
       id: `${node} ${id}`,
       atMs: changedAtMs,
       who: node,
-      text: isGoingOn ? 'began a run' : `ended a run: ${status}${detail === '' ? '' : `, ${detail}`}`,
+      text: isGoingOn
+        ? 'started a Puppet run'
+        : `finished a Puppet run: ${status}${detail === '' ? '' : `, ${detail}`}`,
       more: { text: node, topic: { kind: 'node', node } },
     }));
   return {
@@ -35,7 +37,7 @@ export const clusterView = ({ facts, nodes, offers }: Picture): ViewOf<'cluster'
       id: String(term),
       atMs: sinceMs,
       who: name,
-      text: `leads in term ${term}`,
+      text: `leader in term ${term}`,
     })),
     changes,
     unseen,

@@ -1,4 +1,4 @@
-/** Nodes that have failed in a plan. */
+/** Finds the nodes that failed in a plan run. */
 import {
   isOk,
   orderKey,

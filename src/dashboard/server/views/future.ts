@@ -1,4 +1,4 @@
-/** One future: its value as far as it may be shown, who waits for it, and which runs have used it. */
+/** The view of one future: its value if it may be shown, its waiters, and the Puppet runs that used it. */
 import type { Future } from '../../../client/index.ts';
 import { nameOf } from '../../../orchestration/waits/index.ts';
 import type { FutureUse, ShownValue, Tone, ViewOf, Window } from '../../models/index.ts';

@@ -1,4 +1,4 @@
-/** Incidents as the pages show them: those that go on, and those of the last week. */
+/** The views of active incidents and of the last week's history. */
 import type { Action, IncidentRow, PastIncident, Topic, ViewOf, Window } from '../../models/index.ts';
 import { weekMs, type Note } from '../history/records.ts';
 import type { Incident } from '../incidents/incidents.ts';

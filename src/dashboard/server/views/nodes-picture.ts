@@ -1,4 +1,4 @@
-/** How all nodes stand. */
+/** A snapshot of the status of all nodes. */
 import {
   byTrouble,
   nameOf,

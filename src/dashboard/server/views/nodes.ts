@@ -1,4 +1,4 @@
-/** The list of nodes, and one node: what it does now, what it waits for, what it owes, and how its runs went. */
+/** The views of the node list and of one node: its status, waits, values to publish and Puppet runs. */
 import {
   nameOf,
   placeText,
@@ -225,9 +225,12 @@ const factsOf = (
       : [
           {
             name: 'Relay',
-            text: card.ownSchedule === undefined ? card.version : 'none: its agent runs by its own schedule',
+            text:
+              card.ownSchedule === undefined
+                ? card.version
+                : 'none (the Puppet agent runs on its own schedule)',
           },
-          { name: 'Takes orders', text: card.takes.length === 0 ? 'none' : card.takes.join(', ') },
+          { name: 'Accepted orders', text: card.takes.length === 0 ? 'none' : card.takes.join(', ') },
           ...Object.entries(card.variables).map(([name, text]) => ({ name, text })),
           ...Object.entries(card.facts ?? {}).map(([name, text]) => ({ name: `facts.${name}`, text })),
         ]),

@@ -1,4 +1,4 @@
-/** The first page: what is wrong now, one incident for each cause. */
+/** The view of the home page: one incident for each current root cause. */
 import { nameOf } from '../../../orchestration/waits/index.ts';
 import type { NowView, ViewOf, Window } from '../../models/index.ts';
 import { failedInPlans, symptomsOfRun } from '../incidents/plan-symptoms.ts';

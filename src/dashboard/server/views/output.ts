@@ -1,4 +1,4 @@
-/** What nodes print in a step of a run: each node that is at work, and equal outputs of the others together. */
+/** The view of a step's output. Running nodes are shown separately, and finished nodes with identical output are grouped. */
 import {
   isOutcome,
   isProgramWork,
@@ -72,7 +72,7 @@ export const outputView = (
         status: status === 'failed' && exitCode !== 0 ? `failed with exit code ${exitCode}` : status,
         lines,
         ...(lines.length === 0 && {
-          none: printed.problem ?? (printed.isWhole ? 'It has printed nothing.' : 'Nothing yet.'),
+          none: printed.problem ?? (printed.isWhole ? 'No output.' : 'No output yet.'),
         }),
         ...(isCut && { command: offers.outputCommand(run, first.node) }),
       };

@@ -14,7 +14,7 @@ import type { Picture } from './picture.ts';
 import { plansPicture, type PlansPicture } from './plans-picture.ts';
 import { waitsPicture, type WaitsPicture } from './waits-picture.ts';
 
-/** Keeps what was computed, until the facts that it follows from have changed. */
+/** Caches a computed value until its inputs change. */
 class Kept<Value> {
   #from: readonly unknown[] = [];
   #value: Value | undefined;

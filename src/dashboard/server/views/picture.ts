@@ -1,4 +1,4 @@
-/** What all views are made from. */
+/** The snapshot from which all views are computed. */
 import type { NowView } from '../../models/index.ts';
 import type { Offers } from '../actions/offers.ts';
 import type { Facts } from '../facts/facts.ts';

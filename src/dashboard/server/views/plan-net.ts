@@ -1,4 +1,4 @@
-/** The run of a plan as a net: where the nodes of each step are. */
+/** The view of a plan run as a net: which place each step's nodes are in. */
 import { concurrencyOf, stepsNamedBy } from '../../../orchestration/plans/index.ts';
 import type { Condition, PlanView, Step, StepView, TargetView } from '../../../orchestration/plans/index.ts';
 import type { Happening, Lane, LaneGate, LanePlace, Names, ViewOf } from '../../models/index.ts';
@@ -65,10 +65,10 @@ const placeOf = (status: string): LanePlace =>
   (Object.hasOwn(places, status) ? places[status] : undefined) ?? 'failed';
 
 const atWorkWords: Readonly<Record<string, string>> = {
-  ordered: 'told to begin',
+  ordered: 'starting',
   working: 'working',
   checking: 'being checked',
-  sleeping: 'waiting for the next try',
+  sleeping: 'waiting to retry',
 };
 
 const namesShown = 5;
@@ -94,7 +94,7 @@ const laneOf = (step: Step, { status, reason = '', asks, targets }: StepView): L
     leftOut: new Tokens(),
   };
   const atWork = new Map<string, number>();
-  for (const target of isQuestion ? [{ node: 'the question', status }] : targets) {
+  for (const target of isQuestion ? [{ node: 'the approval', status }] : targets) {
     nodes[placeOf(target.status)].add(target.node);
     const word = Object.hasOwn(atWorkWords, target.status) ? atWorkWords[target.status] : undefined;
     if (word !== undefined) atWork.set(word, (atWork.get(word) ?? 0) + 1);
@@ -126,10 +126,10 @@ const placesOfCondition: Readonly<Record<Condition['is'], LanePlace>> = {
 
 const conditionWords: Readonly<Record<Condition['is'], string>> = {
   ok: 'is ok',
-  changed: 'has changed something',
-  unchanged: 'had nothing to change',
-  failed: 'has failed',
-  skipped: 'was left out',
+  changed: 'made changes',
+  unchanged: 'made no changes',
+  failed: 'failed',
+  skipped: 'was skipped',
 };
 
 /** Of several steps, all must be ok. For the other words one is enough. */
@@ -160,30 +160,30 @@ const beginningOf = ({ require, after, when, waitForAll = false }: Step): Pick<L
       : [`${list.format(require)} ${require.length === 1 ? 'is' : 'are'} ok${where}`]),
     ...(after.length === 0
       ? []
-      : [`${list.format(after)} ${after.length === 1 ? 'has' : 'have'} ended${where}`]),
+      : [`${list.format(after)} ${after.length === 1 ? 'has' : 'have'} finished${where}`]),
     ...when.map(conditionText),
   ];
   const different = new Map(gates.map((gate) => [`${gate.place} ${gate.step}`, gate]));
   return {
     gates: [...different.values()],
-    begins: needs.length === 0 ? 'Begins with the plan' : `Begins when ${list.format(needs)}`,
+    begins: needs.length === 0 ? 'Starts with the run' : `Starts when ${list.format(needs)}`,
   };
 };
 
 /** What a node did when it got this status. */
 const deeds: Readonly<Record<string, string>> = {
-  ordered: 'was told to begin with',
-  working: 'began with',
+  ordered: 'was ordered to start',
+  working: 'started',
   checking: 'is being checked after',
-  sleeping: 'will try again:',
-  changed: 'is done with',
-  unchanged: 'had nothing to change in',
+  sleeping: 'will retry',
+  changed: 'finished',
+  unchanged: 'made no changes in',
   failed: 'failed in',
-  timed_out: 'took too long in',
+  timed_out: 'timed out in',
   lost: 'was lost in',
   stuck: 'got stuck in',
   cancelled: 'was cancelled in',
-  skipped: 'was left out of',
+  skipped: 'was skipped in',
 };
 
 const latestOf = (steps: readonly StepView[]): readonly Happening[] => {

@@ -1,4 +1,4 @@
-/** How the runs of plans stand. */
+/** A snapshot of the status of all plan runs. */
 import { nameOf, type TurnLines } from '../../../orchestration/waits/index.ts';
 import {
   isUnchanged,

@@ -1,4 +1,4 @@
-/** Runs of plans: the list, and one run with its steps and targets. */
+/** The views of the list of plan runs, and of one run with its steps and targets. */
 import {
   type OrderFacts,
   type RunFacts,
@@ -270,7 +270,7 @@ export const workText = (work: Step['work']): string => {
     case 'restart':
       return `restart ${work.service ?? 'the relay'}`;
     case 'reboot':
-      return `restart the machine${work.ifRequired === true ? ', if updates need it' : ''}`;
+      return `reboot${work.ifRequired === true ? ' if required' : ''}`;
     case 'update':
       return 'update the relay';
     case 'command':

@@ -1,4 +1,4 @@
-/** Parts of long lists. */
+/** Helpers for paging and grouping long lists. */
 import { sameCause } from '../../../orchestration/waits/index.ts';
 import type { Names, Rows, Window } from '../../models/index.ts';
 

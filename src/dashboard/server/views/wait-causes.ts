@@ -1,4 +1,4 @@
-/** What holds up waits, each cause once, with all who wait for it: directly, or for a value that comes after it. */
+/** The root causes of waits, each with all the clients that it blocks, directly or indirectly. */
 import { nameOf, type JudgedWaiter, type MissingKey } from '../../../orchestration/waits/index.ts';
 import type { WaitFacts } from '../facts/facts.ts';
 

@@ -1,4 +1,4 @@
-/** Who waits for what is missing, with an index by key and by node. */
+/** A snapshot of the missing values and their waiters, indexed by key and by node. */
 import {
   lineFor,
   missingKeys,

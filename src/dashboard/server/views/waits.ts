@@ -1,4 +1,4 @@
-/** Who waits for whom: the list of what is missing, and the way from one wait to its cause. */
+/** The views of the list of missing values, and of the chain from one wait to its cause. */
 import {
   nameOf,
   placeText,
