@@ -175,9 +175,10 @@ module PuppetX
       # @return [Array(String, String)] code and message
       def reason(publisher, failed, cause)
         return ['PRODUCER_FAILED', "#{failed.resource} failed on #{Puppet[:certname]}: #{error_of(failed)}"] if failed
-        return ['OMITTED', "the Puppet run on #{Puppet[:certname]} was aborted (#{cause.class.name}) before publishing the value"] if cause
+        run = "the Puppet run on #{Puppet[:certname]}"
+        return ['OMITTED', "#{run} was aborted (#{cause.class.name}) before publishing the value"] if cause
 
-        ['OMITTED', "the Puppet run on #{Puppet[:certname]} finished without publishing the value#{": #{publisher.ref} was skipped" if publisher}"]
+        ['OMITTED', "#{run} finished without publishing the value#{": #{publisher.ref} was skipped" if publisher}"]
       end
 
       def error_of(status)

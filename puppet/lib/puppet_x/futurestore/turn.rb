@@ -157,7 +157,8 @@ module PuppetX
       end
 
       def timed_out(relay)
-        Failure.new(["could not acquire #{self} within #{Durations.text(timeout_ms(relay.settings))}", @why].compact.join(': '), code: 'TIMED_OUT')
+        text = "could not acquire #{self} within #{Durations.text(timeout_ms(relay.settings))}"
+        Failure.new([text, @why].compact.join(': '), code: 'TIMED_OUT')
       end
     end
   end

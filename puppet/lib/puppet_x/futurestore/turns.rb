@@ -116,7 +116,9 @@ module PuppetX
 
       def refusal(guard)
         @run.fault(guard.resource) ||
-          missing(guard)&.then { |name| "this turn has a pending restart of #{name} that this catalog cannot perform: apply the node's regular catalog" }
+          missing(guard)&.then do |name|
+            "this turn has a pending restart of #{name} that this catalog cannot perform: apply the node's regular catalog"
+          end
       end
 
       # The class of an order may have the turn without its restart. It cannot finish what an earlier run has left of that turn.
