@@ -100,7 +100,7 @@ describe('check-config', () => {
     ['a profile that is no YAML', 'endpoints: [a\nca: x\n', /not valid YAML: .* line 2/],
     ['a token', tokenUntil(nowMs / 1000 - 1), /expired at 2026-01-02T03:04:04\.000Z: get a new one/],
     ['a key set with a secret', '{"keys":[{"kty":"EC","d":"x"}]}', /keys\[0\] is a secret key/],
-    ['a net', '<pnml>\n<net></pnml>', /line 2: this is no XML/],
+    ['a net', '<pnml>\n<net></pnml>', /line 2: invalid XML/],
     ['a snapshot', 'futurestore snapshot', /damaged|no snapshot/],
     ['a plan', 'steps:\n  - command: uptime\n', /is a plan: check it with futurestore plan check/],
     ['nothing', '', /is empty/],

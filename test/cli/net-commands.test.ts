@@ -63,7 +63,7 @@ describe('net check', () => {
     const file = fileWith('stuck', stuck);
     const { code, stdout, stderr } = await runCommand(['net', 'check', file]);
     expect(stdout).toMatch(
-      /It gets stuck after 2 steps, the shortest way:\n +1 {2}oneTakesA\n +2 {2}twoTakesB\n/,
+      /The net deadlocks after 2 steps \(shortest trace\):\n +1 {2}oneTakesA\n +2 {2}twoTakesB\n/,
     );
     expect({ code, stderr }).toEqual({ code: 3, stderr: '' });
     const { stdout: json } = await runCommand(['net', 'check', '--json', file]);
@@ -103,7 +103,7 @@ describe('net simulate', () => {
   });
 
   test.each([
-    [['--random', '5'], 'for the terminal'],
+    [['--random', '5'], 'cannot be used with --browser'],
     [['--trace', 'oneTakesA,unknown'], 'no transition "unknown"'],
   ])('does not open a browser with %j', async (options, reason) => {
     const file = fileWith('browser', stuck);

@@ -43,7 +43,7 @@ describe('nodes', () => {
     expect(stdout).toBe(`NODE  CONNECTION   LAST RUN         DETAIL
 db2   away for 3h  changed 4h ago
 old1  seen 2h ago  failed 2h ago    no space
-web1  connected    waiting for 14m  in vain: nobody has announced nodes/db1/out/prot; the nearest key that somebody has announced is nodes/db1/out/port. Correct the key if nodes/db1/out/port is meant. Otherwise run db1, which is to publish the value.
+web1  connected    waiting for 14m  stuck: nodes/db1/out/prot has not been declared; the most similar declared key is nodes/db1/out/port. If you meant nodes/db1/out/port, correct the key. Otherwise run db1, which should publish the value.
 new1  connected    none
 db1   connected    changed 5h ago
 `);
@@ -64,7 +64,7 @@ db1   connected    changed 5h ago
 
   test('says why the table may be empty', async () => {
     const { stderr } = await runCommand(['nodes'], { client: clusterOf([]) });
-    expect(stderr).toContain('you may not see any');
+    expect(stderr).toContain('lack permission to see them');
   });
 
   test('--forget deletes what a lost node has said about itself, and nothing of one that is there', async () => {
@@ -87,7 +87,7 @@ db1   connected    changed 5h ago
       'delete nodes/db2/relay/certificate',
     ]);
     const { code, stderr } = await runCommand(['nodes', '--forget', 'db1'], { client });
-    expect([code, stderr]).toEqual([2, expect.stringContaining('stop the relay there first')]);
+    expect([code, stderr]).toEqual([2, expect.stringContaining('stop the relay first')]);
     expect((await runCommand(['nodes', '--forget'], { client })).code).toBe(2);
     expect(deleted).toHaveLength(4);
   });
@@ -103,7 +103,7 @@ db1   connected    changed 5h ago
           awaySince,
           lastSeen: awaySince,
           status: 'away',
-          detail: 'its last run was changed',
+          detail: 'last Puppet run: changed',
           since: awaySince,
           lastRun: { id: 'r1', status: 'changed', endedAt: new Date(nowMs - 4 * hour).toISOString() },
           relay: '0.2.0',
@@ -127,5 +127,5 @@ test('runs says of a run that waits in vain why, in the words of waits', async (
   const runs = await runCommand(['runs', 'web1'], { client: clusterOf(site) });
   const waits = await runCommand(['waits'], { client: clusterOf(site) });
   const [story = '', , toDo = ''] = waits.stdout.split('\n');
-  expect(runs.stdout).toContain(`in vain: ${story}. ${toDo.replace('  To do: ', '')}`);
+  expect(runs.stdout).toContain(`stuck: ${story}. ${toDo.replace('  To do: ', '')}`);
 });

@@ -129,7 +129,7 @@ describe('turn', () => {
     });
     expect([code, stderr]).toEqual([
       exitCodes.unavailable,
-      expect.stringContaining('has not answered for 30s'),
+      expect.stringContaining('has not responded for 30s'),
     ]);
   });
 
@@ -149,21 +149,21 @@ describe('turn', () => {
   });
 
   test.each([
-    [['--', 'sh', '-c', 'exit 7'], 7, 'sh ended with exit code 7'],
+    [['--', 'sh', '-c', 'exit 7'], 7, 'sh exited with code 7'],
     [
       ['--until', 'exit 3', '--within', '5s', '--', 'true'],
       4,
-      'the check has not succeeded within 5s: it ended with exit code 3',
+      'the check did not succeed within 5s: it exited with code 3',
     ],
     [
       ['--until', 'exec sleep 600', '--within', '1s', '--', 'true'],
       4,
-      'the check has not succeeded within 1s: it hangs',
+      'the check did not succeed within 1s: it hangs',
     ],
   ])('%j keeps the turn, and says why', async (line, exit, reason) => {
     const { client, store } = slowly('db2 has the turn');
     const { code, stderr } = await runCommand(['turn', 't', ...line], { client });
-    expect([code, stderr]).toEqual([exit, expect.stringContaining(`${reason}. So this node keeps its turn`)]);
+    expect([code, stderr]).toEqual([exit, expect.stringContaining(`${reason}. This node keeps turn`)]);
     expect(store.view.atWork?.rejection).toEqual({ code: 'TURN_FAILED', message: reason });
   });
 
@@ -175,10 +175,10 @@ describe('turn', () => {
   });
 
   test.each([
-    [['turn', 'a/b', '--', 'true'], 'not one segment of a key'],
+    [['turn', 'a/b', '--', 'true'], 'not a valid turn name'],
     [['turn', 'a', '--at-most', '0', '--', 'true'], '--at-most'],
     [['turn', 'a'], 'command'],
-    [['turns', '--release', 'db1', '--reason', 'x'], '--release needs the name of the turn'],
+    [['turns', '--release', 'db1', '--reason', 'x'], '--release requires the name of the turn'],
   ])('%j is refused', async (line, problem) => {
     const { code, stderr } = await runCommand(line, { client: {} });
     expect([code, stderr]).toEqual([2, expect.stringContaining(problem)]);
@@ -224,7 +224,7 @@ describe('turns', () => {
       'TURN    NODE  STATUS          FOR  DETAIL',
       'galera  db1   keeps its turn  1m   Exec[ok] failed',
       'galera  db2   waits           1m   db1 has the turn; Exec[ok] failed',
-      expect.stringMatching(/^To do: Repair db1 .*futurestore turns galera --release db1 --reason TEXT$/),
+      expect.stringMatching(/^To do: Fix db1 .*futurestore turns galera --release db1 --reason TEXT$/),
       '',
     ]);
     const json = JSON.parse((await runCommand(['turns', '--json'], { client })).stdout) as object;
@@ -253,6 +253,9 @@ describe('turns', () => {
       { kind: 'delete', key: turnAtWorkKey('db1', 'galera') },
     ]);
     const other = await runCommand(['turns', 'galera', '--release', 'db9', '--reason', 'x'], { client });
-    expect([other.code, other.stderr]).toEqual([8, expect.stringContaining('db9 has no turn of galera')]);
+    expect([other.code, other.stderr]).toEqual([
+      8,
+      expect.stringContaining('db9 is not holding or waiting for turn galera'),
+    ]);
   });
 });

@@ -21,11 +21,11 @@ describe('waits', () => {
   test('prints each missing key with its story and who waits for it, the cause before its consequence', async () => {
     const { code, stdout, stderr } = await runCommand(['waits'], { client: clusterOf(futures, awaits) });
     expect(stdout)
-      .toBe(`nobody has announced nodes/db1/out/prot; the nearest key that somebody has announced is nodes/db1/out/port
+      .toBe(`nodes/db1/out/prot has not been declared; the most similar declared key is nodes/db1/out/port
   app1 has waited for 1m at File[/etc/a] (site.pp:3) in run 77 through relay at server-2
-  To do: Correct the key if nodes/db1/out/port is meant. Otherwise run db1, which is to publish the value.
+  To do: If you meant nodes/db1/out/port, correct the key. Otherwise run db1, which should publish the value.
 
-app1 publishes nodes/app1/out/url by Exec[url] after File[/etc/a] (site.pp:3), which waits for nodes/db1/out/prot, which nobody has announced; the nearest key that somebody has announced is nodes/db1/out/port
+app1 publishes nodes/app1/out/url at Exec[url] after File[/etc/a] (site.pp:3), which waits for nodes/db1/out/prot, which has not been declared; the most similar declared key is nodes/db1/out/port
   lb1 has waited for 2m through deploy.sh at server-2
 `);
     expect([code, stderr]).toEqual([0, '']);
@@ -101,7 +101,7 @@ describe('await that times out', () => {
     const { code, stderr } = await runCommand(['await', 'nodes/db1/out/prot'], { client });
     expect(code).toBe(4);
     expect(stderr).toContain(
-      'nobody has announced nodes/db1/out/prot; the nearest key that somebody has announced is nodes/db1/out/port',
+      'nodes/db1/out/prot has not been declared; the most similar declared key is nodes/db1/out/port',
     );
   });
 });
@@ -110,7 +110,7 @@ test('get says of a missing key which one may be meant', async () => {
   const client = { ...clusterOf([pending('nodes/db1/out/port')]), get: () => Promise.resolve(undefined) };
   const { code, stderr } = await runCommand(['get', 'nodes/db1/out/prot'], { client });
   expect(code).toBe(8);
-  expect(stderr).toContain('the nearest key that somebody has announced is nodes/db1/out/port');
+  expect(stderr).toContain('the most similar declared key is nodes/db1/out/port');
 });
 
 describe('runs', () => {
@@ -137,15 +137,15 @@ describe('runs', () => {
     const { code, stdout } = await runCommand(['runs'], { client: clusterOf(futures) });
     expect(code).toBe(0);
     expect(stdout).toBe(`NODE  RUN  STATUS    SINCE  DETAIL
-app1  77   waiting   1m     in vain: nobody has announced nodes/db1/out/prot; the nearest key that somebody has announced is nodes/db1/out/port. Correct the key if nodes/db1/out/port is meant. Otherwise run db1, which is to publish the value.
+app1  77   waiting   1m     stuck: nodes/db1/out/prot has not been declared; the most similar declared key is nodes/db1/out/port. If you meant nodes/db1/out/port, correct the key. Otherwise run db1, which should publish the value.
 db1   8f   applying  1m
 web2  1    changed   1m
 web3  1    lost      1m     PRODUCER_LOST: no connection
 web1  1    changed   2h
 web1  2    failed    2h     Exec[x] failed
 
-These nodes work with values that have been replaced since:
-  web1: nodes/db1/out/port of generation 1, now 3
+These nodes use outdated values:
+  web1: nodes/db1/out/port at generation 1, now 3
 `);
   });
 
@@ -159,7 +159,7 @@ These nodes work with values that have been replaced since:
       replaced: [{ node: 'web1', values: [{ key: 'nodes/db1/out/port', generation: 1, present: 3 }] }],
     });
     const none = await runCommand(['runs', 'web9'], { client: clusterOf(futures) });
-    expect([none.code, none.stderr]).toEqual([8, expect.stringContaining('no run of web9 is known')]);
+    expect([none.code, none.stderr]).toEqual([8, expect.stringContaining('no Puppet runs found for web9')]);
   });
 
   test('* means all runs, also those of nodes without a relay', async () => {
@@ -183,7 +183,7 @@ These nodes work with values that have been replaced since:
     });
     const { stdout } = await runCommand(['runs'], { client: clusterOf([run]) });
     expect(stdout).toContain(
-      'no new catalog came from the Puppet server, so the old one was applied; Exec[a] failed: exit 1, and 1 more; the run did not come to its end',
+      'the Puppet server sent no new catalog, so the cached catalog was applied; Exec[a] failed: exit 1, and 1 more; the Puppet run did not finish',
     );
   });
 });

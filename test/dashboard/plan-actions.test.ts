@@ -71,7 +71,7 @@ test('only the first of two answers to a question counts, and the other person i
   const approve = { name: 'approve', run, step: 'release', plan: 'release' } as const;
   const rejection = { code: 'REFUSED', message: 'not on a Friday' };
   const refused = future(key, 'bob', { state: 'rejected', rejection });
-  const told = 'Step release is not waiting for approval: bob has refused release (not on a Friday).';
+  const told = 'Step release is not waiting for approval: bob already refused release (not on a Friday).';
 
   // Between the question to the store and the answer.
   const batch: Client['batch'] = (operations) => {
@@ -100,7 +100,7 @@ describe.each([resume, rerun, { name: 'run', nodes: ['web1'] } as const])('$name
   test('starts a run only while the node accepts the work', async () => {
     finished(agent);
     cluster.resolve(nodeCardKey('web1'), writeNodeCard(cardOf({ takes: ['apply'] })));
-    await expect(click(request)).rejects.toThrow('web1 takes no orders of the kind agent');
+    await expect(click(request)).rejects.toThrow('web1 does not accept agent orders');
     expect(newRuns()).toEqual([]);
     cluster.resolve(nodeCardKey('web1'), writeNodeCard(cardOf()));
     await click(request);
@@ -111,13 +111,13 @@ describe.each([resume, rerun, { name: 'run', nodes: ['web1'] } as const])('$name
 test.each([resume, rerun])('$name refuses signed work, also if no button has offered it', async (request) => {
   const content = { kind: 'update', nodes: ['web1'], untilMs: nowMs + 1000, id: run, content: '{}' } as const;
   finished({ kind: 'update', signed: signWork(content, 'ann', makeOperatorKey().privateKey) });
-  await expect(click(request)).rejects.toThrow('what an operator has signed is good for one time');
+  await expect(click(request)).rejects.toThrow('signed work can run only once');
   expect(newRuns()).toEqual([]);
 });
 
 test('a run that has succeeded is not resumed', async () => {
   finished(agent, 'ok');
-  await expect(click(resume)).rejects.toThrow('has ended ok, so nothing is left to do');
+  await expect(click(resume)).rejects.toThrow('succeeded, so there is nothing to resume');
   expect(newRuns()).toEqual([]);
 });
 
@@ -130,7 +130,7 @@ test('a node that is gone for good is forgotten, but not one that has come back,
   store('pending');
   await expect(click({ name: 'forget', node: 'db1' })).rejects.toThrow('db1 is connected again');
   store('rejected');
-  await expect(click({ name: 'forget', node: '*' })).rejects.toThrow('* is not the name of a node');
+  await expect(click({ name: 'forget', node: '*' })).rejects.toThrow('* is not a valid node name');
   expect(left()).toEqual(keys);
   expect(await click({ name: 'forget', node: 'db1' })).toBe('The records of db1 were deleted.');
   expect(left()).toEqual(['nodes/db1/out/url']);

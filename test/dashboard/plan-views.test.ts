@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { noRights, type Rights } from '../../src/dashboard/server/actions/rights.ts';
+import { toldOf } from '../../src/dashboard/server/incidents/told.ts';
 import { nodeView } from '../../src/dashboard/server/views/nodes.ts';
 import { nowView } from '../../src/dashboard/server/views/now.ts';
 import type { Painter } from '../../src/dashboard/server/views/painter.ts';
@@ -9,6 +10,7 @@ import {
   planOfWork,
   planResultKey,
   planRunKey,
+  withSelectors,
   writeOrder,
   writeOrderResult,
   writePlanResult,
@@ -131,9 +133,9 @@ describe('a run of a plan', () => {
     facts.addPlanPart(resolved('nodes/web1/orders/r2/release.1', writeOrder(order)));
     const last = (): unknown =>
       planRunView(painter, { plan: 'patch', run: 'r2', step: 'release', window }).targets?.rows[1];
-    expect(last()).toMatchObject({ reason: 'waits for its turn: one at a time' });
+    expect(last()).toMatchObject({ reason: 'queued: one at a time' });
     facts.nowMs += 1000;
-    expect(last()).toMatchObject({ reason: 'it did not begin, because the window of the run has closed' });
+    expect(last()).toMatchObject({ reason: "not started, because the run's window closed" });
   });
 
   test('says who keeps the turn for which its nodes wait', () => {
@@ -149,10 +151,10 @@ describe('a run of a plan', () => {
     turn(future('nodes/web1/turns/etcd/granted', 'ann', { revision: 2 }));
     const waiting = (): unknown =>
       planRunView(painter, { plan: 'patch', run: 'r2', step: 'release', window }).targets?.rows[0];
-    expect(waiting()).toMatchObject({ reason: 'waits for its turn of etcd' });
+    expect(waiting()).toMatchObject({ reason: 'waiting for turn etcd' });
     turn(future('nodes/db9/turns/etcd/granted', 'db9', { state: 'resolved' }));
     expect(waiting()).toMatchObject({
-      reason: 'waits for its turn of etcd: db9 has the turn; it has ended without giving its turn back',
+      reason: 'waiting for turn etcd: db9 has the turn; it has ended without giving its turn back',
     });
     expect(incidents()).toContainEqual(
       expect.objectContaining({
@@ -196,6 +198,30 @@ describe('a run of a plan', () => {
     expect(incidents()).toMatchObject([{ what: 'release failed' }]);
     facts.addRun('web2', 'r2', { outcome: 'failed', cause: 'no memory' }, nowMs);
     expect(incidents()).toHaveLength(2);
+  });
+
+  test('that is ad hoc is shown by its command, which the incident history never gets', () => {
+    facts = new FakeFacts();
+    painter = painterOf(facts, allRights);
+    const own = planOfWork('command', { kind: 'command', command: 'check-disk' }, ['web1', 'web2'], {});
+    const value = writePlanRun({ plan: withSelectors(own, ['web*']), noop: false, skip: [] });
+    facts.addPlanPart(resolved(planRunKey('command', run), value));
+    const steps = [{ name: 'command', outcome: 'failed', done: ['web1'], leftOut }] as const;
+    const result = writePlanResult({
+      outcome: 'failed',
+      cause: 'step command failed on web2: no space',
+      steps,
+    });
+    facts.addPlanPart({ ...resolved(planResultKey('command', run), result), revision: 2 });
+    const [title, cause] = ['check-disk on web*', 'check-disk failed on web2: no space'];
+    expect(planRunsView(painter, { window }).runs.rows).toMatchObject([
+      { plan: 'command', title, detail: cause },
+    ]);
+    expect(planRunView(painter, { plan: 'command', run, window })).toMatchObject({ title, cause });
+    expect(incidents()).toMatchObject([{ what: `${title} failed`, effect: cause }]);
+    expect(painter.incidents.map(toldOf)).toMatchObject([
+      { what: 'command failed', effect: 'step command failed on web2: no space' },
+    ]);
   });
 
   test('that has failed is wrong now, and can be resumed by who may', () => {

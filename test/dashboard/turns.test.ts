@@ -31,7 +31,7 @@ const rows = (futures: readonly Future[], rights = allRights) => {
 
 test.each([
   [failed, 'sh ended with exit code 7'],
-  [{ producerGoneSinceMs: nowMs - 60_000 }, 'it has no connection'],
+  [{ producerGoneSinceMs: nowMs - 60_000 }, 'it is offline'],
 ])('a kept turn is one incident, with its reason and its waiters: %j', (atWork, reason) => {
   expect(rows([...holding(atWork), queued])).toMatchObject([
     {

@@ -299,7 +299,7 @@ test('a key is not repeated below its heading, and what a wait needs for itself 
   facts.states.set(verdict, future(verdict, 'web1'));
   expect(nodeView(painter, { node: 'web1' }).owes.map(({ key }) => key)).toEqual(['nodes/web1/out/x']);
   const { missing } = waitsView(painter, { filter: '', window });
-  expect(missing.rows.find(({ key }) => key === 'nodes/db1/out/url')?.story).toBe('Nobody has announced it');
+  expect(missing.rows.find(({ key }) => key === 'nodes/db1/out/url')?.story).toBe('It has not been declared');
 });
 
 test('what the viewer may not do is not offered', () => {

@@ -214,11 +214,11 @@ describe('schedules', () => {
   });
 
   test.each([
-    [{ name: 'a/b' }, 'can not be the name of a schedule'],
+    [{ name: 'a/b' }, 'is not a valid schedule name'],
     [{ zone: 'Mars/Olympus' }, 'not a time zone'],
     [{ windowMs: 0.5 }, 'windowMs is 0.5'],
     [{ begins: { kind: 'again', calendar: 'often' } }, 'the calendar "often" is invalid'],
-    [{ begins: { kind: 'once', atMs: nowMs } }, 'is over'],
+    [{ begins: { kind: 'once', atMs: nowMs } }, 'is in the past'],
     [{ begins: { kind: 'once', atMs: Number.NaN } }, 'atMs is NaN'],
   ] as const)('%j is refused', async (wrong, message) => {
     await expect(orchestration.addSchedule({ ...nightly, ...wrong })).rejects.toThrow(message);
@@ -242,9 +242,12 @@ test.each<[string, () => Promise<unknown>]>([
   ['the plan source has no files', () => orchestration.selectNodes('@/etc/hostname')],
   ['the plan has no step nothing', () => orchestration.start('gated', { from: 'nothing' })],
   ['windowMs is -1', () => orchestration.start('gated', { windowMs: -1 })],
-  ['* is not the name of a turn', () => orchestration.releaseTurn('*', 'web1', { reason: 'all' })],
+  ['* is not a valid turn name', () => orchestration.releaseTurn('*', 'web1', { reason: 'all' })],
   ['the reason is empty', () => orchestration.releaseTurn('galera', 'web1', { reason: '' })],
-  ['web1 has no turn of galera', () => orchestration.releaseTurn('galera', 'web1', { reason: 'why' })],
+  [
+    'web1 is not holding or waiting for turn galera',
+    () => orchestration.releaseTurn('galera', 'web1', { reason: 'why' }),
+  ],
 ])('bad input writes nothing: %s', async (message, call) => {
   await expect(call()).rejects.toThrow(message);
   expect(cluster.futures.size).toBe(3);

@@ -65,15 +65,15 @@ test('A node that dies is away at once; when its relay is back without its progr
   const key = 'nodes/db2/out/url';
   await ask(socketOf('db2'), '/v1/declare', { body: { key, lifeline } });
   const waiter = run(['await', key, '--timeout', '5m', '--profile', cluster.path('admin.yaml')]);
-  await says(['waits'], /^nodes\/db2\/out\/url is announced by db2 and not settled yet\n  admin has waited/m);
+  await says(
+    ['waits'],
+    /^nodes\/db2\/out\/url was declared by db2 and is still pending\n  admin has waited/m,
+  );
 
   relay.kill('SIGKILL');
   program.kill('SIGKILL');
   await says(['nodes'], /^db2 +away for [0-9]+s +none *\n(?:.*\n)*db1 +connected/m);
-  await says(
-    ['waits'],
-    /db2, which has had no connection for .*\n  admin .*\n  To do: Start db2, or its relay, again/,
-  );
+  await says(['waits'], /db2, which has been offline for .*\n  admin .*\n  To do: Restart db2 or its relay/);
 
   await startRelay('db2');
   expect((await waiter).stderr).toContain('was rejected with PRODUCER_LOST');
@@ -85,15 +85,15 @@ test('A node whose relay has lost its directory is there again, and so is told w
   await ask(socketOf('db3'), '/v1/declare', { body: { key: 'nodes/db3/out/url' } });
   const profile = ['--profile', cluster.path('admin.yaml')];
   started(spawn(process.execPath, [command, 'await', 'nodes/db3/out/url', ...profile], { stdio: 'ignore' }));
-  await says(['waits'], /^nodes\/db3\/out\/url is announced by db3 and not settled yet\n  admin/m);
+  await says(['waits'], /^nodes\/db3\/out\/url was declared by db3 and is still pending\n  admin/m);
   relay.kill('SIGKILL');
-  await says(['waits'], /db3, which has had no connection for/);
+  await says(['waits'], /db3, which has been offline for/);
   rmSync(cluster.path('db3-state'), { recursive: true });
   await startRelay('db3');
   await says(['nodes'], /^db3 +connected/m);
   await says(
     ['waits'],
-    /db3, but nothing there has been at work on it for .*\n  admin .*\n  To do: Run db3 again/,
+    /db3, but nothing on that node has worked on it for .*\n  admin .*\n  To do: Run db3 again/,
   );
 });
 
@@ -108,7 +108,7 @@ test('Whoever waits for what nobody will publish is told so at once', async () =
     );
   await says(
     ['waits'],
-    /^nobody has announced nodes\/db1\/out\/prot; the nearest .*\n  admin .*\n  To do: Correct the key/m,
+    /^nodes\/db1\/out\/prot has not been declared; the most similar .*\n  admin .*\n  To do: If you meant .*, correct the key/m,
   );
   await says(['waits'], /^nodes\/db1\/out\/port expired .* ago\n  admin .*\n  To do: Run db1 again/m);
 });

@@ -169,9 +169,7 @@ describe.skipIf(missing !== undefined)('the plan patch', { timeout: patienceMs }
     publish('3.0');
     const { code, stdout } = await patch('reboot={"if_required": true, "back_within": "15s"}');
     expect(code).toBe(3);
-    expect(stdout).toContain(
-      'update: db1: timed out: the machine was to restart, and its relay has not come back within 15s',
-    );
+    expect(stdout).toContain('update: db1: timed out: the relay did not reconnect within 15s');
     expect(await versionOn('db2')).toBe('2.0');
   });
 });

@@ -135,7 +135,7 @@ test('two schedules meet on a node while the leader is killed: each of them runs
   const standing = await Promise.all(
     ['one', 'other'].map((name) => run(['plan', 'status', name, ...profile])),
   );
-  expect(standing.filter(({ stdout }) => stdout.includes('the node has not begun'))).toHaveLength(1);
+  expect(standing.filter(({ stdout }) => stdout.includes('the node has not started'))).toHaveLength(1);
   writeFileSync(cluster.path('go-on'), '');
   await expect.poll(async () => (await resultsOf()).length).toBe(2);
   expect((await resultsOf()).every((result) => result.includes('"outcome":"ok"'))).toBe(true);

@@ -60,7 +60,7 @@ test('what a command prints is shown while it runs, and nothing of it stays in t
       `${node}: done`,
     ]);
   expect((await parts()).filter(({ key }) => key.includes('~'))).toEqual([]);
-  const id = /command (\S+) is ok/.exec(stdout)?.[1] ?? '';
+  const id = /\(run (\S+)\) succeeded/.exec(stdout)?.[1] ?? '';
   expect((await futurestore('output', id, 'web2')).stdout).toBe('begun\ndone\n');
 });
 
@@ -170,11 +170,11 @@ test('output has all of an earlier step while a later one of the same node says 
 // Last, because it stops a relay.
 test('output prints what the other nodes keep if one is away, and does not succeed', async () => {
   const { stdout } = await futurestore('command', 'run', 'echo kept', '--nodes', 'web*');
-  const id = /command (\S+) is ok/.exec(stdout)?.[1] ?? '';
+  const id = /\(run (\S+)\) succeeded/.exec(stdout)?.[1] ?? '';
   await agents.stopRelay('web1');
   expect(await futurestore('output', id, '--timeout', '8s')).toEqual({
     code: 4,
     stdout: '==> web2, step command <==\nkept\n',
-    stderr: expect.stringContaining('the output of web1 is missing: nothing came within 8s') as string,
+    stderr: expect.stringContaining('the output of web1 is missing: no response within 8s') as string,
   });
 });

@@ -98,7 +98,7 @@ describe.skipIf(!puppetVersion)(`waits of Puppet ${puppetVersion}`, () => {
     ).ended;
     await eventually('the cluster explains it', async () => {
       const { stdout } = await runCommand(['waits', '--profile', cluster.path('admin.yaml')]);
-      return /nobody has announced nodes\/c\/out\/prot; the nearest key .* nodes\/c\/out\/port\n.*a has waited.* at Notify\[x\]/.test(
+      return /nodes\/c\/out\/prot has not been declared; the most similar .* nodes\/c\/out\/port\n.*a has waited.* at Notify\[x\]/.test(
         stdout,
       );
     });

@@ -148,7 +148,7 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', () => {
   - { name: ordinary, agent: true, targets: ${web} }
 `);
     const checked = await command('plan', 'check', file);
-    expect(checked.stdout, checked.stderr).toContain('Checked: the order of its steps, and all 5 catalogs.');
+    expect(checked.stdout, checked.stderr).toContain('Checked: the step order and all 5 catalogs.');
     expect(checked.stdout).toMatch(
       new RegExp(`nodes/${db}/out/port +${db} in step database +${web} in step web`),
     );

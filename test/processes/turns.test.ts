@@ -76,7 +76,7 @@ describe('futurestore turn', () => {
     await held.ended;
     await expect
       .poll(() => turns('killed'))
-      .toMatch(/db1 +keeps its turn .* was killed.*\n.*db2 +waits .*\nTo do: Repair db1/s);
+      .toMatch(/db1 +keeps its turn .* was killed.*\n.*db2 +waits .*\nTo do: Fix db1/s);
     const again = take(
       'db1',
       'killed',
@@ -88,7 +88,7 @@ describe('futurestore turn', () => {
       `echo db1 again >> ${log}`,
     );
     expect([await again.ended, await waiting.ended]).toEqual([0, 0]);
-    expect(again.said()).toContain('db1 still has its turn of killed from before');
+    expect(again.said()).toContain('db1 still holds turn killed from before');
     expect(written(log)).toBe('db1 begins\ndb1 again\ndb2\n');
     expect(await turns('killed')).toBe('TURN  NODE  STATUS  FOR  DETAIL\n');
     expect((await client.list('nodes/*/turns/killed/*')).futures).toEqual([]);
@@ -97,7 +97,7 @@ describe('futurestore turn', () => {
   test('whoever has failed keeps the others from the same, until a person lets them go on', async () => {
     const failing = take('db1', 'broken', '--', 'sh', '-c', 'exit 7');
     expect(await failing.ended).toBe(7);
-    expect(failing.said()).toContain('sh ended with exit code 7. So this node keeps its turn of broken');
+    expect(failing.said()).toContain('sh exited with code 7. This node keeps turn broken');
     const waiting = take('db2', 'broken', '--', 'true');
     await expect.poll(() => turns('broken')).toMatch(/db2 +waits/);
     const released = await futurestore('turns', 'broken', '--release', 'db1', '--reason', 'db1 is replaced');
@@ -147,14 +147,14 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     await expect
       .poll(async () => (await futurestore('waits')).stdout)
       .toMatch(
-        /^galera: db1 has the turn; Exec\[healthy\] failed.*\n  db2 has waited .* at Futurestore_turn\[galera\].*\n  To do: Repair db1/m,
+        /^galera: db1 has the turn; Exec\[healthy\] failed.*\n  db2 has waited .* at Futurestore_turn\[galera\].*\n  To do: Fix db1/m,
       );
     const runs = await futurestore('runs', 'db2');
-    expect(runs.stdout).toMatch(/waiting .* in vain: galera: db1 has the turn/);
+    expect(runs.stdout).toMatch(/waiting .* stuck: galera: db1 has the turn/);
     // The policies of this cluster hide from db2 what has failed on db1.
     await expect
       .poll(() => waiting.output())
-      .toContain('waiting for turn galera: db1 has the turn; it has not gone on');
+      .toContain('waiting for turn galera: db1 has the turn; it is not making progress');
     appendFileSync(cluster.path('restarts'), 'repaired\n');
     rmSync(agents.path('db1', 'work', 'sick'));
     const repaired = await agents.apply('db1', manifest('db1', 'b')).ended;
@@ -179,7 +179,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const ended = futurestore('plan', 'run', cluster.path('upgrade.yaml'));
     await expect
       .poll(async () => (await futurestore('plan', 'status', 'upgrade')).stdout)
-      .toMatch(/db2 +upgrade +to come .* waits for its turn of galera: db1 has the turn/);
+      .toMatch(/db2 +upgrade +to come .* waiting for turn galera: db1 has the turn/);
     writeFileSync(`${goOn}.db1-p`, '');
     expect((await before.ended).code).toBe(2);
     await expect.poll(restarts).toBe('db1 begins\ndb1 ends\nplan begins\n');
@@ -219,7 +219,7 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     const text = ended.map(({ output }) => output).join('\n---\n');
     expect(failed, text).toHaveLength(1);
     expect(text).toMatch(
-      /db\d waits at Futurestore_turn\[(\w)\] .*for the turn of \1, which db\d gives back after .* for the turn of (\w), which db\d gives back after/,
+      /db\d waits at Futurestore_turn\[(\w)\] .*for turn \1, which db\d releases after .* for turn (\w), which db\d releases after/,
     );
     expect(restarts().trim()).toBe(nodes.find((node) => !failed.includes(node)));
     const [node = 'db1'] = failed;

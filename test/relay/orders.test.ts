@@ -446,7 +446,7 @@ describe('a relay that updates itself', () => {
       [],
       {},
       'catalog',
-      /the signature is for the kind catalog, and not for update$/,
+      /the signature is for work of kind catalog, not update$/,
     ],
     ['it is only asked with noop', [], { noop: true }, 'update', /^would run 2.0.0 in place of test$/],
   ] as const)('changes nothing if %s', async (_what, parts, rest, kind, cause) => {
@@ -573,7 +573,7 @@ test('a signed catalog is applied once', async () => {
   expect(node.manifests).toBe(content);
   expect(await node.result(await node.give(work))).toMatchObject({
     cause:
-      'web1 does not apply the catalog: the signature was used before, and is good for one order on each node',
+      'web1 does not apply the catalog: the signature was already used: it is valid for one order per node',
   });
 });
 

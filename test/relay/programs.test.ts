@@ -329,8 +329,12 @@ describe('a node that wants signatures', () => {
       { ...signedFor(id), command: 'echo other' },
       { cause: /the signature is for another one$/ },
     ],
-    ['nothing for others', signedFor(id, { nodes: ['web2'] }), { cause: /the signature is not for web1$/ }],
-    ['no catalog as a command', signedFor(id, { kind: 'catalog' }), { cause: /is for the kind catalog/ }],
+    [
+      'nothing for others',
+      signedFor(id, { nodes: ['web2'] }),
+      { cause: /the signature is not valid for web1$/ },
+    ],
+    ['no catalog as a command', signedFor(id, { kind: 'catalog' }), { cause: /is for work of kind catalog/ }],
   ])('runs %s', async (_what, work, result) => {
     await relay({ signed: ['command'], keys: { ops: publicKey } });
     const { cause, ...rest } = await node.result(await node.give(work));
@@ -342,6 +346,6 @@ describe('a node that wants signatures', () => {
     await relay({ signed: ['command'], keys: { ops: publicKey } });
     const work = signedFor(id);
     expect(await node.result(await node.give(work))).toMatchObject({ outcome: 'changed' });
-    expect((await node.result(await node.give(work))).cause).toMatch(/the signature was used before/);
+    expect((await node.result(await node.give(work))).cause).toMatch(/the signature was already used/);
   });
 });

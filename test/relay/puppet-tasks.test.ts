@@ -312,7 +312,7 @@ describe('a task that brings its files', () => {
     async (name) => {
       const work = { ...(await bringing('true')), sums: { [name]: sumOf(Buffer.from('')) } };
       expect(() => writeOrder({ work, noop: false, beginByMs: 0, timeoutMs: 1, purpose: '' })).toThrow(
-        'must be a file of a module',
+        'must be a module file',
       );
     },
   );

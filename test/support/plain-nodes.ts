@@ -86,7 +86,7 @@ export const expectPlanOverPlainNodes = async (
   await source.run(second, { status: 'failed', failures: { 'File[/etc/motd]': 'the disk is full' } });
   const { code, stdout, stderr } = await ended;
   expect([code, stderr]).toEqual([3, '']);
-  expect(stdout).toContain(`${first} runs its agent by its own schedule, the last time `);
+  expect(stdout).toContain(`${first} runs the Puppet agent on its own schedule, most recently `);
   expect(stdout).toContain(`one: ${first} changed\n`);
   expect(stdout).toContain(`two: ${second} failed: File[/etc/motd]: the disk is full\n`);
   const wrong = await run(['nodes', 'nodes { certnam = "x" }', '--profile', cluster.path('admin.yaml')]);

@@ -47,7 +47,7 @@ const memoryMax = 32 * 2 ** 30;
 const memoryOption = (text: string): number => {
   const bytes = parseSize(text);
   if (bytes === undefined || bytes < 2 ** 20 || bytes > memoryMax)
-    throw badOption('--memory', text, 'no size from 1MiB to 32GiB, such as 512MiB or 1GiB');
+    throw badOption('--memory', text, 'not a size between 1MiB and 32GiB, such as 512MiB or 1GiB');
   return bytes;
 };
 
@@ -114,7 +114,7 @@ const simulate = async (
 ): Promise<void> => {
   const steps = random === undefined ? undefined : wholeNumber('--random', random, 1, 1_000_000);
   if (steps !== undefined && browser === true)
-    throw new UsageError('--random is for the terminal: in the browser, a button takes steps by chance');
+    throw new UsageError('--random cannot be used with --browser: the page has a button for random steps');
   const net = await readNet(environment, file, options);
   const game = {
     seed: seed === undefined ? environment.now() % 10_000 : wholeNumber('--seed', seed, 0),
@@ -143,7 +143,7 @@ const playInBrowser = async (
   open: boolean,
 ): Promise<void> => {
   const server = await openNetGame(game);
-  await serveUntilInterrupted(environment, server, { name: 'the game', open });
+  await serveUntilInterrupted(environment, server, { name: 'the simulation', open });
 };
 
 const formats = ['pnml', 'dot', 'svg'] as const;
@@ -154,12 +154,12 @@ const convert = async (
   { to, ...options }: FileOptions & { readonly to: string },
 ): Promise<void> => {
   const format = formats.find((one) => one === to.toLowerCase());
-  if (format === undefined) throw badOption('--to', to, `none of ${formats.join(', ')}`);
+  if (format === undefined) throw badOption('--to', to, `not one of ${formats.join(', ')}`);
   const net = await readNet(environment, file, options);
   const write = { pnml: writePnml, dot: toDot, svg: toSvg }[format];
   if (format === 'pnml' && net.transitions.some(({ priority }) => priority !== undefined))
     environment.stderr.write(
-      "futurestore: the priorities of the transitions are left out: the standard's form has none\n",
+      'futurestore: transition priorities are omitted, because standard PNML does not support them\n',
     );
   environment.stdout.write(write(net));
 };

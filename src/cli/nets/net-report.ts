@@ -1,4 +1,4 @@
-/** What `net check` says of a net, in words and as JSON. */
+/** The report of `net check`, as text and as JSON. */
 import type { Findings, Net, Trouble } from '../../orchestration/nets/index.ts';
 import { visible } from '../command/output.ts';
 
@@ -10,18 +10,18 @@ const stepsShownMax = 40;
 const count = (number: number, what: string): string => `${number} ${what}${number === 1 ? '' : 's'}`;
 
 const troubleText: Readonly<Record<Trouble['kind'], string>> = {
-  deadlock: 'It gets stuck',
-  growth: 'Its tokens can become more and more',
-  'no way to the end': 'It can no longer come to its end',
+  deadlock: 'The net deadlocks',
+  growth: 'The number of tokens can grow without bound',
+  'no way to the end': 'The net can no longer reach its final marking',
 };
 
 const nameOf = (net: Net, transition: number): string => visible(net.transitions[transition]?.name ?? '');
 
 const traceLines = (net: Net, { kind, trace, isShortest, repeatsFrom }: Trouble): string[] => {
-  const heading = `${troubleText[kind]} after ${count(trace.length, 'step')}${isShortest ? ', the shortest way' : ''}:`;
-  if (trace.length === 0) return [`${troubleText[kind]} at once.`];
+  const heading = `${troubleText[kind]} after ${count(trace.length, 'step')}${isShortest ? ' (shortest trace)' : ''}:`;
+  if (trace.length === 0) return [`${troubleText[kind]} from the start.`];
   const lines = trace.map((transition, index) => {
-    const again = repeatsFrom === index ? '  (from here on it can go round and round)' : '';
+    const again = repeatsFrom === index ? '  (the trace can repeat from here)' : '';
     return `${String(index + 1).padStart(6)}  ${nameOf(net, transition)}${again}`;
   });
   const half = stepsShownMax / 2;
@@ -35,7 +35,7 @@ const traceLines = (net: Net, { kind, trace, isShortest, repeatsFrom }: Trouble)
 
 const statesText = ({ states, statesAtLeastLog2 }: Findings): string => {
   if (states !== undefined) return String(states);
-  if (!Number.isFinite(statesAtLeastLog2)) return 'without end';
+  if (!Number.isFinite(statesAtLeastLog2)) return 'infinite';
   return statesAtLeastLog2 > 1 ? `not counted: at least 2^${statesAtLeastLog2}` : 'not counted';
 };
 
@@ -46,7 +46,7 @@ const boundedText = ({ isBounded, tokensMax }: Findings): string => {
 
 const soundText = ({ isSound, workflow }: Findings): string =>
   workflow === undefined
-    ? 'no: this is no workflow net (one start with the only token, one end)'
+    ? 'no: not a workflow net (which has one source place with the only token, and one sink place)'
     : howItIs(isSound);
 
 /** `file`: what the net is called if it has no name. */
@@ -61,10 +61,7 @@ export const reportText = (net: Net, findings: Findings, file: string): string =
     `  never fires  ${never === undefined ? '?' : never === '' ? '-' : never}`,
     `  states       ${statesText(findings)}`,
     ...(net.isUntimed === true
-      ? [
-          '',
-          'This is about the net without its times. With them, immediate transitions go before timed ones.',
-        ]
+      ? ['', 'These results ignore timing. In the timed net, immediate transitions fire before timed ones.']
       : []),
     ...(trouble === undefined ? [] : ['', ...traceLines(net, trouble)]),
     '',

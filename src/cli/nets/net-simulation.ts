@@ -22,7 +22,7 @@ export interface SimulationOptions {
   readonly random: () => number;
 }
 
-const prompt = 'Number of a transition, r (any), u (undo), q (quit): ';
+const prompt = 'Transition number, r (random), u (undo), q (quit): ';
 
 export class NetSimulation {
   readonly #net: Net;
@@ -93,7 +93,7 @@ export class NetSimulation {
     this.#say(`   0  ${this.#markingText()}\n`);
     for (let step = 0; step < steps; step += 1) {
       if (this.#step(random)) continue;
-      this.#say('Nothing can fire any more.\n');
+      this.#say('No more transitions can fire.\n');
       return;
     }
   }
@@ -109,7 +109,7 @@ export class NetSimulation {
       const chosen = /^\d+$/.test(answer) ? enabled[Number(answer) - 1] : undefined;
       if (answer === 'r' || answer === '') this.#step(random);
       else if (answer === 'u') this.#undo();
-      else if (chosen === undefined) this.#say(`${visible(answer)} is none of the choices.\n`);
+      else if (chosen === undefined) this.#say(`${visible(answer)} is not one of the choices.\n`);
       else this.#fire(chosen);
       this.#showChoices();
     }
@@ -125,7 +125,7 @@ export class NetSimulation {
   #showChoices(): void {
     this.#say(`\nTokens: ${this.#markingText()}\n`);
     const enabled = enabledTransitions(this.#incidence, this.#marking);
-    if (enabled.length === 0) this.#say('Nothing can fire.\n');
+    if (enabled.length === 0) this.#say('No transition can fire.\n');
     for (const [index, transition] of enabled.entries()) {
       this.#say(`${String(index + 1).padStart(4)}  ${this.#nameOf(transition)}\n`);
     }

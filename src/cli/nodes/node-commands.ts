@@ -1,4 +1,4 @@
-/** The command nodes: whether each node is connected, what it does, and how its last run went. */
+/** The `nodes` command: each node's connection, current work and last Puppet run. */
 import type { Command } from 'commander';
 import { forgetNodes, listNodes } from '../../orchestration/operations/index.ts';
 import type { CardedState } from '../../orchestration/operations/index.ts';
@@ -19,7 +19,7 @@ const nodes = async (
   options: NodesOptions,
 ): Promise<void> => {
   if (options.forget === true && wanted.length === 0)
-    throw new UsageError('--forget needs the names of the nodes that are gone for good');
+    throw new UsageError('--forget requires the names of the decommissioned nodes');
   const timeoutMs = await timeoutOf(options);
   await withOperations(environment, options, timeoutMs, async (context) => {
     const { states, nowMs } = await listNodes(context, wanted);
@@ -74,7 +74,7 @@ const writeNodes = (environment: CommandEnvironment, states: readonly CardedStat
   );
   if (states.length === 0)
     environment.stderr.write(
-      "No node is known, or you may not see any: an administrator's profile shows all.\n",
+      "No nodes found. If you lack permission to see them, use an administrator's profile.\n",
     );
 };
 
@@ -92,7 +92,7 @@ const runText = ({ runs: [run] }: CardedState, nowMs: number): string => {
 
 export const addNodeCommands = (program: Command, environment: CommandEnvironment): void => {
   clientCommand(program, 'nodes')
-    .description('list nodes with their connection status, current work and last run')
+    .description('list nodes with their connection status, current work and last Puppet run')
     .argument('[nodes...]', `only these: ${nodesHelp}`)
     .option('--forget', 'delete the records of these decommissioned nodes')
     .addHelpText('after', '\nNodes with problems are listed first. docs/guides/waits.md explains the table.')

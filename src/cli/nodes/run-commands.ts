@@ -1,4 +1,4 @@
-/** The command runs: the runs of nodes, how they went, and which nodes work with values that have been replaced since. */
+/** The `runs` command: Puppet runs and their outcomes, and the nodes that use outdated values. */
 import type { Command } from 'commander';
 import { listNodeRuns } from '../../orchestration/operations/index.ts';
 import type { ReplacedValue } from '../../orchestration/operations/index.ts';
@@ -51,17 +51,17 @@ const writeRuns = (
     ]),
   );
   if (replaced.size === 0) return;
-  environment.stdout.write('\nThese nodes work with values that have been replaced since:\n');
+  environment.stdout.write('\nThese nodes use outdated values:\n');
   for (const [node, values] of replaced)
     for (const { key, generation, present } of values)
       environment.stdout.write(
-        `  ${visible(node)}: ${visible(key)} of generation ${generation}, now ${present}\n`,
+        `  ${visible(node)}: ${visible(key)} at generation ${generation}, now ${present}\n`,
       );
 };
 
 export const addRunCommands = (program: Command, environment: CommandEnvironment): void => {
   clientCommand(program, 'runs')
-    .description('list node runs, and the nodes that use outdated values')
-    .argument('[node...]', `only the runs of these: ${nodesHelp}`)
+    .description('list Puppet runs, and the nodes that use outdated values')
+    .argument('[node...]', `only the Puppet runs of these nodes: ${nodesHelp}`)
     .action((specs: string[], options: ClientOptions) => runs(environment, specs, options));
 };

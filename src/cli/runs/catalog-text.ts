@@ -1,6 +1,6 @@
 /**
- * The catalog in what `puppet catalog compile` has printed. Puppet writes its notices to the same output, before the catalog, and then
- * doesn't read that itself.
+ * Extracts the catalog from the output of `puppet catalog compile`. Puppet prints its notices before the catalog on the same
+ * stream, and cannot parse that output itself.
  */
 export const catalogIn = (output: string): string => {
   const start = /^\{/m.exec(output)?.index;

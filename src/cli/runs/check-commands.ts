@@ -1,4 +1,4 @@
-/** plan check|graph: what a plan can come to, proven with its Petri net. As much as possible also works without a cluster. */
+/** `plan check` and `plan graph`: the possible outcomes of a plan, and its Petri net. Both do as much as they can without a cluster. */
 import type { Command } from 'commander';
 import { withoutUnprintable } from '../../lib/text/index.ts';
 import type { Net } from '../../orchestration/nets/index.ts';
@@ -44,7 +44,7 @@ const withAnyCluster = async (
     await withOperations(environment, options, timeoutMs, use);
   } catch (error) {
     if (!hasErrorCode(error, 'UNAVAILABLE') && !hasErrorCode(error, 'TIMED_OUT')) throw error;
-    environment.stderr.write(`futurestore: goes on without the cluster: ${visible(error.message)}\n`);
+    environment.stderr.write(`futurestore: continuing without the cluster: ${visible(error.message)}\n`);
     await withoutCluster(environment, timeoutMs, use);
   }
 };
@@ -104,8 +104,8 @@ const graph = async (
   options: GraphOptions,
 ): Promise<void> => {
   if ((text === undefined) === (options.run === undefined))
-    throw new UsageError('give either the file of a plan, or a run with --run');
-  if (options.like !== undefined && options.pnml !== true) throw new UsageError('--like is only for --pnml');
+    throw new UsageError('specify either a plan file or --run');
+  if (options.like !== undefined && options.pnml !== true) throw new UsageError('--like requires --pnml');
   const timeoutMs = await timeoutOf(options);
   if (text !== undefined)
     return withAnyCluster(environment, options, timeoutMs, async (context) => {
@@ -142,11 +142,11 @@ export const addCheckCommands = (plan: Command, environment: CommandEnvironment)
     );
   planFileCommand(plan, 'graph', '[file]')
     .description('draw a plan, or the state of a run, as a Petri net')
-    .option('--run <run>', `${runHelp}: its marking`)
-    .option('--svg', 'a drawing (the default)')
-    .option('--pnml', 'for ePNK, ProM, WoPeD and net check')
+    .option('--run <run>', `${runHelp}: draw its current marking`)
+    .option('--svg', 'write an SVG drawing (default)')
+    .option('--pnml', 'write PNML, for ePNK, ProM, WoPeD and net check')
     .option('--like <file>', 'with --pnml: keep the layout of this earlier file')
-    .option('--dot', 'for Graphviz')
+    .option('--dot', 'write DOT, for Graphviz')
     .action((text: string | undefined, words: string[], options: GraphOptions) =>
       graph(environment, text, words, options),
     );
@@ -158,7 +158,7 @@ export const parametersOf = (words: readonly string[]): Readonly<Record<string, 
   for (const word of words) {
     const [, name, value] = /^([\w-]+)=([^]*)$/.exec(word) ?? [];
     if (name === undefined || value === undefined)
-      throw new UsageError('a parameter of the plan must look like name=value');
+      throw new UsageError('a plan parameter must have the form name=value');
     if (parameters.has(name)) throw new UsageError(`the parameter ${name} is given twice`);
     parameters.set(name, value);
   }

@@ -1,4 +1,4 @@
-/** Classes and their parameters as words of a command line: `profile::shop version=2.4 workers:=4`. */
+/** Parses classes and their parameters from the command line: `profile::shop version=2.4 workers:=4`. */
 import { readParameter } from '../../orchestration/plans/index.ts';
 import type { ClassSection, ParameterValue } from '../../orchestration/plans/index.ts';
 import { UsageError } from '../command/exit-codes.ts';
@@ -10,7 +10,7 @@ const valueOf = (name: string, sign: string, text: string): ParameterValue => {
   if (sign === '=') return text;
   const read = readParameter(text, `the value of ${name}`);
   if (read.ok) return read.value;
-  throw new UsageError(`${read.problem}. := asks for JSON: for a text write ${name}=TEXT`);
+  throw new UsageError(`${read.problem}. := requires JSON: for a string, write ${name}=TEXT`);
 };
 
 /** Each class is followed by its parameters. `warn` is told what Puppet will probably take for something else. */
@@ -25,18 +25,18 @@ export const classesOf = (
     if (name === undefined) {
       if (word.includes('='))
         throw new UsageError(
-          'a parameter of a class must look like name=text or name:=JSON, with a name as Puppet has it',
+          'a class parameter must have the form name=text or name:=JSON, with a valid Puppet parameter name',
         );
       sections.push({ kind: 'class', name: word, parameters: {} });
     } else if (section === undefined) {
-      throw new UsageError(
-        `the parameter ${name} must stand behind its class: --class profile::shop ${name}=…`,
-      );
+      throw new UsageError(`the parameter ${name} must follow its class: --class profile::shop ${name}=…`);
     } else if (Object.hasOwn(section.parameters, name)) {
       throw new UsageError(`the parameter ${name} of ${section.name} is given twice`);
     } else {
       if (sign === '=' && text.toLowerCase() === 'false')
-        warn(`${name} is the text ${text}, which Puppet takes for true: for a Boolean write ${name}:=false`);
+        warn(
+          `${name} is the string ${text}, which Puppet treats as true: for a Boolean, write ${name}:=false`,
+        );
       section.parameters[name] = valueOf(name, sign, text);
     }
   }

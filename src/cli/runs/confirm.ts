@@ -1,4 +1,4 @@
-/** Shows what is about to be done, and asks if a person is there. */
+/** Shows what is about to be done, and asks for confirmation on a terminal. */
 import type { CommandEnvironment } from '../command/environment.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
 import { visible } from '../command/output.ts';
@@ -20,8 +20,8 @@ export const confirm = async (
 ): Promise<void> => {
   for (const line of lines) stderr.write(`${visible(line)}\n`);
   if (isSure || stdin.isTTY !== true || stderr.isTTY !== true) return;
-  stderr.write('Do it? [y/N] ');
+  stderr.write('Continue? [y/N] ');
   if (/^y(?:es)?$/i.test(await firstLine(stdin))) return;
-  stderr.write('Nothing was begun.\n');
+  stderr.write('Nothing was started.\n');
   throw new EndedWith(exitCodes.other);
 };

@@ -1,5 +1,5 @@
-/** Follows a run until it ends, and ends the command as the run has ended. */
-import { visible, withoutUnprintable } from '../../lib/text/index.ts';
+/** Follows a run until it finishes, and exits with the code for its outcome. */
+import { withoutUnprintable } from '../../lib/text/index.ts';
 import { clusterClock, stateOfRun, taskResults } from '../../orchestration/operations/index.ts';
 import type { OperationContext, RunAddress, StartedRun } from '../../orchestration/operations/index.ts';
 import { OutputReader } from '../../orchestration/outputs/index.ts';
@@ -11,12 +11,12 @@ import { EndedWith, exitCodes } from '../command/exit-codes.ts';
 import { LiveOutput } from './live-output.ts';
 import { RunDisplay } from './run-display.ts';
 import { exitCodeOf, runAsJson, writeRun } from './run-report.ts';
-import { ShownRun } from './shown-run.ts';
+import { runHeading, ShownRun } from './shown-run.ts';
 
 const howToGoOn = ({ address, argument }: ShownRun): string => {
   // `cancel` takes an id that a program has chosen for the name of a node.
   const cancel = isRunId(address.run) ? 'cancel' : 'plan cancel';
-  return `the run goes on: see it with futurestore plan status ${argument}, end it with futurestore ${cancel} ${argument}`;
+  return `the run is still in progress: check it with futurestore plan status ${argument}, or cancel it with futurestore ${cancel} ${argument}`;
 };
 
 /** What nodes print is what the user wants to see: while they work, or only at the end. */
@@ -26,7 +26,7 @@ export type ShownOutput = 'live' | 'end';
 export const showStartedRun = async (
   environment: CommandEnvironment,
   context: OperationContext,
-  { plan, run, delays }: StartedRun,
+  { plan, run, title, delays }: StartedRun,
   options: ClientOptions & { readonly wait: boolean },
   output?: ShownOutput,
 ): Promise<void> => {
@@ -39,7 +39,7 @@ export const showStartedRun = async (
   }
   // On a terminal the table says it.
   if (!json && output === undefined && stdout.isTTY !== true)
-    stdout.write(`${visible(plan)} ${run} begins\n`);
+    stdout.write(`${runHeading({ plan, run }, title)} started\n`);
   if (!json) for (const line of delays) stdout.write(`${line}\n`);
   await followRun(environment, context, { plan, run }, options, output);
 };

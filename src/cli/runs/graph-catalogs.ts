@@ -1,4 +1,4 @@
-/** What the work of a plan waits for and publishes, as its compiled catalogs say: from files, from the plan itself, or from Puppet. */
+/** Finds the values that a plan's catalogs await and publish, from catalog files, from the plan itself, or from Puppet. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -81,7 +81,7 @@ const compile = async (
     return await readValues(catalogIn(stdout), `the catalog of ${node}`);
   } catch (error) {
     if (error instanceof UsageError) throw error;
-    if (isMissing(error)) throw new UsageError('there is no puppet on this machine: leave out --modulepath');
+    if (isMissing(error)) throw new UsageError('puppet is not installed on this machine: omit --modulepath');
     const output = error instanceof Error && 'stderr' in error ? String(error.stderr) : '';
     const reason = puppetErrorsIn(output).find((one) => !/Facter|puppet help/.test(one));
     throw new UsageError(`the catalog of ${node} does not compile: ${reason ?? 'puppet gave no reason'}`);
@@ -119,7 +119,7 @@ export const valuesOfCatalogs = async (
   { catalogs, modulepath }: CatalogOptions,
 ): Promise<KnownCatalogs> => {
   if (catalogs !== undefined && !existsSync(`${resolve(workingDirectory, catalogs)}/`))
-    throw new UsageError(`there is no directory ${catalogs} with catalogs`);
+    throw new UsageError(`the catalog directory ${catalogs} does not exist`);
   const known: KnownCatalogs = new Map();
   const add = ({ step, node }: Pick<Task, 'step' | 'node'>, values: CatalogValues): void =>
     addCatalog(known, step, node, values);
@@ -135,7 +135,7 @@ export const valuesOfCatalogs = async (
     }
   }
   if (modulepath !== undefined && tasks.length > 0) {
-    stderr.write(`Puppet compiles ${tasks.length} ${tasks.length === 1 ? 'catalog' : 'catalogs'}.\n`);
+    stderr.write(`Compiling ${tasks.length} ${tasks.length === 1 ? 'catalog' : 'catalogs'} with Puppet.\n`);
     await compileAll(tasks, modulepath, add);
   }
   return known;

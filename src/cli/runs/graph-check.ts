@@ -16,28 +16,28 @@ const writeList = (output: OutputStream, heading: string, lines: readonly string
 const checkedText = ({ known, all }: PlanFindings['catalogs']): string => {
   if (all === 0) return '';
   if (known === all)
-    return `\nChecked: the order of its steps, and ${all === 1 ? 'its one catalog' : `all ${all} catalogs`}.`;
-  const checked = known === 0 ? 'only the order' : `the order of its steps, and ${known} of ${all} catalogs`;
-  return `\nChecked: ${checked}. --catalogs or --modulepath gives the ${known === 0 ? '' : 'other '}catalogs.`;
+    return `\nChecked: the step order and ${all === 1 ? 'the only catalog' : `all ${all} catalogs`}.`;
+  const checked = known === 0 ? 'only the step order' : `the step order and ${known} of ${all} catalogs`;
+  return `\nChecked: ${checked}. Use --catalogs or --modulepath to check the ${known === 0 ? '' : 'other '}catalogs.`;
 };
 
 const soundText = ({ soundness, catalogs, unchecked, heldUp }: PlanFindings): string => {
   const { isSound, neverRun, trouble, ifFails } = soundness;
   if (trouble !== undefined) return 'The plan can get stuck:';
-  if (neverRun.length > 0) return `Never carried out, whatever happens: ${neverRun.join(', ')}`;
+  if (neverRun.length > 0) return `These steps can never run: ${neverRun.join(', ')}`;
   if (isSound === true) {
-    const ends = 'the plan comes to its end, however its steps end';
+    const ends = 'the plan always finishes, whether its steps succeed or fail';
     const unless = [
       ...(catalogs.known < catalogs.all ||
       unchecked.length > 0 ||
       soundness.unchecked.some(({ hidesWaits }) => hidesWaits)
-        ? ['a node waits for a value that comes too late']
+        ? ['a node waits for a value that is published too late']
         : []),
-      ...(heldUp.length > 0 ? ['a node that has failed keeps its turn'] : []),
+      ...(heldUp.length > 0 ? ['a failed node keeps its turn'] : []),
     ].join(', or ');
     return `${unless === '' ? `Sound: ${ends}` : `In this order, ${ends}, unless ${unless}`}.${checkedText(catalogs)}`;
   }
-  return `Undecided: no way into trouble was found in ${checkTimeMsMax / 1000} s, also not in ${ifFails.length} failures that were tried.`;
+  return `Undecided: no problem was found within ${checkTimeMsMax / 1000} s, or in ${ifFails.length} simulated failures.`;
 };
 
 const writeKeys = (
@@ -64,22 +64,22 @@ export const writeFindings = async (output: OutputStream, findings: PlanFindings
   const width = Math.max(...ifFails.map(({ step }) => step.length), 0);
   writeList(output, 'If a step fails:', [
     ...ifFails.map(({ step, effect }) => `${step.padEnd(width)}  ${effect}`),
-    ...(untried > 0 ? [`${untried} more steps were not tried`] : []),
+    ...(untried > 0 ? [`${untried} more steps were not simulated`] : []),
   ]);
   if (afterWindow.length > 0)
     output.write(
-      `\nWhen the window of a run has closed, only these still begin: ${afterWindow.join(', ')}\n`,
+      `\nAfter a run's window closes, only these steps can still start: ${afterWindow.join(', ')}\n`,
     );
   writeKeys(output, keys.awaited, someOf);
-  writeList(output, 'To look at:', checkReport(findings).problems);
+  writeList(output, 'Warnings:', checkReport(findings).problems);
   // Without any catalog, everything about values would be unknown.
-  if (keys.awaited.length > 0 || keys.problems.length > 0) writeList(output, 'Not known:', keys.unknown);
+  if (keys.awaited.length > 0 || keys.problems.length > 0) writeList(output, 'Unknown:', keys.unknown);
   writeList(output, 'Not checked:', [
     // Otherwise the verdict says already that catalogs are missing.
     ...(catalogs.known === catalogs.all ? unchecked : []),
     ...soundness.unchecked.map(uncheckedText),
   ]);
-  writeList(output, 'Not known without a cluster:', notAsked);
+  writeList(output, 'Unknown without a cluster:', notAsked);
 };
 
 /** Ends the command with the exit codes of `net check` if the plan is not sound. */

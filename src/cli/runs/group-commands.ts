@@ -1,4 +1,4 @@
-/** The command group: selections of nodes that have a name. */
+/** The `group` command: named selections of nodes. */
 import type { Command } from 'commander';
 import {
   checkGroupName,
@@ -71,7 +71,7 @@ const remove = async (
   await withOperations(environment, options, await timeoutOf(options), async (context) => {
     await deleteGroup(context, name);
     if (options.json === true) await writeJson(environment, { group: name, deleted: true });
-    else environment.stdout.write(`${visible(name)} is deleted\n`);
+    else environment.stdout.write(`${visible(name)} was deleted\n`);
   });
 };
 

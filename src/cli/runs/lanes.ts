@@ -1,4 +1,4 @@
-/** Where each node of a run stands: one line for each node, the most urgent ones first. */
+/** The status of each node in a run: one line per node, most urgent first. */
 import { isOutcome } from '../../orchestration/plans/index.ts';
 import type { PlanView, StepView, TargetStatus, TargetView } from '../../orchestration/plans/index.ts';
 import { Counts } from '../../lib/collections/index.ts';
@@ -92,7 +92,7 @@ export const stepStatus = ({ status, asks, targets }: Omit<StepView, 'name'>): s
 /** How far the step is: the counts of its targets, and why the whole step stands where it is, if they don't say it. */
 export const stepDetail = ({ name, targets, status, reason, asks }: StepView, run: string): string => {
   if (asks !== undefined)
-    return `${visible(asks)} Answer with futurestore plan approve ${visible(run)} ${visible(name)}, or refuse`;
+    return `${visible(asks)} To approve: futurestore plan approve ${visible(run)} ${visible(name)} (or plan refuse)`;
   const counts = countsText(targets.map((target) => target.status));
   const why = targets.length === 0 || status === 'waiting' ? visible(reason ?? '') : '';
   return [counts, why].filter((part) => part !== '').join('; ');

@@ -1,6 +1,6 @@
 /**
- * Shows what commands and scripts print while they run: each line behind the name of its node. A node sends a part of its output only when it
- * is asked for it, so that nothing is in the store that nobody looks at.
+ * Streams the output of commands and scripts, with the node's name before each line. A node sends output only on request, so the
+ * store holds none that is not being read.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FollowedRun } from '../../orchestration/operations/index.ts';
@@ -66,7 +66,7 @@ export class LiveOutput {
     const node = visible(nodeOfKey(order) ?? '');
     const goesOn = (): boolean => this.#run.atWork.some((one) => one.order === order);
     for await (const { leftOut, lines, isLast } of this.#reader.lines(order, goesOn, signal)) {
-      if (leftOut > 0) this.#print([`${node}: (${amountOfBytes(leftOut)} are left out)`]);
+      if (leftOut > 0) this.#print([`${node}: (${amountOfBytes(leftOut)} omitted)`]);
       this.#print(lines.map((line) => `${node}: ${printedLine(line)}`));
       if (isLast) this.shown.add(order);
     }

@@ -1,4 +1,4 @@
-/** The table of a run that is going on, made to fit a terminal. */
+/** The table of a run in progress, sized to fit a terminal. */
 import { isOutcome } from '../../orchestration/plans/index.ts';
 import type { PlanRun, PlanView, StepView } from '../../orchestration/plans/index.ts';
 import { roughly, visible } from '../command/output.ts';
@@ -22,7 +22,7 @@ export interface LiveTable {
 /** For the first line: how long other nodes can still begin. */
 export const windowText = ({ untilMs }: Pick<PlanRun, 'untilMs'>, nowMs: number): string => {
   if (untilMs === undefined) return '';
-  return untilMs > nowMs ? `, its window closes in ${roughly(untilMs - nowMs)}` : ', its window has closed';
+  return untilMs > nowMs ? `, window closes in ${roughly(untilMs - nowMs)}` : ', window closed';
 };
 
 /** So that some of both can be seen, however many there are. */

@@ -1,4 +1,4 @@
-/** The commands run, rerun, restart, update and cancel: what single nodes are to do, without a plan in a file. */
+/** The commands `run`, `rerun`, `restart`, `reboot`, `update` and `cancel`: ad hoc work on nodes, without a plan file. */
 import { readFile } from 'node:fs/promises';
 import { basename, extname, resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -123,7 +123,9 @@ const workOf = (command: CommandEnvironment, options: RunOptions): Work => {
       ...(environment !== undefined && { environment }),
     };
   if (agent === true || tags !== undefined)
-    throw new UsageError('--class applies classes without the agent: leave out --agent and --tags');
+    throw new UsageError(
+      '--class cannot be used with --agent or --tags: it applies classes without the agent',
+    );
   return {
     kind: 'apply',
     sections: classesOf(words, warningTo(command)),
@@ -161,15 +163,13 @@ const workForNodes = (
     return { workFor: () => work };
   }
   if (catalog === undefined || key === undefined)
-    throw new UsageError('--catalog and --key belong together: a node applies only a catalog that is signed');
+    throw new UsageError('--catalog and --key must be used together: nodes apply only signed catalogs');
   if (
     options.class !== undefined ||
     options.agent === true ||
     (options.tags ?? options.environment) !== undefined
   )
-    throw new UsageError(
-      '--catalog has all that is applied: leave out --class, --agent, --tags and --environment',
-    );
+    throw new UsageError('--catalog cannot be used with --class, --agent, --tags or --environment');
   let warning = '';
   return {
     workFor: async (context, targets) => {
@@ -177,7 +177,7 @@ const workForNodes = (
       const signer = await signerOf(environment, { ...options, key });
       const { work, exposedBecause } = await catalogWork(context, texts.map(catalogIn), targets, signer);
       if (exposedBecause !== undefined)
-        warning = `futurestore: whoever may read the run can read the catalog, because ${visible(exposedBecause)}\n`;
+        warning = `futurestore: anyone with permission to read the run can read the catalog, because ${visible(exposedBecause)}\n`;
       return work;
     },
     prepare: () => void environment.stderr.write(warning),
@@ -205,9 +205,9 @@ const rerun = async (
 ): Promise<void> => {
   const limits = await limitsOf(options);
   const ask = (works: readonly LastWork[]): Promise<void> => {
-    const lines = works.flatMap(({ step, plan, run, startedBy }) => [
+    const lines = works.flatMap(({ step, plan, run, startedBy, isAdHoc }) => [
       `${step.targets.join(', ')}: ${stepText(step)}`,
-      `  as in step ${step.name} of ${plan} ${run}, begun by ${startedBy}`,
+      `  as in ${isAdHoc ? 'run' : `step ${step.name} of ${plan}`} ${run}, started by ${startedBy}`,
     ]);
     return confirm(environment, lines, options.yes === true);
   };

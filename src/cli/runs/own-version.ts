@@ -1,4 +1,4 @@
-/** The version of this command, as a package for the relays that are to run it. */
+/** Packages this command's own version, for updating relays. */
 import { packageOf } from '../../orchestration/operations/index.ts';
 import type { Package } from '../../orchestration/operations/index.ts';
 import type { PackageFacts } from '../../orchestration/plans/index.ts';

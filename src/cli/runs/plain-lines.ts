@@ -1,4 +1,4 @@
-/** What has happened in a run between two looks, a line for each event. For outputs that are no terminal. */
+/** One line for each event between two views of a run, for output that is not a terminal. */
 import { isOutcome } from '../../orchestration/plans/index.ts';
 import type { PlanView, StepView, TargetView } from '../../orchestration/plans/index.ts';
 import { visible } from '../command/output.ts';

@@ -1,4 +1,4 @@
-/** The command plan: runs plans from files, and shows, cancels, resumes and approves their runs. */
+/** The `plan` command: runs plan files, and shows, cancels, resumes and approves their runs. */
 import type { Command } from 'commander';
 import {
   answerStep,
@@ -6,6 +6,7 @@ import {
   clusterTime,
   findRun,
   listPlanRuns,
+  listShownRuns,
   resumeRun,
   startPlan,
 } from '../../orchestration/operations/index.ts';
@@ -62,10 +63,10 @@ const list = async (
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   await withOperations(environment, options, timeoutMs, async (context) => {
-    const runs = await listPlanRuns(context, plan);
-    if (options.json === true) return writeJson(environment, { runs });
+    if (options.json === true) return writeJson(environment, { runs: await listPlanRuns(context, plan) });
+    const runs = await listShownRuns(context, plan);
     if (runs.length === 0) {
-      environment.stdout.write('There are no runs that you may see: begin one with futurestore plan run.\n');
+      environment.stdout.write('No runs are visible to you. Start one with futurestore plan run.\n');
       return;
     }
     const nowMs = await clusterTime(context);
@@ -132,7 +133,7 @@ const resume = async (
     );
     return confirm(
       environment,
-      [`${startedBy} has begun this run. Left to do:`, ...lines],
+      [`${startedBy} started this run. Remaining work:`, ...lines],
       isOwn || options.yes === true,
     );
   };
@@ -164,7 +165,7 @@ const answer = async (
         step: answered,
         approved: verdict === 'approve',
       });
-    environment.stdout.write(`${visible(answered)} is ${verdict === 'refuse' ? 'refused' : 'approved'}\n`);
+    environment.stdout.write(`${visible(answered)} was ${verdict === 'refuse' ? 'refused' : 'approved'}\n`);
   });
 };
 

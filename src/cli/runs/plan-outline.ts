@@ -34,7 +34,7 @@ export const writePlan = (output: OutputStream, { steps }: Plan): void => {
       const atOnce = concurrencyOf(step);
       const limits = [
         ...(atOnce < targets.length ? [`${atOnce} at a time`] : []),
-        ...(turn === undefined ? [] : [`each in its turn of ${turn.name}`]),
+        ...(turn === undefined ? [] : [`each holding turn ${turn.name}`]),
       ].join(', ');
       return [
         name,

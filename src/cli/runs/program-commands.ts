@@ -1,4 +1,4 @@
-/** The commands command, script, task and output: programs on nodes, and what they print. */
+/** The commands `command`, `script`, `task` and `output`: programs on nodes, and their output. */
 import { answerAboutTask, TaskLibrary, taskPlacesOf } from '../../orchestration/work/index.ts';
 import { readFile } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
@@ -41,7 +41,7 @@ const settingsOf = ({ runAs, envVar }: ProgramOptions): ProgramSettings => {
   const variables = envVar?.map((word) => {
     const [name = '', value] = word.split(/=(.*)/s, 2);
     // The word is not quoted: it may be a secret.
-    if (value === undefined || !isVariableName(name)) throw new UsageError('--env-var needs NAME=VALUE');
+    if (value === undefined || !isVariableName(name)) throw new UsageError('--env-var requires NAME=VALUE');
     return [name, value] as const;
   });
   return {
@@ -108,7 +108,7 @@ const refuseNodesAsArguments = (words: readonly string[], { known }: Targets): v
   });
   if (stray !== undefined)
     throw new UsageError(
-      `${stray} behind --nodes would be an argument of the script: write --nodes A,B for several nodes, or put the arguments behind --`,
+      `${stray} after --nodes would be passed to the script as an argument: write --nodes A,B for several nodes, or put the arguments after --`,
     );
 };
 

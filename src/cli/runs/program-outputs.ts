@@ -1,4 +1,4 @@
-/** What commands and scripts have printed, with equal outputs together: "37 nodes: active". */
+/** The output of commands and scripts, with identical outputs grouped: "37 nodes: active". */
 import { printedLines } from '../../orchestration/outputs/index.ts';
 import { isOk, isOutcome, orderKey } from '../../orchestration/plans/index.ts';
 import type { PlanView, TargetView } from '../../orchestration/plans/index.ts';
@@ -44,7 +44,7 @@ const leftOut = ({ targets }: Same, run: string): readonly string[] => {
   const told = Buffer.byteLength(text);
   if (first === undefined || bytes <= told) return [];
   return [
-    `(the end of ${amountOfBytes(bytes)}; all of it: futurestore output ${run} ${visible(first.node)})`,
+    `(last part of ${amountOfBytes(bytes)}; full output: futurestore output ${run} ${visible(first.node)})`,
   ];
 };
 
@@ -77,7 +77,7 @@ export const outputLines = (
         output?.bytes,
         text === '' && reason,
       ]);
-      const said = isGood ? text || (reason ?? '(nothing printed)') : text;
+      const said = isGood ? text || (reason ?? '(no output)') : text;
       const group = groups.get(id) ?? {
         step: isPlan ? step : undefined,
         targets: [],

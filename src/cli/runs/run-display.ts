@@ -1,10 +1,10 @@
-/** Shows a run while it goes on: a table on a terminal, lines elsewhere. */
-import type { PlanView, RunFacts } from '../../orchestration/plans/index.ts';
+/** Shows a run in progress: a table on a terminal, lines elsewhere. */
+import { runTitle, type PlanView, type RunFacts } from '../../orchestration/plans/index.ts';
 import type { CommandEnvironment, OutputStream, VerbClient } from '../command/environment.ts';
 import { roughly, visible } from '../command/output.ts';
 import { liveTable, windowText } from './live-table.ts';
 import { plainLines } from './plain-lines.ts';
-import type { ShownRun } from './shown-run.ts';
+import { runHeading, type ShownRun } from './shown-run.ts';
 
 /** Many changes come at once, and eyes need no more. */
 const refreshEveryMs = 100;
@@ -119,10 +119,9 @@ export class RunDisplay {
   }
 
   #title({ run: planned, startedAtMs }: RunFacts, nowMs: number): string {
-    const { plan, run } = this.#run.address;
     const { kind, lastError } = this.#client.state;
     const isCut = kind !== 'connected' && lastError !== undefined;
     const connection = isCut ? `; no connection to the servers: ${visible(lastError.message)}` : '';
-    return `${visible(plan)} ${visible(run)} for ${roughly(nowMs - startedAtMs)}${windowText(planned, nowMs)}${connection}`;
+    return `${runHeading(this.#run.address, runTitle(planned.plan))} running for ${roughly(nowMs - startedAtMs)}${windowText(planned, nowMs)}${connection}`;
   }
 }

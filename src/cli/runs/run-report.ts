@@ -1,6 +1,6 @@
-/** How a run stands or has ended, as text and as JSON, and the exit code that says it. */
+/** The status or result of a run, as text, as JSON and as an exit code. */
 import type { CancelledRun, FetchedResult, RunState } from '../../orchestration/operations/index.ts';
-import { isProgram, isSigned, streamsOf } from '../../orchestration/plans/index.ts';
+import { isProgram, isSigned, runTitle, streamsOf } from '../../orchestration/plans/index.ts';
 import type { PlanResult, PlanView, RunFacts, TargetView } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
 import { exitCodes } from '../command/exit-codes.ts';
@@ -8,7 +8,7 @@ import type { ExitCode } from '../command/exit-codes.ts';
 import { roughly, visible } from '../command/output.ts';
 import { liveTable, windowText } from './live-table.ts';
 import { nodesDone, outputLines } from './program-outputs.ts';
-import type { ShownRun } from './shown-run.ts';
+import { runHeading, type ShownRun } from './shown-run.ts';
 import { writeNotDone, writeSummary } from './summary.ts';
 
 export const exitCodeOf: Readonly<Record<PlanResult['outcome'], ExitCode>> = {
@@ -19,9 +19,9 @@ export const exitCodeOf: Readonly<Record<PlanResult['outcome'], ExitCode>> = {
 };
 
 const outcomeText: Readonly<Record<PlanResult['outcome'], string>> = {
-  ok: 'is ok',
-  failed: 'has failed',
-  timed_out: 'has timed out',
+  ok: 'succeeded',
+  failed: 'failed',
+  timed_out: 'timed out',
   cancelled: 'was cancelled',
 };
 
@@ -79,9 +79,9 @@ const writeEnd = (
   const isSaid = outcome === 'ok' || (outcome === 'failed' && hasBegun);
   const why = cause === undefined || isSaid ? '' : `: ${visible(cause)}`;
   const after = roughly(endedAtMs - startedAtMs);
-  const end = `${visible(address.plan)} ${visible(address.run)} ${outcomeText[outcome]} after ${after}${why}`;
+  const end = `${runHeading(address, runTitle(run.plan))} ${outcomeText[outcome]} after ${after}${why}`;
   if (!isPlan) {
-    output.write(`${outputs.length > 0 ? '\n' : ''}${end}: ${nodesDone(view)}\n`);
+    output.write(`${outputs.length > 0 ? '\n' : ''}${end}: ${nodesDone(view)} ok\n`);
     return;
   }
   output.write(`${end}\n`);
@@ -94,7 +94,7 @@ const writeEnd = (
   }
   writeNotDone(output, view, run);
   if (outcome !== 'ok' && !run.plan.steps.some(isSigned))
-    output.write(`\nGo on from there: futurestore plan resume ${visible(argument)}\n`);
+    output.write(`\nTo resume: futurestore plan resume ${visible(argument)}\n`);
 };
 
 /** Everything about the run: its summary if it has ended, else all steps and nodes. */
@@ -110,7 +110,7 @@ export const writeRun = (
     writeEnd(output, followed, facts, view, view.result, shown);
     return;
   }
-  const title = `${visible(address.plan)} ${visible(address.run)} for ${roughly(nowMs - facts.startedAtMs)}${windowText(facts.run, nowMs)}`;
+  const title = `${runHeading(address, runTitle(facts.run.plan))} running for ${roughly(nowMs - facts.startedAtMs)}${windowText(facts.run, nowMs)}`;
   const lines = liveTable({
     view,
     run: followed.argument,
@@ -123,5 +123,5 @@ export const writeRun = (
   output.write(lines.map((line) => `${line}\n`).join(''));
 };
 
-export const cancelledLine = ({ plan, run, cancelled }: CancelledRun): string =>
-  `${visible(plan)} ${visible(run)} ${cancelled ? 'is cancelled' : 'had ended already'}\n`;
+export const cancelledLine = ({ run, cancelled }: CancelledRun): string =>
+  `run ${visible(run)} ${cancelled ? 'was cancelled' : 'had already finished'}\n`;

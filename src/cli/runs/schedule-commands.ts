@@ -1,4 +1,4 @@
-/** The command schedule: plans that begin by themselves. */
+/** The `schedule` command: plans that the servers start at set times. */
 import type { Command } from 'commander';
 import {
   addSchedule,
@@ -81,19 +81,19 @@ const add = async (
   checkScheduleName(name);
   if ((at === undefined) === (every === undefined))
     throw new UsageError(
-      "say when: either --at '2026-12-24 03:00', or --every '0 3 * * sun' for each Sunday at 3:00",
+      "specify when to run: either --at '2026-12-24 03:00', or --every '0 3 * * sun' for each Sunday at 3:00",
     );
   const zone = zoneOf(environment, givenZone, at);
   await withOperations(environment, options, timeoutMs, async (context) => {
     const nowMs = await clusterTime(context);
     const problem = every === undefined ? undefined : calendarProblem(every, zone, nowMs);
     if (every !== undefined && problem !== undefined)
-      throw badOption('--every', every, `no calendar: ${problem}`);
+      throw badOption('--every', every, `not a valid calendar: ${problem}`);
     const atMs = at === undefined ? undefined : timeIn(at, zone);
     if (at !== undefined && atMs === undefined)
-      throw badOption('--at', at, "no time, such as '2026-12-24 03:00'");
+      throw badOption('--at', at, "not a time such as '2026-12-24 03:00'");
     if (at !== undefined && atMs !== undefined && atMs <= nowMs)
-      throw badOption('--at', at, `over: it is ${timeText(nowMs, zone)} now`);
+      throw badOption('--at', at, `in the past: it is now ${timeText(nowMs, zone)}`);
     const begins =
       atMs === undefined
         ? ({ kind: 'again', calendar: every ?? '' } as const)
@@ -107,7 +107,7 @@ const add = async (
     if (options.json === true) return writeStatus(environment, context, name, nowMs);
     const nextMs = nextTime(schedule, nowMs) ?? nowMs;
     environment.stdout.write(
-      `${visible(name)} begins ${visible(schedule.plan)} on ${timeText(nextMs, zone)}, in ${roughly(nextMs - nowMs)}\n`,
+      `${visible(name)} will run ${visible(schedule.plan)} on ${timeText(nextMs, zone)}, in ${roughly(nextMs - nowMs)}\n`,
     );
   });
 };
@@ -123,7 +123,7 @@ const nextText = ({ nextMs, isPaused, problem, zone }: ScheduleStatus, nowMs: nu
 const lastText = ({ last, leftOut, zone }: ScheduleStatus): string =>
   [
     ...(last === undefined ? [] : [`${last.run} ${last.outcome ?? ''}`.trim()]),
-    ...(leftOut === undefined ? [] : [`left out on ${timeText(leftOut.atMs, zone)}: ${leftOut.reason}`]),
+    ...(leftOut === undefined ? [] : [`skipped on ${timeText(leftOut.atMs, zone)}: ${leftOut.reason}`]),
   ].join('; ') || '-';
 
 /** Times as text. */
@@ -141,7 +141,7 @@ const list = async (environment: CommandEnvironment, options: ClientOptions): Pr
     if (options.json === true) return writeJson(environment, { schedules: all.map(asJson) });
     if (all.length === 0) {
       environment.stdout.write(
-        'There are no schedules that you may see: make one with futurestore schedule add.\n',
+        'No schedules are visible to you. Create one with futurestore schedule add.\n',
       );
       return;
     }
@@ -174,8 +174,8 @@ const show = async (environment: CommandEnvironment, name: string, options: Clie
       ['plan', [status.plan, ...words, ...(noop ? ['(noop)'] : [])].join(' ')],
       ['begins', status.begins],
       ['zone', status.zone],
-      ['window', status.window ?? 'none: all nodes get their turn'],
-      ['by', `${status.by}, whose rights its runs have`],
+      ['window', status.window ?? 'none: nodes can start at any time'],
+      ['by', `${status.by} (runs use this user's permissions)`],
       ['next', nextText(status, nowMs)],
       ...(status.isPaused ? [] : later.map((time) => ['', time] as const)),
       ['last', lastText(status)],
@@ -199,10 +199,10 @@ const pause = async (
     const plan = visible(status.plan);
     const resumed =
       status.nextMs === undefined && status.problem === undefined
-        ? `begins nothing, because its time is over: futurestore schedule run begins ${plan} now`
-        : `begins ${plan} again: ${nextText(status, nowMs)}`;
+        ? `will not run, because its time has passed: use futurestore schedule run to start ${plan} now`
+        : `will run ${plan} again: ${nextText(status, nowMs)}`;
     const next = isPaused
-      ? 'begins nothing until futurestore schedule resume. A run that has begun goes on.'
+      ? 'is paused until futurestore schedule resume. A run in progress continues.'
       : resumed;
     environment.stdout.write(`${visible(name)} ${next}\n`);
   });
@@ -222,7 +222,7 @@ const runNow = async (environment: CommandEnvironment, name: string, options: Ru
     );
     return confirm(
       environment,
-      isOwn ? [] : [`${writtenBy} has written this schedule. It does:`, ...lines],
+      isOwn ? [] : [`${writtenBy} created this schedule. Its steps:`, ...lines],
       isOwn || options.yes === true,
     );
   };
@@ -240,7 +240,7 @@ const remove = async (
   await withOperations(environment, options, timeoutMs, async (context) => {
     await removeSchedule(context, name);
     if (options.json === true) return writeJson(environment, { name, removed: true });
-    environment.stdout.write(`${visible(name)} begins nothing any more. A run that has begun goes on.\n`);
+    environment.stdout.write(`${visible(name)} was removed. A run in progress continues.\n`);
   });
 };
 

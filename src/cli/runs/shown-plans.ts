@@ -1,4 +1,4 @@
-/** plan show: the plans that can be run by their names, and what stands in them. */
+/** `plan show`: lists the plans that can be run by name, and prints their files. */
 import { readFileSync } from 'node:fs';
 import { parseYaml, YamlError } from '../../lib/text/index.ts';
 import { namedPlans, planDirectory } from '../../orchestration/operations/index.ts';
@@ -11,7 +11,7 @@ const descriptionIn = (file: string): string => {
     const isMap = typeof data === 'object' && data !== null;
     return isMap && 'description' in data && typeof data.description === 'string' ? data.description : '';
   } catch (error) {
-    if (error instanceof YamlError) return `can not be read: ${error.problems[0] ?? ''}`;
+    if (error instanceof YamlError) return `cannot be read: ${error.problems[0] ?? ''}`;
     throw error;
   }
 };

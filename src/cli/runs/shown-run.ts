@@ -1,6 +1,11 @@
 /** A run as the command shows it. */
 import { FollowedRun } from '../../orchestration/operations/index.ts';
 import type { RunAddress, StoreClient } from '../../orchestration/operations/index.ts';
+import { visible } from '../command/output.ts';
+
+/** `release ID` for a plan run, `uptime on web* (run ID)` for an ad hoc run. */
+export const runHeading = ({ plan, run }: RunAddress, title: string): string =>
+  visible(title === plan ? `${plan} ${run}` : `${title} (run ${run})`);
 
 export class ShownRun extends FollowedRun {
   /** The id as printed commands have it: behind the options that say where the cluster is. */

@@ -1,4 +1,4 @@
-/** Prints which tasks there are, and what is to be known about one. */
+/** Prints the list of tasks, or the description of one. */
 import { allTasks, knownTaskOf } from '../../orchestration/plans/index.ts';
 import type { KnownTask, ListedTask, TaskAnswer } from '../../orchestration/plans/index.ts';
 import { writeJson } from '../command/command-options.ts';
@@ -29,7 +29,7 @@ const writeList = async (
   if (isJson) return writeJson(environment, { tasks });
   if (tasks.length === 0)
     environment.stdout.write(
-      'There are no tasks here: name the directory of the modules with --modulepath, or a node with --node.\n',
+      'No tasks found. Specify a module directory with --modulepath, or a node with --node.\n',
     );
   else
     new Table(environment.stdout, ['TASK', 'DESCRIPTION']).write(
@@ -51,8 +51,8 @@ const writeTask = async (
   if (isJson) return writeJson(environment, { name, description, supportsNoop, parameters, programs });
   const { stdout } = environment;
   stdout.write(`${visible(name)}${description === '' ? '' : `: ${visible(description)}`}\n`);
-  if (supportsNoop) stdout.write('It supports --noop.\n');
-  if (facts.parameters === undefined) stdout.write('It takes any parameters.\n');
+  if (supportsNoop) stdout.write('Supports --noop.\n');
+  if (facts.parameters === undefined) stdout.write('Accepts any parameters.\n');
   if (parameters.length === 0) return;
   stdout.write('\n');
   new Table(stdout, ['PARAMETER', 'TYPE', 'DESCRIPTION']).write(

@@ -1,4 +1,4 @@
-/** How a run has ended: each step, and who was left out and why. */
+/** The summary of a finished run: each step, and which nodes failed or were skipped and why. */
 import { changedInSpiteOfNoop, isOk } from '../../orchestration/plans/index.ts';
 import type { PlanResult, PlanRun, PlanView, StepResult } from '../../orchestration/plans/index.ts';
 import type { OutputStream } from '../command/environment.ts';
@@ -64,14 +64,14 @@ export const writeNotDone = (
       output.write(`  ${visible(step)}: ${visible(node)}: ${visible(reason)}\n`);
   };
   write(
-    'Not done, because of noop',
+    'Would change without noop',
     said.filter((one) => !isChange(one)),
   );
-  write('Done nevertheless', said.filter(isChange));
+  write('Changed despite noop', said.filter(isChange));
   const isUntouched = ({ status }: { readonly status: string }): boolean =>
     status === 'unchanged' || status === 'skipped';
   if (isNoop && steps.every((step) => isUntouched(step) && step.targets.every(isUntouched)))
-    output.write('\nNothing was changed, because of noop.\n');
+    output.write('\nNothing was changed (noop).\n');
 };
 
 export const writeSummary = (output: OutputStream, { steps }: PlanResult): void => {
@@ -86,7 +86,7 @@ export const writeSummary = (output: OutputStream, { steps }: PlanResult): void 
   );
   const groups = leftOutOf(steps);
   if (groups.length === 0) return;
-  output.write('\nLeft out:\n');
+  output.write('\nFailed or skipped:\n');
   for (const { step, outcome, cause, nodes } of groups)
     output.write(
       `  ${visible(step)}: ${namesOf(nodes)}: ${outcome}${cause === '' ? '' : `: ${visible(cause)}`}\n`,

@@ -1,4 +1,4 @@
-/** Tasks as words of a command line: `package action=status name=nginx`. */
+/** Parses a task's parameters from the command line: `package action=status name=nginx`. */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { TaskArgument } from '../../orchestration/operations/index.ts';
@@ -12,13 +12,17 @@ const typedBy = (name: string, sign: string, text: string, workingDirectory: str
   if (sign === ':=') {
     const value = readTaskJson(text);
     if (value !== undefined) return { value };
-    throw new UsageError(`the value of ${name} is not JSON. := asks for JSON: for a text write ${name}=TEXT`);
+    throw new UsageError(
+      `the value of ${name} is not JSON. := requires JSON: for a string, write ${name}=TEXT`,
+    );
   }
   if (!text.startsWith('@')) return { value: text, isBare: true };
   try {
     return { value: readFileSync(resolve(workingDirectory, text.slice(1)), 'utf8').replace(/\n$/, '') };
   } catch {
-    throw new UsageError(`the file for ${name} cannot be read: for a text with @ write ${name}:=JSON`);
+    throw new UsageError(
+      `the file for ${name} cannot be read: for a string that starts with @, write ${name}:=JSON`,
+    );
   }
 };
 
@@ -30,7 +34,7 @@ export const typedParameters = (
   for (const word of words) {
     const [, name, sign = '', text = ''] = parameterForm.exec(word) ?? [];
     if (name === undefined)
-      throw new UsageError('a parameter of a task must look like name=text or name:=JSON');
+      throw new UsageError('a task parameter must have the form name=text or name:=JSON');
     if (found.has(name)) throw new UsageError(`the parameter ${name} is given twice`);
     found.set(name, typedBy(name, sign, text, workingDirectory));
   }

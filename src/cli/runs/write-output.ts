@@ -1,4 +1,4 @@
-/** The command output: the bytes as the nodes have printed them, or JSON. */
+/** The `output` command: the bytes that the nodes printed, or JSON. */
 import { printableJson, visible } from '../../lib/text/index.ts';
 import { namesOf, outputTitle, readOutput } from '../../orchestration/operations/index.ts';
 import type {
@@ -32,9 +32,9 @@ export const writeOutput = async (
   if (offlineNodes.length > 0)
     throw new FuturestoreError(
       'TIMED_OUT',
-      `the output of ${namesOf(new Set(offlineNodes))} is missing: nothing came within ${formatDuration(context.timeoutMs)}, because the relay is offline (see futurestore nodes)`,
+      `the output of ${namesOf(new Set(offlineNodes))} is missing: no response within ${formatDuration(context.timeoutMs)}, because the relay is offline (see futurestore nodes)`,
     );
   if (outputs.length > 0 || runningNodes.length > 0) return;
-  const why = read.isFinished ? 'it was too long ago' : 'none of them has started yet';
-  throw new FuturestoreError('NOT_FOUND', `the nodes keep nothing of the run ${run}: ${why}`);
+  const why = read.isFinished ? 'the output has expired' : 'no node has started yet';
+  throw new FuturestoreError('NOT_FOUND', `no output is available for run ${run}: ${why}`);
 };

@@ -22,8 +22,8 @@ const endOf = (child: ChildProcess): Promise<Ended> =>
       resolve({ exit: notFound, text: `could not be started (${error.code ?? error.message})` }),
     );
     child.once('exit', (code, signal) => {
-      if (signal === null) resolve({ exit: code ?? 0, text: `ended with exit code ${code ?? 0}` });
-      else resolve({ exit: signalled + constants.signals[signal], text: `was ended by ${signal}` });
+      if (signal === null) resolve({ exit: code ?? 0, text: `exited with code ${code ?? 0}` });
+      else resolve({ exit: signalled + constants.signals[signal], text: `was terminated by ${signal}` });
     });
   });
 

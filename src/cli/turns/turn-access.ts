@@ -1,4 +1,4 @@
-/** How `futurestore turn` reaches its turn: through the relay's route, or by making the steps itself. */
+/** How `futurestore turn` acquires its turn: through the relay's route, or by writing to the store itself. */
 import { randomUUID } from 'node:crypto';
 import { isTransient, readNodeTurn, takeTurn, turnRetryMs, whyQueued } from '../../client/index.ts';
 import type { TurnPort } from '../../client/index.ts';

@@ -1,4 +1,4 @@
-/** The commands turn and turns: do something when it is this node's turn, and see whose turn it is. */
+/** The commands `turn` and `turns`: run a command while holding a turn, and list the nodes that hold or wait for one. */
 import type { Command } from 'commander';
 import { clusterTime, listTurns, releaseTurn } from '../../orchestration/operations/index.ts';
 import type { TurnEntry } from '../../orchestration/operations/index.ts';
@@ -30,7 +30,7 @@ interface TurnOptions extends ClientOptions {
 
 const checkName = (turn: string): void => {
   if (!isSegment(turn))
-    throw badOption('the name of the turn', turn, 'not one segment of a key: use A-Z a-z 0-9 . _ ~ @ : = -');
+    throw badOption('the name of the turn', turn, 'not a valid turn name: use A-Z a-z 0-9 . _ ~ @ : = -');
 };
 
 const turn = async (
@@ -77,8 +77,10 @@ const turns = async (
   await withOperations(environment, options, timeoutMs, async (context) => {
     if (node !== undefined) {
       if (name === undefined)
-        throw new UsageError('--release needs the name of the turn: futurestore turns NAME --release NODE');
-      if (reason === '') throw new UsageError('--release needs a --reason, which everybody sees');
+        throw new UsageError(
+          '--release requires the name of the turn: futurestore turns NAME --release NODE',
+        );
+      if (reason === '') throw new UsageError('--release requires a --reason, which is visible to all users');
       await releaseTurn(context, { turn: name, node, reason, when: force === true ? 'always' : 'idle' });
     }
     const nowMs = await clusterTime(context);

@@ -73,19 +73,20 @@ export const workInTurn = async (
     pids: command.pids,
     ends,
     onWhy,
-    onBusy: () => onWhy(`another program of ${node} is using the turn`),
+    onBusy: () => onWhy(`another program on ${node} is using the turn`),
     onTrouble: troubleReporter(environment, work, say),
   };
   try {
     const held = await acquire(context, work).catch((error: unknown) => {
       if (interrupted.aborted)
-        throw new FuturestoreError('CANCELLED', `the wait for the turn of ${turn} was interrupted`);
+        throw new FuturestoreError('CANCELLED', `the wait for turn ${turn} was interrupted`);
       throw ends.signal.aborted ? tooLate(work, visible(lastWhy)) : explained(error, turn);
     });
     ends.signal = interrupted;
     if (held === undefined) return { node, status: 'not started', exitCode: 0 };
     if (held.isLeftOver)
-      say(`${visible(node)} still has its turn of ${turn} from before, and continues with it`);
+      // The Puppet module (turn_command.rb) matches "from before" here, and "waits for its turn of" above.
+      say(`${visible(node)} still holds turn ${turn} from before, and continues with it`);
     return { node, ...(await carryOut(environment, held, work, { command, say, interrupted })) };
   } catch (error) {
     throw error instanceof RelayGone ? new SocketError('UNAVAILABLE', error.message) : error;
@@ -118,7 +119,7 @@ const troubleReporter = (environment: CommandEnvironment, { turn, relayPatienceM
   let outage: { readonly sinceMs: number; readonly lastMs: number } | undefined;
   let said = '';
   return (error: Error): void => {
-    if (error.message !== said) say(`${error.message}; it is tried again`);
+    if (error.message !== said) say(`${error.message}; retrying`);
     said = error.message;
     if (!(error instanceof SocketError)) return;
     const nowMs = environment.now();
@@ -126,7 +127,7 @@ const troubleReporter = (environment: CommandEnvironment, { turn, relayPatienceM
     outage = { sinceMs, lastMs: nowMs };
     if (nowMs - sinceMs >= relayPatienceMs)
       throw new RelayGone(
-        `the relay has not answered for ${roughly(relayPatienceMs)} (--relay-patience): start it, and see with futurestore turns ${turn} whether this node keeps its turn`,
+        `the relay has not responded for ${roughly(relayPatienceMs)} (--relay-patience): start it, then check with futurestore turns ${turn} whether this node still holds the turn`,
       );
   };
 };
@@ -134,7 +135,7 @@ const troubleReporter = (environment: CommandEnvironment, { turn, relayPatienceM
 const tooLate = ({ turn, timeoutMs = 0 }: TurnWork, why: string): Error =>
   new FuturestoreError(
     'TIMED_OUT',
-    `no turn of ${turn} within ${roughly(timeoutMs)}${why === '' ? '' : ` (${why})`}`,
+    `could not acquire turn ${turn} within ${roughly(timeoutMs)}${why === '' ? '' : ` (${why})`}`,
   );
 
 const explained = (error: unknown, turn: string): unknown => {
@@ -144,7 +145,7 @@ const explained = (error: unknown, turn: string): unknown => {
       `this node was removed from the queue for ${turn}: ${visible(error.rejection.message)}`,
     );
   if (!(error instanceof FuturestoreError) || error.code !== 'PERMISSION_DENIED') return error;
-  const hint = 'the policies of clusters that an older release has made need futurestore acl upgrade';
+  const hint = 'if an older release created this cluster, update its policies with futurestore acl upgrade';
   return new FuturestoreError('PERMISSION_DENIED', `${error.message} (${hint})`);
 };
 
@@ -156,7 +157,7 @@ const ownNode = async (client: VerbClient, timeoutMs: number): Promise<string> =
   if (principal !== undefined) return principal.slice(principal.indexOf(':') + 1);
   throw new FuturestoreError(
     'UNAVAILABLE',
-    'no server can be reached, so there is no turn now: try again later',
+    'no server is reachable, so the turn cannot be acquired: try again later',
   );
 };
 
@@ -190,9 +191,7 @@ const carryOut = async (
       `it is rebooting, and must then run: ${resume}`,
       until !== undefined,
     );
-    say(
-      `this node holds its turn of ${turn} until it has rebooted${isReleased ? '' : ` and has run: ${resume}`}`,
-    );
+    say(`this node holds turn ${turn} until it has rebooted${isReleased ? '' : ` and has run: ${resume}`}`);
     return { status: 'rebooting', exitCode: 0 };
   }
   const failure =
@@ -205,7 +204,7 @@ const carryOut = async (
   }
   await held.keep(failure.text);
   say(
-    `${failure.text}. So this node keeps its turn of ${turn}, and the others wait. Repair it, and run this command again`,
+    `${failure.text}. This node keeps turn ${turn}, so other nodes must wait. Fix the problem and run this command again`,
   );
   return { status: 'kept', exitCode: failure.exit };
 };
@@ -228,7 +227,7 @@ const check = async (
       const how = late.aborted ? 'hangs' : text;
       return {
         exit: exitCodes.timedOut,
-        text: `the check has not succeeded within ${roughly(withinMs)}: it ${how}`,
+        text: `the check did not succeed within ${roughly(withinMs)}: it ${how}`,
       };
     }
     await environment.pause(checkEachMs);

@@ -37,6 +37,8 @@ export interface Lane {
 export interface PlanNetView {
   readonly kind: 'plan-net';
   readonly plan: string;
+  /** The plan's name, or what an ad hoc run does. */
+  readonly title: string;
   readonly run: string;
   readonly isKnown: boolean;
   readonly tone: Tone;

@@ -329,6 +329,8 @@ interface ClusterView {
 export interface PlanRunRow {
   readonly id: string;
   readonly plan: string;
+  /** The plan's name, or what an ad hoc run does. */
+  readonly title: string;
   readonly run: string;
   readonly tone: Tone;
   readonly status: string;
@@ -425,6 +427,8 @@ export interface StepRow {
 export interface PlanRunView {
   readonly kind: 'plan-run';
   readonly plan: string;
+  /** The plan's name, or what an ad hoc run does. */
+  readonly title: string;
   readonly run: string;
   readonly isKnown: boolean;
   readonly tone: Tone;

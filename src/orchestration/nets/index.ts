@@ -1,10 +1,12 @@
 /**
- * Petri nets: place/transition nets from the tools that people draw them with, the token game, and proofs about them: whether a net
- * is bounded, can get stuck, and is sound.
+ * Petri nets: place/transition nets from common editors, their simulation, and proofs of boundedness, deadlock freedom and
+ * soundness.
  *
- * Owns the model of a net, PNML in and out, drawings, and the analyses. Calls no other room, and has no clock, I/O or chance: whoever
- * calls says when the time is over. An analysis of a large net takes seconds and much memory, so it never runs on a server's
- * loop. Promises that an answer is proven or `undefined`, and that every trace can be replayed on the net that was given.
+ * Owns the net model, PNML import and export, drawings and the analyses. Calls no other module, and has no clock, I/O or
+ * randomness: the caller signals the time limit. Analysing a large net takes seconds and a lot of memory, so it never runs on a
+ * server's loop.
+ *
+ * Guarantees that an answer is either proven or `undefined`, and that every trace can be replayed on the original net.
  */
 export { check, findDeadlock } from './analysis/check.ts';
 export type { CheckOptions, Findings, Trouble } from './analysis/check.ts';

@@ -58,6 +58,6 @@ export const countedTokensMax = 2 ** 31 - 1;
 /** A 32-bit count would begin again at its lowest value, and whatever followed from it would be wrong. */
 export class TooManyTokens extends NetError {
   constructor() {
-    super(`a place would get more than ${countedTokensMax} tokens, which cannot be counted`);
+    super(`a place would exceed the limit of ${countedTokensMax} tokens`);
   }
 }

@@ -1,4 +1,4 @@
-/** The token game from the beginning to the end of a run, for somebody who chooses. */
+/** An interactive simulation of a net, in which the user chooses each transition. */
 import { transitionsByPlace } from './incidence.ts';
 import type { Incidence, TransitionsByPlace } from './incidence.ts';
 import { enabledTransitions, fireExactly, isEnabled } from './token-game.ts';

@@ -1,4 +1,4 @@
-/** The token game: which transitions are enabled in a marking, and what firing one makes of it. */
+/** The token game: which transitions are enabled in a marking, and the marking after one fires. */
 import type { Arcs, Incidence } from './incidence.ts';
 import { countedTokensMax, TooManyTokens } from './net.ts';
 

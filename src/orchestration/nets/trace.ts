@@ -24,8 +24,8 @@ const namesOf = (text: string): readonly string[] => {
   const data = parsed(trimmed);
   const trace = typeof data === 'object' && data !== null && 'trace' in data ? data.trace : data;
   if (isNames(trace)) return trace;
-  if (trace === null) throw new NetError('the check has found no trouble, so it has no trace');
-  throw new NetError('this is no list of transitions, such as t1,t2 or ["t1","t2"]');
+  if (trace === null) throw new NetError('the check found no problem, so it has no trace');
+  throw new NetError('expected a list of transitions, such as t1,t2 or ["t1","t2"]');
 };
 
 /** The numbers of the transitions. Throws a NetError if the net doesn't have one. */

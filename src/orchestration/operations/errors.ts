@@ -53,5 +53,5 @@ export class NoQuestionError extends OrchestrationError {
 /** For durations and counts that a program passes. The store's records have whole numbers only. */
 export const checkPositive = (name: string, value: number): void => {
   if (!Number.isSafeInteger(value) || value <= 0)
-    throw new OrchestrationError('invalid_request', `${name} is ${value}: give a whole number above 0`);
+    throw new OrchestrationError('invalid_request', `${name} is ${value}: it must be a positive integer`);
 };

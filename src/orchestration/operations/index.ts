@@ -48,7 +48,7 @@ export type { CancelledRun } from './runs/cancel.ts';
 export { findRun, listRuns } from './runs/find-run.ts';
 export { FollowedRun } from './runs/followed-run.ts';
 export type { RunAddress } from './runs/followed-run.ts';
-export { listPlanRuns } from './runs/list.ts';
+export { listPlanRuns, listShownRuns } from './runs/list.ts';
 export type { ListedRun } from './runs/list.ts';
 export { outputTitle, readOutput } from './runs/output.ts';
 export type { OrderOutput, OutputChunk, OutputRequest, RunOutput } from './runs/output.ts';

@@ -44,7 +44,7 @@ const readQueues = async (
   if (turn !== undefined && !isSegment(turn))
     throw new OrchestrationError(
       'invalid_request',
-      `${visible(turn)} is not the name of a turn: use A-Z a-z 0-9 . _ ~ @ : = -`,
+      `${visible(turn)} is not a valid turn name: use A-Z a-z 0-9 . _ ~ @ : = -`,
     );
   const futures = await listOfEach(client, turnPatterns(turn), { timeoutMs, values: true });
   return [...turnsIn(futures)]
@@ -81,25 +81,28 @@ export const releaseTurn = async (
 ): Promise<void> => {
   const { client, timeoutMs } = context;
   if (reason === '')
-    throw new OrchestrationError('invalid_request', 'the reason is empty: say why the turn is released');
+    throw new OrchestrationError(
+      'invalid_request',
+      'the reason is empty: explain why you are releasing the turn',
+    );
   const seeker = (await readQueues(context, turn)).flat().find((one) => one.node === node);
   if (seeker === undefined || releaseOf(seeker) !== undefined)
-    throw new OrchestrationError('not_found', `${visible(node)} has no turn of ${turn}, and waits for none`);
+    throw new OrchestrationError('not_found', `${visible(node)} is not holding or waiting for turn ${turn}`);
   if (when === 'kept' && !isKept(seeker))
     throw new OrchestrationError(
       'turn_in_use',
-      `${visible(node)} no longer keeps its turn of ${turn}, so nothing was released`,
+      `${visible(node)} no longer keeps turn ${turn}, so nothing was released`,
     );
   if (hasTurn(seeker) && !isKept(seeker) && when !== 'always')
     throw new OrchestrationError(
       'turn_in_use',
-      `${visible(node)} is at work in its turn, and another node would begin at the same time: end that first, or say --force`,
+      `${visible(node)} is still using its turn, so another node would run at the same time: stop that work first, or use --force`,
     );
   const { planRequest } = seeker;
   if (!hasTurn(seeker) && planRequest !== undefined)
     throw new OrchestrationError(
       'turn_in_use',
-      `${visible(node)} waits for a plan, which would ask again: end that first, with futurestore cancel ${visible(planRequest.run ?? '')}`,
+      `${visible(node)} is queued by a run, which would request the turn again: cancel the run first with futurestore cancel ${visible(planRequest.run ?? '')}`,
     );
   const operations = revokeTurn(seeker.futures, reason);
   // A relay accepts one operation at a time. The first one releases the turn.

@@ -1,4 +1,4 @@
-/** Follows all waiting records while this server leads, and fails the waits that can never end. */
+/** Follows all waiting records while this server leads, and fails deadlocked waits. */
 import { waitingPartOf, waitingRecordKey } from '../../protocol/keys/index.ts';
 import {
   chainText,
@@ -156,7 +156,7 @@ export class CircleWatch implements Work {
       const read = readWaitingRecord(value);
       if (!read.ok) {
         this.#graph.removeRecord(key);
-        this.#options.logger.warn({ key, producer }, `a waiting record is ignored: ${read.problem}`);
+        this.#options.logger.warn({ key, producer }, `ignoring a waiting record: ${read.problem}`);
         return;
       }
       this.#graph.setRecord({ key, revision, principal: producer, record: read.record, value });
@@ -172,7 +172,7 @@ export class CircleWatch implements Work {
     const { key, producer } = record;
     this.#options.logger.error(
       { err: error, key, producer },
-      'a waiting record is ignored, because it causes an error',
+      'ignoring a waiting record that causes an error',
     );
     this.#leftOut.add(record);
     // The old graph may have taken in a part of the record.
@@ -283,7 +283,7 @@ export class CircleWatch implements Work {
     ]);
     // If the write was lost, for example with the leadership, it is tried again.
     this.#judgeAgain(key, takeUpMs);
-    this.#options.logger.info({ key, producer }, 'a wait that could never end has failed');
+    this.#options.logger.info({ key, producer }, 'failed a wait that could never finish');
   }
 
   #judgeAgain(record: string, delayMs: number): void {
@@ -313,7 +313,7 @@ export class CircleWatch implements Work {
       this.#warned = true;
       this.#options.logger.warn(
         { producer },
-        `a wait that can never end could not be failed: the policies must let ${producer} declare, resolve and delete nodes/<its name>/waiting/**`,
+        `could not fail a deadlocked wait: the policies must allow ${producer} to declare, resolve and delete nodes/<its name>/waiting/**`,
       );
     });
   }

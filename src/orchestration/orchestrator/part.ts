@@ -1,4 +1,4 @@
-/** A part of the orchestrator: it follows some keys of the store, over a connection of its own, and does something about them. */
+/** A component of the orchestrator: follows some keys over its own connection, and acts on them. */
 import type { AnswerBody, Change, Operation } from '../../protocol/index.ts';
 import type { Principal } from '../../protocol/scopes/index.ts';
 import { orchestratorName } from '../plans/index.ts';
@@ -191,10 +191,7 @@ export class Part {
     } catch (error) {
       const { name, logger } = this.#options;
       const delayMs = this.#pauses.next();
-      logger.error(
-        { err: error, part: name, delayMs },
-        'a part of the orchestrator has failed and begins anew',
-      );
+      logger.error({ err: error, part: name, delayMs }, 'an orchestrator component failed and is restarting');
       this.#pause(delayMs);
     }
   }
@@ -202,7 +199,7 @@ export class Part {
   /** The store doesn't let the keys be followed. That passes, for example when it is known again who leads. */
   #beginAnew(problem: string): void {
     const { name, logger } = this.#options;
-    logger.warn({ part: name, delayMs: pauseMs }, `the orchestrator begins anew: ${problem}`);
+    logger.warn({ part: name, delayMs: pauseMs }, `the orchestrator is restarting: ${problem}`);
     this.#pause(pauseMs);
   }
 

@@ -1,4 +1,4 @@
-/** Follows the runs of all plans, and lets each of them go on. */
+/** Follows all runs, and advances each of them. */
 import { nodeOfKey } from '../../protocol/keys/index.ts';
 import {
   approvalKey,

@@ -1,5 +1,5 @@
 /**
- * What nodes say about the tasks that they have. A schedule knows the tasks as they were when it was written, and an update of their module
+ * Asks nodes for their current task definitions. A schedule stores the tasks as they were when it was added, and a module update
  * changes them.
  */
 import {

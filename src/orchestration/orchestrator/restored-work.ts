@@ -1,6 +1,6 @@
 /**
- * Halts the plans and schedules of a snapshot for the cluster that is restored from it. That cluster knows nothing of what nodes and people
- * have done since. A run that went on would take a finished order for a lost one, and then try it again or roll it back.
+ * Halts the runs and schedules of a snapshot for the cluster that is restored from it. That cluster has no record of what
+ * happened after the snapshot, so a run that continued would treat a finished order as lost, and retry it or roll it back.
  */
 import {
   cancelledResult,

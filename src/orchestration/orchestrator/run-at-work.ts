@@ -1,4 +1,4 @@
-/** One run of a plan: asks what comes next, and writes it. Whatever it knows is in the store, so it can be left at any moment. */
+/** Drives one run: asks the engine for the next decision, and writes it. All its state is in the store, so it can stop at any time. */
 import { planPartOf } from '../../protocol/keys/index.ts';
 import {
   decide,
@@ -63,7 +63,7 @@ const abandonedAfterMs = 24 * 3600 * 1000;
 
 const cannotRun = (problem: string): PlanResult => ({
   outcome: 'failed',
-  cause: `the plan can not run: ${problem}`,
+  cause: `the plan cannot run: ${problem}`,
   steps: [],
 });
 
@@ -236,7 +236,7 @@ export class RunAtWork {
     if (this.hasEnded) return endsAfter(problem, orders);
     if (!(error instanceof FuturestoreError) && run !== undefined) {
       const { key, producer } = run;
-      const message = 'a run of a plan fails, because it causes an error';
+      const message = 'failing a run that causes an error';
       this.#port.logger.error({ err: error, key, producer }, message);
     }
     return this.#end(cannotRun(problem));
@@ -360,7 +360,7 @@ export class RunAtWork {
     if (this.#warned) return;
     this.#warned = true;
     const { key, producer } = run ?? {};
-    this.#port.logger.warn({ key, producer }, `a run of a plan could not be ended: ${problem}`);
+    this.#port.logger.warn({ key, producer }, `could not finish a run: ${problem}`);
   }
 }
 

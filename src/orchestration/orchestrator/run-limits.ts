@@ -26,7 +26,7 @@ export const defaultRunLimits: RunLimits = {
 export const targetsOf = ({ plan }: PlanRun): number =>
   plan.steps.reduce((sum, { targets }) => sum + targets.length, 0);
 
-const advice = 'Start it again when others have finished: futurestore plan list shows them';
+const advice = 'Start it again when other runs have finished: futurestore plan list shows them';
 
 /** Why a new run is refused. `inProgress`: the number of targets of each run in progress. */
 export const limitRefusal = (
@@ -42,5 +42,5 @@ export const limitRefusal = (
 };
 
 export const undeletableRefusal = (starter: string, bytes: number): string =>
-  `earlier runs of ${starter} use ${Math.ceil(bytes / mebibyte)} MiB that can not be deleted. ` +
-  `Allow ${starter} to delete nodes/*/orders/** and plans/*/runs/**, and start it again ten minutes later`;
+  `earlier runs of ${starter} use ${Math.ceil(bytes / mebibyte)} MiB that cannot be deleted. ` +
+  `Allow ${starter} to delete nodes/*/orders/** and plans/*/runs/**, and start the run again after ten minutes`;

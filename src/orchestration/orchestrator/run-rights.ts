@@ -42,7 +42,7 @@ const hasClaims = ({ document }: Policies, { realm }: Principal): boolean =>
   );
 
 const unknownClaimsHint =
-  '. An older server accepted this run or schedule and did not keep the claims or certificate extensions of its author, so every deny that depends on them applies, and no allow: upgrade all servers, then start the run or add the schedule again';
+  ". An older server accepted this run or schedule without recording its author's claims or certificate extensions, so all deny rules that depend on them apply and such allow rules do not: upgrade all servers, then start the run or add the schedule again";
 
 const rightsOf = (policies: Policies, actor: Actor): Rights | undefined => {
   // The name of a realm has no brace.
@@ -66,7 +66,7 @@ export const judgeWrite = (
 ): { readonly subject: Principal } | { readonly failure: Failure } => {
   const rights = rightsOf(policies, actor);
   if (rights === undefined)
-    return { failure: { code: 'PERMISSION_DENIED', message: `${actor} is no principal` } };
+    return { failure: { code: 'PERMISSION_DENIED', message: `${actor} is not a valid principal` } };
   const { name, subject, scope, hint } = rights;
   const failure = writeRefusal(operations, scope, name)?.failure;
   if (failure === undefined) return { subject };

@@ -92,7 +92,7 @@ export const resultWrite = (key: string, result: PlanResult): RunWrite => ({
 /** Fails a run of another plan with the same id as this one. */
 export const copyWrite = (copy: Future): RunWrite => {
   const cause =
-    'the plan can not run: another plan has a run with the same id. Start it again with an id of its own';
+    'the plan cannot run: another plan has a run with the same id. Start it again with a unique id';
   const result = writePlanResult({ outcome: 'failed', cause, steps: [] });
   return { kind: 'copy', operations: [resolve(resultKeyOfRun(copy.key), result)], producer: actorOf(copy) };
 };

@@ -1,4 +1,4 @@
-/** What is written when the time of a schedule has come: its run, or a run that has failed and says why. */
+/** The write for a schedule that is due: its run, or a failed run with the cause. */
 import { createHash } from 'node:crypto';
 import { resolveTo } from '../../protocol/index.ts';
 import type { Future, Operation } from '../../protocol/index.ts';
@@ -109,7 +109,7 @@ export const runWrites = (
   made: ScheduledPlan,
 ): readonly Operation[] => {
   const start = { id: address.id, atMs };
-  let problems = 'problems' in made ? made.problems : ['its nodes are not known'];
+  let problems = 'problems' in made ? made.problems : ['its nodes are unknown'];
   if ('plan' in made)
     try {
       const run = { plan: made.plan, noop, skip: [], ...leftBy(last, future) };
@@ -119,7 +119,7 @@ export const runWrites = (
     }
   // People find it among the other runs.
   const nothing = { plan: { name: address.plan, steps: [], timeoutMs: 0 }, noop, skip: [] };
-  const cause = `the plan can not begin: ${problems.join('; ')}`;
+  const cause = `the plan cannot start: ${problems.join('; ')}`;
   return [
     startRunWrite(nothing, start),
     resolveTo(

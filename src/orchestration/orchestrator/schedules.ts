@@ -1,4 +1,4 @@
-/** Begins the runs of schedules at their times. Whatever it knows is in the store, so any server can go on with it. */
+/** Starts the runs of schedules when they are due. All its state is in the store, so any server can take over. */
 import { schedulePartOf } from '../../protocol/keys/index.ts';
 import {
   classesIn,
@@ -157,7 +157,7 @@ export class Schedules implements Work {
     entry.warnedAt = revision;
     this.#options.logger.warn(
       { key, producer: entry.schedule?.producer },
-      `a schedule begins nothing: ${problem}`,
+      `a schedule could not start its run: ${problem}`,
     );
     return undefined;
   }
@@ -181,7 +181,7 @@ export class Schedules implements Work {
     const goesOn = last?.begun !== undefined && (last.result?.state ?? 'pending') === 'pending';
     if (due.kind === 'missed') {
       const wasInTheWay = goesOn || (last?.result?.changedAtMs ?? 0) > atMs;
-      const reason = wasInTheWay ? `its run ${last?.id ?? ''} went on for too long` : notInTime;
+      const reason = wasInTheWay ? `the previous run ${last?.id ?? ''} was still in progress` : notInTime;
       this.#write(known, { ...known.state, sinceMs: atMs, leftOut: { atMs, reason } }, []);
       return;
     }
@@ -292,5 +292,5 @@ export class Schedules implements Work {
 
 type DueNow = Extract<Due, { kind: 'now' | 'missed' }>;
 
-const notInTime = 'no server could begin it in time';
+const notInTime = 'no server could start the run in time';
 const noFailure: Failure = { code: 'PROTOCOL_ERROR', message: '' };

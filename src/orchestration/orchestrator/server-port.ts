@@ -1,6 +1,6 @@
 /**
- * What the orchestrator needs from outside. It speaks with its server as a gateway does, so the ports and events of the server's gateways
- * have this form. Tests and the simulation pass their own timer.
+ * The orchestrator's dependencies. It talks to its server as a gateway does, so these types match the ports and events of
+ * gateways. Tests and the simulation pass their own timer.
  */
 import type { AnswerBody, Change, Failure, RequestOf } from '../../protocol/index.ts';
 import type { PolicyDocument, Principal } from '../../protocol/scopes/index.ts';

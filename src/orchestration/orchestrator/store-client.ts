@@ -1,4 +1,4 @@
-/** A small client of the server in the same process. It speaks with the server as a gateway does, without a connection. */
+/** A small in-process client of the server. It talks to the server as a gateway does, without a connection. */
 import {
   limits,
   type AnswerBody,

@@ -1,6 +1,6 @@
 /**
- * Keeps an orchestrator at work where its server leads. Nothing that happens to the orchestrator harms the server: if its thread ends, all
- * that it has left open is closed, and another one is started after a pause.
+ * Keeps an orchestrator running while its server leads. If the orchestrator's thread exits, the supervisor closes what it left
+ * open and starts another after a pause, so the server is never affected.
  */
 import type { PolicyDocument } from '../../protocol/scopes/index.ts';
 import { turnsGrantedPattern, waitingRecordsPattern } from '../../protocol/waiting/index.ts';
@@ -99,10 +99,7 @@ class OneOrchestrator<Event extends ServerEvent> implements ServerListener<Event
     if (this.#isStopped) return;
     const older = leading?.olderMember;
     if (older !== undefined && older !== this.#olderMember)
-      this.#options.logger.info(
-        {},
-        `plans do not go on, and waits that can never end are not found yet: ${older}`,
-      );
+      this.#options.logger.info({}, `runs and deadlock detection are paused: ${older}`);
     this.#olderMember = older;
     if (leading === undefined || older !== undefined) this.#replace(undefined);
     else if (this.#current === undefined) this.#lookForWork();
@@ -156,7 +153,7 @@ class OneOrchestrator<Event extends ServerEvent> implements ServerListener<Event
       else {
         const seconds = (this.#busyLooksMax * lookEachMs) / 1000;
         this.#busyLooksMax *= 2;
-        this.#failed(new Error(`its thread has been busy with one thing for ${seconds} seconds`));
+        this.#failed(new Error(`the orchestrator thread has been unresponsive for ${seconds} seconds`));
       }
     };
     this.#look = this.#options.environment.setTimer(lookEachMs, look);
@@ -165,7 +162,7 @@ class OneOrchestrator<Event extends ServerEvent> implements ServerListener<Event
   #failed(error: unknown): void {
     const { environment, logger } = this.#options;
     const delayMs = this.#pauses.next();
-    logger.error({ err: error, delayMs }, 'the orchestrator has failed and is started again');
+    logger.error({ err: error, delayMs }, 'the orchestrator failed and is restarting');
     const timer = environment.setTimer(delayMs, () => this.#start());
     this.#replace({ deliver() {}, stop: () => timer.cancel() });
   }

@@ -135,7 +135,10 @@ export class RunTidier {
     const { key, producer } = record;
     const finish = (outcome: Outcome): void => {
       if (outcome === 'refused' && run.refusedAtMs === undefined)
-        logger.warn({ key, producer }, 'a finished run is kept, because its starter may not delete it');
+        logger.warn(
+          { key, producer },
+          'keeping a finished run, because the user who started it lacks permission to delete it',
+        );
       run.refusedAtMs = outcome === 'refused' ? nowMs : undefined;
       done();
     };

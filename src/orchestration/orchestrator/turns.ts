@@ -1,4 +1,4 @@
-/** Grants turns while this server leads: see `protocol/waiting/turns.ts`. The rule is `nextInLine` in the room `waits`. */
+/** Grants turns while this server leads: see `protocol/waiting/turns.ts`. The rule is `nextInLine` in the module `waits`. */
 import type { Change, Operation } from '../../protocol/index.ts';
 import type { Policies } from '../../protocol/scopes/index.ts';
 import {
@@ -170,7 +170,7 @@ export class Turns implements Work {
     const isFar = line.indexOf(seeker) >= toldMax;
     if (isFar && why?.state === 'resolved') return next();
     const text = isFar
-      ? `more than ${toldMax} others have asked earlier`
+      ? `more than ${toldMax} nodes are ahead in the queue`
       : whyNoTurn(line, seeker, (key) => this.#options.mayKnow(granted.producer, key));
     const value = new TextEncoder().encode(text);
     if (why?.value !== undefined && Buffer.compare(why.value, value) === 0) return next();

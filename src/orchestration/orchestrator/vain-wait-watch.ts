@@ -1,6 +1,6 @@
 /**
- * Within a plan it is known who takes part. If a node waits for a key of another one that has done all that the plans ask of it, and never
- * announced that key, the wait fails at once. Anywhere else somebody may still come, so such a wait is only shown.
+ * Fails stuck waits within a plan, where all participants are known: a wait fails immediately if the producer has finished all
+ * its planned work without declaring the key. Outside a plan a producer may still appear, so such a wait is only reported.
  */
 import { nodeKeysPattern, nodeOfKey, nodeRunKey } from '../../protocol/keys/index.ts';
 import { nearestKey, type MayKnow, type VainWait } from '../waits/index.ts';
@@ -99,6 +99,6 @@ const vainText = ({ key, node, plan, announced = [], mayKnow }: Vain): string =>
     key,
     announced.map((future) => future.key).filter((one) => mayKnow(one)),
   );
-  const hint = nearest === undefined ? '' : `; the nearest key that it has announced is ${nearest}`;
-  return `nobody has announced ${key}, and ${node} has done all that the plan ${plan} asks of it${hint}`;
+  const hint = nearest === undefined ? '' : `; the most similar key that it declared is ${nearest}`;
+  return `${key} has not been declared, and ${node} has finished all its work in the plan ${plan}${hint}`;
 };

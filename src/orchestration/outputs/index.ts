@@ -1,11 +1,11 @@
 /**
- * Outputs: what orders print on their nodes, for whoever looks at it.
+ * Outputs: what orders print on their nodes.
  *
- * Owns how a part of an output is asked for, and how printed text is made harmless. May call the client and plans.
+ * Owns requests for parts of an output, and the sanitising of printed text. May call the client and plans.
  *
- * Promises:
- * - A node sends nothing that nobody reads.
- * - A printed line can't act on a terminal, nor on the text around it.
+ * Guarantees:
+ * - A node sends only output that a client is reading.
+ * - A printed line cannot control a terminal or affect the text around it.
  */
 export { OutputReader } from './output-reader.ts';
 export type { OutputClient, Printed } from './output-reader.ts';

@@ -1,4 +1,4 @@
-/** Reads what an order prints, while it goes on and for some days afterwards. */
+/** Reads an order's output, while the order runs and for some days afterwards. */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { declareOperation, deleteOperation } from '../../client/index.ts';

@@ -1,4 +1,4 @@
-/** What nodes print, for a terminal: without colours, and without what could act on it. */
+/** Sanitises the output of nodes for a terminal: removes colours and control sequences. */
 import { stripVTControlCharacters } from 'node:util';
 
 /** Tabs are harmless. */

@@ -1,4 +1,4 @@
-/** The answer of a person to a step that asks. The first one counts. */
+/** A user's answer to an approval step. The first answer applies. */
 import { resolveTo, type Future, type Operation } from '../../protocol/index.ts';
 import { nameOf } from '../waits/index.ts';
 
@@ -19,8 +19,8 @@ export const answerTo = (key: string, before: Future | undefined, refusal?: stri
 
 /** Who has answered what, as the end of a sentence. Empty if nobody has. */
 export const answerGiven = (step: string, answer: Future | undefined): string => {
-  if (answer?.state === 'resolved') return `: ${nameOf(answer.producer)} has approved ${step}`;
+  if (answer?.state === 'resolved') return `: ${nameOf(answer.producer)} already approved ${step}`;
   if (answer?.state !== 'rejected') return '';
   const reason = answer.rejection?.message ?? '';
-  return `: ${nameOf(answer.producer)} has refused ${step}${reason === '' ? '' : ` (${reason})`}`;
+  return `: ${nameOf(answer.producer)} already refused ${step}${reason === '' ? '' : ` (${reason})`}`;
 };

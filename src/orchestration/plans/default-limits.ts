@@ -1,4 +1,4 @@
-/** How long nodes may take if nobody has said it: for commands and for plans alike. */
+/** The default time limits for nodes, in ad hoc runs and plans alike. */
 import type { Step } from './plan.ts';
 import { endsRelay } from './work.ts';
 

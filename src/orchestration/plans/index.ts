@@ -1,16 +1,16 @@
 /**
- * Plans: catalogs over many nodes, in order, with decisions.
+ * Plans: ordered, conditional steps across many nodes.
  *
- * Owns the language of plans; the formats of plans, orders and results in the store; and what a run of a plan does next. May call
- * nets, waits, protocol and scopes. Has no clock, I/O or chance.
+ * Owns the plan language, the stored formats of plans, orders and results, and the decision about what a run does next. May call
+ * nets, waits, protocol and scopes. Has no clock, I/O or randomness.
  *
- * Promises:
- * - A plan with a mistake is refused as a whole, with the line and what to do.
- * - What a run does next follows only from what is in the store. So any server can go on with it.
- * - No step begins before what it requires, and never more targets at once than it allows.
+ * Guarantees:
+ * - An invalid plan is refused as a whole, with the line number and what to do.
+ * - What a run does next depends only on the store, so any server can continue it.
+ * - No step starts before the steps that it requires, or on more targets at once than it allows.
  *
- * The rules of a plan stand in engine/rules.ts, once. The engine decides by them, check/ plays the engine to say what a plan can come to,
- * and drawing/ makes a Petri net of them.
+ * The rules of a plan are defined once, in engine/rules.ts. The engine decides by them, check/ simulates the engine to find a
+ * plan's possible outcomes, and drawing/ turns them into a Petri net.
  */
 export { answerGiven, answerTo } from './answers.ts';
 export { defaultBackWithinMs } from './default-limits.ts';
@@ -66,6 +66,7 @@ export * from './plan.ts';
 export { isUnchanged, lastStepOf, orchestratorName } from './repeat.ts';
 export { isRunId, runIdAt } from './run-id.ts';
 export { startRunWrite } from './run-start.ts';
+export { isAdHoc, runTitle, shownCause, withSelectors } from './run-title.ts';
 export type * from './schedule.ts';
 export { taskValues, valueOfText } from './task-values.ts';
 export * from './tasks.ts';

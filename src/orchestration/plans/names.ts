@@ -1,6 +1,6 @@
 /**
- * Names of Puppet that plans and orders have. They become arguments of commands, so none may begin with a dash, and whoever
- * writes one into a plan learns it before anything runs.
+ * Validates the Puppet names in plans and orders. They become command arguments, so none may start with a dash. A plan with an
+ * invalid name is refused before anything runs.
  */
 const matcher =
   (pattern: RegExp) =>

@@ -1,4 +1,4 @@
-/** The plans of the commands that ask nodes for one thing. So everything that holds for plans holds for them, too. */
+/** The plans behind ad hoc runs, which therefore have all the guarantees of plans. */
 import { defaultBeginWithinMs, defaultTimeoutMs } from './default-limits.ts';
 import { withLimits } from './engine/rules.ts';
 import type { Plan, Step } from './plan.ts';

@@ -1,6 +1,7 @@
 /**
- * What nodes have done in runs that have ended, so that they can do it again. Anybody with some rights on plans can write what looks like
- * a run, and whoever repeats it does so with rights of his own. So only what the orchestrator has carried out counts.
+ * Finds the work that nodes did in finished runs, so that they can repeat it. A user with some permissions on plans can write a
+ * record that looks like a run, and work is repeated with the repeating user's permissions. So only work that the orchestrator
+ * carried out is considered.
  */
 import type { Future } from '../../protocol/index.ts';
 import { orderKey } from '../../protocol/keys/index.ts';

@@ -1,4 +1,4 @@
-/** Plans that begin by themselves, at a time or again and again. */
+/** Schedules: plans that the servers start at a set time, once or repeatedly. */
 import type { TaskDescription } from './tasks.ts';
 
 /**

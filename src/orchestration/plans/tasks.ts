@@ -128,12 +128,14 @@ export const readTask = (name: string, { files, metadata, aliases = {} }: TaskSo
   const implementations = listed.filter(({ remote = written.remote }) => remote !== true);
   const missing = implementations.find((one) => !files.includes(one.name));
   if (missing !== undefined)
-    return { ok: false, problem: `${name} names ${missing.name}, and there is no such file` };
+    return { ok: false, problem: `${name} refers to the file ${missing.name}, which does not exist` };
   if (implementations.length === 0)
     return {
       ok: false,
       problem:
-        written.remote === true ? `${name} is for devices, and not for nodes` : `${name} has no program`,
+        written.remote === true
+          ? `${name} is a remote task for devices, and cannot run on nodes`
+          : `${name} has no executable`,
     };
   if (written.implementations === undefined && own.length > 1)
     return {

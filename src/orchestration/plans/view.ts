@@ -1,4 +1,4 @@
-/** How a run of a plan stands: what the command, the dashboard and programs show. Computed from the store, never stored. */
+/** The status of a run as the command, the dashboard and programs show it. Computed from the store, never stored. */
 import type { OrderResult, Outcome } from './order.ts';
 import type { PlanResult } from './plan.ts';
 

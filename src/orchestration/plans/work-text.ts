@@ -1,4 +1,4 @@
-/** What nodes are asked to do, in words. */
+/** Describes work for people. */
 import { jsonText } from './parameter-values.ts';
 import type { Step } from './plan.ts';
 import type { CatalogSection, ClassSection, ProgramSettings, Work } from './work.ts';
@@ -38,7 +38,7 @@ export const workText = (work: Step['work'] | Work, isWhole = false): string => 
     case 'restart':
       return `restart ${work.service ?? 'the relay'}`;
     case 'reboot':
-      return `restart the machine${work.ifRequired === true ? ' if updates need it' : ''}`;
+      return `reboot${work.ifRequired === true ? ' if updates require it' : ''}`;
     case 'update':
       return 'update the relay';
     case 'command':
@@ -58,5 +58,5 @@ export const workText = (work: Step['work'] | Work, isWhole = false): string => 
 export const stepText = ({ work, reboot, check, noop }: Step): string => {
   const restarted = reboot === undefined ? '' : `; then ${workText(reboot, true)}`;
   const checked = check === undefined ? '' : `; then check: ${workText(check.work, true)}`;
-  return `${noop ? 'only say what would change: ' : ''}${workText(work, true)}${restarted}${checked}`;
+  return `${noop ? 'only report what would change: ' : ''}${workText(work, true)}${restarted}${checked}`;
 };

@@ -1,4 +1,4 @@
-/** What PuppetDB tells, as its documentation of the query API describes it. Nothing in an answer is taken on trust. */
+/** Validates PuppetDB's responses against its documented query API. */
 import { factLengthMax, usualFacts } from '../plans/index.ts';
 import { PuppetDbError } from './connection.ts';
 
@@ -56,7 +56,7 @@ export const reportFields = [
 ] as const;
 
 const wrong = (name: string, what: string): PuppetDbError =>
-  new PuppetDbError(`PuppetDB's answer can't be understood: ${name} must be ${what}`);
+  new PuppetDbError(`invalid response from PuppetDB: ${name} must be ${what}`);
 
 /** One object of an answer. */
 class Row {
@@ -72,12 +72,12 @@ class Row {
   optionalText(name: string): string | undefined {
     const value = this.#fields.get(name) ?? undefined;
     if (value === undefined || typeof value === 'string') return value;
-    throw wrong(name, 'a text');
+    throw wrong(name, 'a string');
   }
 
   text(name: string): string {
     const value = this.optionalText(name);
-    if (value === undefined) throw wrong(name, 'a text');
+    if (value === undefined) throw wrong(name, 'a string');
     return value;
   }
 
@@ -93,7 +93,7 @@ class Row {
 
   time(name: string): number {
     const milliseconds = Date.parse(this.text(name));
-    if (Number.isNaN(milliseconds)) throw wrong(name, 'a time');
+    if (Number.isNaN(milliseconds)) throw wrong(name, 'a timestamp');
     return milliseconds;
   }
 }

@@ -1,8 +1,8 @@
 /**
- * Stands in for the relays of nodes that have none. It begins their orders when they are given, and ends each with the first run that
- * the node has begun after that.
+ * Acts as the relay of nodes that have none. It claims their orders when they are written, and finishes each with the first
+ * Puppet run that the node starts after that.
  *
- * It remembers nothing that is not in the store. So it can be stopped and started at any time, and two of them can work side by side.
+ * All its state is in the store, so it can be restarted at any time, and two bridges can run side by side.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
@@ -145,7 +145,7 @@ export class Bridge {
     if (Math.abs(aheadMs) > skewMsMax && Math.abs(aheadMs - (this.#aheadMs ?? 0)) > skewMsMax)
       logger.warn(
         { aheadMs },
-        'the clocks of PuppetDB and of the cluster differ: this is reckoned with, but one of them is wrong',
+        'the clocks of PuppetDB and the cluster differ: the bridge compensates, but one of them is wrong',
       );
     this.#aheadMs = aheadMs;
     while (!this.#view.isCurrent) await this.#changeAfter(this.#changes, signal);
@@ -219,7 +219,7 @@ export class Bridge {
         report === undefined ? lateness(order, nowMs) : await this.#result(order, report, signal);
       if (result === undefined) continue;
       const { outcome, cause } = result;
-      this.#options.logger.info({ order: order.key, outcome, cause }, 'an order has ended');
+      this.#options.logger.info({ order: order.key, outcome, cause }, 'an order finished');
       await writeEach(client, [ending(order.key, result, { ifRevision: order.begun.revision })], signal);
     }
   }
@@ -231,7 +231,7 @@ export class Bridge {
         return await this.#options.puppetDb.causeOf(report, signal);
       } catch (error) {
         if (!(error instanceof PuppetDbError)) throw error;
-        return `its report says why, and could not be read: ${error.message}`;
+        return `the report with the cause could not be read: ${error.message}`;
       }
     });
   }
@@ -246,7 +246,7 @@ const lateness = ({ node, run, begun }: Awaited, nowMs: number): OrderResult | u
     ? undefined
     : {
         outcome: 'timed_out',
-        cause: `${node} runs its agent by its own schedule, and PuppetDB has got no report of a run that began in the last ${formatDuration(run.timeoutMs)}`,
+        cause: `${node} runs the Puppet agent on its own schedule, and PuppetDB has no report of a Puppet run that started in the last ${formatDuration(run.timeoutMs)}`,
         runs: [],
       };
 

@@ -26,7 +26,7 @@ export interface Answer {
 const usualTimeoutMs = 30_000;
 const usualAnswerBytesMax = 16 * 1024 * 1024;
 const quotedMax = 300;
-const certificateAdvice = "give one of Puppet's authority with --certificate and --key";
+const certificateAdvice = 'pass a certificate from the Puppet CA with --certificate and --key';
 
 export class Connection {
   readonly #options: PuppetDbOptions;
@@ -60,7 +60,7 @@ export class Connection {
       return { json: this.#parsed(text), total: Number.isSafeInteger(total) ? total : undefined };
     } catch (error) {
       signal.throwIfAborted();
-      if (late.aborted) throw this.#failure(`has not answered within ${timeoutMs / 1000} s`);
+      if (late.aborted) throw this.#failure(`did not respond within ${timeoutMs / 1000} s`);
       if (error instanceof Error && 'code' in error && !(error instanceof PuppetDbError))
         throw this.#unreachable(String(error.code), error.message);
       throw error;
@@ -99,7 +99,7 @@ export class Connection {
       bytes += chunk.length;
       if (bytes > answerBytesMax) {
         response.destroy();
-        throw this.#failure(`has sent more than ${answerBytesMax} bytes in one answer`);
+        throw this.#failure(`sent a response larger than ${answerBytesMax} bytes`);
       }
       chunks.push(chunk);
     }
@@ -110,7 +110,7 @@ export class Connection {
     try {
       return JSON.parse(text);
     } catch {
-      throw this.#failure('has not answered with JSON: does the URL name PuppetDB?');
+      throw this.#failure('did not respond with JSON: check that the URL points to PuppetDB');
     }
   }
 
@@ -123,27 +123,32 @@ export class Connection {
     const quoted = said === '' ? '' : `: ${said}`;
     if (status === 401 || status === 403)
       return this.#failure(
-        `does not let this certificate ask (HTTP status ${status})${quoted === '' ? ": add its name to PuppetDB's certificate-allowlist" : quoted}`,
+        `denied access to this certificate (HTTP status ${status})${quoted === '' ? ": add its name to PuppetDB's certificate-allowlist" : quoted}`,
       );
     if (status === 404)
-      return this.#failure('does not know the address of its own queries (404): does the URL name PuppetDB?');
-    return this.#failure(`has refused the request (HTTP status ${status})${quoted}`);
+      return this.#failure('has no query endpoint (404): check that the URL points to PuppetDB');
+    return this.#failure(`refused the request (HTTP status ${status})${quoted}`);
   }
 
   #unreachable(code: string, message: string): PuppetDbError {
-    if (code === 'ECONNREFUSED') return this.#failure('does not listen there: connection refused');
+    if (code === 'ECONNREFUSED') return this.#failure('is not listening: connection refused');
     if (code === 'ENOTFOUND' || code === 'EAI_AGAIN')
-      return this.#failure('cannot be found: its name has no address');
+      return this.#failure('cannot be found: the host name does not resolve');
     if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-      return this.#failure('has a certificate for another name: use the name of its certificate in the URL');
+      return this.#failure(
+        'has a certificate for another host name: use the name from its certificate in the URL',
+      );
     if (/SELF_SIGNED|UNABLE_TO_|ISSUER/.test(code))
-      return this.#failure(`has a certificate of an unknown authority (${code}): name that with --ca`);
-    if (code.startsWith('HPE_')) return this.#failure('does not speak HTTP there: does the URL need https?');
+      return this.#failure(`has a certificate from an unknown CA (${code}): specify the CA with --ca`);
+    if (code.startsWith('HPE_'))
+      return this.#failure('did not respond with HTTP: check whether the URL needs https');
     if (/CERTIFICATE_REQUIRED|HANDSHAKE_FAILURE|BAD_CERTIFICATE|UNKNOWN_CA/.test(code))
       return this.#failure(`does not accept this client's certificate (${code}): ${certificateAdvice}`);
     // Some servers end the connection without a word then.
     if (this.#isTls && code === 'ECONNRESET')
-      return this.#failure(`has ended the connection: if it asks for a certificate, ${certificateAdvice}`);
-    return this.#failure(`cannot be asked: ${message === '' ? code : message}`);
+      return this.#failure(
+        `closed the connection: if it requires a client certificate, ${certificateAdvice}`,
+      );
+    return this.#failure(`cannot be queried: ${message === '' ? code : message}`);
   }
 }

@@ -1,13 +1,14 @@
 /**
- * Outcomes for nodes that have a Puppet agent and no relay. PuppetDB has their reports.
+ * Outcomes for nodes that have a Puppet agent but no relay, taken from their reports in PuppetDB.
  *
- * Owns the questions to PuppetDB, and the bridge that does in the store what the relay of such a node would do. May call client, plans,
- * protocol and scopes.
+ * Owns the PuppetDB queries, and the bridge that writes to the store what such a node's relay would write. May call client,
+ * plans, protocol and scopes.
  *
- * Promises:
- * - It never begins an order of a node that has a relay.
- * - An order ends with the first run that the node began after the order was given, whatever the node's clock says.
- * - It remembers nothing outside of the store, so it can be stopped and started at any time.
+ * Guarantees:
+ * - It never claims an order of a node that has a relay.
+ * - An order finishes with the first Puppet run that the node started after the order was written, regardless of the node's
+ *   clock.
+ * - All its state is in the store, so it can be restarted at any time.
  */
 export { Bridge } from './bridge.ts';
 export type { BridgeLogger, BridgeOptions } from './bridge.ts';

@@ -6,7 +6,7 @@ export const expressionOf = (pattern: string): string => {
   if (!/^[a-z0-9._*-]{1,253}$/.test(pattern))
     throw new FuturestoreError(
       'INVALID_ARGUMENT',
-      'the pattern of nodes must be a name as Puppet has it, in small letters, and * for any characters: web*.example.com',
+      'the node pattern must be a lowercase certname, with * for any characters, such as web*.example.com',
     );
   return `^${pattern
     .split(/\*+/)

@@ -1,4 +1,4 @@
-/** What to write into the cards of nodes that have no relay, so that plans find them. */
+/** The node records for nodes without a relay, so that plans can select them. */
 import { deleteOperation, resolveOperation } from '../../client/index.ts';
 import { nodeCardKey } from '../../protocol/keys/index.ts';
 import { recordContentType, usualFacts, writeNodeCard } from '../plans/index.ts';

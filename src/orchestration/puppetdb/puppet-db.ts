@@ -1,4 +1,4 @@
-/** The questions that this room has for PuppetDB. */
+/** The queries that this module sends to PuppetDB. */
 import {
   agentOf,
   errorOf,
@@ -73,7 +73,7 @@ export class PuppetDb {
     const names = rowsOf(json, (row) => row.optionalText('certname'));
     const known = names.filter((name) => name !== undefined);
     if (known.length < names.length)
-      throw new PuppetDbError('the query must ask for certname, as inventory[certname] { … }');
+      throw new PuppetDbError('the query must return certname, as in inventory[certname] { … }');
     return [...new Set(known)];
   }
 
@@ -119,7 +119,7 @@ export class PuppetDb {
     for (;;) {
       const { json, total } = await this.#page(query, found.length, this.#pageLength, signal);
       if (total === undefined)
-        throw new PuppetDbError(`PuppetDB at ${this.host} has not said how many results there are`);
+        throw new PuppetDbError(`PuppetDB at ${this.host} did not report the number of results`);
       const rows = rowsOf(json, read);
       for (const row of rows) found.push(row);
       if (rows.length === 0 || found.length >= total) return found;

@@ -1,4 +1,4 @@
-/** Asks PuppetDB which nodes somebody means, so that only this process needs a certificate for it. Nothing but names of nodes is told. */
+/** Runs the PuppetDB queries in selectors, so that only this process needs a certificate for PuppetDB. Only node names are returned. */
 import { resolveOperation } from '../../client/index.ts';
 import type { Client, SubscriptionEvent } from '../../client/index.ts';
 import { puppetDbAnswerKey } from '../../protocol/keys/index.ts';
@@ -42,7 +42,7 @@ export class Queries {
     try {
       const answer =
         this.#open > togetherMax
-          ? written({ problem: 'too many others ask PuppetDB now: try it again' })
+          ? written({ problem: 'too many PuppetDB queries are in progress: try again' })
           : await this.#ask(new TextDecoder().decode(query), signal);
       const options = { contentType: recordContentType, ifAbsent: true, ttlMs: answerTtlMs };
       await writeEach(this.#options.client, [resolveOperation(key, answer, options)], signal);
@@ -66,6 +66,6 @@ const written = (answer: ChosenNodes): Uint8Array => {
     return writeChosenNodes(answer);
   } catch (error) {
     if (!(error instanceof FuturestoreError)) throw error;
-    return writeChosenNodes({ problem: 'PuppetDB finds more nodes than one answer can have: ask for fewer' });
+    return writeChosenNodes({ problem: 'the query matches too many nodes for one response: narrow it' });
   }
 };

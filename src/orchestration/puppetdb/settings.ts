@@ -1,4 +1,4 @@
-/** Where PuppetDB is, and with which certificate it is asked. */
+/** The PuppetDB URL and client certificate. */
 import { readFileSync } from 'node:fs';
 import { readPem } from '../../lib/certificates/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -25,11 +25,11 @@ const invalid = (problem: string): FuturestoreError => new FuturestoreError('CON
 export const parsePuppetDbUrl = (text: string): URL => {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || (url.protocol !== 'https:' && url.protocol !== 'http:'))
-    throw invalid('the URL of PuppetDB must be like https://puppetdb.example.com:8081');
+    throw invalid('the PuppetDB URL must look like https://puppetdb.example.com:8081');
   if (url.username !== '' || url.password !== '')
-    throw invalid('the URL of PuppetDB must have no user and no password: PuppetDB asks for a certificate');
+    throw invalid('the PuppetDB URL must not contain a user or password: PuppetDB uses client certificates');
   if (url.search !== '' || url.hash !== '' || /\/pdb\b/.test(url.pathname))
-    throw invalid('the URL of PuppetDB must end before /pdb, as https://puppetdb.example.com:8081');
+    throw invalid('the PuppetDB URL must end before /pdb, as in https://puppetdb.example.com:8081');
   return url;
 };
 
@@ -51,7 +51,7 @@ const read = (file: string, kind: PemKind): string => {
 /** Throws CONFIGURATION_INVALID if a file is not what it must be. */
 export const readTlsFiles = ({ ca, certificate, key }: TlsFiles): TlsTexts => {
   if ((certificate === undefined) !== (key === undefined))
-    throw invalid('a certificate for PuppetDB and its private key belong together: name both files');
+    throw invalid('the PuppetDB client certificate and its private key must be specified together');
   return {
     ...(ca !== undefined && { ca: read(ca, 'certificate') }),
     ...(certificate !== undefined && { cert: read(certificate, 'certificate') }),

@@ -1,4 +1,4 @@
-/** What the store shows of nodes and their orders: who speaks for each node, and which orders have not ended. */
+/** The bridge's view of the store: who maintains each node record, and which orders are open. */
 import type { Future, SubscriptionEvent } from '../../client/index.ts';
 import { nodeOfKey, runPartOf } from '../../protocol/keys/index.ts';
 import { readNodeCard, readOrder } from '../plans/index.ts';

@@ -1,4 +1,4 @@
-/** Writes to the store that somebody else may have been faster with. */
+/** Writes to the store that can lose a race with another writer. */
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { ErrorCode, Operation } from '../../protocol/index.ts';
 

@@ -1,4 +1,4 @@
-/** Which orders a node without a relay can do, and how such an order has ended. */
+/** Which orders a node without a relay can carry out, and their outcomes. */
 import type { Order, OrderResult } from '../plans/index.ts';
 import type { Report } from './answers.ts';
 
@@ -13,13 +13,14 @@ export interface AgentRun {
 /** Or why the node can't do it. `node` must begin every sentence about it, as the results of relays do. */
 export const agentRunOf = (node: string, { work, noop, beginByMs, timeoutMs }: Order): AgentRun | string => {
   const cannot = (what: string): string =>
-    `${node} has no relay, and runs its agent by its own schedule: ${what}`;
-  if (work.kind === 'apply') return cannot('it cannot apply classes or catalogs by order');
-  if (work.kind === 'restart' || work.kind === 'reboot') return cannot('it cannot restart anything by order');
+    `${node} has no relay, and runs the Puppet agent on its own schedule: ${what}`;
+  if (work.kind === 'apply') return cannot('it cannot be ordered to apply classes or catalogs');
+  if (work.kind === 'restart' || work.kind === 'reboot')
+    return cannot('it cannot be ordered to restart anything');
   if (work.kind === 'update') return cannot('there is nothing to update');
   if (work.kind !== 'agent') return cannot('it cannot run a command, a script or a task');
-  if (work.tags.length > 0) return cannot('such a run has all tags');
-  if (noop) return cannot('such a run cannot be told to change nothing');
+  if (work.tags.length > 0) return cannot('its Puppet runs cannot be limited to tags');
+  if (noop) return cannot('its Puppet runs cannot be switched to noop');
   return { beginByMs, timeoutMs, ...(work.environment !== undefined && { environment: work.environment }) };
 };
 
@@ -60,17 +61,20 @@ export const resultOf = async (
   if (environment !== undefined && report.environment !== environment)
     return result(
       'failed',
-      `${node} chooses its environment itself: this run was in ${report.environment ?? 'none'}, not in ${environment}`,
+      `${node} chooses its own environment: this Puppet run used ${report.environment ?? 'none'}, not ${environment}`,
     );
   if (usedOldCatalog)
-    return failure('no new catalog came from the Puppet server, so the agent has applied its old one: ');
+    return failure('the Puppet server sent no new catalog, so the agent applied its cached catalog: ');
   if (repeatedOldCatalog)
-    return result('failed', `the agent of ${node} is set to use_cached_catalog: it has applied its old one`);
+    return result(
+      'failed',
+      `the agent on ${node} is set to use_cached_catalog: it applied its cached catalog`,
+    );
   if (status !== 'changed' && status !== 'unchanged') return failure();
   if (hasPendingChanges) {
-    const what = noop ? `the agent of ${node} is set to noop` : `resources of ${node} are set to noop`;
-    const made = status === 'changed' ? 'has not made all of them' : 'has made none of them';
-    return result('failed', `${what}: it has changes to make, and ${made}`);
+    const what = noop ? `the agent on ${node} is set to noop` : `resources on ${node} are set to noop`;
+    const made = status === 'changed' ? 'some were not applied' : 'none were applied';
+    return result('failed', `${what}: changes are pending, and ${made}`);
   }
   return result(status);
 };

@@ -49,7 +49,7 @@ export const zoneProblem = (zone: string): string | undefined => {
 /** What is wrong with the calendar. `zone` must be right. */
 export const calendarProblem = (calendar: string, zone: string, nowMs: number): string | undefined => {
   if (calendar.trim().split(/\s+/).length !== 5 && !calendar.startsWith('@'))
-    return 'it must have five parts, as in a crontab: minute, hour, day of the month, month and weekday';
+    return 'it must have five fields, as in a crontab: minute, hour, day of the month, month and weekday';
   try {
     return nextTime({ begins: { kind: 'again', calendar }, zone }, nowMs) === undefined
       ? 'there is no such day'

@@ -1,13 +1,13 @@
 /**
- * Schedules: when plans begin by themselves.
+ * Schedules: plans that the servers start at set times.
  *
- * Owns the calendar, what is due at a moment, and the plan that begins then. May call plans and protocol. It reads no clock: whoever asks
- * says what time it is.
+ * Owns the calendar, what is due at a given time, and the plan that starts then. May call plans and protocol. It reads no clock:
+ * the caller passes the time.
  *
- * Promises:
- * - Whatever it says follows from the schedule, its state and the time. So any server can go on with a schedule, and the command shows what
- *   the servers will do.
- * - A run is begun with the nodes that there are then, or it says why it can't.
+ * Guarantees:
+ * - Every answer depends only on the schedule, its state and the time. So any server can take over a schedule, and the command
+ *   shows what the servers will do.
+ * - A run starts on the nodes that match at that time, or reports why it cannot.
  */
 export { calendarProblem, nextTime, timeIn, timeText, zoneProblem } from './calendar.ts';
 export { dueAt, type Due } from './due.ts';

@@ -1,4 +1,4 @@
-/** The plan that a schedule begins. */
+/** Compiles the plan that a schedule starts. */
 import {
   compilePlan,
   knownTaskOf,
@@ -12,10 +12,10 @@ import {
 } from '../plans/index.ts';
 
 const noScripts =
-  'a schedule keeps no scripts, because they can have secrets: make it a task of a module that the nodes have';
+  'a schedule cannot store scripts, because they can contain secrets: use a task from a module that the nodes have';
 
 const noSecrets =
-  'a schedule keeps no sensitive parameters: let the task read a file of the node, or get the value of a future';
+  'a schedule cannot store sensitive parameters: have the task read a file on the node, or get the value of a future';
 
 const sourcesOf = ({ files, tasks }: Schedule): PlanSources => ({
   read: (plan) => {
@@ -31,8 +31,9 @@ const sourcesOf = ({ files, tasks }: Schedule): PlanSources => ({
 
 /** The servers have neither a certificate for PuppetDB nor the files of whoever has added the schedule. */
 const notThere: Readonly<Record<string, string>> = {
-  answer: 'a schedule asks no PuppetDB: choose the nodes by facts and classes, or by a group without a query',
-  file: 'a schedule reads no files with nodes: make a group of the file, as futurestore group set NAME @FILE',
+  answer:
+    'a schedule cannot query PuppetDB: select nodes by facts, by classes, or by a group without a query',
+  file: 'a schedule cannot read node lists from files: create a group with futurestore group set NAME @FILE',
 };
 
 export type ScheduledPlan =

@@ -1,4 +1,4 @@
-/** What to do about a value that is missing. The command, the dashboard and docs/guides/waits.md say it in these words. */
+/** What to do about a missing value. The command, the dashboard and docs/guides/waits.md use this wording. */
 import { nameOf } from './phrases.ts';
 import type { MayKnow } from './phrases.ts';
 import type { Ending } from './story.ts';
@@ -11,35 +11,35 @@ export const adviceFor = (ending: Ending | { readonly kind: 'hidden' }, mayKnow:
     case 'circle':
       return 'Publish one of these values before the wait, in the manifest or script.';
     case 'gone':
-      return `Start ${nameOf(ending.producer)}, or its relay, again: that can't be done from here. If it stays away, everybody who waits gets an error.`;
+      return `Restart ${nameOf(ending.producer)} or its relay, which cannot be done from here. If it stays offline, all waiting clients get an error.`;
     case 'abandoned':
-      return `Run ${ending.node} again. What had announced the value has ended, or has been forgotten.`;
+      return `Run ${ending.node} again. The process that declared the value has exited, or no longer tracks it.`;
     case 'unannounced': {
       const { nearest } = ending;
       const next = whoPublishes(ending);
       return nearest !== undefined && mayKnow(nearest)
-        ? `Correct the key if ${nearest} is meant. Otherwise ${next}`
+        ? `If you meant ${nearest}, correct the key. Otherwise ${next}`
         : next.charAt(0).toUpperCase() + next.slice(1);
     }
     case 'rejected':
-      return `Repair what has failed on ${ending.node}, and run it again.`;
+      return `Fix the failure on ${ending.node}, and run it again.`;
     case 'expired':
       return `Run ${ending.node} again. The TTL must be longer than the time between two runs.`;
     case 'earlier':
       if (ending.sealedFor !== undefined)
-        return `Run ${ending.node} again, with those who wait among the readers of the value.`;
-      return `Run ${ending.node} again: the value is there, but the next one is awaited.`;
+        return `Run ${ending.node} again, with the waiting nodes among the readers of the value.`;
+      return `Run ${ending.node} again: the value exists, but clients are waiting for its next generation.`;
     case 'turn': {
       const holder = whoHoldsUp(ending.line);
-      return holder === undefined ? 'Nothing: its turn comes.' : turnAdvice(holder);
+      return holder === undefined ? 'Nothing: the node is in the queue.' : turnAdvice(holder);
     }
     case 'hidden':
-      return 'Ask somebody who may see the key: the policies hide it from you.';
+      return 'Ask a user who has permission to see the key: the policies hide it from you.';
     case 'pattern':
-      return 'Run the nodes that are to publish such values.';
+      return 'Run the nodes that publish these values.';
     case 'announced':
     case 'resolved':
-      return 'Nothing: the value is there.';
+      return 'Nothing: the value is available.';
     default:
       return ending satisfies never;
   }
@@ -49,6 +49,6 @@ export const adviceFor = (ending: Ending | { readonly kind: 'hidden' }, mayKnow:
 const whoPublishes = ({ node, awaySinceMs }: Extract<Ending, { kind: 'unannounced' }>): string => {
   if (node === undefined) return 'publish the value, or run the node that does.';
   return awaySinceMs === undefined
-    ? `run ${node}, which is to publish the value.`
-    : `start ${node}, or its relay, again: that can't be done from here. Then run it.`;
+    ? `run ${node}, which should publish the value.`
+    : `restart ${node} or its relay, which cannot be done from here. Then run it.`;
 };

@@ -1,4 +1,4 @@
-/** Whether somebody is at work on a value that is missing. This is decided here, and nowhere else. */
+/** The only place that decides whether anything is working on a missing value. */
 import type { NodeState } from './node-state.ts';
 
 /** What is known of those who could make a value. */

@@ -12,7 +12,7 @@ import type { Step } from './wait-graph.ts';
 export function chainText(wholeCircle: readonly Step[], mayKnowKey: MayKnow): string {
   const circle = withoutLines(wholeCircle);
   const [first] = circle;
-  if (first === undefined) return 'nothing is known of this wait any more';
+  if (first === undefined) return 'this wait is no longer known';
   // Whoever takes part in a turn may know who else does.
   const own = new Set([first, circle.at(-1)].map((step) => turnOf(step?.key ?? '')));
   const mayKnow: MayKnow = (key) => {
@@ -44,9 +44,9 @@ const withoutLines = (circle: readonly Step[]): readonly Step[] =>
 
 const publishedBy = ({ key, by }: Step, principal: string, mayKnow: MayKnow): string => {
   if (!mayKnow(key)) return 'which is published';
-  if (turnOf(key) !== undefined) return `which ${nameOf(principal)} gives back`;
+  if (turnOf(key) !== undefined) return `which ${nameOf(principal)} releases`;
   const place = placeText(by);
-  return `which ${nameOf(principal)} publishes${place === undefined ? '' : ` by ${place}`}`;
+  return `which ${nameOf(principal)} publishes${place === undefined ? '' : ` at ${place}`}`;
 };
 
 /** The first wait again, which closes the circle. */
@@ -67,5 +67,5 @@ const atPlace = ({ key, at }: Step, mayKnow: MayKnow): string => {
 const keyText = (key: string, mayKnow: MayKnow): string => {
   if (!mayKnow(key)) return hiddenKey;
   const turn = turnOf(key);
-  return turn === undefined ? key : `the turn of ${turn}`;
+  return turn === undefined ? key : `turn ${turn}`;
 };

@@ -1,13 +1,13 @@
 /**
- * Waits: who waits for whom, and which wait can never end.
+ * Waits: who waits for whom, and which waits can never finish.
  *
- * Owns the graph of waits, which is made from waiting records, and the sentences that explain a wait. May call scopes and
- * protocol. Has no clock, I/O or chance.
+ * Owns the wait graph, built from waiting records, and the sentences that explain a wait. May call scopes and protocol. Has no
+ * clock, I/O or randomness.
  *
- * Promises:
- * - A wait fails only if it could never be met, and each circle fails one wait.
- * - The same facts give the same verdicts, whatever the order in which they were told.
- * - A text names no key that its reader may not know.
+ * Guarantees:
+ * - A wait fails only if it could never be satisfied, and each deadlock fails one wait.
+ * - The same facts give the same verdicts, regardless of the order in which they arrive.
+ * - An explanation never names a key that its reader lacks permission to see.
  */
 export { connectionKey, connectionsPattern, isOwnRecord, runsPattern } from '../../protocol/keys/index.ts';
 export type { KnownNodes } from './at-work.ts';

@@ -242,14 +242,12 @@ const toldOfPattern = (
   );
   const left = announced.length - coming.length;
   const isVain = there.length + coming.length < atLeast;
-  const story = `${there.length} of at least ${atLeast} futures of ${pattern} are there, and ${announced.length} more are announced${left === 0 ? '' : `, ${left} of them by nodes that are not at work on them`}`;
+  const story = `${there.length} of at least ${atLeast} futures matching ${pattern} are resolved, and ${announced.length} more are declared${left === 0 ? '' : `, ${left} of them by nodes that are not working on them`}`;
   const cause = there.length + announced.length < atLeast ? 'unannounced' : 'pattern';
   return {
     cause,
     story,
-    advice: isVain
-      ? 'Run the nodes that are to publish such values.'
-      : 'Nothing: the values are on their way.',
+    advice: isVain ? 'Run the nodes that publish these values.' : 'Nothing: the values are on their way.',
     root: idOfPattern(pattern, atLeast),
     urgency: causes.indexOf(cause) + (isVain ? 0 : 2 * causes.length),
     isVain,

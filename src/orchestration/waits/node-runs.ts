@@ -1,4 +1,4 @@
-/** Runs of nodes: what a node does now, how its last runs went, and which values they were given. */
+/** Puppet runs: what a node is doing now, the outcomes of its last Puppet runs, and the values that they read. */
 import type { Future } from '../../protocol/index.ts';
 import { nodePartOf, turnPartOf } from '../../protocol/keys/index.ts';
 import type { StoredRecord } from './wait-graph.ts';
@@ -59,9 +59,9 @@ const causeOf = ({ cause, failed, completed, catalog }: RunOutcome): string => {
     : '';
   const isOld = isObject(catalog) && catalog['cached'] === 'on_failure';
   return [
-    isOld ? 'no new catalog came from the Puppet server, so the old one was applied' : '',
+    isOld ? 'the Puppet server sent no new catalog, so the cached catalog was applied' : '',
     resource,
-    completed === false ? 'the run did not come to its end' : '',
+    completed === false ? 'the Puppet run did not finish' : '',
   ]
     .filter((part) => part !== '')
     .join('; ');
@@ -69,7 +69,7 @@ const causeOf = ({ cause, failed, completed, catalog }: RunOutcome): string => {
 
 const nameOfWanted = (key: string): string => {
   const part = turnPartOf(key);
-  return part?.kind === 'granted' ? `its turn of ${part.turn}` : key;
+  return part?.kind === 'granted' ? `turn ${part.turn}` : key;
 };
 
 const waitText = ({ record }: StoredRecord): string => {
@@ -95,7 +95,7 @@ export const nodeRun = (future: Future, waiting: StoredRecord | undefined): Node
         ...base,
         isGoingOn: true,
         status: waiting === undefined ? 'applying' : 'waiting',
-        detail: isGone ? 'it has lost its connection' : detail,
+        detail: isGone ? 'the connection is lost' : detail,
       };
     }
     case 'rejected': {

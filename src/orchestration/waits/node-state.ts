@@ -1,4 +1,4 @@
-/** How a node stands: whether it is connected, what it does now, and how its last run went. All pages and commands show this one state. */
+/** A node's status: its connection, current work and last Puppet run. All pages and commands show this one state. */
 import type { Future } from '../../protocol/index.ts';
 import { nodeOfKey } from '../../protocol/keys/index.ts';
 import type { NodeRun } from './node-runs.ts';
@@ -109,8 +109,8 @@ export const nodeState = (facts: NodeFacts, nowMs: number): NodeState => {
       latest === undefined
         ? ''
         : latest.isGoingOn
-          ? `run ${latest.id} had not ended`
-          : `its last run was ${latest.status}`;
+          ? `Puppet run ${latest.id} had not finished`
+          : `last Puppet run: ${latest.status}`;
     return { ...common, tone: 'bad', status: 'away', detail, sinceMs: connection.sinceMs };
   }
   if (latest === undefined) return { ...common, tone: 'off', status: 'no run', detail: '' };

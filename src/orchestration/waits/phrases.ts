@@ -1,4 +1,4 @@
-/** Parts of sentences about waits, for a reader who may not know everything. */
+/** Phrases about waits, for a reader who may lack permission to see some keys. */
 import { limits } from '../../protocol/index.ts';
 import { parsePrincipal } from '../../protocol/scopes/index.ts';
 import type { Place } from '../../protocol/waiting/index.ts';
@@ -7,7 +7,7 @@ import { bytesOf, shownText } from './shown-text.ts';
 /** Whether the reader of a text may learn that the key exists. */
 export type MayKnow = (key: string) => boolean;
 
-export const hiddenKey = 'a future that you may not see';
+export const hiddenKey = 'a future that you lack permission to see';
 
 /** The principal's name, without the realm. */
 export const nameOf = (principal: string): string => shownText(parsePrincipal(principal)?.name ?? principal);

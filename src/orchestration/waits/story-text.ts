@@ -34,7 +34,7 @@ export function storyText({ key, delays, ending }: Story, { mayKnow, nowMs }: St
 
 const byText = ({ by }: Delay): string => {
   const place = placeText(by);
-  return place === undefined ? '' : ` by ${place}`;
+  return place === undefined ? '' : ` at ${place}`;
 };
 
 /** The place is left out with the key, since it often names it. */
@@ -43,7 +43,7 @@ const afterText = ({ at, awaits }: Delay, isHidden: boolean): string => {
   const begin = place === undefined ? ' after a wait for' : ` after ${place}, which waits for`;
   if (isHidden) return `${begin} ${hiddenKey}`;
   if (awaits.kind === 'key') return `${begin} ${awaits.key}`;
-  return `${begin} ${awaits.atLeast === 1 ? 'one future' : `${awaits.atLeast} futures`} of any producers`;
+  return `${begin} ${awaits.atLeast === 1 ? 'one future' : `${awaits.atLeast} futures`} from any producer`;
 };
 
 /** `key` is undefined if the sentence has just named it. */
@@ -54,30 +54,27 @@ function endingText(key: string | undefined, ending: Ending, nowMs: number, mayK
     case 'unannounced': {
       const { nearest, node = '', awaySinceMs } = ending;
       const worker = workerText(node, ending.worker);
-      const away =
-        awaySinceMs === undefined ? '' : `, and ${node} has had no connection for ${ago(awaySinceMs)}`;
+      const away = awaySinceMs === undefined ? '' : `, and ${node} has been offline for ${ago(awaySinceMs)}`;
       const hint =
-        nearest !== undefined && mayKnow(nearest)
-          ? `; the nearest key that somebody has announced is ${nearest}`
-          : '';
-      return `${key === undefined ? ', which nobody has announced' : `nobody has announced ${key}`}${worker}${away}${hint}`;
+        nearest !== undefined && mayKnow(nearest) ? `; the most similar declared key is ${nearest}` : '';
+      return `${key ?? ', which'} has not been declared${worker}${away}${hint}`;
     }
     case 'announced': {
-      const by = `${subject} is announced by ${nameOf(ending.producer)}`;
+      const by = `${subject} was declared by ${nameOf(ending.producer)}`;
       switch (ending.worker.kind) {
         case 'run':
-          return `${by}, whose run is going on`;
+          return `${by}, whose Puppet run is in progress`;
         case 'plan':
-          return `${by}, for which the plan ${ending.worker.plan} has something left to do`;
+          return `${by}, which still has work in the plan ${ending.worker.plan}`;
         default:
-          return `${by} and not settled yet`;
+          return `${by} and is still pending`;
       }
     }
     case 'abandoned':
-      return `${subject} is announced by ${nameOf(ending.producer)}, but nothing there has been at work on it for ${ago(ending.idleSinceMs)}`;
+      return `${subject} was declared by ${nameOf(ending.producer)}, but nothing on that node has worked on it for ${ago(ending.idleSinceMs)}`;
     case 'gone': {
       const left = durationText(ending.lostAtMs - nowMs);
-      return `${subject} is announced by ${nameOf(ending.producer)}, which has had no connection for ${ago(ending.sinceMs)}; it becomes PRODUCER_LOST in ${left}`;
+      return `${subject} was declared by ${nameOf(ending.producer)}, which has been offline for ${ago(ending.sinceMs)}; it will be rejected with PRODUCER_LOST in ${left}`;
     }
     case 'expired':
       return `${subject} expired ${ago(ending.atMs)} ago${nextText(ending)}`;
@@ -88,15 +85,15 @@ function endingText(key: string | undefined, ending: Ending, nowMs: number, mayK
       // The reader has listed the line.
       const why = whyNoTurn(line, seeker, () => true);
       return key === undefined
-        ? `, which comes when it is the turn of ${seeker.node} for ${seeker.turn}: ${why}`
+        ? `, which resolves when ${seeker.node} gets turn ${seeker.turn}: ${why}`
         : `${seeker.turn}: ${why}`;
     }
     case 'resolved':
-      return `${subject} is there`;
+      return `${subject} is resolved`;
     case 'earlier':
       if (ending.sealedFor !== undefined)
-        return `${subject} is sealed for ${namesText(ending.sealedFor)}; ${ending.node} must run again for others${nextText(ending)}`;
-      return `${subject} has only generation ${ending.generation}, and generation ${ending.leastGeneration} is awaited${nextText(ending)}`;
+        return `${subject} is sealed for ${namesText(ending.sealedFor)}; ${ending.node} must run again to add readers${nextText(ending)}`;
+      return `${subject} is at generation ${ending.generation}, but generation ${ending.leastGeneration} is required${nextText(ending)}`;
     case 'pattern':
       return '';
     case 'circle':
@@ -123,8 +120,8 @@ const nextText = ({ node, worker }: { readonly node: string; readonly worker?: W
 const workerText = (node: string, worker: Worker | undefined): string => {
   if (worker === undefined) return '';
   return worker.kind === 'plan'
-    ? `, but the plan ${worker.plan} has something left to do for ${node}`
-    : `, but a run of ${node} is going on`;
+    ? `, but ${node} still has work in the plan ${worker.plan}`
+    : `, but a Puppet run is in progress on ${node}`;
 };
 
 const units = [

@@ -1,4 +1,4 @@
-/** What a node in the line for a turn waits for, as a waiting record. So circles that lead through turns are found like all others. */
+/** Expresses a queued node's wait for a turn as a waiting record, so that deadlocks through turns are found like all others. */
 import { turnAtWorkKey } from '../../protocol/keys/index.ts';
 import type { StoredRecord } from './graph-subjects.ts';
 import { hasTurn, inLine, type TurnSeeker } from './turns.ts';
@@ -29,7 +29,7 @@ export const turnWaits = (line: readonly TurnSeeker[]): readonly StoredRecord[] 
         revision: 0,
         principal: granted.producer,
         record: {
-          waits: [{ kind: 'sets', sets, atLeast, what: `the turn of ${turn} on ${node}` }],
+          waits: [{ kind: 'sets', sets, atLeast, what: `turn ${turn} on ${node}` }],
           owes: [{ key: granted.key, after: [0] }],
         },
       });

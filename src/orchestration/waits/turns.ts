@@ -1,4 +1,4 @@
-/** Turns: who has one, who comes next, and why it takes so long. */
+/** Turns: which nodes hold one, which is next, and why a node is still waiting. */
 import type { Future } from '../../protocol/index.ts';
 import { turnAtWorkKey, turnPartOf } from '../../protocol/keys/index.ts';
 import type { TurnPart } from '../../protocol/keys/index.ts';
@@ -179,10 +179,10 @@ export const turnTrouble = (seeker: TurnSeeker): string | undefined => {
   // A step that has asked for it is about to start.
   if (atWork === undefined) return seeker.planRequest === undefined ? notReleased.message : undefined;
   const { state, producerGoneSinceMs, rejection } = atWork;
-  if (state === 'pending') return producerGoneSinceMs === undefined ? undefined : 'it has no connection';
+  if (state === 'pending') return producerGoneSinceMs === undefined ? undefined : 'it is offline';
   return rejection?.code === 'PRODUCER_LOST'
-    ? 'what it did was killed, or has lost its connection'
-    : shownText(rejection?.message ?? 'it has failed');
+    ? 'its process was killed or lost its connection'
+    : shownText(rejection?.message ?? 'it failed');
 };
 
 const listed = (names: readonly string[]): string =>
@@ -194,12 +194,14 @@ export const whyNoTurn = (line: readonly TurnSeeker[], seeker: TurnSeeker, mayKn
   const holders = line.filter(hasTurn);
   if (holders.length === 0) {
     const before = line.findIndex((one) => one.node === node);
-    return before < 1 ? `${node} comes next` : `${before} others have asked earlier`;
+    return before < 1
+      ? `${node} is next`
+      : `${before} ${before === 1 ? 'node is' : 'nodes are'} ahead in the queue`;
   }
   const troubles = holders.flatMap((holder) => {
     const trouble = turnTrouble(holder);
     if (trouble === undefined) return [];
-    const told = mayKnow(turnAtWorkKey(holder.node, turn)) ? trouble : 'it has not gone on';
+    const told = mayKnow(turnAtWorkKey(holder.node, turn)) ? trouble : 'it is not making progress';
     return [`; ${holders.length > 1 ? `${holder.node}: ` : ''}${told}`];
   });
   const names = listed(holders.map((holder) => holder.node));
@@ -219,7 +221,7 @@ export const turnAdvice = ({ turn, node, request: { run, step } }: TurnSeeker): 
     run === undefined || step === undefined || !isSegment(run)
       ? 'run it again'
       : `run futurestore plan resume ${run}`;
-  return `Repair ${node} and ${again}: it goes on with its turn. If it does not come back, let the others go on: futurestore turns ${turn} --release ${node} --reason TEXT`;
+  return `Fix ${node} and ${again}: it still holds the turn. If it cannot be fixed, release the turn so that other nodes can continue: futurestore turns ${turn} --release ${node} --reason TEXT`;
 };
 
 /** A turn that somebody has taken from the node, and why. */

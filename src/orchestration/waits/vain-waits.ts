@@ -1,4 +1,4 @@
-/** Waits for keys that nobody has announced and nobody will. Reads the graph, and changes nothing. */
+/** Finds stuck waits: waits for keys that are not declared and never will be. Reads the graph, and changes nothing. */
 import { NamedKey } from './graph-subjects.ts';
 import type { WaitFacts } from './wait-facts.ts';
 

@@ -13,7 +13,7 @@ export const encryptCatalog = async (
     try {
       return { name, id: kid, key: createPublicKey({ key: jwk, format: 'jwk' }) };
     } catch {
-      const text = `the key on the card of ${name} is none: restart the relay there`;
+      const text = `the node record of ${name} has an invalid key: restart its relay`;
       throw new FuturestoreError('INVALID_ARGUMENT', text);
     }
   });

@@ -1,11 +1,11 @@
 /**
- * The work that an order carries: catalogs, classes, scripts and tasks. Whoever gives an order and the relay that runs it share this
- * code, so they agree on checksums, signatures and on what a task consists of.
+ * The work that an order carries: catalogs, classes, scripts and tasks. The client that writes an order and the relay that runs
+ * it share this code, so they agree on checksums, signatures and what a task consists of.
  *
  * Reads modules and Bolt projects on the local disk. Never talks to the store. May call plans, client/sealed and protocol.
  *
- * Promises:
- * - Signed work is valid only on the nodes that it names, until the time that it names, and once on each node.
+ * Guarantees:
+ * - Signed work is valid only on the nodes that it names, until it expires, and once on each node.
  * - The same module files give the same task description on every machine.
  */
 export { encryptCatalog } from './catalog-encryption.ts';

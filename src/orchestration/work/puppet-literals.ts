@@ -1,4 +1,4 @@
-/** Values as they stand in a Puppet manifest. */
+/** Formats values as Puppet literals. */
 import { WholeFloat } from '../plans/index.ts';
 import type { ClassSection, ParameterValue } from '../plans/index.ts';
 

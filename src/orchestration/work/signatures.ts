@@ -1,6 +1,6 @@
 /**
- * Signatures of operators, for orders that bring new code. The servers don't have the private keys, so whoever breaks into a server
- * can't make such an order. A signature names its nodes, ends at a time, and is good for one order on each node.
+ * Operator signatures, for orders that bring new code. The servers do not have the private keys, so an attacker who controls a
+ * server cannot create such an order. A signature names its nodes, expires, and is valid for one order per node.
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, sign, verify } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
@@ -28,10 +28,10 @@ const ed25519 = (what: string, read: () => KeyObject): KeyObject => {
   try {
     key = read();
   } catch {
-    throw new FuturestoreError('CONFIGURATION_INVALID', `${what} is not a key in PEM`);
+    throw new FuturestoreError('CONFIGURATION_INVALID', `${what} is not a PEM key`);
   }
   if (key.asymmetricKeyType === 'ed25519') return key;
-  const text = `${what} is of the type ${key.asymmetricKeyType ?? 'secret'}: it must be Ed25519`;
+  const text = `${what} has the type ${key.asymmetricKeyType ?? 'secret'}: it must be Ed25519`;
   throw new FuturestoreError('CONFIGURATION_INVALID', text);
 };
 
@@ -64,8 +64,8 @@ export interface SignatureCheck {
 
 const strangerBecause = (node: string, ownNames: readonly string[]): string =>
   ownNames.length === 0
-    ? `only the servers say that this is ${node}: the profile of its relay must say it too, with orders.node`
-    : `the servers say that this is ${node}, but the profile of its relay says ${ownNames.join(' or ')}`;
+    ? `only the servers identify this node as ${node}: confirm the name with orders.node in the relay's profile`
+    : `the servers identify this node as ${node}, but the relay's profile names it ${ownNames.join(' or ')}`;
 
 /** The work, or why it must not be carried out. */
 export const checkSigned = (
@@ -74,18 +74,18 @@ export const checkSigned = (
 ): SignedWork | string => {
   const name = JSON.stringify(key.slice(0, 80));
   const publicKey = Object.hasOwn(keys, key) ? keys[key] : undefined;
-  if (publicKey === undefined) return `the relay's profile has no operator's key ${name}`;
+  if (publicKey === undefined) return `the relay's profile has no operator key ${name}`;
   if (!verify(null, Buffer.from(text), publicKey, Buffer.from(signature, 'base64')))
-    return `the signature does not belong to the operator's key ${name}`;
+    return `the signature does not match the operator key ${name}`;
   const read = readSignedWork(text);
-  if (!read.ok) return `what was signed is refused: ${read.problem}`;
+  if (!read.ok) return `the signed work is invalid: ${read.problem}`;
   const { value: work } = read;
   if (!kinds.includes(work.kind))
-    return `the signature is for the kind ${work.kind}, and not for ${kinds.join(' or ')}`;
-  if (!work.nodes.includes(node)) return `the signature is not for ${node}`;
+    return `the signature is for work of kind ${work.kind}, not ${kinds.join(' or ')}`;
+  if (!work.nodes.includes(node)) return `the signature is not valid for ${node}`;
   if (!ownNames.includes(node)) return strangerBecause(node, ownNames);
-  if (work.noop === true && !noop) return 'the signature is only for --noop';
-  if (work.untilMs < nowMs) return `the signature was valid until ${new Date(work.untilMs).toISOString()}`;
-  if (isUsed(work.id)) return 'the signature was used before, and is good for one order on each node';
+  if (work.noop === true && !noop) return 'the signature is valid only with --noop';
+  if (work.untilMs < nowMs) return `the signature expired at ${new Date(work.untilMs).toISOString()}`;
+  if (isUsed(work.id)) return 'the signature was already used: it is valid for one order per node';
   return work;
 };

@@ -1,4 +1,4 @@
-/** The tasks in the modules of this machine: of a node, or of somebody who gives orders. */
+/** The tasks in this machine's modules, on a node or on an operator's workstation. */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';

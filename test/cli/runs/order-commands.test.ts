@@ -58,7 +58,7 @@ test('run keeps 4.0 a Float, and says which text Puppet takes for true', async (
     sections: [{ parameters: { share: new WholeFloat(4), debug: 'false' } }],
   });
   expect(stderr).toBe(
-    'futurestore: debug is the text false, which Puppet takes for true: for a Boolean write debug:=false\n',
+    'futurestore: debug is the string false, which Puppet treats as true: for a Boolean, write debug:=false\n',
   );
 });
 
@@ -72,7 +72,7 @@ test('reboot restarts one machine after the other, up to one that does not come 
   });
   const line = ['reboot', 'web*', '--if-required', '--back-within', '5m', '--message', 'new kernel'];
   const { code, stdout } = await runCommand(line, { client: cluster.client });
-  expect([code, stdout]).toEqual([3, expect.stringContaining('web3: skipped: it did not begin')]);
+  expect([code, stdout]).toEqual([3, expect.stringContaining('web3: skipped: not started')]);
   const work = { kind: 'reboot', message: 'new kernel', backWithinMs: 300_000, ifRequired: true };
   expect(asked).toMatchObject([
     { work, timeoutMs: 300_000 },
@@ -108,10 +108,10 @@ test('rerun shows what it will do and who has written it, and asks if a person i
     });
     return [code, stderr.replaceAll(/\d{8}-\d{4}-\w{6}/g, 'RUN')];
   };
-  const shown = 'web1: apply site::run with command: "id"\n  as in step run of run RUN, begun by admin\n';
-  expect(await rerun('\n')).toEqual([1, `${shown}Do it? [y/N] Nothing was begun.\n`]);
+  const shown = 'web1: apply site::run with command: "id"\n  as in run RUN, started by admin\n';
+  expect(await rerun('\n')).toEqual([1, `${shown}Continue? [y/N] Nothing was started.\n`]);
   expect(cluster.matching('plans/*/runs/*')).toHaveLength(1);
-  expect(await rerun('y\n')).toEqual([0, `${shown}Do it? [y/N] `]);
+  expect(await rerun('y\n')).toEqual([0, `${shown}Continue? [y/N] `]);
   expect(await rerun()).toEqual([0, shown]);
   expect(cluster.matching('plans/*/runs/*')).toHaveLength(3);
 });
@@ -120,16 +120,16 @@ test.each([
   [
     'changed',
     'changed in spite of noop: File[/a]/ensure: created',
-    '\nDone nevertheless:\n  run: web1: changed',
+    '\nChanged despite noop:\n  run: web1: changed',
   ],
-  ['failed', 'File[/a]/ensure: no space left', '\nLeft out:\n  run: web1: failed'],
+  ['failed', 'File[/a]/ensure: no space left', '\nFailed or skipped:\n  run: web1: failed'],
 ] as const)('--noop does not say that nothing was changed if a node has %s', async (outcome, cause, told) => {
   const cluster = new FakeCluster({ web1: web, web2: web }, (node) =>
     node === 'web1' ? { outcome, cause, runs: [] } : { outcome: 'unchanged', runs: [] },
   );
   const { stdout } = await runCommand(['run', 'web*', '--noop'], { client: cluster.client });
   expect(stdout).toContain(told);
-  expect(stdout).not.toContain('because of noop');
+  expect(stdout).not.toMatch(/without noop|\(noop\)/);
 });
 
 test('--outdated chooses the nodes that work with an old value', async () => {
@@ -157,7 +157,7 @@ test('cancel ends what a node is asked to do, and the run counts it', async () =
   });
   expect([code, stdout]).toEqual([3, expect.stringContaining('web1: cancelled: cancelled')]);
   const again = await runCommand(['cancel', id.trim()], { client: cluster.client });
-  expect([again.code, again.stdout]).toEqual([0, expect.stringContaining('had ended already')]);
+  expect([again.code, again.stdout]).toEqual([0, expect.stringContaining('had already finished')]);
 });
 
 test('cancel also ends what a node may still work on after it was away for too long', async () => {
@@ -254,7 +254,7 @@ describe('a signed catalog', () => {
     expect(await runCommand(['run', 'web*', ...files], { client })).toMatchObject({
       code: 0,
       stderr:
-        'futurestore: whoever has taken over a server could read what is sent to the nodes, because the certificate of web1 is not in the store\n',
+        'futurestore: an attacker who controls a server could read what is sent to the nodes, because the certificate of web1 is not in the store\n',
     });
     expect(cluster.matching('shared/futurestore/packages/*/*')).toHaveLength(1);
   });
@@ -264,7 +264,7 @@ describe('a signed catalog', () => {
       'a relay is older',
       { web1: withKey(), web2: web },
       undefined,
-      "web2 can't read an encrypted one: the relay",
+      'web2 cannot decrypt catalogs: the relay',
     ],
     [
       'the operator may not store it once',
@@ -299,11 +299,8 @@ describe('a signed catalog', () => {
     await runCommand(['run', 'web1', '--noop', ...files], { client });
     expect(JSON.parse(signedIn(cluster).text)).toMatchObject({ noop: true });
     const again = await runCommand(['rerun', 'web1'], { client });
-    expect([again.code, again.stderr]).toEqual([
-      2,
-      expect.stringContaining('give the command with --key again'),
-    ]);
+    expect([again.code, again.stderr]).toEqual([2, expect.stringContaining('repeat the command with --key')]);
     const without = await runCommand(['run', 'web1', '--catalog', 'a'], { client });
-    expect([without.code, without.stderr]).toEqual([2, expect.stringContaining('belong together')]);
+    expect([without.code, without.stderr]).toEqual([2, expect.stringContaining('must be used together')]);
   });
 });

@@ -86,7 +86,9 @@ describe('plan run', () => {
     const { code, stderr } = await runCommand(['plan', 'approve', 'release'], { client: slow });
     expect([code, stderr]).toEqual([
       2,
-      expect.stringContaining('sure asks nothing now: web1 has refused sure (not on a Friday)'),
+      expect.stringContaining(
+        'sure is not waiting for approval: web1 already refused sure (not on a Friday)',
+      ),
     ]);
     expect(cluster.matching('plans/*/runs/*/approvals/*')).toMatchObject([{ state: 'rejected' }]);
   });
@@ -99,21 +101,24 @@ describe('plan run', () => {
     const { code, stderr } = await plan(cluster, ['resume', 'simple'], { typed: 'n\n' });
     expect([code, stderr]).toEqual([
       1,
-      'admin has begun this run. Left to do:\nweb, web1: apply profile::shop\nDo it? [y/N] Nothing was begun.\n',
+      'admin started this run. Remaining work:\nweb, web1: apply profile::shop\nContinue? [y/N] Nothing was started.\n',
     ]);
     const [run] = cluster.matching('plans/*/runs/*');
     cluster.resolve(run?.key ?? '', run?.value ?? new Uint8Array());
     const changed = await plan(cluster, ['resume', 'simple']);
     expect([changed.code, changed.stderr]).toEqual([
       2,
-      expect.stringContaining('somebody has changed the run'),
+      expect.stringContaining('was modified after it finished'),
     ]);
   });
 
   test('--from and --skip leave out steps', async () => {
     const cluster = new FakeCluster(nodes);
     const { code, stdout } = await plan(cluster, ['run', 'release', 'version=2', '--from', 'web']);
-    expect([code, stdout]).toEqual([0, expect.stringMatching(/^database +skipped +left out/m)]);
+    expect([code, stdout]).toEqual([
+      0,
+      expect.stringMatching(/^database +skipped +skipped at the operator's request/m),
+    ]);
     expect(cluster.matching('nodes/db1/orders/**')).toEqual([]);
     const wrong = await plan(cluster, ['run', 'simple.yaml', '--skip', 'wb']);
     expect([wrong.code, wrong.stderr]).toEqual([2, expect.stringContaining('its steps are database, web')]);
@@ -121,7 +126,7 @@ describe('plan run', () => {
 
   test('on a terminal the table is gone at the end, and the summary is there', async () => {
     const { code, stdout } = await plan(new FakeCluster(nodes), ['run', 'simple.yaml'], { isTTY: true });
-    expect([code, stdout]).toEqual([0, expect.stringMatching(/is ok after 0s\n\nSTEP/)]);
+    expect([code, stdout]).toEqual([0, expect.stringMatching(/succeeded after 0s\n\nSTEP/)]);
   });
 
   test('--json prints the outcome for programs', async () => {
@@ -148,7 +153,7 @@ describe('plan run', () => {
     const id = idIn(run?.key ?? '');
     expect(code).toBe(1);
     expect(stderr).toBe(
-      `futurestore: the run goes on: see it with futurestore plan status ${id}, end it with futurestore cancel ${id}\n`,
+      `futurestore: the run is still in progress: check it with futurestore plan status ${id}, or cancel it with futurestore cancel ${id}\n`,
     );
     expect(cluster.matching('plans/*/runs/*/result')).toEqual([]);
   });
@@ -215,9 +220,7 @@ describe('the plan patch', () => {
   test('takes the turn of the cluster if it has one', async () => {
     const words = ['check', 'patch', 'nodes=*', 'turn=etcd'];
     const cluster = new FakeCluster({ db1: cardOf({ takes }), web1: cardOf({ takes }) });
-    expect((await plan(cluster, words)).stdout).toContain(
-      'db1, web1 (1 at a time, each in its turn of etcd)',
-    );
+    expect((await plan(cluster, words)).stdout).toContain('db1, web1 (1 at a time, each holding turn etcd)');
     expect(await steps(['turn=etcd', 'at_once=2'])).toMatchObject([{ turn: { name: 'etcd', atMost: 2 } }]);
   });
 
@@ -241,13 +244,13 @@ test('plan check says what would happen, and begins nothing', async () => {
     sure      ask: Is the database right?  database
     web       apply profile::shop          sure      web1, web2
 
-    In this order, the plan comes to its end, however its steps end, unless a node waits for a value that comes too late.
-    Checked: only the order. --catalogs or --modulepath gives the catalogs.
+    In this order, the plan always finishes, whether its steps succeed or fail, unless a node waits for a value that is published too late.
+    Checked: only the step order. Use --catalogs or --modulepath to check the catalogs.
 
     If a step fails:
-      database  sure and web are skipped; the plan has failed
-      sure      web is skipped; the plan has failed
-      web       the plan has failed
+      database  sure and web are skipped; the plan fails
+      sure      web is skipped; the plan fails
+      web       the plan fails
     "
   `);
   expect(cluster.matching('plans/**')).toEqual([]);
@@ -269,7 +272,10 @@ describe('a run that has ended', () => {
       `nodes/web2/orders/${second}/web.1`,
     ]);
     const again = await plan(cluster, ['resume', second]);
-    expect([again.code, again.stderr]).toEqual([2, expect.stringContaining('has ended ok')]);
+    expect([again.code, again.stderr]).toEqual([
+      2,
+      expect.stringContaining('succeeded, so there is nothing to resume'),
+    ]);
   });
 
   test('is found by an id that a program has chosen, unless two plans have it', async () => {
@@ -279,7 +285,7 @@ describe('a run that has ended', () => {
     cluster.resolve('plans/simple/runs/build-7', value, { changedAtMs: nowMs + 1 });
     cluster.go();
     expect((await plan(cluster, ['status', 'simple'])).stdout).toContain('futurestore plan resume build-7\n');
-    expect((await plan(cluster, ['status', 'build-7'])).stdout).toContain('simple build-7 has failed');
+    expect((await plan(cluster, ['status', 'build-7'])).stdout).toContain('simple build-7 failed');
     expect(await plan(cluster, ['resume', 'build-7'])).toMatchObject({
       code: 3,
       stderr: expect.not.stringContaining('futurestore:') as string,
@@ -303,7 +309,7 @@ describe('a run that has ended', () => {
     const { stdout } = await plan(cluster, ['list']);
     expect(stdout.replaceAll(/\d{8}-\d{4}-\w{6}/g, 'RUN')).toMatchInlineSnapshot(`
       "RUN                   PLAN    OUTCOME  BEGAN   BY     CAUSE
-      RUN  simple  failed   0s ago  admin  step database failed: db1: Exec[a] failed
+      RUN  simple  failed   0s ago  admin  step database failed on db1: Exec[a] failed
       "
     `);
   });
@@ -313,8 +319,8 @@ test('plan cancel ends a run at once, though no node answers', async () => {
   const cluster = new FakeCluster(nodes, () => undefined);
   await plan(cluster, ['run', 'simple.yaml', '--no-wait']);
   const { code, stdout } = await plan(cluster, ['cancel', 'simple', '--reason', 'wrong version']);
-  expect([code, stdout]).toEqual([0, expect.stringContaining('is cancelled')]);
+  expect([code, stdout]).toEqual([0, expect.stringContaining('was cancelled')]);
   const ended = await plan(cluster, ['status', '--follow']);
   expect([ended.code, ended.stdout]).toEqual([10, expect.stringContaining('cancelled: wrong version')]);
-  expect((await plan(cluster, ['cancel', 'simple'])).stdout).toContain('had ended already');
+  expect((await plan(cluster, ['cancel', 'simple'])).stdout).toContain('had already finished');
 });

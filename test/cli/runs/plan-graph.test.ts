@@ -58,7 +58,7 @@ describe('plan check', () => {
       return { outcome: 'unchanged', runs: [], catalogs: [values] };
     });
     const { code, stdout, stderr } = await plan(cluster, 'check', 'release.yaml');
-    expect([code, stderr]).toEqual([0, 'The Puppet server compiles 2 catalogs.\n']);
+    expect([code, stderr]).toEqual([0, 'Compiling 2 catalogs on the Puppet server.\n']);
     const classOf = (name: string): object => ({
       kind: 'apply',
       sections: [{ kind: 'class', name, parameters: {} }],
@@ -68,7 +68,7 @@ describe('plan check', () => {
       ['db1', classOf('db')],
       ['web2', classOf('shop')],
     ]);
-    expect(stdout).toContain('Checked: the order of its steps, and 2 of 3 catalogs.');
+    expect(stdout).toContain('Checked: the step order and 2 of 3 catalogs.');
     expect(stdout).toMatch(/nodes\/db1\/out\/url +db1 in step database +web2 in step web\n/);
     expect(cluster.matching('nodes/*/orders/**')).toEqual([]);
     const unasked = await plan(cluster, 'check', 'release.yaml', '--no-compile');
@@ -82,11 +82,13 @@ describe('plan check', () => {
     const { code, stderr } = await plan(failing, 'check', 'release.yaml');
     expect([code, stderr]).toEqual([
       2,
-      `The Puppet server compiles 2 catalogs.\nstep web: ${cause} (web1, web2)\n`,
+      `Compiling 2 catalogs on the Puppet server.\nstep web: ${cause} (web1, web2)\n`,
     ]);
     const silent = await plan(new FakeCluster(served, () => undefined), 'check', 'release.yaml');
     expect(silent.code).toBe(0);
-    expect(silent.stderr).toContain('the catalogs of web1 are not known: it has not begun within 30 s\n');
+    expect(silent.stderr).toContain(
+      'the catalogs of web1 are unavailable: the node did not start within 30 s\n',
+    );
   });
 
   test('does not take the catalog of a node for that of its commands', async () => {
@@ -248,12 +250,12 @@ describe('without a cluster', () => {
     );
     const { code, stdout, stderr } = await offline('check', 'groups.yaml');
     expect([code, stderr]).toEqual([0, '']);
-    expect(stdout).toContain('\nChecked: only the order.');
+    expect(stdout).toContain('\nChecked: only the step order.');
     expect(stdout).toContain(`
-Not known without a cluster:
-  which nodes are web*, role=web: each counts as one here
-  whether the nodes are there, and take such orders
-  which values are there already
+Unknown without a cluster:
+  which nodes match web*, role=web: each selector is treated as one node
+  whether the nodes exist and accept these orders
+  which values are already published
 `);
   });
 
@@ -266,8 +268,8 @@ Not known without a cluster:
       workingDirectory: directory.path,
       variables,
     });
-    expect(stderr).toContain('goes on without the cluster: no server answers');
-    expect([code, stdout.includes('Checked: only the order')]).toEqual([0, true]);
+    expect(stderr).toContain('continuing without the cluster: no server answers');
+    expect([code, stdout.includes('Checked: only the step order')]).toEqual([0, true]);
   });
 
   test('plan graph draws the picture of docs/guides/nets.md from the plan of docs/guides/plans.md', async () => {
@@ -294,7 +296,7 @@ test('plan check knows from earlier runs who makes a key and who needs it', asyn
   const outcome = { outcome: 'changed', used: [{ key: url, generation: 1 }] };
   cluster.resolve('nodes/web2/runs/7', Buffer.from(JSON.stringify(outcome)), { producer: 'agents:web2' });
   const { stdout } = await plan(cluster, 'check', 'release.yaml');
-  expect(stdout).toMatch(/nodes\/db1\/out\/url +db1 \(already published\) +web2 in its last run\n/);
+  expect(stdout).toMatch(/nodes\/db1\/out\/url +db1 \(already published\) +web2 in its last Puppet run\n/);
 });
 
 test('a plan graph that somebody has arranged stays so when a step is added', async () => {

@@ -43,7 +43,7 @@ describe('command run', () => {
         '  100%',
         'web3 failed with exit code 3: failed',
         '',
-        'command RUN has failed after 0s: 4 of 5 nodes',
+        'systemctl is-active nginx on web* (run RUN) failed after 0s: 4 of 5 nodes ok',
         '',
       ].join('\n'),
     );
@@ -53,7 +53,9 @@ describe('command run', () => {
     const cluster = new FakeCluster({ web1: web }, () => printed('up\n'));
     const line = ['command', 'run', 'uptime', '--nodes', 'web1'];
     const { stdout } = await runCommand(line, { client: cluster.client, isTTY: true });
-    expect(shown(stdout)).toMatch(/web1: up\n\ncommand RUN is ok after 0s: 1 of 1 node\n$/);
+    expect(shown(stdout)).toMatch(
+      /web1: up\n\nuptime on web1 \(run RUN\) succeeded after 0s: 1 of 1 node ok\n$/,
+    );
   });
 
   test('has the output of each node as JSON', async () => {
@@ -64,6 +66,45 @@ describe('command run', () => {
       outcome: 'ok',
       steps: [{ targets: [{ node: 'web1', output: { text: 'up\n', bytes: 3 }, exitCode: 0 }] }],
     });
+  });
+});
+
+describe('an ad hoc run', () => {
+  const failed = async (): Promise<FakeCluster> => {
+    const card = { ...web, knows: [...takes, 'env_vars'] };
+    const cluster = new FakeCluster({ web1: card, web2: card, web3: card }, () => printed('disk full\n', 1));
+    const line = ['command', 'run', 'check-disk', '--nodes', 'web*', '--env-var', 'TOKEN=hunter2'];
+    expect((await runCommand(line, { client: cluster.client })).code).toBe(3);
+    return cluster;
+  };
+
+  test('is listed by what it does, without its environment variables', async () => {
+    const { client } = await failed();
+    const { stdout } = await runCommand(['plan', 'list'], { client });
+    expect(shown(stdout)).toMatch(
+      /^RUN +check-disk on web\* +failed +0s ago +admin +check-disk failed on 3 of 3 nodes \(exit 1\): disk full$/m,
+    );
+    expect((await runCommand(['plan', 'status'], { client })).stdout + stdout).not.toContain('hunter2');
+  });
+
+  test('keeps its plan name in JSON, and its command out of the result', async () => {
+    const cluster = await failed();
+    const { stdout } = await runCommand(['plan', 'list', '--json'], { client: cluster.client });
+    expect(JSON.parse(stdout)).toMatchObject({
+      runs: [{ plan: 'command', cause: 'step command failed on 3 of 3 nodes (exit 1): disk full' }],
+    });
+    const stored = cluster
+      .matching('plans/**')
+      .filter(({ value }) => Buffer.from(value ?? []).includes('check-disk'));
+    expect(stored.map(({ key }) => shown(key))).toEqual(['plans/command/runs/RUN']);
+  });
+
+  test('is listed by its plan name to a user who cannot read the run', async () => {
+    const cluster = await failed();
+    for (const { value: _, ...run } of cluster.matching('plans/*/runs/*')) cluster.futures.set(run.key, run);
+    const { stdout } = await runCommand(['plan', 'list'], { client: cluster.client });
+    expect(shown(stdout)).toMatch(/^RUN +command +failed/m);
+    expect(stdout).not.toContain('check-disk');
   });
 });
 
@@ -163,7 +204,7 @@ describe('task', () => {
     const password = `password=${'x'.repeat(16 * 1024 * 1024)}`;
     const line = ['task', 'run', 'package', 'action=status', password, '--nodes', 'web1'];
     const { code, stderr } = await runCommand(line, { ...inModules(), client: cluster.client });
-    expect([code, stderr]).toEqual([2, expect.stringMatching(/parameters of package have more than 16/)]);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/parameters of package exceed 16/)]);
     expect(cluster.matching('shared/**')).toEqual([]);
   });
 
@@ -173,7 +214,7 @@ describe('task', () => {
       await: () => Promise.reject(new FuturestoreError('TIMED_OUT', 'not in time')),
     };
     expect(await askTasks(client as never, 'web1', 'package', 30_000)).toEqual({
-      problem: 'no answer within 30s: web1 is away, or its Puppet server is busy; try again',
+      problem: 'no answer within 30s: web1 is offline, or its Puppet server is busy; try again',
     });
   });
 });
@@ -226,7 +267,7 @@ test('--run-as and --env-var are in the order, and nothing starts if a relay is 
     runCommand(['command', 'run', 'id', '--nodes', nodes, '--run-as', 'app', '--env-var', 'A=b=c'], {
       client: cluster.client,
     });
-  expect((await run('web*')).stderr).toContain('the relay of web2 is too old for run_as');
+  expect((await run('web*')).stderr).toContain('the relay on web2 is too old for run_as');
   expect((await run('web1')).code).toBe(0);
   expect(works).toEqual([{ kind: 'command', command: 'id', runAs: 'app', envVars: { A: 'b=c' } }]);
 });

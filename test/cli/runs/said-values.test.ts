@@ -103,5 +103,5 @@ test('a value that was not said fails the node, and nothing is run without it', 
     client: cluster.client,
   });
   expect([code, ordersIn(cluster, 'update')]).toEqual([3, []]);
-  expect(stdout).toContain('step status has said nothing for the parameter url');
+  expect(stdout).toContain('step status returned no value for the parameter url');
 });

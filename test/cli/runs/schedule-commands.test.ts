@@ -122,12 +122,12 @@ describe('the other commands', () => {
     setState(cluster, {
       sinceMs: missedMs,
       isPaused: false,
-      leftOut: { atMs: missedMs, reason: 'no server could begin it in time' },
+      leftOut: { atMs: missedMs, reason: 'no server could start the run in time' },
     });
     const { stdout } = await schedule(cluster, ['list']);
-    expect(stdout).toContain('Fri 2026-01-02 03:00 Europe/Berlin, but no server has begun it');
+    expect(stdout).toContain('Fri 2026-01-02 03:00 Europe/Berlin, but no server has started it');
     expect(stdout).toContain(
-      'left out on Thu 2026-01-01 03:04 Europe/Berlin: no server could begin it in time',
+      'skipped on Thu 2026-01-01 03:04 Europe/Berlin: no server could start the run in time',
     );
   });
 
@@ -153,7 +153,7 @@ describe('the other commands', () => {
     cluster.resolve(scheduleKey('nightly'), writeSchedule(once));
     setState(cluster, { sinceMs: nowMs - 2000, isPaused: true });
     expect((await schedule(cluster, ['resume', 'nightly'])).stdout).toBe(
-      'nightly begins nothing, because its time is over: futurestore schedule run begins release now\n',
+      'nightly will not run, because its time has passed: use futurestore schedule run to start release now\n',
     );
   });
 

@@ -168,7 +168,7 @@ describe('the summary of a run', () => {
       web      failed   1 of 16
       undo     skipped           web has not failed
 
-      Left out:
+      Failed or skipped:
         web: web1: failed: Exec[a] failed:\\nno
         web: web2, web3, web4, web5, web6, web7, web8, web9, web10, web11, web12, web13 and 2 more: skipped: more than 0 nodes have failed
       "

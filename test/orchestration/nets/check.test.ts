@@ -212,7 +212,7 @@ describe('a net with more tokens than 32 bits count', () => {
   });
 
   test('is not played on with a wrong count', () => {
-    expect(() => replay(incidenceOf(initial, steps), [0, 1, 2, 3])).toThrow(/more than 2147483647 tokens/);
+    expect(() => replay(incidenceOf(initial, steps), [0, 1, 2, 3])).toThrow(/limit of 2147483647 tokens/);
   });
 
   test('is not reduced to one with wrong weights', () => {
@@ -221,6 +221,6 @@ describe('a net with more tokens than 32 bits count', () => {
       inputs: [[2, 2]],
       outputs: [[2, 2]],
     };
-    expect(() => reduced(incidenceOf(initial, [...steps, forEver]))).toThrow(/more than 2147483647 tokens/);
+    expect(() => reduced(incidenceOf(initial, [...steps, forEver]))).toThrow(/limit of 2147483647 tokens/);
   });
 });

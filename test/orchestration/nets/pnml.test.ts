@@ -151,7 +151,7 @@ describe('what is no place/transition net is refused, with its line', () => {
     [
       'colours without a type of net',
       inNet('<place id="p">\n<type/></place>', 'x'),
-      /line 4: a place with a type/,
+      /line 4: this place has a type/,
     ],
     [
       'an inhibitor arc',
@@ -188,17 +188,17 @@ describe('what is no place/transition net is refused, with its line', () => {
     ],
     ['a capacity', inNet('<place id="p"><capacity><value>3</value></capacity></place>'), /capacity/],
     ['a node without an id', inNet('<place/>'), /line 3: this place has no id/],
-    [
-      'an id that stands twice',
-      inNet(`${place}\n${place}`),
-      /line 4: the id p stands twice; first in line 3/,
-    ],
+    ['an id that stands twice', inNet(`${place}\n${place}`), /line 4: the id p is already used on line 3/],
     [
       'references in a circle',
       inNet('<referencePlace id="a" ref="b"/><referencePlace id="b" ref="a"/>'),
-      /circle/,
+      /form a cycle/,
     ],
-    ['a reference to nothing', inNet('<referencePlace id="a" ref="b"/>'), /refers to b, which is not there/],
+    [
+      'a reference to nothing',
+      inNet('<referencePlace id="a" ref="b"/>'),
+      /refers to b, which does not exist/,
+    ],
     [
       'a reference to the other kind',
       inNet(`${transition}<referencePlace id="a" ref="t"/>`),
@@ -216,7 +216,7 @@ describe('what is no place/transition net is refused, with its line', () => {
       inNet(`${place}<place id="q"/><arc id="a" source="p" target="q"/>`),
       /two places/,
     ],
-    ['an arc to nowhere', inNet(`${place}<arc id="a" source="p" target="t"/>`), /is t, which is not there/],
+    ['an arc to nowhere', inNet(`${place}<arc id="a" source="p" target="t"/>`), /is t, which does not exist/],
     [
       'half a token',
       inNet('<place id="p"><initialMarking><text>0.5</text></initialMarking></place>'),
@@ -227,17 +227,17 @@ describe('what is no place/transition net is refused, with its line', () => {
       inNet('<place id="p"><initialMarking><text>9999999999</text></initialMarking></place>'),
       /limit/,
     ],
-    ['another kind of file', '<html></html>', /no PNML.*<html>/],
+    ['another kind of file', '<html></html>', /not a PNML file.*<html>/],
     ['nothing', '', /the file is empty/],
     [
       'a file of CPN Tools',
       '<?xml version="1.0"?>\n<!DOCTYPE workspaceElements PUBLIC "-//CPN//DTD CPNXML 1.0//EN" "x"><workspaceElements/>',
-      /line 2: this is a net of CPN Tools, which has colours/,
+      /line 2: this is a CPN Tools net, which has colours/,
     ],
     [
       "TAPAAL's own format",
       inNet('<place id="p" initialMarking="1" invariant="&lt; inf" name="p"/>', 'P/T net'),
-      /line 3: this is TAPAAL's own format/,
+      /line 3: this is TAPAAL's own timed format/,
     ],
     [
       'tokens of two colours',
@@ -250,11 +250,11 @@ describe('what is no place/transition net is refused, with its line', () => {
         '<transition id="t"><delay><interval><cn>4</cn><cn>9</cn></interval></delay></transition>',
         'http://www.laas.fr/tina/tpn',
       ),
-      /line 3: this transition must fire within some time/,
+      /line 3: this transition has a time limit/,
     ],
     ['a net without a transition that it refines', inNet('<page id="a"><net/></page>'), /no such transition/],
-    ['no XML', 'net: {}', /this is no XML/],
-    ['a broken file', inNet(place).slice(0, -9), /this is no XML/],
+    ['no XML', 'net: {}', /invalid XML/],
+    ['a broken file', inNet(place).slice(0, -9), /invalid XML/],
     ['a DOCTYPE', `<!DOCTYPE pnml [<!ENTITY a "aaaa">]><pnml><net id="n"/></pnml>`, /DOCTYPE/],
     ['elements without end', `<pnml>${'<a>'.repeat(70)}`, /64 levels/],
     ['a wrong encoding', '<?xml version="1.0" encoding="EBCDIC-X"?><pnml/>', /"EBCDIC-X"/],
@@ -264,7 +264,7 @@ describe('what is no place/transition net is refused, with its line', () => {
   });
 
   test('bytes that are not in the declared encoding', () => {
-    expect(() => readPnml(Buffer.from('<pnml><net id="é"/></pnml>', 'latin1'))).toThrow(/not in utf-8/);
+    expect(() => readPnml(Buffer.from('<pnml><net id="é"/></pnml>', 'latin1'))).toThrow(/not valid utf-8/);
   });
 
   test('a file that is made to take long is read at once', () => {
@@ -284,7 +284,7 @@ describe('what is no place/transition net is refused, with its line', () => {
 
   test('several nets, until it is said which one', () => {
     const two = '<pnml><net id="one"><place id="a"/></net><net id="two"><place id="b"/></net></pnml>';
-    expect(() => read(two)).toThrow('the file has 2 nets: say which one: "one", "two"');
+    expect(() => read(two)).toThrow('the file has 2 nets: specify one of "one", "two"');
     expect(read(two, { net: 'two' }).places.map(({ id }) => id)).toEqual(['b']);
     expect(() => read(two, { net: 'three' })).toThrow(/no net "three"/);
     const other = two.replace('id="one"', 'id="one" type="symmetricnet"');

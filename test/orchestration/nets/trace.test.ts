@@ -25,9 +25,9 @@ test.each([
 
 test.each([
   ['a,x', 'no transition "x"'],
-  ['["a",1]', 'no list of transitions'],
-  ['["a"', 'no list of transitions'],
-  ['{"trace":null}', 'found no trouble'],
+  ['["a",1]', 'expected a list of transitions'],
+  ['["a"', 'expected a list of transitions'],
+  ['{"trace":null}', 'found no problem'],
 ])('%s is refused as a trace', (text, reason) => {
   expect(() => readTrace(net, text)).toThrow(reason);
 });

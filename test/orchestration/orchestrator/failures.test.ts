@@ -58,7 +58,7 @@ describe('an error', () => {
     await cluster.end('good');
     expect(cluster.resultOf('bad')).toMatchObject({
       outcome: 'failed',
-      cause: 'the plan can not run: as the test wants',
+      cause: 'the plan cannot run: as the test wants',
     });
     expect(cluster.resultOf('good')).toMatchObject({ outcome: 'ok' });
     expect(logged()).toEqual([expect.objectContaining({ err: error, key: 'plans/release/runs/bad' })]);

@@ -193,7 +193,7 @@ describe('the orchestrator', () => {
     const closing = await wait(agent, 'b', 'nodes/a/out/x');
     await cluster.time.run(1000);
     const verdict = await verdictOf(agent, closing);
-    expect(verdict).toEqual(circular('a future that you may not see', 'nodes/b/out/x'));
+    expect(verdict).toEqual(circular('a future that you lack permission to see', 'nodes/b/out/x'));
     expect(JSON.stringify(verdict)).not.toContain('nodes/a/out/x');
   });
 

@@ -134,6 +134,6 @@ describe('a run', () => {
     cluster.nodes.behave = (node) => (node === 'web1' ? { outcome: 'changed', runs: [] } : undefined);
     await cluster.until('the other order has ended', () => stateOf('web2') === 'resolved');
     expect(cluster.nodes.orders).toHaveLength(2);
-    expect(cluster.logged).toEqual([expect.stringContaining('a run of a plan could not be ended')]);
+    expect(cluster.logged).toEqual([expect.stringContaining('could not finish a run')]);
   });
 });

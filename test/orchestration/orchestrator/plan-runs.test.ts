@@ -242,7 +242,7 @@ describe('a new run', () => {
     await cluster.end('r3');
     expect(cluster.resultOf('r3')).toMatchObject({
       outcome: 'failed',
-      cause: `the run was refused: ${problem}. Start it again when others have finished: futurestore plan list shows them`,
+      cause: `the run was refused: ${problem}. Start it again when other runs have finished: futurestore plan list shows them`,
     });
     expect(withOrders()).toEqual(['r1', 'r2']);
     await cluster.loseLeader();
@@ -282,8 +282,10 @@ describe('a new run', () => {
       await cluster.end(id);
       await pass(10_000);
     }
-    expect(cluster.resultOf('r4')?.cause).toContain('that can not be deleted. Allow agents:ann to delete');
-    expect(cluster.logged).toContain('a finished run is kept, because its starter may not delete it');
+    expect(cluster.resultOf('r4')?.cause).toContain('that cannot be deleted. Allow agents:ann to delete');
+    expect(cluster.logged).toContain(
+      'keeping a finished run, because the user who started it lacks permission to delete it',
+    );
     await finish('r5');
     expect(cluster.resultOf('r5')?.outcome).toBe('ok');
   });

@@ -193,7 +193,7 @@ test('a run that is cancelled leaves the line, and keeps the turn where a node w
   cluster.nodes.work();
   await cancel();
   expect(await seekers()).toEqual([
-    'web1 keeps: step patch of release (r2): the plan has ended: ann has cancelled it',
+    'web1 keeps: step patch of release (r2): the run finished: ann has cancelled it',
   ]);
 });
 

@@ -175,7 +175,7 @@ describe('a run of a plan', () => {
     await cluster.end();
     expect(cluster.resultOf()).toMatchObject({
       outcome: 'failed',
-      cause: 'step web timed out: web1: the node has not begun within 5s',
+      cause: 'step web timed out on web1: the node did not start within 5s',
     });
   });
 
@@ -185,7 +185,7 @@ describe('a run of a plan', () => {
     await cluster.write([resolveOperation(planRunKey('release', 'r2'), 'hello')]);
     await cluster.end('r2');
     await cluster.end('r1');
-    expect(cluster.resultOf('r1')).toMatchObject({ outcome: 'failed', cause: /^the plan can not run: / });
+    expect(cluster.resultOf('r1')).toMatchObject({ outcome: 'failed', cause: /^the plan cannot run: / });
   });
 
   test('ends, whatever numbers and lists somebody has written into it', async () => {
@@ -211,7 +211,7 @@ describe('a run of a plan', () => {
     await cluster.end();
     expect(cluster.resultOf()).toMatchObject({
       outcome: 'failed',
-      cause: /^the plan can not run: The order is refused/,
+      cause: /^the plan cannot run: The order is refused/,
     });
     expect(cluster.nodes.orders).toEqual([]);
   });

@@ -229,7 +229,7 @@ describe('a schedule', () => {
     expect(await stateOf('late')).toEqual({
       sinceMs: atMs,
       isPaused: false,
-      leftOut: { atMs, reason: 'no server could begin it in time' },
+      leftOut: { atMs, reason: 'no server could start the run in time' },
     });
   });
 
@@ -313,7 +313,9 @@ describe('a schedule', () => {
       await pass(1.5);
     }
     expect((await stateOf('often'))?.run).toBeDefined();
-    expect(cluster.logged.filter((line) => line.startsWith('a schedule begins nothing'))).toHaveLength(2);
+    expect(
+      cluster.logged.filter((line) => line.startsWith('a schedule could not start its run')),
+    ).toHaveLength(2);
   });
 
   test('whose plan can not run any more has a failed run that says why', async () => {
@@ -324,7 +326,7 @@ describe('a schedule', () => {
       {
         outcome: 'failed',
         cause: expect.stringMatching(
-          /^the plan can not begin: release\.yaml:5: step web, targets: no nodes are visible/,
+          /^the plan cannot start: release\.yaml:5: step web, targets: no nodes are visible/,
         ),
         steps: [],
       },
@@ -462,6 +464,8 @@ describe('a schedule', () => {
     await schedule('often');
     await pass(1.2);
     expect(runs()).toHaveLength(1);
-    expect(cluster.logged.filter((line) => line.startsWith('a schedule begins nothing'))).toHaveLength(2);
+    expect(
+      cluster.logged.filter((line) => line.startsWith('a schedule could not start its run')),
+    ).toHaveLength(2);
   });
 });

@@ -142,7 +142,7 @@ test('nodes that take the same turns in different orders are found, and one of t
       wait: 0,
       code: 'CIRCULAR_WAIT',
       message:
-        'these wait for each other: b waits at Futurestore_turn[t] for the turn of t, which a gives back after Futurestore_turn[u], which waits for the turn of u, which b gives back after Futurestore_turn[t]',
+        'these wait for each other: b waits at Futurestore_turn[t] for turn t, which a releases after Futurestore_turn[u], which waits for turn u, which b releases after Futurestore_turn[t]',
     },
   ]);
 });

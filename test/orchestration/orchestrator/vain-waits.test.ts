@@ -49,7 +49,7 @@ describe('a wait for a key that nobody has announced', () => {
     cluster.nodes.work();
     await cluster.servers.time.run(1500);
     expect(await verdict()).toContain(
-      'nobody has announced nodes/db1/out/prot, and db1 has done all that the plan release asks of it; the nearest key that it has announced is nodes/db1/out/port',
+      'nodes/db1/out/prot has not been declared, and db1 has finished all its work in the plan release; the most similar key that it declared is nodes/db1/out/port',
     );
   });
 

@@ -75,7 +75,8 @@ describe('an order', () => {
     const text = JSON.stringify(orderFor(shop)).replace('"2.4"', '12345678901234567890');
     expect(readOrder(Buffer.from(text))).toEqual({
       ok: false,
-      problem: 'work.sections[0].parameters."version" is a number that would be rounded: write it as a text',
+      problem:
+        'work.sections[0].parameters."version" is a number that would be rounded: write it as a string',
     });
   });
 
@@ -94,7 +95,7 @@ describe('an order', () => {
 
   test('that no node would accept cannot be written', () => {
     expect(() => writeOrder(orderFor({ kind: 'restart', service: '-x' }))).toThrow(
-      'The order is refused: work.service must be the name of a service, as nginx',
+      'The order is invalid: work.service must be a service name, such as nginx',
     );
   });
 });

@@ -50,11 +50,11 @@ describe('metadata', () => {
     [
       { implementations: [{ name: 'none.sh' }] },
       ['init.sh'],
-      'package names none.sh, and there is no such file',
+      'package refers to the file none.sh, which does not exist',
     ],
-    [{ remote: true }, ['init.sh'], 'package is for devices, and not for nodes'],
+    [{ remote: true }, ['init.sh'], 'package is a remote task for devices, and cannot run on nodes'],
     [{}, ['init.sh', 'init.rb'], /could be any of init.sh, init.rb/],
-    [{}, ['init.json'], 'package has no program'],
+    [{}, ['init.json'], 'package has no executable'],
     [{ parameters: [] }, ['init.sh'], /parameters must be an object/],
   ])('%j with %j is refused', (metadata, files, problem) => {
     expect(task(metadata, files)).toEqual(

@@ -105,7 +105,7 @@ describe('a node without a relay', () => {
     await known('web1');
     const order = await give('web1');
     await begun(order);
-    expect(said.at(-1)).toMatch(/^web1 runs its agent by its own schedule, the last time \d+s ago$/);
+    expect(said.at(-1)).toMatch(/^web1 runs the Puppet agent on its own schedule, most recently \d+s ago$/);
     // This run was under way already.
     mock.run('web1', { status: 'failed', beganAtMs: Date.now() - 60_000 });
     mock.run('web1', { status: 'changed' });
@@ -131,7 +131,7 @@ describe('a node without a relay', () => {
       {
         outcome: 'failed',
         cause:
-          'no new catalog came from the Puppet server, so the agent has applied its old one: Evaluation Error',
+          'the Puppet server sent no new catalog, so the agent applied its cached catalog: Evaluation Error',
       },
     ],
     [
@@ -139,7 +139,7 @@ describe('a node without a relay', () => {
       { noop: true, noop_pending: true },
       {
         outcome: 'failed',
-        cause: 'the agent of web1 is set to noop: it has changes to make, and has made none of them',
+        cause: 'the agent on web1 is set to noop: changes are pending, and none were applied',
       },
     ],
     [
@@ -147,7 +147,7 @@ describe('a node without a relay', () => {
       { status: 'changed', noop_pending: true },
       {
         outcome: 'failed',
-        cause: 'resources of web1 are set to noop: it has changes to make, and has not made all of them',
+        cause: 'resources on web1 are set to noop: changes are pending, and some were not applied',
       },
     ],
     [
@@ -155,7 +155,7 @@ describe('a node without a relay', () => {
       { cached_catalog_status: 'explicitly_requested' },
       {
         outcome: 'failed',
-        cause: 'the agent of web1 is set to use_cached_catalog: it has applied its old one',
+        cause: 'the agent on web1 is set to use_cached_catalog: it applied its cached catalog',
       },
     ],
   ])('tells how it went if it %s', async (_, run, result) => {
@@ -177,7 +177,7 @@ describe('a node without a relay', () => {
     mock.run('web1', { status: 'changed' });
     expect(await resultOf(order)).toMatchObject({
       outcome: 'failed',
-      cause: 'web1 chooses its environment itself: this run was in production, not in staging',
+      cause: 'web1 chooses its own environment: this Puppet run used production, not staging',
     });
   });
 
@@ -185,18 +185,18 @@ describe('a node without a relay', () => {
     [
       'classes',
       { work: { kind: 'apply', sections: [{ kind: 'class', name: 'a', parameters: {} }] } },
-      'cannot apply classes or catalogs by order',
+      'cannot be ordered to apply classes or catalogs',
     ],
-    ['restarts', { work: { kind: 'restart', service: 'nginx' } }, 'cannot restart anything by order'],
-    ['tags', { work: { kind: 'agent', tags: ['a'] } }, 'such a run has all tags'],
-    ['noop', { noop: true }, 'such a run cannot be told to change nothing'],
+    ['restarts', { work: { kind: 'restart', service: 'nginx' } }, 'cannot be ordered to restart anything'],
+    ['tags', { work: { kind: 'agent', tags: ['a'] } }, 'its Puppet runs cannot be limited to tags'],
+    ['noop', { noop: true }, 'its Puppet runs cannot be switched to noop'],
   ])('refuses %s, with the reason', async (_, order, reason) => {
     mock.add('web1');
     bridge();
     await known('web1');
     const { outcome, cause } = await resultOf(await give('web1', order));
     expect([outcome, cause]).toEqual(['failed', expect.stringContaining(reason)]);
-    expect(cause).toMatch(/^web1 has no relay, and runs its agent by its own schedule: /);
+    expect(cause).toMatch(/^web1 has no relay, and runs the Puppet agent on its own schedule: /);
   });
 
   test('has timed out if it does not run', async () => {
@@ -206,7 +206,7 @@ describe('a node without a relay', () => {
     expect(await resultOf(await give('web1', { timeoutMs: 1_000 }))).toEqual({
       outcome: 'timed_out',
       cause:
-        'web1 runs its agent by its own schedule, and PuppetDB has got no report of a run that began in the last 1s',
+        'web1 runs the Puppet agent on its own schedule, and PuppetDB has no report of a Puppet run that started in the last 1s',
       runs: [],
     });
   });
@@ -226,7 +226,7 @@ describe('a node without a relay', () => {
     mock.run('web1', late);
     expect((await resultOf(one)).outcome).toBe('changed');
     expect((await client.get(orderResultKey(two)))?.state).toBe('pending');
-    expect(said).toContainEqual(expect.stringContaining('the clocks of PuppetDB and of the cluster differ'));
+    expect(said).toContainEqual(expect.stringContaining('the clocks of PuppetDB and the cluster differ'));
   });
 });
 
@@ -369,7 +369,7 @@ describe('the bridge', () => {
     mock.add('web1');
     bridge();
     await expect.poll(() => said.length).toBe(1);
-    expect(said[0]).toMatch(/^PuppetDB at 127.* has refused the request \(HTTP status 500\): out of memory$/);
+    expect(said[0]).toMatch(/^PuppetDB at 127.* refused the request \(HTTP status 500\): out of memory$/);
     mock.trouble = undefined;
     await known('web1');
     expect(said).toHaveLength(1);
@@ -394,7 +394,7 @@ describe('a question about nodes', () => {
     });
     mock.trouble = (_, response) => response.end('[{"count":2}]');
     expect(await asked('c', 'nodes[count()] { }')).toEqual({
-      problem: 'the query must ask for certname, as inventory[certname] { … }',
+      problem: 'the query must return certname, as in inventory[certname] { … }',
     });
   });
 
@@ -406,7 +406,7 @@ describe('a question about nodes', () => {
     mock.trouble = () => undefined;
     const answers = Array.from({ length: 9 }, (_, index) => asked(`${index}`, 'nodes[certname] { }'));
     expect(await Promise.any(answers)).toEqual({
-      problem: 'too many others ask PuppetDB now: try it again',
+      problem: 'too many PuppetDB queries are in progress: try again',
     });
     mock.trouble = undefined;
   });

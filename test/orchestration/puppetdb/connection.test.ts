@@ -35,11 +35,11 @@ describe('what PuppetDB refuses or breaks', () => {
       "Can't extract unknown field",
       /refused the request \(HTTP status 400\): Can't extract unknown field$/,
     ],
-    [401, '', /does not let this certificate ask \(HTTP status 401\): add its name to PuppetDB's certif/],
-    [403, 'Permission denied\n', /does not let this certificate ask \(HTTP status 403\): Permission denied$/],
-    [404, '', /does the URL name PuppetDB\?$/],
+    [401, '', /denied access to this certificate \(HTTP status 401\): add its name to PuppetDB's certif/],
+    [403, 'Permission denied\n', /denied access to this certificate \(HTTP status 403\): Permission denied$/],
+    [404, '', /check that the URL points to PuppetDB$/],
     [500, 'x'.repeat(10_000), /HTTP status 500\): x{300}$/],
-    [200, '<html>', /has not answered with JSON: does the URL name PuppetDB\?$/],
+    [200, '<html>', /did not respond with JSON: check that the URL points to PuppetDB$/],
   ])('is told with its reason: %i %s', async (status, text, message) => {
     const mock = await mocked();
     mock.trouble = (_, response) => response.writeHead(status).end(text);
@@ -50,11 +50,11 @@ describe('what PuppetDB refuses or breaks', () => {
     const mock = await mocked();
     mock.trouble = () => undefined;
     await expect(connected(mock, { timeoutMs: 50 }).ask(path, signal)).rejects.toThrow(
-      /has not answered within 0.05 s$/,
+      /did not respond within 0.05 s$/,
     );
     mock.trouble = (_, response) => response.end('"0123456789"');
     await expect(connected(mock, { answerBytesMax: 10 }).ask(path, signal)).rejects.toThrow(
-      /has sent more than 10 bytes in one answer$/,
+      /sent a response larger than 10 bytes$/,
     );
     expect((await connected(mock, { answerBytesMax: 12 }).ask(path, signal)).json).toBe('0123456789');
   });
@@ -63,12 +63,12 @@ describe('what PuppetDB refuses or breaks', () => {
     const mock = await MockPuppetDb.start();
     const connection = connected(mock);
     await mock.close();
-    await expect(connection.ask(path, signal)).rejects.toThrow(/does not listen there: connection refused$/);
+    await expect(connection.ask(path, signal)).rejects.toThrow(/is not listening: connection refused$/);
   });
 
   test.each([
-    ['[{}]', /certname must be a text$/],
-    ['[{"certname":"a","report_timestamp":"soon"}]', /report_timestamp must be a time$/],
+    ['[{}]', /certname must be a string$/],
+    ['[{"certname":"a","report_timestamp":"soon"}]', /report_timestamp must be a timestamp$/],
     ['{}', /it must be a list$/],
     ['[1]', /a result must be an object$/],
   ])('is an answer of another form: %s', async (text, message) => {
@@ -117,16 +117,18 @@ describe('certificates', async () => {
     const ask = (files: typeof right): Promise<unknown> =>
       connected(mock, { tls: () => readTlsFiles(files) }).ask(path, signal);
     await expect(ask(right)).resolves.toMatchObject({ json: { server_time: expect.any(String) as string } });
-    await expect(ask(await filesOf(other))).rejects.toThrow(/give one of Puppet's authority/);
-    await expect(ask({ ca: file('ca.pem', ca.cert) })).rejects.toThrow(/give one of Puppet's authority/);
+    await expect(ask(await filesOf(other))).rejects.toThrow(/pass a certificate from the Puppet CA/);
+    await expect(ask({ ca: file('ca.pem', ca.cert) })).rejects.toThrow(
+      /pass a certificate from the Puppet CA/,
+    );
     await expect(ask({ ...right, ca: file('other.pem', other.cert) })).rejects.toThrow(
-      /name that with --ca$/,
+      /specify the CA with --ca$/,
     );
   });
 
   test('must be in files that are what they are said to be', async () => {
     const { certificate = '', key = '' } = await filesOf(ca);
-    expect(() => readTlsFiles({ certificate })).toThrow(/belong together: name both files$/);
+    expect(() => readTlsFiles({ certificate })).toThrow(/must be specified together$/);
     expect(() => readTlsFiles({ certificate: key, key })).toThrow(/has no certificate, but a private key/);
     expect(() => readTlsFiles({ ca: join(directory, 'none') })).toThrow(/^there is no file .*none$/);
   });
@@ -141,7 +143,7 @@ test('the URL must name PuppetDB, and no secret of it is quoted', () => {
     'http://a/pdb/query/v4',
     'http://a?b',
   ]) {
-    expect(() => parsePuppetDbUrl(wrong)).toThrow(/^the URL of PuppetDB must/);
+    expect(() => parsePuppetDbUrl(wrong)).toThrow(/^the PuppetDB URL must/);
     expect(() => parsePuppetDbUrl(wrong)).not.toThrow(/secret/);
   }
 });

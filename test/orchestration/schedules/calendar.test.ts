@@ -66,7 +66,7 @@ describe('a calendar', () => {
     ['@daily', undefined],
     [
       '0 0 3 * * *',
-      'it must have five parts, as in a crontab: minute, hour, day of the month, month and weekday',
+      'it must have five fields, as in a crontab: minute, hour, day of the month, month and weekday',
     ],
     ['61 3 * * *', 'Invalid value for minute: 61'],
     ['0 3 30 2 *', 'there is no such day'],

@@ -32,6 +32,6 @@ test('A key that the reader may not know is not named', () => {
     node: 'db1',
     nearest: 'nodes/db1/out/secret',
   };
-  expect(adviceFor(ending, () => true)).toContain('Correct the key if nodes/db1/out/secret is meant.');
+  expect(adviceFor(ending, () => true)).toContain('If you meant nodes/db1/out/secret, correct the key.');
   expect(adviceFor(ending, () => false)).not.toContain('secret');
 });

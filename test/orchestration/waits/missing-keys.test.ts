@@ -73,26 +73,31 @@ describe('Whoever waits in vain is told so, since when, and what to do', () => {
     [
       'its producer has an older relay, which was started again',
       { futures: { [key]: {} }, db1: { ...connected, card } },
-      `${key} is announced by db1, but nothing there has been at work on it for 2 min`,
+      `${key} was declared by db1, but nothing on that node has worked on it for 2 min`,
       1,
     ],
     [
       'a run has ended without it',
       { futures: { [key]: {} }, db1: { runs: [ended] } },
-      `${key} is announced by db1, but nothing there has been at work on it for 60 s`,
+      `${key} was declared by db1, but nothing on that node has worked on it for 60 s`,
       1,
     ],
     [
       'a program has promised it long ago',
       { futures: { [key]: { changedAtMs: nowMs - 13 * minute } }, db1: connected },
-      `${key} is announced by db1, but nothing there has been at work on it for 13 min`,
+      `${key} was declared by db1, but nothing on that node has worked on it for 13 min`,
       1,
     ],
-    ['nobody has announced it, and nobody works there', { db1: connected }, `nobody has announced ${key}`, 1],
+    [
+      'nobody has announced it, and nobody works there',
+      { db1: connected },
+      `${key} has not been declared`,
+      1,
+    ],
     [
       'it is misspelt, also while a run goes on',
       { db1: { runs: [applying] }, nearest: 'nodes/db1/out/uri' },
-      `nobody has announced ${key}; the nearest key that somebody has announced is nodes/db1/out/uri`,
+      `${key} has not been declared; the most similar declared key is nodes/db1/out/uri`,
       0,
     ],
     [
@@ -106,7 +111,7 @@ describe('Whoever waits in vain is told so, since when, and what to do', () => {
       {
         futures: { [key]: { producerGoneSinceMs: nowMs - 5 * minute, producerLostAtMs: nowMs + 5 * minute } },
       },
-      `${key} is announced by db1, which has had no connection for 5 min; it becomes PRODUCER_LOST in 5 min`,
+      `${key} was declared by db1, which has been offline for 5 min; it will be rejected with PRODUCER_LOST in 5 min`,
       5,
     ],
     [
@@ -115,13 +120,13 @@ describe('Whoever waits in vain is told so, since when, and what to do', () => {
         futures: { [key]: { producerGoneSinceMs: nowMs - 2 * minute, producerLostAtMs: nowMs + 5 * minute } },
         db1: connected,
       },
-      `${key} is announced by db1, but nothing there has been at work on it for 2 min`,
+      `${key} was declared by db1, but nothing on that node has worked on it for 2 min`,
       1,
     ],
     [
       'nobody can announce it, since the node is away',
       { db1: { connection: { state: 'pending', changedAtMs: 0, producerGoneSinceMs: nowMs - 3 * minute } } },
-      `nobody has announced ${key}, and db1 has had no connection for 3 min`,
+      `${key} has not been declared, and db1 has been offline for 3 min`,
       1,
     ],
   ])('%s', (_, site, story, minutes) => {
@@ -168,32 +173,32 @@ describe('Whoever waits for what somebody is at work on does not wait in vain', 
     [
       'a run goes on',
       { futures: { [key]: {} }, db1: { runs: [applying] } },
-      `${key} is announced by db1, whose run is going on`,
+      `${key} was declared by db1, whose Puppet run is in progress`,
     ],
     [
       'a run may still announce it',
       { db1: { runs: [applying] } },
-      `nobody has announced ${key}, but a run of db1 is going on`,
+      `${key} has not been declared, but a Puppet run is in progress on db1`,
     ],
     [
       'a plan has not come to the node yet',
       { ...plan, nearest: 'nodes/db1/out/uri' },
-      `nobody has announced ${key}, but the plan release has something left to do for db1; the nearest key that somebody has announced is nodes/db1/out/uri`,
+      `${key} has not been declared, but db1 still has work in the plan release; the most similar declared key is nodes/db1/out/uri`,
     ],
     [
       'it is replaced soon',
       { futures: { [key]: { state: 'expired' } }, db1: { runs: [applying] } },
-      `${key} expired 3 min ago, but a run of db1 is going on`,
+      `${key} expired 3 min ago, but a Puppet run is in progress on db1`,
     ],
     [
       'a program has just promised it',
       { futures: { [key]: {} }, db1: connected },
-      `${key} is announced by db1 and not settled yet`,
+      `${key} was declared by db1 and is still pending`,
     ],
     [
       'a program has promised it, and its relay has renewed the card since',
       { futures: { [key]: {} }, db1: { ...connected, card: { ...card, sessionGraceMs: minute } } },
-      `${key} is announced by db1 and not settled yet`,
+      `${key} was declared by db1 and is still pending`,
     ],
   ])('%s', (_, site, story) => {
     const advice = 'Nothing: the value is on its way.';

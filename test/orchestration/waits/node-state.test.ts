@@ -22,7 +22,7 @@ describe('A node has one state', () => {
         connection: { state: 'pending', changedAtMs: 0, producerGoneSinceMs: ago(minute) },
         runs: [changed],
       },
-      { status: 'away', sinceMs: ago(minute), lastSeenMs: ago(minute), detail: 'its last run was changed' },
+      { status: 'away', sinceMs: ago(minute), lastSeenMs: ago(minute), detail: 'last Puppet run: changed' },
     ],
     [
       'away since then also when its session has ended',

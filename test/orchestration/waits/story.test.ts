@@ -25,12 +25,12 @@ const tell = (key: string, knowledge: Knowledge, mayKnow = (_key: string): boole
 
 describe('why a key is not there', () => {
   test.each<[string, ShownFuture | undefined, string]>([
-    ['nobody has announced it', undefined, 'nobody has announced db/x'],
-    ['it is pending', future('db1'), 'db/x is announced by db1 and not settled yet'],
+    ['nobody has announced it', undefined, 'db/x has not been declared'],
+    ['it is pending', future('db1'), 'db/x was declared by db1 and is still pending'],
     [
       'its producer has no connection',
       future('db1', { producerGoneSinceMs: nowMs - 20_000, producerLostAtMs: nowMs + 160_000 }),
-      'db/x is announced by db1, which has had no connection for 20 s; it becomes PRODUCER_LOST in 3 min',
+      'db/x was declared by db1, which has been offline for 20 s; it will be rejected with PRODUCER_LOST in 3 min',
     ],
     [
       'it has expired',
@@ -45,14 +45,14 @@ describe('why a key is not there', () => {
     [
       'it has an earlier generation',
       future('db1', { state: 'resolved' }),
-      'db/x has only generation 1, and generation 2 is awaited',
+      'db/x is at generation 1, but generation 2 is required',
     ],
     [
       'it was sealed for others',
       future('db1', { state: 'resolved', sealed: { for: ['web1', 'web2'] } }),
-      'db/x is sealed for web1 and web2; db1 must run again for others',
+      'db/x is sealed for web1 and web2; db1 must run again to add readers',
     ],
-    ['it is there', future('db1', { state: 'resolved', generation: 2 }), 'db/x is there'],
+    ['it is there', future('db1', { state: 'resolved', generation: 2 }), 'db/x is resolved'],
   ])('%s', (_, one, text) => {
     expect(tell('db/x', knowledgeOf(one === undefined ? {} : { 'db/x': one }))).toBe(text);
   });
@@ -63,14 +63,14 @@ describe('why a key is not there', () => {
       ...knowledge,
       nodes: { stateOf: (node: string) => stateOf({ node, runs: [applying] }), nowMs },
     };
-    expect(tell('db/x', running)).toBe('db/x is announced by db1, whose run is going on');
+    expect(tell('db/x', running)).toBe('db/x was declared by db1, whose Puppet run is in progress');
   });
 
   test('it may be misspelt', () => {
     const knowledge = { ...knowledgeOf({}), nearestTo: () => 'db/port' };
-    const nearest = 'nobody has announced db/prot; the nearest key that somebody has announced is db/port';
+    const nearest = 'db/prot has not been declared; the most similar declared key is db/port';
     expect(tell('db/prot', knowledge)).toBe(nearest);
-    expect(tell('db/prot', knowledge, (key) => key === 'db/prot')).toBe('nobody has announced db/prot');
+    expect(tell('db/prot', knowledge, (key) => key === 'db/prot')).toBe('db/prot has not been declared');
   });
 });
 
@@ -86,16 +86,18 @@ describe('a producer that waits itself', () => {
 
   test('is followed to the cause', () => {
     expect(tell('web/y', knowledgeOf(futures, records))).toBe(
-      'web1 publishes web/y by Exec[y] after File[a], which waits for db/x, which db1 publishes by Exec[x] after File[b], which waits for mon/z, which nobody has announced',
+      'web1 publishes web/y at Exec[y] after File[a], which waits for db/x, which db1 publishes at Exec[x] after File[b], which waits for mon/z, which has not been declared',
     );
   });
 
   test('is followed only as far as the reader may know the keys', () => {
     const mayKnow = (key: string): boolean => key !== 'db/x';
     expect(tell('web/y', knowledgeOf(futures, records), mayKnow)).toBe(
-      'web1 publishes web/y by Exec[y] after a wait for a future that you may not see',
+      'web1 publishes web/y at Exec[y] after a wait for a future that you lack permission to see',
     );
-    expect(tell('db/x', knowledgeOf(futures, records), mayKnow)).toBe('a future that you may not see');
+    expect(tell('db/x', knowledgeOf(futures, records), mayKnow)).toBe(
+      'a future that you lack permission to see',
+    );
   });
 
   test('is followed to the one on whose way it can go on, and not to others', () => {
@@ -115,7 +117,7 @@ describe('a producer that waits itself', () => {
     const many: Wait = { kind: 'pattern', pattern: 'nodes/*/out/web', atLeast: 10, what: 'Service[haproxy]' };
     const knowledge = knowledgeOf({ 'lb/x': future('lb1') }, [waiting('lb1', 1, [many], [{ key: 'lb/x' }])]);
     expect(tell('lb/x', knowledge)).toBe(
-      'lb1 publishes lb/x after Service[haproxy], which waits for 10 futures of any producers',
+      'lb1 publishes lb/x after Service[haproxy], which waits for 10 futures from any producer',
     );
   });
 
@@ -125,7 +127,7 @@ describe('a producer that waits itself', () => {
       waiting('mon1', 3, [waitAt('File[c]', allOf('db/x'))], owed('mon/z', 'Exec[z]')),
     ];
     expect(tell('web/y', knowledgeOf({ ...futures, 'mon/z': future('mon1') }, closed))).toBe(
-      'web1 publishes web/y by Exec[y] after File[a], which waits for db/x, which db1 publishes by Exec[x] after File[b], which waits for mon/z, which mon1 publishes by Exec[z] after File[c], which waits for db/x again: these wait for each other',
+      'web1 publishes web/y at Exec[y] after File[a], which waits for db/x, which db1 publishes at Exec[x] after File[b], which waits for mon/z, which mon1 publishes at Exec[z] after File[c], which waits for db/x again: these wait for each other',
     );
   });
 
@@ -141,7 +143,7 @@ describe('a producer that waits itself', () => {
     const text = tell(keys[0] ?? '', knowledge);
     expect(Buffer.byteLength(text)).toBeLessThanOrEqual(4096);
     expect(text).toMatch(
-      /^run0 publishes run0.*, and so on through 29\d\d more waits, which.* run2999 and not settled yet$/,
+      /^run0 publishes run0.*, and so on through 29\d\d more waits, which.* run2999 and is still pending$/,
     );
   });
 });

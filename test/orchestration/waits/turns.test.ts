@@ -164,13 +164,13 @@ describe('in words', () => {
   test('a node learns who has the turn, and why it does not go on', () => {
     expect(whyWith(future(key, 'pending', 5))).toBe('db1 has the turn');
     expect(whyWith(future(key, 'pending', 5, { producerGoneSinceMs: 1 }))).toBe(
-      'db1 has the turn; it has no connection',
+      'db1 has the turn; it is offline',
     );
     const failed = future(key, 'rejected', 7, {
       rejection: { code: 'TURN_FAILED', message: 'Exec[ok] failed' },
     });
     expect(whyWith(failed)).toBe('db1 has the turn; Exec[ok] failed');
-    expect(whyWith(failed, () => false)).toBe('db1 has the turn; it has not gone on');
+    expect(whyWith(failed, () => false)).toBe('db1 has the turn; it is not making progress');
     expect(whyWith()).toBe('db1 has the turn; it has ended without giving its turn back');
   });
 
@@ -179,7 +179,7 @@ describe('in words', () => {
       't',
       futures(future(key, 'rejected', 7, { rejection: { code: 'PRODUCER_LOST', message: '' } })),
     );
-    expect(holder && turnTrouble(holder)).toBe('what it did was killed, or has lost its connection');
+    expect(holder && turnTrouble(holder)).toBe('its process was killed or lost its connection');
     const rejection = { code: 'TURN_RELEASED', message: 'the disk is gone' };
     const [released] =
       turnsIn([future(turnGrantedKey('db1', 't'), 'rejected', 9, { rejection })]).get('t') ?? [];
@@ -221,7 +221,7 @@ describe('in words', () => {
         waiters: [{ principal: 'agents:db2' }, { principal: 'agents:db3' }],
       },
     ]);
-    expect(told[0]?.advice).toContain('Repair db1 and run it again');
+    expect(told[0]?.advice).toContain('Fix db1 and run it again');
   });
 });
 
@@ -230,5 +230,5 @@ test.each([
   ['x\u001B[2J; reboot', 'run it again:'],
 ])('the advice names the run %j of a node only if it can be one', (run, advice) => {
   const seeker = { turn: 'etcd', node: 'db1', request: { atMost: 1, run, step: 'patch' } } as TurnSeeker;
-  expect(turnAdvice(seeker)).toContain(`Repair db1 and ${advice}`);
+  expect(turnAdvice(seeker)).toContain(`Fix db1 and ${advice}`);
 });

@@ -26,7 +26,7 @@ describe('two that wait for each other', () => {
     const graph = graphOf(circle, producers);
     expect(graph.verdicts()).toEqual([{ record: recordKey('db1'), revision: 7, wait: 0 }]);
     expect(chainText(graph.circleOf({ record: recordKey('web1'), wait: 0 }), () => true)).toBe(
-      'these wait for each other: web1 waits at File[/etc/a] (site.pp:12) for db/x, which db1 publishes by Exec[x] after File[/etc/b], which waits for web/y, which web1 publishes by Exec[y] after File[/etc/a] (site.pp:12)',
+      'these wait for each other: web1 waits at File[/etc/a] (site.pp:12) for db/x, which db1 publishes at Exec[x] after File[/etc/b], which waits for web/y, which web1 publishes at Exec[y] after File[/etc/a] (site.pp:12)',
     );
   });
 });
@@ -37,7 +37,7 @@ describe('the text about a circle', () => {
   test('leaves out a key that the reader may not know, and what could name it', () => {
     const text = chainText(graphOf(circle, producers).circleOf(verdict), (key) => key !== 'web/y');
     expect(text).toBe(
-      'these wait for each other: web1 waits at File[/etc/a] (site.pp:12) for db/x, which db1 publishes by Exec[x] after a wait for a future that you may not see, which is published after File[/etc/a] (site.pp:12)',
+      'these wait for each other: web1 waits at File[/etc/a] (site.pp:12) for db/x, which db1 publishes at Exec[x] after a wait for a future that you lack permission to see, which is published after File[/etc/a] (site.pp:12)',
     );
   });
 

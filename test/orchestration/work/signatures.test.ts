@@ -19,26 +19,28 @@ const check = {
 
 test('a signature is good for its nodes, until its end, once', () => {
   expect(checkSigned(signed, check)).toEqual(work);
-  expect(checkSigned(signed, { ...check, node: 'web3' })).toBe('the signature is not for web3');
+  expect(checkSigned(signed, { ...check, node: 'web3' })).toBe('the signature is not valid for web3');
   expect(checkSigned(signed, { ...check, nowMs: 2_001 })).toBe(
-    'the signature was valid until 1970-01-01T00:00:02.000Z',
+    'the signature expired at 1970-01-01T00:00:02.000Z',
   );
   expect(checkSigned(signed, { ...check, isUsed: (id) => id === 'c1' })).toMatch(
-    /^the signature was used before/,
+    /^the signature was already used/,
   );
 });
 
 test('a server cannot hand a node what was signed for another one', async () => {
   const { cert } = await issue(await makeCa('agents'), { cn: 'web2', server: ['web2.example'] });
   expect(checkSigned(signed, { ...check, ownNames: namesIn(new X509Certificate(cert)) })).toBe(
-    'the servers say that this is web1, but the profile of its relay says web2 or web2.example',
+    "the servers identify this node as web1, but the relay's profile names it web2 or web2.example",
   );
-  expect(checkSigned(signed, { ...check, ownNames: [] })).toMatch(/must say it too, with orders.node$/);
+  expect(checkSigned(signed, { ...check, ownNames: [] })).toMatch(
+    /confirm the name with orders.node in the relay's profile$/,
+  );
 });
 
 test('a signature for --noop changes nothing', () => {
   const asked = signWork({ ...work, noop: true }, 'ops', ops.privateKey);
-  expect(checkSigned(asked, check)).toBe('the signature is only for --noop');
+  expect(checkSigned(asked, check)).toBe('the signature is valid only with --noop');
   expect(checkSigned(asked, { ...check, noop: true })).toEqual({ ...work, noop: true });
 });
 
@@ -46,11 +48,11 @@ test('a changed text, another key and an unknown one are refused', () => {
   const changed = { ...signed, text: signed.text.replace('web2', 'web3') };
   const other = signWork(work, 'ops', makeOperatorKey().privateKey);
   for (const wrong of [changed, other, { ...signed, signature: '' }])
-    expect(checkSigned(wrong, check)).toBe(`the signature does not belong to the operator's key "ops"`);
+    expect(checkSigned(wrong, check)).toBe(`the signature does not match the operator key "ops"`);
   for (const key of ['dev', '__proto__', 'toString'])
-    expect(checkSigned({ ...signed, key }, check)).toBe(`the relay's profile has no operator's key "${key}"`);
+    expect(checkSigned({ ...signed, key }, check)).toBe(`the relay's profile has no operator key "${key}"`);
 });
 
 test('only an Ed25519 key signs', () => {
-  expect(() => signWork(work, 'ops', 'x')).toThrow('the private key is not a key in PEM');
+  expect(() => signWork(work, 'ops', 'x')).toThrow('the private key is not a PEM key');
 });

@@ -31,8 +31,8 @@ export function PlanNetPage({ plan, run }: PlanNetPageProps): JSX.Element {
             <p class="above">
               <Status sign={view.tone}>{view.status}</Status>
             </p>
-            <Heading title={`${plan} as a net: ${view.status}`}>
-              <bdi>{plan}</bdi> as a net
+            <Heading title={`${view.title} as a net: ${view.status}`}>
+              <bdi>{view.title}</bdi> as a net
             </Heading>
             {view.cause !== undefined && (
               <div class="story">

@@ -49,8 +49,8 @@ const RunHeader = ({ view }: { readonly view: PlanRunView }): JSX.Element => (
       <Status sign={view.tone}>{view.status}</Status>
       {view.isNoop && <span class="badge">Dry run (noop)</span>}
     </p>
-    <Heading title={`${view.plan}: ${view.status}`}>
-      <bdi>{view.plan}</bdi>
+    <Heading title={`${view.title}: ${view.status}`}>
+      <bdi>{view.title}</bdi>
     </Heading>
     {view.description !== undefined && <p dir="auto">{view.description}</p>}
     {view.cause !== undefined && (

@@ -10,12 +10,21 @@ import { Status } from '../parts/signs.tsx';
 import { plural, Span, To } from '../parts/texts.tsx';
 import { firstWindow } from '../state/row-heights.ts';
 
-const drawRun = ({ plan, run, tone, status, detail, startedAtMs, startedBy }: PlanRunRow): JSX.Element => (
+const drawRun = ({
+  plan,
+  title,
+  run,
+  tone,
+  status,
+  detail,
+  startedAtMs,
+  startedBy,
+}: PlanRunRow): JSX.Element => (
   <div class="line">
     <Status sign={tone}>{status}</Status>
     <span class="name">
       <To place={{ kind: 'plan-run', plan, run }}>
-        <bdi>{plan}</bdi>
+        <bdi>{title}</bdi>
       </To>
     </span>
     <span class="detail">

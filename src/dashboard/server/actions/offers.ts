@@ -103,7 +103,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
       {
         request: { name: 'rerun', node, run: run.facts.id, step: step.name },
         label: 'Rerun',
-        question: `${node} does step ${step.name} of the plan ${run.facts.plan} again, with your rights. ${run.startedBy} has written what it does:`,
+        question: `${node} repeats ${run.title === run.facts.plan ? `step ${step.name} of the plan ${run.title}` : `its part of ${run.title}`}, with your permissions. ${run.startedBy} wrote this step:`,
         work: shownWork([stepText(step)]),
         command: command('rerun', node),
         isFinal: false,
@@ -189,7 +189,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
         ...(mayRevoke ? [rights.revoked.has(principal) ? restore(principal) : revoke(principal)] : []),
       ];
     },
-    forPlanRun: ({ facts, startedBy, isAsItEnded }) => {
+    forPlanRun: ({ facts, title, startedBy, isAsItEnded }) => {
       const { plan, id, result, run } = facts;
       if (result === undefined)
         return rights.may('resolve', planResultKey(plan, id))
@@ -197,7 +197,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
               {
                 request: { name: 'cancel', plan, run: id },
                 label: 'Cancel the run',
-                question: `Nodes that work for ${plan} are told to stop, and no other one begins. What was done stays. It can be resumed later.`,
+                question: `Nodes that work for ${title} are told to stop, and no other one begins. What was done stays. It can be resumed later.`,
                 command: command('plan', 'cancel', id),
                 isFinal: false,
               },
@@ -211,7 +211,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
         {
           request: { name: 'resume', plan, run: id },
           label: 'Resume',
-          question: `A new run of ${plan} does what was not ok in this one, with your rights, and leaves out the rest. ${startedBy} has written its steps:`,
+          question: `A new run of ${title} does what was not ok in this one, with your rights, and leaves out the rest. ${startedBy} has written its steps:`,
           work: shownWork(steps.map((step) => `${step.name}: ${stepText(step)}`)),
           command: command('plan', 'resume', id),
           isFinal: false,

@@ -47,13 +47,13 @@ export const rerunAction = async (
   const started = await rerunNodes(context, await namedTargets(context, [node]), { confirm }).catch(
     refusedAs({ not_found: `${node} has no recorded step to rerun: use futurestore run.` }),
   );
-  return `${node} does it again, in the run ${started.run} of the plan rerun.`;
+  return `${node} does it again, in the run ${started.run}.`;
 };
 
 export const runAction = async (context: OperationContext, nodes: readonly string[]): Promise<string> => {
   const request = { name: 'run', work: { kind: 'agent', tags: [] } } as const;
   const started = await startWork(context, await namedTargets(context, nodes), request).catch(refusedAs({}));
-  return `The agent of ${rangesText(nodes)} runs, in the run ${started.run} of the plan run.`;
+  return `The agent of ${rangesText(nodes)} runs, in the run ${started.run}.`;
 };
 
 export const cancelAction = async (

@@ -93,11 +93,11 @@ export const planSymptoms = ({ facts, plans, offers }: Parts): readonly Symptom[
   ...runningPlans(plans).flatMap((run) => symptomsOfRun(run, offers)),
 ];
 
-const about = ({ facts: { plan, id } }: RunState, step?: string) =>
+const about = ({ facts: { plan, id }, title }: RunState, step?: string) =>
   ({
     of: `run ${id}`,
     more: {
-      text: step === undefined ? `The whole run of ${plan}` : `Step ${step} of ${plan}`,
+      text: step === undefined || title !== plan ? `The whole run of ${title}` : `Step ${step} of ${plan}`,
       topic: {
         kind: 'plan-run',
         plan,
@@ -135,11 +135,20 @@ const failedPlan = (run: RunState, offers: Picture['offers']): Symptom => {
     what: `${isOwnWork ? rangesText(failed) : plan} ${ended}`,
     moment: 'at',
     ...(endedAtMs !== undefined && { sinceMs: endedAtMs }),
-    effect: run.cause,
+    effect: result?.cause ?? '',
+    forViewer: { what: `${isOwnWork ? rangesText(failed) : run.title} ${ended}`, effect: run.cause },
     next: nextAfter(run, isOnlyLate),
     actions: () => offers.forPlanRun(run),
   };
 };
+
+const failedIn = (
+  { facts, title }: RunState,
+  nodes: readonly string[],
+): Pick<Symptom, 'what' | 'forViewer'> => ({
+  what: `${rangesText(nodes)} failed in ${facts.plan}`,
+  forViewer: { what: `${rangesText(nodes)} failed in ${title}` },
+});
 
 /** Of a run that goes on. */
 export const symptomsOfRun = (run: RunState, offers: Picture['offers']): readonly Symptom[] => {
@@ -156,7 +165,10 @@ export const symptomsOfRun = (run: RunState, offers: Picture['offers']): readonl
     because: all.flatMap(({ node, isLost }) => (isLost ? [`node ${node}` as const] : [])),
     broken: all.map(({ node }) => node),
     held: [],
-    what: `${rangesText(all.map(({ node }) => node))} failed in ${plan}`,
+    ...failedIn(
+      run,
+      all.map(({ node }) => node),
+    ),
     moment: 'at',
     sinceMs,
     effect: cause,
@@ -170,7 +182,7 @@ export const symptomsOfRun = (run: RunState, offers: Picture['offers']): readonl
     return [{ ...told, what: `${plan} was not approved`, moment: 'at', effect: reason, next }];
   });
   const held = steps.flatMap((view) => heldUp(run, view, failed));
-  return [...summary(failed, plan), ...failed, ...questions, ...held];
+  return [...summary(failed, run), ...failed, ...questions, ...held];
 };
 
 /** Nodes that wait for the turn of one that does nothing. `failed`: the failures in this run. */
@@ -206,7 +218,7 @@ const heldUp = (
 };
 
 /** Several causes are told one by one below the sentence about all of them. */
-const summary = (failed: readonly Symptom[], plan: string): readonly Symptom[] => {
+const summary = (failed: readonly Symptom[], run: RunState): readonly Symptom[] => {
   const [first] = failed;
   if (first === undefined || failed.length < 2) return [];
   const broken = [...new Set(failed.flatMap((one) => one.broken))];
@@ -214,7 +226,7 @@ const summary = (failed: readonly Symptom[], plan: string): readonly Symptom[] =
     {
       ...first,
       broken,
-      what: `${rangesText(broken)} failed in ${plan}`,
+      ...failedIn(run, broken),
       sinceMs: Math.min(...failed.map(({ sinceMs = Infinity }) => sinceMs)),
       effect: `There are ${failed.length} different causes.`,
     },

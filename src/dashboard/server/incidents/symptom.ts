@@ -37,6 +37,8 @@ export interface Symptom {
   readonly wasOverBefore?: boolean;
   /** What follows from it, in whole sentences. */
   readonly effect: string;
+  /** Replaces `what` and `effect` on the page. It is never recorded, because others can read the incident history. */
+  readonly forViewer?: { readonly what: string; readonly effect?: string };
   /** The same as a part of another incident, where the reader knows nothing of this symptom. Absent: `effect`. */
   readonly consequence?: string;
   /** When those who wait get an error. */

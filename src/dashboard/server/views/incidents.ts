@@ -21,11 +21,12 @@ export const isSnoozed = (parts: Pick<Picture, 'facts'>, incident: Incident): bo
 
 export const incidentRow = (parts: Parts, incident: Incident): IncidentRow => {
   const { id, symptoms, held, failsAtMs } = incident;
-  const [{ weight, next }] = symptoms;
+  const [first, ...others] = symptoms;
+  const { weight, next } = first;
   const shown = symptoms.slice(0, detailsShown);
   const notes = notesOf(parts, incident);
   return {
-    ...toldOf(incident),
+    ...toldOf({ ...incident, symptoms: [{ ...first, ...first.forViewer }, ...others] }),
     weight,
     next,
     ...(failsAtMs !== undefined && { failsAtMs }),

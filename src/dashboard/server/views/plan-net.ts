@@ -20,7 +20,7 @@ export const planNetView = ({ plans }: Picture, { plan, run }: PlanNetTopic): Vi
   const state = plans.byRun.get(run);
   const about = { kind: 'plan-net', plan, run } as const;
   if (state === undefined || state.facts.plan !== plan)
-    return { ...about, isKnown: false, tone: 'off', status: 'not known', lanes: [], latest: [] };
+    return { ...about, title: plan, isKnown: false, tone: 'off', status: 'not known', lanes: [], latest: [] };
   const view = state.view();
   const known = drawn.get(view) ?? { ...about, ...netOf(state, view) };
   drawn.set(view, known);
@@ -28,11 +28,12 @@ export const planNetView = ({ plans }: Picture, { plan, run }: PlanNetTopic): Vi
 };
 
 const netOf = (
-  { facts, tone, status, cause, answers }: RunState,
+  { facts, title, tone, status, cause, answers }: RunState,
   view: PlanView,
 ): Omit<ViewOf<'plan-net'>, 'kind' | 'plan' | 'run'> => {
   const steps = new Map(view.steps.map((step) => [step.name, step]));
   return {
+    title,
     isKnown: true,
     tone,
     status,

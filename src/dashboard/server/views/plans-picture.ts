@@ -4,6 +4,8 @@ import {
   isUnchanged,
   lastStepOf,
   planView,
+  runTitle,
+  shownCause,
   type PlanView,
   type RunFacts,
   type RunRecords,
@@ -27,6 +29,8 @@ export interface RunState {
   /** 'running', or the outcome. */
   readonly status: string;
   readonly tone: Tone;
+  /** These two can contain a command line, so they are only for the viewer: see `runTitle`. */
+  readonly title: string;
   readonly cause: string;
   /** By step. */
   readonly answers: ReadonlyMap<string, Answer>;
@@ -88,7 +92,8 @@ const stateOf = (records: RunRecords, turns: TurnLines, nowMs: number): RunState
     startedBy: nameOf(run.producer),
     status,
     tone: tones[status] ?? 'bad',
-    cause: facts.result?.cause ?? '',
+    title: runTitle(facts.run.plan),
+    cause: shownCause(facts.run.plan, facts.result?.cause ?? ''),
     answers: new Map(records.approvals.flatMap(answerIn)),
     view: () => (view ??= planView(facts, nowMs)),
     lastStepOf: (node) => lastStepOf({ facts, run, result, orders }, node),

@@ -25,9 +25,10 @@ export const planRunsView = (
 ): ViewOf<'plan-runs'> => ({
   kind: 'plan-runs',
   coming: comingRuns(known),
-  runs: rowsOf(plans.runs, window, ({ facts, tone, status, cause, startedBy }) => ({
+  runs: rowsOf(plans.runs, window, ({ facts, title, tone, status, cause, startedBy }) => ({
     id: facts.id,
     plan: facts.plan,
+    title,
     run: facts.id,
     tone,
     status,
@@ -78,6 +79,7 @@ export const planRunView = (
     return {
       kind: 'plan-run',
       plan,
+      title: plan,
       run,
       isKnown: false,
       tone: 'off',
@@ -86,14 +88,16 @@ export const planRunView = (
       steps: [],
       actions: [],
     };
-  const { facts, tone, status, cause, startedBy, view } = state;
-  const { description } = facts.run.plan;
+  const { facts, title, tone, status, cause, startedBy, view } = state;
+  // The title of an ad hoc run includes its description.
+  const description = title === plan ? facts.run.plan.description : undefined;
   const times = new Times(facts);
   const steps = view().steps;
   const targets = steps.find(({ name }) => name === opened)?.targets;
   return {
     kind: 'plan-run',
     plan,
+    title,
     run,
     isKnown: true,
     tone,

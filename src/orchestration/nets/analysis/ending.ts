@@ -1,6 +1,6 @@
 /**
- * Two proofs that need no state space: that every run of a net ends, and that each transition can fire. With them, a workflow net whose
- * only dead marking is its end is sound: wherever a run is, it goes on until it is there.
+ * Two proofs that need no state space: that every firing sequence of a net is finite, and that each transition can fire. Together
+ * they show that a workflow net is sound if its only dead marking is the final one.
  */
 import { transitionsOf } from '../incidence.ts';
 import type { Incidence } from '../incidence.ts';

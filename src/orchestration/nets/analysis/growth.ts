@@ -1,6 +1,6 @@
 /**
- * Looks for a way in which a net grows without end: a trace that comes to a marking with at least as many tokens everywhere, and
- * more somewhere, than one that it has passed. Whatever happened in between can then happen again and again.
+ * Looks for unbounded growth: a trace that reaches a marking which strictly covers an earlier one. The transitions between the
+ * two can then repeat indefinitely.
  */
 import { enabledTransitions, fireExactly } from '../token-game.ts';
 import type { Marking } from '../token-game.ts';

@@ -1,6 +1,6 @@
 /**
- * Walks into a deadlock if there is one near: always by the transition after which the fewest are enabled. It proves nothing when
- * it fails, but finds the deadlock of 200 dining philosophers in 200 steps where a search would be lost among 2^200 markings.
+ * A greedy search for a nearby deadlock: always fires the transition that leaves the fewest enabled. Failure proves nothing, but
+ * it finds the deadlock of 200 dining philosophers in 200 steps, where a full search faces 2^200 markings.
  */
 import type { Incidence } from '../incidence.ts';
 import { enabledTransitions, fireExactly, isEnabled, unfire } from '../token-game.ts';

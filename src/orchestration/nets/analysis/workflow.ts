@@ -1,6 +1,6 @@
 /**
- * Workflow nets: one place where work begins, with the only token, one where it ends, and everything else on a way from the one to the other.
- * (W. van der Aalst's definition; soundness is defined for these only.)
+ * Workflow nets, as defined by W. van der Aalst: one source place with the only token, one sink place, and every other node on a
+ * path between them. Soundness is defined only for these.
  */
 import { transitionsByPlace } from '../incidence.ts';
 import type { Arcs, Incidence, TransitionsByPlace } from '../incidence.ts';

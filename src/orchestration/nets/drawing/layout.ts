@@ -1,4 +1,4 @@
-/** Where each node and arc of a drawing goes: as the net says, or in layers from left to right where it says nothing useful. */
+/** Positions the nodes and arcs of a drawing: as the net specifies, or else in layers from left to right. */
 import { graphlib, layout } from '@dagrejs/dagre';
 import { NetError } from '../net.ts';
 import type { Net, Position } from '../net.ts';

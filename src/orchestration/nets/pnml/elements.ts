@@ -1,9 +1,9 @@
 /**
- * Reads the XML of a PNML file (ISO/IEC 15909-2) into the nodes, arcs and labels that it has, with the line of each, and refuses
- * what is no place/transition net by its name. What the arcs and references mean is `resolve.ts`'s business.
+ * Parses the XML of a PNML file (ISO/IEC 15909-2) into nodes, arcs and labels with their line numbers, and rejects other kinds of
+ * nets by name. `read.ts` resolves the arcs and references.
  *
- * Tools write dialects: WoPeD has no pages, PIPE has `value` in place of `text`, ProM calls its nets "core model" and adds final
- * markings. All of these are read.
+ * Tools write dialects: WoPeD has no pages, PIPE uses `value` instead of `text`, and ProM calls its nets "core model" and adds
+ * final markings. All of these are accepted.
  */
 import { SaxesParser } from 'saxes';
 import type { SaxesTagPlain } from 'saxes';
@@ -72,7 +72,7 @@ const withoutColour = (text: string, line: number, what: string): string => {
   if (other !== undefined)
     throw refusal(
       line,
-      `${what} has the colour ${JSON.stringify(other[0])}: place/transition nets have none`,
+      `${what} has the colour ${JSON.stringify(other[0])}: place/transition nets do not support colours`,
     );
   return tokens[0]?.[1] ?? '0';
 };
@@ -115,10 +115,10 @@ class PnmlParser {
     const parser = this.#parser;
     parser.on('doctype', (doctype) => {
       this.#checkFile(doctype.trim().split(/\s/)[0] ?? '');
-      throw this.#refuse('a DOCTYPE is not read: remove it');
+      throw this.#refuse('a DOCTYPE is not supported: remove it');
     });
     parser.on('error', (error) => {
-      throw new NetError(`line ${parser.line}: this is no XML: ${error.message.replace(/^\d+:\d+: /, '')}`);
+      throw new NetError(`line ${parser.line}: invalid XML: ${error.message.replace(/^\d+:\d+: /, '')}`);
     });
     parser.on('opentag', (tag) => this.#opened(tag));
     parser.on('closetag', () => this.#closed());
@@ -134,7 +134,7 @@ class PnmlParser {
 
   #checkFile(outermost: string): void {
     const other = otherFiles[outermost];
-    if (other !== undefined) throw this.#refuse(`this is ${other}: export it as PNML there`);
+    if (other !== undefined) throw this.#refuse(`this is ${other}: export it as PNML from that tool`);
   }
 
   #opened(tag: SaxesTagPlain): void {
@@ -146,7 +146,7 @@ class PnmlParser {
     if (depth > this.#skippedBelow) return;
     if (depth === 0) {
       this.#checkFile(name);
-      if (name !== 'pnml') throw this.#refuse(`this is no PNML: its outermost element is <${name}>`);
+      if (name !== 'pnml') throw this.#refuse(`not a PNML file: its root element is <${name}>`);
     } else if (name === 'toolspecific') this.#skippedBelow = depth;
     else if (name === 'net') this.#openNet(tag, parent);
     else if (this.#net === undefined) return;
@@ -161,7 +161,7 @@ class PnmlParser {
     const type = isWanted ? (tag.attributes['type'] ?? '') : '';
     const [, kind] = otherKinds.find(([pattern]) => pattern.test(type)) ?? [];
     if (kind !== undefined)
-      throw this.#refuse(`this is ${kind} (type ${JSON.stringify(type)}), no place/transition net`);
+      throw this.#refuse(`this is ${kind} (type ${JSON.stringify(type)}), not a place/transition net`);
     this.#net = {
       id: tag.attributes['id'] ?? '',
       line: this.#parser.line,
@@ -180,7 +180,7 @@ class PnmlParser {
   /** WoPeD's sub-processes: the page has the id of a transition, and a net in it. */
   #refine({ nodes, refined }: NetElement, parent: string | undefined): void {
     const page = this.#pages.at(-1);
-    if (parent !== 'page' || page === undefined) throw this.#refuse('this net stands inside of another net');
+    if (parent !== 'page' || page === undefined) throw this.#refuse('this net is nested inside another net');
     if (!nodes.some(({ id, kind }) => kind === 'transition' && id === page.id))
       throw this.#refuse(
         `this net refines ${JSON.stringify(page.id)}, but there is no such transition before it`,
@@ -208,7 +208,7 @@ class PnmlParser {
           ? { kind: name, id, line, page, ref }
           : { kind: name, id, line, page };
       if (name === 'place' && tag.attributes['initialMarking'] !== undefined)
-        throw this.#refuse("this is TAPAAL's own format, with times: export the net as PNML there");
+        throw this.#refuse("this is TAPAAL's own timed format: export the net as PNML from TAPAAL");
       const isKnown = name === 'place' && this.#placesAround?.has(id) === true;
       if (!isKnown) this.#net?.nodes.push(node);
       if (name === 'place') this.#placesAround?.add(id);
@@ -222,7 +222,7 @@ class PnmlParser {
       this.#beginItem(arc);
       if (weight !== undefined) this.#label('inscription', weight);
     } else if (otherArcs[name] !== undefined)
-      throw this.#refuse(`this is ${otherArcs[name]}: place/transition nets have none`);
+      throw this.#refuse(`this is ${otherArcs[name]}, which place/transition nets do not support`);
     else if (otherLabels[name] !== undefined) throw this.#refuse(`<${name}>: ${otherLabels[name]}`);
   }
 
@@ -235,7 +235,7 @@ class PnmlParser {
     const plain = type.trim().toLowerCase();
     if (plain !== '' && plain !== 'normal')
       throw this.#refuse(
-        `this is an arc of type ${JSON.stringify(type.trim())}: place/transition nets have none`,
+        `this is an arc of type ${JSON.stringify(type.trim())}, which place/transition nets do not support`,
       );
   }
 
@@ -248,7 +248,7 @@ class PnmlParser {
       if (name !== 'type' && name !== 'arctype') return;
       // Some tools say here what kind of arc it is; a place has a type only where tokens have colours.
       if (this.#item !== undefined && 'kind' in this.#item)
-        throw this.#refuse('a place with a type belongs to a high-level net, which has colours');
+        throw this.#refuse('this place has a type, which only high-level (coloured) nets support');
       this.#checkArcType(tag.attributes['value'] ?? tag.attributes['text'] ?? '');
     } else if (label === 'delay' && (name === 'cn' || name === 'ci')) this.#checkDelay(name);
     else if (inItem > 1) return;
@@ -261,7 +261,7 @@ class PnmlParser {
   #checkDelay(bound: 'cn' | 'ci'): void {
     this.#bounds += 1;
     if (this.#bounds === 2 && bound === 'cn')
-      throw this.#refuse('this transition must fire within some time: place/transition nets have no times');
+      throw this.#refuse('this transition has a time limit, which place/transition nets do not support');
   }
 
   #place(tag: SaxesTagPlain): void {
@@ -318,13 +318,16 @@ class PnmlParser {
       if (label === 'name') item.name ??= text.trim().slice(0, nameLengthMax);
       else if (label === 'initialMarking') item.tokens ??= numberIn(text, line, `the marking of ${item.id}`);
       else if (label === 'capacity' && numberIn(text, line, `the capacity of ${item.id}`) > 0)
-        throw refusal(line, `the place ${item.id} has a capacity: place/transition nets have none`);
+        throw refusal(
+          line,
+          `the place ${item.id} has a capacity, which place/transition nets do not support`,
+        );
       else if (label === 'priority') item.priority = numberIn(text, line, `the priority of ${item.id}`);
       else if (label === 'timed') item.isTimed = text.trim() === 'true';
     } else if (label === 'inscription') {
       if (text.trim() === '') return;
       item.weight ??= numberIn(text, line, `the weight of the arc ${item.id}`);
-      if (item.weight === 0) throw refusal(line, `the arc ${item.id} has the weight 0: leave it out`);
+      if (item.weight === 0) throw refusal(line, `the arc ${item.id} has weight 0: remove it`);
     } else if (label === 'arctype' || label === 'type') this.#checkArcType(text);
   }
 }
@@ -332,6 +335,6 @@ class PnmlParser {
 /** `wanted`: of the other nets only the ids are read. */
 export const elementsOf = (text: string, wanted?: string): readonly NetElement[] => {
   const nets = new PnmlParser(wanted).parse(text);
-  if (nets.length === 0) throw new NetError('the file has no net in it');
+  if (nets.length === 0) throw new NetError('the file contains no net');
   return nets;
 };

@@ -1,4 +1,4 @@
-/** What is no place/transition net, and how people call it. */
+/** The names of formats and elements that do not belong to place/transition nets. */
 
 /** Kinds of nets that are no place/transition nets, by a word in the address of their type. */
 export const otherKinds: readonly (readonly [RegExp, string])[] = [
@@ -11,26 +11,26 @@ export const otherKinds: readonly (readonly [RegExp, string])[] = [
 
 /** Files of other tools, by their outermost element. */
 export const otherFiles: Readonly<Record<string, string>> = {
-  workspaceElements: 'a net of CPN Tools, which has colours',
-  project: 'a project of GreatSPN',
-  document: 'a net of PNEditor',
-  Snoopy: 'a net of Snoopy',
-  specificationSet: 'a workflow of YAWL',
+  workspaceElements: 'a CPN Tools net, which has colours',
+  project: 'a GreatSPN project',
+  document: 'a PNEditor net',
+  Snoopy: 'a Snoopy net',
+  specificationSet: 'a YAWL workflow',
   definitions: 'a BPMN diagram',
   epml: 'an event-driven process chain',
 };
 
 /** Elements below a node or an arc that only other kinds of nets have. */
 export const otherLabels: Readonly<Record<string, string>> = {
-  hlinitialMarking: 'a high-level net has such markings',
-  hlinscription: 'a high-level net has such inscriptions',
-  condition: 'a high-level net has such conditions',
-  declaration: 'a high-level net has declarations',
+  hlinitialMarking: 'only high-level nets have such markings',
+  hlinscription: 'only high-level nets have such inscriptions',
+  condition: 'only high-level nets have such conditions',
+  declaration: 'only high-level nets have declarations',
 };
 
 export const otherArcs: Readonly<Record<string, string>> = {
   inhibitorArc: 'an inhibitor arc',
-  transportArc: 'a transport arc, of a timed net',
+  transportArc: 'a transport arc of a timed net',
   inputArc: 'an arc of a timed net',
   outputArc: 'an arc of a timed net',
 };

@@ -1,4 +1,4 @@
-/** A net from a PNML file: pages and references are resolved, and what does not fit together is refused with its line. */
+/** Reads a net from a PNML file: resolves pages and references, and reports inconsistencies with their line numbers. */
 import { NetError, tokensMax } from '../net.ts';
 import type { Net, NetArc, NetPlace, NetTransition } from '../net.ts';
 import { elementsOf } from './elements.ts';
@@ -27,10 +27,10 @@ class References {
         at = known;
         break;
       }
-      if (passed.has(at)) throw refusal(node, `the references of ${node.id} go round in a circle`);
+      if (passed.has(at)) throw refusal(node, `the references of ${node.id} form a cycle`);
       passed.add(at);
       const next = this.#nodes.get(at.ref);
-      if (next === undefined) throw refusal(at, `${at.id} refers to ${at.ref}, which is not there`);
+      if (next === undefined) throw refusal(at, `${at.id} refers to ${at.ref}, which does not exist`);
       if (next.kind.toLowerCase().endsWith('place') !== at.kind.endsWith('Place'))
         throw refusal(at, `${at.id} is a ${at.kind}, but ${at.ref} is a ${next.kind}`);
       at = next;
@@ -54,11 +54,11 @@ const endOf = (
 ): NodeElement => {
   const node = nodes.get(arc[side]);
   const name = arc.id === '' ? 'the arc' : `the arc ${arc.id}`;
-  if (node === undefined) throw refusal(arc, `the ${side} of ${name} is ${arc[side]}, which is not there`);
+  if (node === undefined) throw refusal(arc, `the ${side} of ${name} is ${arc[side]}, which does not exist`);
   if (node.page !== arc.page)
     throw refusal(
       arc,
-      `${name} and its ${side} ${node.id} are on different pages: it needs a reference node there`,
+      `${name} and its ${side} ${node.id} are on different pages: add a reference node to the arc's page`,
     );
   return references.targetOf(node);
 };
@@ -95,7 +95,7 @@ const arcsOf = (
       );
     const { weight = 1 } = arc;
     if (weight > tokensMax)
-      throw refusal(arc, `the arc ${arc.id} has the weight ${weight}: the limit is ${tokensMax}`);
+      throw refusal(arc, `the arc ${arc.id} has weight ${weight}: the limit is ${tokensMax}`);
     return { id: freeId(arc.id), source: source.id, target: target.id, weight };
   });
 };
@@ -124,8 +124,7 @@ const netOf = (element: NetElement): Net => {
   const nodes = new Map<string, NodeElement>();
   for (const node of element.nodes) {
     const other = nodes.get(node.id);
-    if (other !== undefined)
-      throw refusal(node, `the id ${node.id} stands twice; first in line ${other.line}`);
+    if (other !== undefined) throw refusal(node, `the id ${node.id} is already used on line ${other.line}`);
     nodes.set(node.id, node);
   }
   const references = new References(nodes);
@@ -170,7 +169,7 @@ export const readPnml = (bytes: Uint8Array, { net: wanted }: ReadOptions = {}): 
   const more = nets.length > namedMax ? ` and ${nets.length - namedMax} more` : '';
   const names = nets.slice(0, namedMax).map(({ id }) => JSON.stringify(id));
   const ids = `${names.join(', ')}${more}`;
-  if (first === undefined) throw new NetError(`the file has no net ${JSON.stringify(wanted)}, but ${ids}`);
-  if (chosen.length > 1) throw new NetError(`the file has ${chosen.length} nets: say which one: ${ids}`);
+  if (first === undefined) throw new NetError(`the file has no net ${JSON.stringify(wanted)}, only ${ids}`);
+  if (chosen.length > 1) throw new NetError(`the file has ${chosen.length} nets: specify one of ${ids}`);
   return first;
 };

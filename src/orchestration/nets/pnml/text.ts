@@ -1,4 +1,4 @@
-/** From the bytes of an XML file to its text, by what the file says of its encoding, and by what it really is. */
+/** Decodes an XML file, using its declared and its detected encoding. */
 import { NetError } from '../net.ts';
 
 /** The limit of a file. Nets of a hundred thousand nodes fit. */
@@ -28,7 +28,7 @@ const decoderFor = (encoding: string): InstanceType<typeof TextDecoder> => {
     return new TextDecoder(encoding, { fatal: true });
   } catch {
     throw new NetError(
-      `the file says that its encoding is ${JSON.stringify(encoding)}, which is not known: save it as UTF-8`,
+      `the file declares the unknown encoding ${JSON.stringify(encoding)}: save it as UTF-8`,
     );
   }
 };
@@ -44,7 +44,7 @@ export const textOfXml = (bytes: Uint8Array): string => {
     return decoder.decode(bytes).trimStart();
   } catch {
     throw new NetError(
-      `the file is not in ${encoding}, as it says: name its real encoding in the first line, or save it as UTF-8`,
+      `the file is not valid ${encoding}: declare its actual encoding in the first line, or save it as UTF-8`,
     );
   }
 };

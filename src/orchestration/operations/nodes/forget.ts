@@ -1,4 +1,4 @@
-/** Deletes the records of nodes that are gone for good. The values that they have published stay. */
+/** Deletes the records of decommissioned nodes. The values that they published are kept. */
 import { deleteOperation } from '../../../client/index.ts';
 import { visible } from '../../../lib/text/index.ts';
 import { isOwnRecord, nodeKeysPattern } from '../../../protocol/keys/index.ts';
@@ -14,14 +14,14 @@ export const forgetNodes = async (context: OperationContext, nodes: readonly str
   // A wildcard would match the records of other nodes.
   const invalid = nodes.find((node) => !isSegment(node));
   if (invalid !== undefined)
-    throw new OrchestrationError('invalid_request', `${visible(invalid)} is not the name of a node`);
+    throw new OrchestrationError('invalid_request', `${visible(invalid)} is not a valid node name`);
   const options = { timeoutMs, nowMs: context.now(), records: [] };
   const states = await nodeStates(client, nodes.length === 1 ? (nodes[0] ?? '') : '*', options);
   const connected = nodes.filter((node) => states.get(node)?.connection.kind === 'connected');
   if (connected.length > 0)
     throw new OrchestrationError(
       'node_connected',
-      `${connected.map(visible).join(', ')} would come back at once: stop the relay there first`,
+      `${connected.map(visible).join(', ')} would register again immediately: stop the relay first`,
     );
   for (const node of nodes)
     for (const { key } of await listAll(client, nodeKeysPattern(node), { timeoutMs }))

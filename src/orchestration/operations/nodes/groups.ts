@@ -28,7 +28,7 @@ const unknown = (name: string, groups: ReadonlyMap<string, unknown>): Error =>
   );
 
 export const checkGroupName = (name: string): void => {
-  if (!isSegment(name)) throw invalid('the name of a group has only letters, digits and . _ ~ @ : = -');
+  if (!isSegment(name)) throw invalid('a group name can contain only letters, digits and . _ ~ @ : = -');
 };
 
 export interface GroupRequest {
@@ -61,7 +61,7 @@ export const setGroup = async (
   const asked = selectNodes(words, known, { groups });
   if (!asked.ok && asked.wanted.some(({ kind }) => kind === 'file'))
     throw invalid(
-      'a group has no files: give @FILE as a word of its own, and its lines become part of the group',
+      'a group cannot refer to a file: pass @FILE as a separate argument to copy its lines into the group',
     );
   const nodes = allowEmpty
     ? await nodesOfGroup(context, name, known, { groups })

@@ -1,4 +1,4 @@
-/** The nodes whose relays have said what they are, and whether they take what a plan asks of them. */
+/** Reads the node records, and checks that the nodes accept a plan's orders. */
 import { visible } from '../../../lib/text/index.ts';
 import {
   isProgramWork,
@@ -48,25 +48,25 @@ export const refuseUnfitNodes = (plan: Plan, nodes: readonly KnownNode[]): void 
     if (unknown.size > 0)
       throw new OrchestrationError(
         'unfit_nodes',
-        `no relay that takes orders is known on ${namesOf(unknown)}: start one there whose profile has "orders: { take: [${kind}] }"`,
+        `no relay that accepts orders is known on ${namesOf(unknown)}: start a relay with "orders: { take: [${kind}] }" in its profile`,
       );
     const unwilling = new Set([...targets].filter((node) => cards.get(node)?.takes.includes(kind) !== true));
     const withoutRelay = new Set([...unwilling].filter((node) => cards.get(node)?.ownSchedule !== undefined));
     if (withoutRelay.size > 0)
       throw new OrchestrationError(
         'unfit_nodes',
-        `${namesOf(withoutRelay)} ${withoutRelay.size === 1 ? 'has' : 'have'} no relay, and can only run the Puppet agent: start a relay there whose profile has "orders: { take: [${kind}] }"`,
+        `${namesOf(withoutRelay)} ${withoutRelay.size === 1 ? 'has' : 'have'} no relay, and can only run the Puppet agent: start a relay with "orders: { take: [${kind}] }" in its profile`,
       );
     const older = new Set([...unwilling].filter((node) => !knowsKind(cards.get(node), kind)));
     if (older.size > 0)
       throw new OrchestrationError(
         'unfit_nodes',
-        `the relay of ${namesOf(older)} is of an older version, which knows no orders of the kind ${kind}: update it, and add ${kind} to "orders: { take: […] }" in its profile`,
+        `the relay on ${namesOf(older)} is too old for ${kind} orders: update it, and add ${kind} to "orders: { take: […] }" in its profile`,
       );
     if (unwilling.size > 0)
       throw new OrchestrationError(
         'unfit_nodes',
-        `${namesOf(unwilling)} ${unwilling.size === 1 ? 'takes' : 'take'} no orders of the kind ${kind}: add it to "orders: { take: […] }" in the profile of the relay there, and restart the relay`,
+        `${namesOf(unwilling)} ${unwilling.size === 1 ? 'does' : 'do'} not accept ${kind} orders: add ${kind} to "orders: { take: […] }" in the relay's profile, and restart the relay`,
       );
   }
 };
@@ -78,7 +78,7 @@ const refuseUnknownSettings = ({ steps }: Plan, cards: ReadonlyMap<string, NodeC
       if (older.size > 0)
         throw new OrchestrationError(
           'unfit_nodes',
-          `the relay of ${namesOf(older)} is too old for ${setting}: update it`,
+          `the relay on ${namesOf(older)} is too old for ${setting}: update it`,
         );
     }
 };
@@ -91,7 +91,7 @@ const refuseUnsigned = ({ steps }: Plan, cards: ReadonlyMap<string, NodeCard | u
     if (asking.size > 0)
       throw new OrchestrationError(
         'unfit_nodes',
-        `${namesOf(asking)} ${asking.size === 1 ? 'takes' : 'take'} a ${work.kind} only with an operator's signature: use futurestore ${work.kind} run with --key, which no plan can have`,
+        `${namesOf(asking)} ${asking.size === 1 ? 'accepts' : 'accept'} a ${work.kind} only with an operator's signature: use futurestore ${work.kind} run with --key, because plans cannot be signed`,
       );
   }
 };
@@ -109,5 +109,5 @@ export const scheduleLines = (
       : [visible(ownScheduleText(name, card.ownSchedule, nowMs))],
   );
   const more = lines.length - namedMax;
-  return more > 0 ? [...lines.slice(0, namedMax), `and ${more} more nodes do so`] : lines;
+  return more > 0 ? [...lines.slice(0, namedMax), `and likewise ${more} more nodes`] : lines;
 };

@@ -60,7 +60,7 @@ export const listNodeRuns = async (
   if (selectors.length > 0 && found.length === 0)
     throw new OrchestrationError(
       'not_found',
-      `no run of ${selectors.join(', ')} is known: only runs of the Puppet module are`,
+      `no Puppet runs found for ${selectors.join(', ')}: only those that use the futurestore module are recorded`,
     );
   const reasons = await whyInVain(client, found, { timeoutMs, nowMs: await clusterTime(context) });
   const runs = found.map((run) => ({ ...run, detail: reasons.get(run) ?? run.detail }));

@@ -1,4 +1,4 @@
-/** The runs of nodes as the store has them, and which nodes work with values that have been replaced since. */
+/** Reads Puppet runs from the store, and finds the nodes that use outdated values. */
 import type { Future } from '../../../protocol/index.ts';
 import { nodeOfKey, nodeRunKey } from '../../../protocol/keys/index.ts';
 import { nodeRun } from '../../waits/index.ts';

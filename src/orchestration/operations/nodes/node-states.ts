@@ -1,4 +1,4 @@
-/** How nodes stand, from what the store has about them. */
+/** Reads the status of nodes from the store. */
 import type { Future } from '../../../protocol/index.ts';
 import {
   connectionKey,

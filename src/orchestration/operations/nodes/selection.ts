@@ -41,7 +41,7 @@ const askPuppetDb = async (
     return read.ok ? (read.value.nodes ?? read.value.problem ?? []) : read.problem;
   } catch (error) {
     if (!hasErrorCode(error, 'TIMED_OUT')) throw error;
-    return 'nobody has asked PuppetDB: that is done by futurestore puppetdb, which does not answer or is of an older version';
+    return 'the PuppetDB query was not answered: futurestore puppetdb is not responding, or is too old';
   } finally {
     for (const done of [answerKey, key])
       await client.batch([deleteOperation(done)], { timeoutMs }).catch(() => undefined);

@@ -1,4 +1,4 @@
-/** The nodes that are to do some work. */
+/** Selects the target nodes of an ad hoc run. */
 import type { KnownNode } from '../../plans/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
@@ -10,6 +10,8 @@ export interface Targets {
   readonly nodes: readonly string[];
   /** All nodes of the cluster, with what their relays accept. */
   readonly known: readonly KnownNode[];
+  /** As the user typed them, if they alone chose the nodes. */
+  readonly selectors?: readonly string[];
 }
 
 export interface TargetsRequest {
@@ -47,12 +49,12 @@ export const selectTargets = async (
   const known = await knownNodes(client, timeoutMs);
   const wanted = selectors.length === 0 && outdated.length > 0 ? ['*'] : selectors;
   const selected = await selectAmong(context, wanted, known);
-  if (outdated.length === 0) return { nodes: selected, known };
+  if (outdated.length === 0) return { nodes: selected, known, selectors };
   const old = await withOldValues(client, outdated, timeoutMs);
   const nodes = selected.filter((node) => old.has(node));
   if (nodes.length > 0) return { nodes, known };
   throw new OrchestrationError(
     'not_found',
-    `none of these nodes works with an old value of ${outdated.join(' or ')}: there is nothing to do`,
+    `none of these nodes uses an outdated value of ${outdated.join(' or ')}: there is nothing to do`,
   );
 };

@@ -52,11 +52,12 @@ const addServerCatalogs = async (
   const questions = questionsOf(plan, nodes, (step, node) => all.get(step)?.has(node) === true);
   if (questions.length === 0) return;
   const count = `${questions.length} ${questions.length === 1 ? 'catalog' : 'catalogs'}`;
-  notify({ kind: 'progress', text: `The Puppet server compiles ${count}.` });
+  notify({ kind: 'progress', text: `Compiling ${count} on the Puppet server.` });
   const nowMs = await clusterTime(context);
   const { known, problems, unanswered } = await catalogsOfServer(client, questions, { nowMs, timeoutMs });
   if (problems.length > 0) throw new InvalidPlanError(problems.map(visible));
-  for (const [node, reason] of unanswered) warn(context, `the catalogs of ${node} are not known: ${reason}`);
+  for (const [node, reason] of unanswered)
+    warn(context, `the catalogs of ${node} are unavailable: ${reason}`);
   for (const { step, node, values } of known) addCatalog(all, step, node, values);
 };
 
@@ -122,8 +123,10 @@ const uncheckedOf = ({ steps }: Plan, catalogs: KnownCatalogs): readonly string[
 const notAskedOf = ({ steps }: Plan): readonly string[] => {
   const groups = new Set(steps.flatMap(({ targets }) => targets.filter((node) => /[*=]/.test(node))));
   return [
-    ...(groups.size === 0 ? [] : [`which nodes are ${[...groups].join(', ')}: each counts as one here`]),
-    'whether the nodes are there, and take such orders',
-    'which values are there already',
+    ...(groups.size === 0
+      ? []
+      : [`which nodes match ${[...groups].join(', ')}: each selector is treated as one node`]),
+    'whether the nodes exist and accept these orders',
+    'which values are already published',
   ];
 };

@@ -1,4 +1,4 @@
-/** What the cluster knows of keys from earlier runs: who published them last, and which ones each node was given. */
+/** What earlier Puppet runs recorded about keys: who published each one last, and which ones each node read. */
 import { nameOf } from '../../waits/index.ts';
 import type { StoreClient } from '../context.ts';
 import { lastEnded, readRuns } from '../nodes/node-runs.ts';

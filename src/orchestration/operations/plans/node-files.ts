@@ -1,4 +1,4 @@
-/** Files with nodes, one name or expression a line, as people and other programs save them. */
+/** Reads node lists: files with one name or selector per line. */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { decodeTextFile, encodingProblem } from '../../../lib/text/index.ts';
@@ -24,7 +24,7 @@ export const readNodeFile = (path: string, root: string): readonly string[] => {
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
     throw new OrchestrationError(
       'invalid_request',
-      code === 'ENOENT' ? `there is no file ${path} with nodes` : `${path} cannot be read (${code})`,
+      code === 'ENOENT' ? `the node list ${path} does not exist` : `${path} cannot be read (${code})`,
     );
   }
   const text = decodeTextFile(bytes);

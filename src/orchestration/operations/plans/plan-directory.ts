@@ -61,7 +61,7 @@ const openPlan = (text: string, root: string): OpenedPlan => {
   if (isPath && !existsSync(file))
     throw new OrchestrationError('invalid_request', `there is no file ${text}`);
   if (isPath && statSync(file).isDirectory())
-    throw new OrchestrationError('invalid_request', `${text} is a directory: give the file of a plan`);
+    throw new OrchestrationError('invalid_request', `${text} is a directory: specify a plan file`);
   if (pathOf(name) === undefined) throw unknownPlan(text, root);
   return {
     name,
@@ -79,7 +79,7 @@ const openPlan = (text: string, root: string): OpenedPlan => {
         return readFileSync(resolve(root, dirname(planFile), path));
       } catch (error) {
         const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
-        return `the script ${path} cannot be read (${code}): its path is seen from the plan`;
+        return `the script ${path} cannot be read (${code}): the path is relative to the plan`;
       }
     },
   };

@@ -1,4 +1,4 @@
-/** Scripts as people save them. */
+/** Prepares local script files for running on nodes. */
 import { decodeTextFile } from '../../../lib/text/index.ts';
 
 /** With a byte-order mark, in UTF-16, or with CR LF behind the first line. */

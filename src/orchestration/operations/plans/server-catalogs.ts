@@ -79,9 +79,9 @@ export const catalogsOfServer = async (
     if (result?.catalogs !== undefined) {
       if (!isCheck) known.push({ step, node, values: joined(result.catalogs) });
     } else if (result?.outcome === 'failed') {
-      const problem = `step ${step}: ${result.cause ?? 'Puppet has not said why'}`;
+      const problem = `step ${step}: ${result.cause ?? 'Puppet gave no reason'}`;
       failures.set(problem, [...(failures.get(problem) ?? []), node]);
-    } else unanswered.set(node, result?.cause ?? `it has not begun within ${beginWithinMs / 1000} s`);
+    } else unanswered.set(node, result?.cause ?? `the node did not start within ${beginWithinMs / 1000} s`);
   };
   const byNode = new Map<string, Question[]>();
   for (const question of questions) {

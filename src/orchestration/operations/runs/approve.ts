@@ -1,4 +1,4 @@
-/** Answers a step that asks a person. */
+/** Approves or refuses a step that is waiting for approval. */
 import { hasErrorCode } from '../../../protocol/index.ts';
 import { answerGiven, answerTo, approvalKey } from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
@@ -30,16 +30,22 @@ export const answerStep = async (
   if (step === undefined) {
     const last = facts.run.plan.steps.findLast(({ name }) => facts.approvals.has(name))?.name;
     const given = last === undefined ? '' : answerGiven(last, await answerOf(last));
-    throw new NoQuestionError(`the run ${address.run} asks nothing now`, given);
+    throw new NoQuestionError(`run ${address.run} is not waiting for approval`, given);
   }
   if (wanted === undefined && asking.length > 1)
-    throw new OrchestrationError('invalid_request', `several steps ask: name one of ${asking.join(', ')}`);
+    throw new OrchestrationError(
+      'invalid_request',
+      `several steps are waiting for approval: specify one of ${asking.join(', ')}`,
+    );
   const before = await answerOf(step);
   const given = answerGiven(step, before);
   if (!asking.includes(step) || given !== '') {
     const others = asking.filter((name) => name !== step);
-    const hint = others.length === 0 ? 'no step does' : `${others.join(', ')} does`;
-    throw new NoQuestionError(`the step ${step} asks nothing now, ${hint}`, given);
+    const hint =
+      others.length === 0
+        ? 'nor is any other step'
+        : `but ${others.join(', ')} ${others.length === 1 ? 'is' : 'are'}`;
+    throw new NoQuestionError(`step ${step} is not waiting for approval, ${hint}`, given);
   }
   try {
     const operation = answerTo(approvalKey(address.plan, address.run, step), before, refusal);
@@ -47,6 +53,9 @@ export const answerStep = async (
     return step;
   } catch (error) {
     if (!hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
-    throw new NoQuestionError(`the step ${step} asks nothing now`, answerGiven(step, await answerOf(step)));
+    throw new NoQuestionError(
+      `step ${step} is not waiting for approval`,
+      answerGiven(step, await answerOf(step)),
+    );
   }
 };

@@ -1,4 +1,4 @@
-/** Cancels runs of plans, and what single nodes have been asked to do. */
+/** Cancels runs, and the orders of individual nodes. */
 import { hasErrorCode, resolveTo } from '../../../protocol/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
@@ -81,12 +81,12 @@ const refusePlans = async (
     if ((await listRuns(client, name, { timeoutMs })).length > 0)
       throw new OrchestrationError(
         'invalid_request',
-        `${name} is a plan, and no node. This ends its newest run: futurestore plan cancel ${name}`,
+        `${name} is a plan, not a node. To cancel its latest run: futurestore plan cancel ${name}`,
       );
     if ((await runWithId(client, name, timeoutMs)) !== undefined)
       throw new OrchestrationError(
         'invalid_request',
-        `${name} is a run, and no node. This ends it: futurestore plan cancel ${name}`,
+        `${name} is a run, not a node. To cancel it: futurestore plan cancel ${name}`,
       );
   }
 };

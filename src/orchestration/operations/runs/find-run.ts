@@ -1,4 +1,4 @@
-/** Finds runs by what people type: an id, or the name of a plan for its newest run. */
+/** Finds a run by its id, or the latest run of a plan by the plan's name. */
 import type { Future } from '../../../protocol/index.ts';
 import {
   planPartOf,
@@ -61,7 +61,7 @@ export const runWithId = async (
     .join(', ');
   throw new OrchestrationError(
     'invalid_request',
-    `the plans ${plans} each have a run ${id}: give the name of a plan for its newest run`,
+    `the plans ${plans} each have a run ${id}: specify a plan name to select its latest run`,
   );
 };
 
@@ -75,8 +75,6 @@ export const findRun = async (
   const found = newest ?? (text === undefined ? undefined : await runWithId(client, text, timeoutMs));
   if (found !== undefined) return found;
   const problem =
-    text === undefined
-      ? 'there is no run that you may see'
-      : `there is no run ${text}, and no run of a plan with this name`;
+    text === undefined ? 'no runs are visible to you' : `no run has the id or plan name ${text}`;
   throw new OrchestrationError('not_found', `${problem}: see futurestore plan list`);
 };

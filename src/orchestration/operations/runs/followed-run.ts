@@ -1,4 +1,4 @@
-/** One run of a plan, as the store has it at this moment. A subscription keeps it up to date. */
+/** The current state of one run in the store, kept up to date by a subscription. */
 import {
   nodeOfKey,
   ordersOfRunPattern,
@@ -48,7 +48,7 @@ const waitText = ({ value }: Future): string | undefined => {
   if (wait === undefined) return undefined;
   const keys = wait.kind === 'sets' ? [...new Set(wait.sets.flat())] : [wait.pattern];
   const more = keys.length > 1 ? ` and ${keys.length - 1} more` : '';
-  return `${placeText(wait)} waits for ${keys[0] ?? ''}${more}`;
+  return `${placeText(wait)} is waiting for ${keys[0] ?? ''}${more}`;
 };
 
 export class FollowedRun {

@@ -1,5 +1,5 @@
-/** The runs of plans, one summary for each. */
-import { readPlanResult } from '../../plans/index.ts';
+/** Lists runs, with one summary each. */
+import { isAdHoc, readPlanResult, readPlanRun, runTitle, shownCause } from '../../plans/index.ts';
 import { nameOf } from '../../waits/index.ts';
 import type { OperationContext } from '../context.ts';
 import { listRuns } from './find-run.ts';
@@ -44,3 +44,20 @@ export const listPlanRuns = async (
   plan = '*',
 ): Promise<readonly ListedRun[]> =>
   (await listRuns(client, plan, { timeoutMs, values: true })).map(listedRun);
+
+/** The same for people: an ad hoc run has its title in place of a plan name, if the caller may read the run. */
+export const listShownRuns = async (
+  { client, timeoutMs }: OperationContext,
+  plan = '*',
+): Promise<readonly ListedRun[]> =>
+  (await listRuns(client, plan, { timeoutMs, values: true })).map((known) => {
+    const listed = listedRun(known);
+    const read = known.future.value && readPlanRun(known.future.value);
+    if (read?.ok !== true || !isAdHoc(read.value.plan)) return listed;
+    const { cause } = listed;
+    return {
+      ...listed,
+      plan: runTitle(read.value.plan),
+      ...(cause !== undefined && { cause: shownCause(read.value.plan, cause) }),
+    };
+  });

@@ -1,4 +1,4 @@
-/** All that nodes have printed in a run, as far as they keep it. */
+/** The full output of a run, as far as the nodes still have it. */
 import { amountOfBytes } from '../../../lib/text/index.ts';
 import { OutputReader } from '../../outputs/index.ts';
 import { isOutcome, orderKey } from '../../plans/index.ts';
@@ -74,7 +74,7 @@ const nodesWithOutput = async (
   const chosen = selectors.length === 0 ? targets : await selectAmong(context, selectors, nodes);
   const plain = new Set(chosen.filter((node) => cards.get(node)?.card?.ownSchedule !== undefined));
   if (plain.size > 0) {
-    const why = `no relay keeps the output of ${namesOf(plain)}: PuppetDB has the reports`;
+    const why = `no output is available from ${namesOf(plain)} without a relay: see the reports in PuppetDB`;
     if (plain.size === chosen.length) throw new OrchestrationError('not_found', why);
     warn(context, why);
   }
@@ -126,7 +126,7 @@ export const readOutput = async (
       if (omittedBytes > 0)
         warn(
           context,
-          `${outputTitle({ ...one, attempt })}: the first ${amountOfBytes(omittedBytes)} are not kept`,
+          `${outputTitle({ ...one, attempt })}: the first ${amountOfBytes(omittedBytes)} were discarded`,
         );
       if (onChunk === undefined) output.text += decoder.decode(bytes, { stream: !part.isLast });
       else onChunk({ ...one, attempt, bytes, isFirst: part === first, hasSiblings: wanted.length > 1 });

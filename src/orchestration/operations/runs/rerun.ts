@@ -1,7 +1,15 @@
 /** Lets nodes repeat their last work. */
 import { visible } from '../../../lib/text/index.ts';
 import type { Future } from '../../../protocol/index.ts';
-import { lastStepOf, orderKey, planOfSteps, readPlanResult, readPlanRun } from '../../plans/index.ts';
+import {
+  isAdHoc,
+  lastStepOf,
+  orderKey,
+  planOfSteps,
+  readPlanResult,
+  readPlanRun,
+  withSelectors,
+} from '../../plans/index.ts';
 import type { Step, WorkLimits } from '../../plans/index.ts';
 import { nameOf } from '../../waits/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
@@ -18,6 +26,7 @@ export interface LastWork extends RunAddress {
   /** Its targets are the nodes that have done it last. */
   readonly step: Step;
   readonly startedBy: string;
+  readonly isAdHoc: boolean;
 }
 
 /** With more nodes, the orders of all nodes are listed at once. */
@@ -65,6 +74,7 @@ const lastWorkOf = async (
         plan: known.plan,
         run: id,
         startedBy: nameOf(run.producer),
+        isAdHoc: isAdHoc(read.value.plan),
         step: { ...step, targets: [...before, node] },
       });
     }
@@ -80,7 +90,7 @@ export interface RerunRequest {
 
 export const rerunNodes = async (
   context: OperationContext,
-  { nodes, known }: Targets,
+  { nodes, known, selectors }: Targets,
   { limits = {}, confirm }: RerunRequest = {},
 ): Promise<StartedRun> => {
   const works = await lastWorkOf(context.client, nodes, context.timeoutMs);
@@ -90,9 +100,9 @@ export const rerunNodes = async (
   if (without.length > 0)
     throw new OrchestrationError(
       'not_found',
-      `nothing is known that ${without.join(', ')} could do again: use futurestore run`,
+      `no earlier work to repeat was found for ${without.join(', ')}: use futurestore run`,
     );
   refuseSigned(steps);
-  const run = { plan: planOfSteps('rerun', steps, limits), noop: false, skip: [] };
+  const run = { plan: withSelectors(planOfSteps('rerun', steps, limits), selectors), noop: false, skip: [] };
   return launchRun(context, run, { known, beforeStart: () => confirm?.(works) });
 };

@@ -22,7 +22,7 @@ export const refuseSigned = (steps: readonly Step[]): void => {
   if (steps.some(isSigned))
     throw new OrchestrationError(
       'signed_work',
-      'what an operator has signed is good for one time: give the command with --key again, for the nodes that are left',
+      'signed work can run only once: repeat the command with --key for the remaining nodes',
     );
 };
 
@@ -53,33 +53,30 @@ export const resumeRun = async (
   ]);
   const before = readPlanRun(began?.value ?? new Uint8Array());
   if (!before.ok)
-    throw new OrchestrationError('not_found', `the run ${run} can not be resumed: ${before.problem}`);
+    throw new OrchestrationError('not_found', `run ${run} cannot be resumed: ${before.problem}`);
   if (ended === undefined || ended.state === 'pending')
     throw new OrchestrationError(
       'still_running',
-      `the run ${run} goes on: see it with futurestore plan status ${run}`,
+      `run ${run} is still in progress: check it with futurestore plan status ${run}`,
     );
   const result = readPlanResult(ended.value ?? new Uint8Array());
   if (!result.ok)
     throw new OrchestrationError(
       'unreadable',
-      `nothing is known of what was ok in the run ${run}: begin a new one`,
+      `run ${run} has no record of which work succeeded: start a new run`,
     );
   if (result.value.outcome === 'ok')
     throw new OrchestrationError(
       'nothing_to_resume',
-      `the run ${run} has ended ok, so nothing is left to do: begin a new one`,
+      `run ${run} succeeded, so there is nothing to resume: start a new run`,
     );
   if (began === undefined || !isUnchanged(began, ended))
-    throw new OrchestrationError(
-      'run_changed',
-      `somebody has changed the run ${run} since it has ended: begin a new one`,
-    );
+    throw new OrchestrationError('run_changed', `run ${run} was modified after it finished: start a new run`);
   const { value } = before;
   if (value.plan.steps.length === 0)
     throw new OrchestrationError(
       'nothing_to_resume',
-      `the plan of the run ${run} could not begin, so there is nothing to go on from: begin a new one`,
+      `the plan of run ${run} could not start, so there is nothing to resume: start a new run`,
     );
   refuseSigned(value.plan.steps);
   const resumed = resumedRun(value, run, result.value);

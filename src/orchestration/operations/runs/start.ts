@@ -1,6 +1,6 @@
 /** Starts runs. All other operations that start one end in `launchRun`. */
 import { randomBytes } from 'node:crypto';
-import { planOfWork, runIdAt, startRunWrite } from '../../plans/index.ts';
+import { planOfWork, runIdAt, runTitle, startRunWrite, withSelectors } from '../../plans/index.ts';
 import type { KnownNode, Plan, PlanRun, Work, WorkLimits } from '../../plans/index.ts';
 import { clusterTime } from '../context.ts';
 import type { OperationContext } from '../context.ts';
@@ -13,6 +13,8 @@ import { withLuggage } from '../work/sent-work.ts';
 import type { RunAddress } from './followed-run.ts';
 
 export interface StartedRun extends RunAddress {
+  /** See `runTitle`. */
+  readonly title: string;
   /** For targets without a relay: when their own schedule runs Puppet next, which explains why the run takes long. */
   readonly delays: readonly string[];
 }
@@ -37,7 +39,12 @@ export const launchRun = async (
   const atMs = await clusterTime(context);
   const id = runIdAt(atMs, randomBytes(6));
   await client.batch([startRunWrite(run, { id, atMs, windowMs })], { timeoutMs });
-  return { plan: run.plan.name, run: id, delays: scheduleLines(run.plan, known, atMs) };
+  return {
+    plan: run.plan.name,
+    run: id,
+    title: runTitle(run.plan),
+    delays: scheduleLines(run.plan, known, atMs),
+  };
 };
 
 export interface StartRequest extends PlanRequest {
@@ -65,7 +72,10 @@ const skippedSteps = ({ steps }: Plan, { from, skip = [] }: StartRequest): reado
   const before = first === undefined ? [] : names.slice(0, names.indexOf(first));
   const skipped = new Set([...before, ...skip.flatMap(meant)]);
   if (skipped.size === names.length)
-    throw new OrchestrationError('invalid_request', 'no step of the plan is left: skip fewer of them');
+    throw new OrchestrationError(
+      'invalid_request',
+      'all steps of the plan would be skipped: skip fewer steps',
+    );
   return [...skipped];
 };
 
@@ -88,7 +98,9 @@ export interface WorkRequest extends Pick<LaunchOptions, 'beforeStart'> {
 /** Starts a plan of one step. */
 export const startWork = (
   context: OperationContext,
-  { nodes, known }: Targets,
+  { nodes, known, selectors }: Targets,
   { name, work, limits = {}, noop = false, beforeStart }: WorkRequest,
-): Promise<StartedRun> =>
-  launchRun(context, { plan: planOfWork(name, work, nodes, limits), noop, skip: [] }, { known, beforeStart });
+): Promise<StartedRun> => {
+  const plan = withSelectors(planOfWork(name, work, nodes, limits), selectors);
+  return launchRun(context, { plan, noop, skip: [] }, { known, beforeStart });
+};

@@ -18,7 +18,7 @@ export const stateOfRun = ({ address, facts, view }: FollowedRun): RunState => {
   if (facts !== undefined && view !== undefined) return { facts, view };
   throw new OrchestrationError(
     'not_found',
-    `the run ${address.run} is no longer there, or was written by a newer version of futurestore`,
+    `run ${address.run} no longer exists, or was written by a newer version of futurestore`,
   );
 };
 

@@ -95,7 +95,7 @@ export const storeSchedule = async (
   if (before !== undefined && !replaces)
     throw new OrchestrationError(
       'name_taken',
-      `there is a schedule ${name}: replace it with --replace, or take another name`,
+      `the schedule ${name} already exists: use --replace, or choose another name`,
     );
   // The run that the earlier schedule has begun may still go on.
   const run = before && knownSchedule(before, stateBefore)?.state.run;

@@ -41,7 +41,7 @@ export const checkScheduleName = (name: string): void => {
   if (!isSegment(name))
     throw new OrchestrationError(
       'invalid_request',
-      `${name} can not be the name of a schedule: take letters, digits and dashes`,
+      `${name} is not a valid schedule name: use letters, digits and dashes`,
     );
 };
 
@@ -57,7 +57,8 @@ const checkTimes = ({ begins, zone, windowMs }: ScheduleRequest, nowMs: number):
     return;
   }
   checkPositive('atMs', begins.atMs);
-  if (begins.atMs <= nowMs) refuse(timeText(begins.atMs, zone), `over: it is ${timeText(nowMs, zone)} now`);
+  if (begins.atMs <= nowMs)
+    refuse(timeText(begins.atMs, zone), `in the past: it is now ${timeText(nowMs, zone)}`);
 };
 
 /** Its runs have the caller's rights. `nowMs`: cluster time. */
@@ -112,7 +113,7 @@ const askedTask = async (
   timeoutMs: number,
 ): Promise<TaskDescription | string> => {
   const [node] = takersOf({ nodes: known.map(({ name }) => name), known }, 'task');
-  if (node === undefined) return `no node takes the task ${task}`;
+  if (node === undefined) return `no node accepts the task ${task}`;
   const answer = await askTasks(client, node, task, timeoutMs);
   const problem = `${visible(node)}: ${answer.problem ?? ''}. A schedule sends no files, so the nodes must have the module`;
   return answer.task ?? problem;

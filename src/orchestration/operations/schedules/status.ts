@@ -61,8 +61,8 @@ export const scheduleStatus = async (
     const isLate = due.kind !== 'later' && nowMs - due.atMs > promptMs;
     const problem =
       outcome === goesOn
-        ? `it waits for the end of ${run?.id ?? ''}`
-        : `no server has begun it: their logs say why, unless the one that leads is of an older version`;
+        ? `it is waiting for run ${run?.id ?? ''} to finish`
+        : 'no server has started it: check the server logs, and that the leader is not an older version';
     return { ...own, nextMs: due.atMs, ...(isLate && { problem }) };
   } catch (error) {
     return { ...own, problem: error instanceof Error ? error.message : String(error) };

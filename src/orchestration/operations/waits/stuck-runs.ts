@@ -1,4 +1,4 @@
-/** Which runs wait in vain, and why: in the words of the command waits. */
+/** Finds the Puppet runs that are stuck, and explains why as the `waits` command does. */
 import { nodeRunKey } from '../../../protocol/keys/index.ts';
 import type { NodeRun } from '../../waits/index.ts';
 import type { StoreClient } from '../context.ts';
@@ -27,7 +27,7 @@ export const whyInVain = async (
       const missing = vain.get(stored.key);
       if (run === undefined || missing === undefined) return [];
       const { story, advice } = missing;
-      return [[run, `in vain: ${story}. ${advice}`] as const];
+      return [[run, `stuck: ${story}. ${advice}`] as const];
     }),
   );
 };

@@ -22,7 +22,7 @@ export const askTasks = async (
     return read.ok ? read.value : { problem: read.problem };
   } catch (error) {
     if (!hasErrorCode(error, 'FUTURE_REJECTED') && !hasErrorCode(error, 'TIMED_OUT')) throw error;
-    const why = `${visible(node)} is away, or its Puppet server is busy`;
+    const why = `${visible(node)} is offline, or its Puppet server is busy`;
     return { problem: `no answer within ${formatDuration(timeoutMs)}: ${why}; try again` };
   } finally {
     await client.batch([deleteOperation(key)], { timeoutMs }).catch(() => undefined);
@@ -61,7 +61,7 @@ export const taskOfNodes = async (
   { nodes, known }: Targets,
 ): Promise<TaskDescription | string> => {
   const [node] = takersOf({ nodes, known }, 'task');
-  if (node === undefined) return `no node takes the task ${name}`;
+  if (node === undefined) return `no node accepts the task ${name}`;
   const { task, problem = '' } = await askTasks(client, node, name, timeoutMs);
   return task ?? `${visible(node)}: ${problem}`;
 };

@@ -41,7 +41,7 @@ export const catalogWork = async (
   }
   const without = new Set(nodes.filter((node) => !keys.has(node)));
   if (without.size > 0) {
-    const exposedBecause = `${namesOf(without)} can't read an encrypted one: the relay there is older, or may not get shared/futurestore/**`;
+    const exposedBecause = `${namesOf(without)} cannot decrypt catalogs: the relay is too old, or lacks permission to get shared/futurestore/**`;
     return { work: await workOf(catalogs), exposedBecause };
   }
   const packages = await Promise.all(

@@ -1,4 +1,4 @@
-/** Puts what is too large for orders into the store, where the relays fetch it. */
+/** Stores data that is too large for an order, for the relays to fetch. */
 import { createHash } from 'node:crypto';
 import { FuturestoreError, resolveTo } from '../../../protocol/index.ts';
 import { packagePartKey } from '../../plans/index.ts';
@@ -40,7 +40,7 @@ export const encryptFor = async (
   keys: ReadonlyMap<string, CatalogKey>,
 ): Promise<Uint8Array> => {
   const { client, timeoutMs } = context;
-  let reason = 'this command goes through a relay, which --profile avoids';
+  let reason = 'this command connects through a relay (use --profile to connect directly)';
   try {
     const sealed = await client.sealPackage?.(Buffer.from(content), [...keys.keys()], { timeoutMs });
     if (sealed !== undefined) return sealed;
@@ -48,7 +48,7 @@ export const encryptFor = async (
     if (!(error instanceof FuturestoreError) || !withoutCertificates.has(error.code)) throw error;
     reason = error.message;
   }
-  warn(context, `whoever has taken over a server could read what is sent to the nodes, because ${reason}`);
+  warn(context, `an attacker who controls a server could read what is sent to the nodes, because ${reason}`);
   return encryptCatalog(content, keys);
 };
 

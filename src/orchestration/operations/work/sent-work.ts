@@ -61,13 +61,13 @@ export const sendLuggage = async <Work extends ScriptWork | TaskWork>(
   if (without.size > 0)
     throw new OrchestrationError(
       'invalid_request',
-      `${namesOf(without)} cannot be sent files: the policies do not let the relay there get shared/futurestore/**`,
+      `cannot send files to ${namesOf(without)}: the policies do not allow the relay to get shared/futurestore/**`,
     );
   const bytes = [...files.values()].reduce((sum, { length }) => sum + length, 0);
   if (bytes > filesBytesMax)
     throw new OrchestrationError(
       'invalid_request',
-      `the files of ${work.name} have ${amountOfBytes(bytes)}, more than ${amountOfBytes(filesBytesMax)}`,
+      `the files of ${work.name} total ${amountOfBytes(bytes)}: the limit is ${amountOfBytes(filesBytesMax)}`,
     );
   const contents = areSent ? [...files] : [];
   if (areSent && modes !== undefined)
@@ -82,7 +82,7 @@ export const sendLuggage = async <Work extends ScriptWork | TaskWork>(
   if (Buffer.byteLength(text) > sentBytesMax)
     throw new OrchestrationError(
       'invalid_request',
-      `the files and sensitive parameters of ${work.name} have more than ${amountOfBytes(sentBytesMax)}: let the nodes fetch them from somewhere else`,
+      `the files and sensitive parameters of ${work.name} exceed ${amountOfBytes(sentBytesMax)}: have the nodes download them instead`,
     );
   const packed = packageOf(await encryptFor(context, text, keys));
   await publish(context, packed);

@@ -1,4 +1,4 @@
-/** Work that brings new code, with an operator's signature. Without it no node would carry it out. */
+/** Signs work that brings new code. Nodes refuse such work without an operator's signature. */
 import { randomBytes } from 'node:crypto';
 import { programText, runIdAt } from '../../plans/index.ts';
 import type { PackageFacts, ProgramWork, SignedText, SignedWork, Work } from '../../plans/index.ts';

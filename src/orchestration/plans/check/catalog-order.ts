@@ -1,4 +1,4 @@
-/** What comes after what in a catalog: by containment, by the relations that its author wrote, and by the paths of files. */
+/** The order of resources in a catalog: by containment, by explicit relationships, and by file paths. */
 import type { parseJson } from '../../../protocol/index.ts';
 
 export type JsonValue = ReturnType<typeof parseJson>;

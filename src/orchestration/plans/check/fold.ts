@@ -1,6 +1,6 @@
 /**
- * A plan with fewer targets that can get into the same trouble. Of targets that take part in the same steps and whose work waits and
- * publishes alike, two are enough: one that is ok and one that fails. Where a step has a limit, a third one comes after both.
+ * Reduces a plan to fewer targets while keeping its possible problems. Among targets with the same steps, waits and published
+ * values, two are enough: one that succeeds and one that fails. If a step has a limit, a third comes after both.
  */
 import { matches, parsePattern } from '../../../protocol/scopes/index.ts';
 import type { Wait } from '../../../protocol/waiting/index.ts';

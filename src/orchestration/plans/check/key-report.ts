@@ -100,7 +100,7 @@ export const keysOfPlan = (
       publishedBy: own.length === 0 && publisher !== undefined ? [`${publisher} (already published)`] : own,
       awaitedBy: [
         ...(awaited.get(key) ?? []),
-        ...[...(earlier.get(key) ?? [])].map((node) => `${node} in its last run`),
+        ...[...(earlier.get(key) ?? [])].map((node) => `${node} in its last Puppet run`),
       ],
     };
   });

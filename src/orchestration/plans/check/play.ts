@@ -1,6 +1,6 @@
 /**
- * A plan that is played: the engine decides, and simulated nodes do what it orders. They publish and await what is known of their
- * catalogs, and may fail at any time. Where a run is at some moment fits into a few bytes, so that `search.ts` can look at many.
+ * Simulates a run: the engine decides, and simulated nodes carry out its orders. They publish and await what is known of their
+ * catalogs, and can fail at any time. A state fits into a few bytes, so that `search.ts` can visit many.
  */
 import type { OrderFacts, StateFacts } from '../engine/facts.ts';
 import { preparedRun } from '../engine/prepared-run.ts';

@@ -1,6 +1,6 @@
 /**
- * Looks for a moment in which a played plan can't go on, and for the steps that are carried out in some run. All runs are looked at, the
- * short ones first. Where it does not matter who is first, only one order is tried.
+ * Searches all simulated runs of a plan, shortest first, for a state that is stuck and for the steps that can run. Where the
+ * order of events does not matter, only one order is tried.
  */
 import type { Event, Moment, Move, Moves, Play } from './play.ts';
 

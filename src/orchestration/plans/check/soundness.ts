@@ -1,4 +1,4 @@
-/** Whether a plan always comes to its end, and what each failure leads to, in the plan's words. */
+/** Whether a plan always finishes, and the effect of each failure, in terms of the plan's steps. */
 import { isOk } from '../order.ts';
 import type { Plan, Step } from '../plan.ts';
 import { earlierOf, failsPlan, limitsOf, withTurnAsLimit } from '../engine/rules.ts';
@@ -90,7 +90,7 @@ const sliceOf = (plan: Plan, values: PlanValues, names: readonly string[]): Plan
 const eventTexts = (event: Event, steps: ReadonlySet<string>): readonly string[] => {
   const parts = event.kind === 'orders' ? event.parts : [event.part];
   const texts = {
-    orders: 'begins',
+    orders: 'gets its order',
     starts: 'starts',
     publishes: event.kind === 'publishes' ? `publishes ${event.key}` : '',
     ends: event.kind === 'ends' ? (event.end === 'failed' ? 'fails' : `is ${event.end}`) : '',
@@ -172,7 +172,7 @@ const endText: Readonly<Record<End, readonly [one: string, several: string]>> = 
   ok: ['runs', 'run'],
   failed: ['also fails', 'also fail'],
   skipped: ['is skipped', 'are skipped'],
-  'left out': ['is left out', 'are left out'],
+  'left out': ['is not needed', 'are not needed'],
 };
 
 const listText = (names: readonly string[]): string =>
@@ -193,6 +193,6 @@ const consequences = (failed: string, before: PlayedRun['ends'], { steps, ends }
   const isStuck = steps.some(({ outcome }) => outcome === undefined);
   return [
     ...texts,
-    isStuck ? 'the plan gets stuck' : hasFailed ? 'the plan has failed' : 'the plan is ok',
+    isStuck ? 'the plan gets stuck' : hasFailed ? 'the plan fails' : 'the plan succeeds',
   ].join('; ');
 };

@@ -1,4 +1,4 @@
-/** Why a run can't go on: who waits for what, and why that doesn't come. */
+/** Explains why a run is stuck: who waits for what, and why it is never published. */
 import { earlierOf } from '../engine/rules.ts';
 import { placeText } from '../../waits/index.ts';
 import { hasEnded, person, type Moment, type Part, type Play } from './play.ts';

@@ -1,4 +1,4 @@
-/** What a step, or one of its targets, needs before it begins. */
+/** The preconditions for starting a step, or one of its targets. */
 import { goesOnAlone, holds, isMetBy, limitsOf, needsOf, voiceOf, type Voice } from '../engine/rules.ts';
 import type { Condition, Step } from '../plan.ts';
 import type { Fact, NetBuilder, PlannedTransition } from './net-builder.ts';

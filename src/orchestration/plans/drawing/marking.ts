@@ -1,4 +1,4 @@
-/** How a run of a plan stands, as the marking of its net. */
+/** The status of a run, as a marking of its plan's net. */
 import { incidenceOfNet, playOut, type Net } from '../../nets/index.ts';
 import { isOk, isOutcome } from '../order.ts';
 import type { Plan } from '../plan.ts';

@@ -1,4 +1,4 @@
-/** The part of the net that is one step: its targets begin, each one ends somehow, and the step has ended when all have. */
+/** The part of the net for one step: its targets start, each reaches an outcome, and the step finishes when all have. */
 import { limitsOf } from '../engine/rules.ts';
 import { conclusion } from './events.ts';
 import { passGate } from './gates.ts';

@@ -1,4 +1,4 @@
-/** The names of a step's places and transitions, and what it answers when it is asked how it has ended. */
+/** The names of a step's places and transitions, and the outcomes that later steps can test. */
 import { isOk } from '../order.ts';
 import type { Step } from '../plan.ts';
 import { limitsOf, type StepEnd } from '../engine/rules.ts';

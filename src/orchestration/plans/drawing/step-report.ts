@@ -1,4 +1,4 @@
-/** What later steps may want to know of a step. Only what they ask for gets into the net. */
+/** The outcomes of a step that later steps test. Only those that are tested become part of the net. */
 import { isOk, type Outcome } from '../order.ts';
 import type { Step } from '../plan.ts';
 import type { StepEnd } from '../engine/rules.ts';

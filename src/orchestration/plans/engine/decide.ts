@@ -104,7 +104,7 @@ const failureOf = ({ steps }: RunState): string | undefined => {
   // A step that was skipped says less about the cause.
   const first = failed.find(({ outcome }) => outcome !== 'skipped') ?? failed[0];
   if (first?.outcome === undefined) return undefined;
-  return words.stepFailedBefore(first.step.name, first.outcome, first.reason ?? '');
+  return words.stepFailed(first.step, first.outcome, first.reason ?? '');
 };
 
 const openOrders = ({ orders }: RunFacts, planResult: PlanResult): readonly EndedOrder[] => {

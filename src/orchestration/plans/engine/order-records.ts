@@ -1,4 +1,4 @@
-/** The orders of one run, as their futures tell. */
+/** The orders of one run, read from their futures. */
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
 import type { Read } from '../../../protocol/schemas/index.ts';
 import { isTakenBack, type Order, type OrderResult } from '../order.ts';

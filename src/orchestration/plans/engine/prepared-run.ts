@@ -1,4 +1,4 @@
-/** What is the same for a plan as long as it runs, and whether it can run at all. */
+/** What is constant throughout a run, and whether its plan can run at all. */
 import { approvalKey, orderKey } from '../../../protocol/keys/index.ts';
 import { isSegment, keyProblem } from '../../../protocol/scopes/index.ts';
 import type { Plan, PlanRun, Step } from '../plan.ts';
@@ -47,7 +47,7 @@ export const preparedRun = (run: PlanRun, id: string): PreparedRun => {
 /** Any client may write a run. So this checks all that the engine relies on, not only what `compilePlan` can get wrong. */
 const planProblem = ({ name, steps }: Plan, id: string): string | undefined => {
   if (steps.length === 0) return 'the plan has no steps';
-  if (steps.length > stepsMax) return `the plan has ${steps.length} steps, at most ${stepsMax} are possible`;
+  if (steps.length > stepsMax) return `the plan has ${steps.length} steps: the limit is ${stepsMax}`;
   const names = new Set(steps.map((step) => step.name));
   const earlier = new Set<string>();
   for (const step of steps) {
@@ -68,7 +68,7 @@ const stepProblem = (
   const needed = [...step.require, ...step.after, ...said, ...step.when.flatMap(({ steps }) => steps)];
   const later = needed.find((other) => !earlier.has(other));
   if (later !== undefined) return `no earlier step is called ${later}`;
-  if (!isSegment(longestOrder(step))) return 'its name can not be part of a key';
+  if (!isSegment(longestOrder(step))) return 'its name cannot be part of a key';
   // Their orders would have the same names.
   for (const part of ['reboot', 'check'] as const)
     if (step[part] !== undefined && names.has(`${step.name}.${part}`))
@@ -77,7 +77,7 @@ const stepProblem = (
   if (step.targets.length === 0) return 'it has no targets';
   if (new Set(step.targets).size < step.targets.length) return 'a target is named twice';
   const wrong = step.targets.find((node) => !isSegment(node));
-  return wrong === undefined ? undefined : `${wrong} can not be the name of a node`;
+  return wrong === undefined ? undefined : `${wrong} is not a valid node name`;
 };
 
 /**

@@ -1,4 +1,4 @@
-/** What is kept of a run when it has ended: what a later run can go on with, and who was left out. */
+/** The stored result of a finished run: what a resumed run can skip, and which nodes failed or were skipped. */
 import { limits } from '../../../protocol/index.ts';
 import { isOk, type OrderResult } from '../order.ts';
 import type { PlanResult, PlanRun, StepResult } from '../plan.ts';

@@ -1,9 +1,9 @@
 /**
- * The rules of a plan, each of them once. Only here do the words of a step mean anything: what it needs of earlier steps, whether it takes
- * part, when its targets take their turns, and how it has ended. Everybody else asks these functions: the engine (`run-state.ts`), which
- * decides and shows by them; `plan check`, which plays the engine; and the drawing of a plan's Petri net.
+ * The rules of a plan, each defined once. Only this file gives meaning to a step's keywords: what the step needs from earlier
+ * steps, whether it takes part, when its targets start, and its outcome. The engine (`run-state.ts`), `plan check` and the Petri
+ * net drawing all call these functions.
  *
- * docs/internals/orchestration.md says how to add a word.
+ * docs/internals/orchestration.md explains how to add a keyword.
  */
 import { isOk, type Outcome } from '../order.ts';
 import type { Condition, Step } from '../plan.ts';

@@ -1,6 +1,6 @@
 /**
- * How a run stands: which targets work, wait, have ended or can begin, and why. It follows from the facts by the rules, and from nothing
- * else. Both what is decided and what is shown come from here, so they can't contradict each other.
+ * The state of a run: which targets are working, waiting, finished or ready to start, and why. It is derived only from the facts
+ * and the rules. Both decisions and views come from it, so they cannot contradict each other.
  */
 import assert from 'node:assert/strict';
 import { isOk, type Outcome } from '../order.ts';
@@ -194,7 +194,7 @@ const gateAfterStep = (need: EarlierStep): Gate => {
   // What was skipped says already who has failed.
   return {
     kind: 'closed',
-    reason: outcome === 'skipped' ? reason : words.stepFailedBefore(step.name, outcome, reason),
+    reason: outcome === 'skipped' ? reason : words.stepFailed(step, outcome, reason),
   };
 };
 
@@ -364,17 +364,15 @@ const summary = (
   let hasEnded = true;
   let hasChanged = false;
   const bad = new Map<Outcome, number>();
-  let first: { readonly node: string; readonly state: TargetState } | undefined;
+  const failures: words.NodeFailure[] = [];
   for (const [place, state] of states.entries()) {
-    const { outcome, attempt } = state;
+    const { outcome, attempt, reason = '' } = state;
     hasBegun ||= attempt > 0;
     if (outcome === undefined) hasEnded = false;
     else if (isOk(outcome)) hasChanged ||= outcome === 'changed';
     else {
       bad.set(outcome, (bad.get(outcome) ?? 0) + 1);
-      // Those that were skipped say less about the cause.
-      if (first === undefined || (first.state.outcome === 'skipped' && outcome !== 'skipped'))
-        first = { node: step.targets[place] ?? '', state };
+      if (outcome !== 'skipped') failures.push({ node: step.targets[place] ?? '', reason });
     }
   }
   if (!hasEnded) {
@@ -382,9 +380,11 @@ const summary = (
     return { hasBegun, ...(!hasBegun && state?.reason !== undefined && { reason: state.reason }) };
   }
   const outcome = outcomeOfStep(step, { hasChanged, bad });
-  if (isOk(outcome) || first === undefined) return { hasBegun, outcome };
-  const failures = [...bad.values()].reduce((sum, count) => sum + count, 0);
-  const { reason = '' } = first.state;
-  const cause = outcome === 'skipped' ? reason : `${first.node}: ${reason}`;
-  return { hasBegun, outcome, reason: words.someFailed(failures, step.targets.length, cause) };
+  if (isOk(outcome)) return { hasBegun, outcome };
+  const [first, ...others] = failures;
+  // A skipped target's reason already names the failure that caused it.
+  if (first === undefined)
+    return { hasBegun, outcome, reason: states.find((one) => one.outcome === 'skipped')?.reason ?? '' };
+  const counts = { skipped: bad.get('skipped') ?? 0, targets: step.targets.length };
+  return { hasBegun, outcome, reason: words.failedOn(outcome, { first, others, ...counts }) };
 };

@@ -1,4 +1,4 @@
-/** What nodes have said in earlier steps: it decides who takes part, and becomes parameters. */
+/** The results of earlier steps, which decide whether a target takes part and supply parameters. */
 import { jsonText } from '../parameter-values.ts';
 import type { ParameterValue } from '../parameter-values.ts';
 import { streamsOf } from '../order.ts';
@@ -100,9 +100,9 @@ export const withValues = (
   const found: Record<string, ParameterValue> = {};
   for (const { parameter, ...path } of values) {
     const value = valueAt(earlier, path, node);
-    if (value === undefined) return `step ${path.step} has said nothing for the parameter ${parameter}`;
+    if (value === undefined) return `step ${path.step} returned no value for the parameter ${parameter}`;
     if (!isOfUse(value))
-      return `what step ${path.step} has said is too large or too deeply nested for the parameter ${parameter}`;
+      return `the result of step ${path.step} is too large or too deeply nested for the parameter ${parameter}`;
     found[parameter] = value;
   }
   if (work.kind === 'task') return { ...work, parameters: { ...work.parameters, ...found } };

@@ -1,4 +1,4 @@
-/** How far one target is with one step, as its orders tell. */
+/** The progress of one target in one step, derived from its orders. */
 import { orderKey } from '../../../protocol/keys/index.ts';
 import { reconnectMs } from '../default-limits.ts';
 import { isOk, isTakenBack, type OrderResult, type Outcome } from '../order.ts';

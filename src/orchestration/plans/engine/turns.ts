@@ -1,6 +1,6 @@
 /**
- * How targets take the turn of their step. It is the one that ordinary runs of Puppet and `futurestore turn` take: see
- * `protocol/waiting/turns.ts`. So a target stands in the same line, and begins when the node has its turn.
+ * How targets acquire their step's turn. Regular Puppet runs and `futurestore turn` use the same turn (see
+ * `protocol/waiting/turns.ts`), so a target joins the same queue and starts when its node holds the turn.
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
 import { isAbandoned, type PlanTurn } from '../../../protocol/waiting/index.ts';

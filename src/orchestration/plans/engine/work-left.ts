@@ -1,4 +1,4 @@
-/** What a run of a plan still has for each node. */
+/** The work that a run still has for each node. */
 import { isOutcome } from '../order.ts';
 import type { PlanView } from '../view.ts';
 import type { RunFacts } from './facts.ts';

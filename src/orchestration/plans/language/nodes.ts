@@ -1,4 +1,4 @@
-/** Chooses nodes as people think of them: by name, by what is known of them, or by a name that was given to several. */
+/** Evaluates selectors: chooses nodes by name, by variables, facts and classes, or by group. */
 import { factValues, isFactKnown } from '../facts.ts';
 import type { NodeCard } from '../node-card.ts';
 import { advice, knownNames, listed, shown } from './problems.ts';

@@ -1,4 +1,4 @@
-/** Reads how people choose nodes: `web*`, `role=web`, or `facts.os.family=RedHat and not (group=canary or db1)`. */
+/** Parses selectors: `web*`, `role=web`, or `facts.os.family=RedHat and not (group=canary or db1)`. */
 import { shown } from './problems.ts';
 
 export type Selection =

@@ -1,4 +1,4 @@
-/** The JSON of what a catalog waits for and publishes, as a node tells it. */
+/** The JSON in which a node reports what a catalog awaits and publishes. */
 import {
   byMember,
   checked,
@@ -18,7 +18,7 @@ import { fromOne, fromZero } from './json.ts';
 
 const place = { what: optional(text), file: optional(text), line: optional(fromZero) };
 const anyWait = { atLeast: optional(fromOne), ...place };
-const pattern = matching((one) => parsePattern(one).ok, 'a pattern of keys');
+const pattern = matching((one) => parsePattern(one).ok, 'a key pattern');
 
 const setsWait = converted(object({ sets: list(list(futureKey, 1), 1), ...anyWait }), (wait): Wait => ({
   kind: 'sets',
@@ -37,6 +37,6 @@ export const catalogValues: Schema<CatalogValues> = checked(
   }),
   ({ waits, owes }) => {
     const wrong = owes.findIndex(({ after }) => after.some((index) => index >= waits.length));
-    return wrong < 0 ? undefined : [['owes', wrong], 'must come after waits that are there'];
+    return wrong < 0 ? undefined : [['owes', wrong], 'must refer to existing waits'];
   },
 );

@@ -1,4 +1,4 @@
-/** What nodes are chosen by, beside their cards. All of it is stored as JSON. */
+/** The JSON of the other data that selectors use besides node records: groups, classes and PuppetDB answers. */
 import type { Future } from '../../../protocol/index.ts';
 import { groupOfKey, nodeOfKey } from '../../../protocol/keys/index.ts';
 import { list, object, optional, text } from '../../../protocol/schemas/index.ts';

@@ -1,6 +1,7 @@
 /**
- * The first servers with plans fail a run that has a word which they do not know, and end what its nodes are doing. So such a run is stored as
- * the description of a plan that they can read, and that only asks a question. As long as one of them leads, the run waits.
+ * The first servers that supported plans fail a run with an unknown field, and cancel its orders. Such a run is therefore stored
+ * as the description of a plan that they can read, whose only step is an approval. The run waits while one of those servers
+ * leads.
  */
 import type { Plan, PlanRun, Step } from '../plan.ts';
 import { settingsUsedBy } from '../work.ts';
@@ -29,7 +30,7 @@ export const isKnownToFirstServers = ({ plan, untilMs }: PlanRun): boolean =>
 
 const question: Step['work'] = {
   kind: 'approve',
-  text: 'This run goes on by itself when a newer server leads. Do not answer.',
+  text: 'This run continues automatically when a newer server becomes leader. Do not answer.',
 };
 const stepName = 'newer_servers';
 

@@ -18,7 +18,7 @@ export const readJson = <T>(
 export const written = <T>(what: string, record: T, read: (value: Uint8Array) => Read<T>): Uint8Array => {
   const value = new TextEncoder().encode(jsonText(record));
   const again = read(value);
-  if (!again.ok) throw new FuturestoreError('INVALID_ARGUMENT', `The ${what} is refused: ${again.problem}`);
+  if (!again.ok) throw new FuturestoreError('INVALID_ARGUMENT', `The ${what} is invalid: ${again.problem}`);
   return value;
 };
 
@@ -41,7 +41,7 @@ const dataWith = (longNumber: Schema<ParameterValue>): Schema<ParameterValue> =>
   return any;
 };
 
-export const data = dataWith(v.never('is a number that would be rounded: write it as a text'));
+export const data = dataWith(v.never('is a number that would be rounded: write it as a string'));
 
 /** For tasks, which get all digits of a number. */
 export const exactData = dataWith(scalar);

@@ -1,4 +1,4 @@
-/** The JSON of what a relay says about its node. */
+/** The JSON of node records. */
 import {
   converted,
   dictionary,
@@ -40,6 +40,7 @@ const nodeCard: Schema<NodeCard> = converted(
 );
 
 /** Newer versions may add fields to a card, and kinds of orders. What is unknown is ignored. */
-export const readNodeCard = (value: Uint8Array): Read<NodeCard> => readJson(value, 'the card', nodeCard);
+export const readNodeCard = (value: Uint8Array): Read<NodeCard> =>
+  readJson(value, 'the node record', nodeCard);
 
 export const writeNodeCard = (card: NodeCard): Uint8Array => written('card', card, readNodeCard);

@@ -1,4 +1,4 @@
-/** The JSON of runs of plans, and of their results. It has the names of the types. */
+/** The JSON of runs and their results. The field names match the types. */
 import * as v from 'valibot';
 import { limits } from '../../../protocol/index.ts';
 import {
@@ -36,14 +36,14 @@ const condition = strictObject({
 
 const reboot: Schema<RebootWork> = v.pipe(
   work,
-  v.guard((one) => one.kind === 'reboot', 'must restart the machine'),
+  v.guard((one) => one.kind === 'reboot', 'must be a reboot'),
 );
 
 const targetsProblem = ({ work: { kind }, targets }: Step): Problem | undefined => {
   if (kind === 'approve')
-    return targets.length > 0 ? [['targets'], 'must be empty for a question'] : undefined;
+    return targets.length > 0 ? [['targets'], 'must be empty for an approval'] : undefined;
   if (targets.length === 0) return [['targets'], 'must not be empty'];
-  return new Set(targets).size < targets.length ? [['targets'], 'has a node twice'] : undefined;
+  return new Set(targets).size < targets.length ? [['targets'], 'lists a node twice'] : undefined;
 };
 
 const step = strictObject({
@@ -78,7 +78,7 @@ const laterStepProblem = (steps: readonly Step[]): Problem | undefined => {
     const said = [...only, ...values].map(({ step: other }) => other);
     const named = [...require, ...after, ...said, ...when.flatMap((each) => each.steps)];
     if (named.some((other) => !earlier.has(other)))
-      return [[index], 'names a step that does not stand before it'];
+      return [[index], 'refers to a step that does not come before it'];
     if (earlier.has(name)) return [[index, 'name'], 'is the name of an earlier step'];
     earlier.add(name);
   }

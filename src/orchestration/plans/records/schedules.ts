@@ -1,4 +1,4 @@
-/** The JSON of schedules. It has the names of the types. */
+/** The JSON of schedules. The field names match the types. */
 import {
   byKind,
   dictionary,

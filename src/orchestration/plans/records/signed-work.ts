@@ -36,7 +36,7 @@ export const readSignedWork = (json: string): Read<SignedWork> =>
 export const programText = (program: ProgramWork): string => {
   const { signed: _, ...unsigned } = program;
   const read = readJson(jsonText(unsigned), 'the work', work);
-  if (!read.ok) throw new FuturestoreError('INVALID_ARGUMENT', `The work is refused: ${read.problem}`);
+  if (!read.ok) throw new FuturestoreError('INVALID_ARGUMENT', `The work is invalid: ${read.problem}`);
   return jsonText(read.value);
 };
 
@@ -46,14 +46,14 @@ export const readPackageFacts = (json: string): Read<PackageFacts> =>
 
 /** What the signature of an encrypted catalog says about the package. */
 export const readStoredPackage = (json: string): Read<StoredPackage> =>
-  readJson(json, 'the place of the catalog', storedPackage);
+  readJson(json, 'the location of the catalog', storedPackage);
 
 /** Of the files and the sensitive parameters of a script or a task, as JSON. Nobody need have signed them. */
 export const sentBytesMax = 16 * 1024 * 1024;
 
 /** When it is decrypted. */
-export const readSent = (json: string): Read<Sent> => readJson(json, 'what was sent', sent, Infinity);
+export const readSent = (json: string): Read<Sent> => readJson(json, 'the sent data', sent, Infinity);
 
 /** See `sentModesName`. */
 export const readSentModes = (value: Uint8Array): Read<Readonly<Record<string, number>>> =>
-  readJson(value, 'the modes of the files', modes, sentBytesMax);
+  readJson(value, 'the file modes', modes, sentBytesMax);

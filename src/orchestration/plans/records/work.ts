@@ -40,20 +40,20 @@ const named = <T>(
     return wrong === undefined ? undefined : problem(JSON.stringify(wrong.slice(0, 80)));
   });
 
-const aModuleFile = 'a file of a module, as package/tasks/init.rb';
+const aModuleFile = 'a module file, such as package/tasks/init.rb';
 const moduleFile = matching(isModuleFile, aModuleFile);
 /** What a program can be given: no string ends before its end. */
-const argument = matching((one) => !one.includes('\0'), 'a text without the character NUL');
+const argument = matching((one) => !one.includes('\0'), 'a string without NUL characters');
 const digest = matching((one) => /^[0-9a-f]{64}$/.test(one), 'a SHA-256 in 64 hexadecimal digits');
-const environment = optional(matching(isEnvironment, "the name of one of Puppet's environments"));
-const runAs = optional(matching(isUserName, 'the name of a user'));
-const envVars = optional(named(argument, isVariableName, () => 'must have names of environment variables'));
+const environment = optional(matching(isEnvironment, 'a Puppet environment name'));
+const runAs = optional(matching(isUserName, 'a user name'));
+const envVars = optional(named(argument, isVariableName, () => 'must have valid environment variable names'));
 
 /** They become names of variables, and metaparameters begin with `_`. */
 export const taskParameters = named(
   exactData,
   isTaskParameter,
-  (name) => `must have names of parameters of tasks, not ${name}`,
+  (name) => `must have valid task parameter names, not ${name}`,
 );
 
 export const packageFields = { digest, parts: fromOne };
@@ -65,11 +65,11 @@ const sent = optional(storedPackage);
 const section = byKind<ClassSection | CatalogSection>({
   class: strictObject({
     kind: oneOf(['class']),
-    name: matching(isClassName, 'the name of a class, as profile::shop'),
+    name: matching(isClassName, 'a class name, such as profile::shop'),
     parameters: named(
       data,
       isClassParameter,
-      (name) => `must have names of Puppet's parameters, not ${name}`,
+      (name) => `must have valid Puppet parameter names, not ${name}`,
     ),
   }),
   catalog: strictObject({ kind: oneOf(['catalog']), signed: signedText }),
@@ -87,13 +87,13 @@ export const work = byKind<Work>({
   apply: strictObject({ kind: oneOf(['apply']), sections: list(section, 1), environment, onlyCompile: flag }),
   agent: strictObject({
     kind: oneOf(['agent']),
-    tags: list(matching(isTag, "one of Puppet's tags")),
+    tags: list(matching(isTag, 'a Puppet tag')),
     environment,
     onlyCompile: flag,
   }),
   restart: strictObject({
     kind: oneOf(['restart']),
-    service: optional(matching(isServiceName, 'the name of a service, as nginx')),
+    service: optional(matching(isServiceName, 'a service name, such as nginx')),
   }),
   reboot: strictObject({
     kind: oneOf(['reboot']),
@@ -105,7 +105,7 @@ export const work = byKind<Work>({
   command: strictObject({ kind: oneOf(['command']), command: argument, runAs, envVars, signed }),
   script: strictObject({
     kind: oneOf(['script']),
-    name: matching(isFileName, 'the name of a file, without directories'),
+    name: matching(isFileName, 'a file name without directories'),
     arguments: list(argument),
     sum: digest,
     runAs,
@@ -115,7 +115,7 @@ export const work = byKind<Work>({
   }),
   task: strictObject({
     kind: oneOf(['task']),
-    name: matching(isTaskName, 'the name of a task, as package or service::linux'),
+    name: matching(isTaskName, 'a task name, such as package or service::linux'),
     parameters: taskParameters,
     programs: list(taskProgram, 1),
     sums: named(digest, isModuleFile, () => `must be ${aModuleFile}`),

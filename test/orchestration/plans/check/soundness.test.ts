@@ -36,12 +36,12 @@ test('a release says what each failure leads to', () => {
     ifFails: [
       {
         step: 'primary',
-        effect: 'replica also fails; web and smoke are skipped; undo runs; the plan has failed',
+        effect: 'replica also fails; web and smoke are skipped; undo runs; the plan fails',
       },
-      { step: 'replica', effect: 'the plan is ok' },
-      { step: 'web', effect: 'smoke is skipped; undo runs; the plan has failed' },
-      { step: 'smoke', effect: 'undo runs; the plan has failed' },
-      { step: 'undo', effect: 'the plan has failed' },
+      { step: 'replica', effect: 'the plan succeeds' },
+      { step: 'web', effect: 'smoke is skipped; undo runs; the plan fails' },
+      { step: 'smoke', effect: 'undo runs; the plan fails' },
+      { step: 'undo', effect: 'the plan fails' },
     ],
   });
 });
@@ -54,7 +54,7 @@ test('a step that has to wait for its busy node can fail too', () => {
   });
   const { isSound, ifFails } = soundnessOfPlan(shared, known, options);
   expect(isSound).toBe(true);
-  expect(ifFails).toContainEqual({ step: 'motd', effect: 'the plan has failed' });
+  expect(ifFails).toContainEqual({ step: 'motd', effect: 'the plan fails' });
 });
 
 describe('a plan that gets stuck says who waits for what', () => {
@@ -84,7 +84,7 @@ describe('a plan that gets stuck says who waits for what', () => {
     });
     for (const limit of [{ concurrency: 1 }, { turn: { name: 'etcd', atMost: 1 } }])
       expect(soundnessOfPlan(plan(step('etcd', peers, limit)), known, options).trouble).toMatchObject({
-        way: ['a in step etcd begins', 'a in step etcd publishes a'],
+        way: ['a in step etcd gets its order', 'a in step etcd publishes a'],
         because: [
           'a in step etcd waits at File[/etc/b] for b, which b in step etcd publishes',
           'b in step etcd starts only after a',

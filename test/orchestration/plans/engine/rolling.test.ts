@@ -83,7 +83,7 @@ test.each(steps)('%s continues when the member is back in time', (_, step) => {
     expect(down.length === 1 || site.offline.size === 0).toBe(true);
   });
   expect([taken, result.outcome]).toEqual([['web1', 'web2', 'web3'], 'ok']);
-  expect(reasons).toContain('waits until web3 is known to be healthy: it has not responded yet');
+  expect(reasons).toContain('waiting until web3 is known to be healthy: it has not responded yet');
 });
 
 test('a member that is connected and starts no order keeps its place', () => {
@@ -100,7 +100,7 @@ test.each([
     (site, down) => down.length === after && site.sick.add(member),
   );
   expect(taken).toEqual(expected);
-  expect(result.cause).toContain(`it did not start, because ${member} is down: its check is not ok`);
+  expect(result.cause).toContain(`not started, because ${member} is down: the check failed`);
 });
 
 test('a check that fails for a moment only delays the next member', () => {

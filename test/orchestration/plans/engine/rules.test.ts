@@ -21,6 +21,26 @@ const targetOf = (model: ModelRun, step: string, node: string): TargetView | und
 const stepIn = (model: ModelRun, name: string): object | undefined =>
   planView(model).steps.find((step) => step.name === name);
 
+test.each([
+  [
+    [
+      'it ended with exit code 1: disk full',
+      'it ended with exit code 1: disk full',
+      'it ended with exit code 1: disk full',
+    ],
+    '3 of 3 nodes (exit 1): disk full',
+  ],
+  [['it exited with code 2: disk full', 'no memory'], '2 of 3 nodes, for example web1 (exit 2): disk full'],
+  [['no memory', 'no memory'], '2 of 3 nodes: no memory'],
+  [['it ended with exit code 3'], 'web1 (exit 3)'],
+])('a step whose nodes fail with %j failed on %s', (causes, summary) => {
+  const model = start(stepOf('check-disk'));
+  for (const [index, order] of model.go().entries())
+    model.end(order, index < causes.length ? 'failed' : 'changed', causes[index]);
+  model.go();
+  expect(model.result?.cause).toBe(`step check-disk failed on ${summary}`);
+});
+
 describe('steps in order', () => {
   test('a target goes on as soon as it is itself ok in the step before', () => {
     const model = start(stepOf('db'), stepOf('web', { require: ['db'] }));
@@ -29,7 +49,7 @@ describe('steps in order', () => {
     expect(model.go()).toEqual(['web2/web.1']);
     expect(targetOf(model, 'web', 'web1')).toMatchObject({
       status: 'waiting',
-      reason: 'waits until step db is done on this node',
+      reason: 'waiting for step db on this node',
     });
   });
 
@@ -47,7 +67,7 @@ describe('steps in order', () => {
     model.go();
     expect(model.result).toMatchObject({
       outcome: 'failed',
-      cause: 'step db failed: web2: Exec[initdb] returned 1',
+      cause: 'step db failed on web2: Exec[initdb] returned 1',
       steps: [
         { name: 'db', outcome: 'failed', done: ['web1', 'web3'], unchanged: ['web3'] },
         { name: 'web', outcome: 'skipped', done: ['web1', 'web3'], leftOut: { web2: { cause: reason } } },
@@ -61,12 +81,12 @@ describe('steps in order', () => {
     model.end('web1/web.1');
     model.end('web2/web.1');
     expect(model.go()).toEqual([]);
-    expect(targetOf(model, 'smoke', 'mon1')).toMatchObject({ reason: 'waits for step web' });
+    expect(targetOf(model, 'smoke', 'mon1')).toMatchObject({ reason: 'waiting for step web' });
     model.end('web3/web.1', 'lost', 'the relay of web3 was lost');
     expect(model.go()).toEqual([]);
     expect(targetOf(model, 'smoke', 'mon1')).toMatchObject({
       status: 'skipped',
-      reason: 'step web was lost: web3: the relay of web3 was lost',
+      reason: 'step web was lost on web3: the relay of web3 was lost',
     });
     expect(model.result?.outcome).toBe('failed');
   });
@@ -80,7 +100,7 @@ describe('steps in order', () => {
     model.end('web1/stop.1');
     model.end('web2/stop.1');
     expect(model.go()).toEqual([]);
-    expect(targetOf(model, 'migrate', 'web1')).toMatchObject({ reason: 'waits for step stop' });
+    expect(targetOf(model, 'migrate', 'web1')).toMatchObject({ reason: 'waiting for step stop' });
     model.end('web3/stop.1');
     expect(model.go()).toEqual(['web1/migrate.1']);
   });
@@ -106,7 +126,7 @@ describe('many targets', () => {
     const check = { work: work('healthy'), tries: 2, trySleepMs: 5000 };
     const model = start(stepOf('web', { concurrency: 1, check }));
     expect(model.go()).toEqual(['web1/web.1']);
-    expect(targetOf(model, 'web', 'web2')).toMatchObject({ reason: 'waits for its turn: one at a time' });
+    expect(targetOf(model, 'web', 'web2')).toMatchObject({ reason: 'queued: one at a time' });
     model.end('web1/web.1');
     expect(model.go()).toEqual(['web1/web.check.1']);
     model.begin('web1/web.check.1');
@@ -131,7 +151,7 @@ describe('many targets', () => {
     model.begin('web1/web.reboot.1');
     expect(targetOf(model, 'web', 'web1')).toMatchObject({
       status: 'working',
-      reason: 'its machine restarts',
+      reason: 'the machine is rebooting',
     });
     model.end('web1/web.reboot.1', 'changed', 'restarted, and back after 43s');
     expect(model.go()).toEqual(['web1/web.check.1']);
@@ -160,8 +180,7 @@ describe('many targets', () => {
     model.nowMs += 1;
     model.go();
     expect(model.result).toMatchObject({
-      cause:
-        'step web timed out: web3: the machine was to restart, and its relay has not come back within 1m',
+      cause: 'step web timed out on web3: the relay did not reconnect within 1m after the reboot was ordered',
     });
   });
 
@@ -183,7 +202,7 @@ describe('many targets', () => {
     model.nowMs += 5 * minuteMs + 1;
     model.go();
     expect(model.result).toMatchObject({
-      cause: 'step web timed out: web1: the node has not begun within 5m',
+      cause: 'step web timed out on web1: the node did not start within 5m',
     });
   });
 
@@ -204,7 +223,7 @@ describe('many targets', () => {
     expect(model.go()).toEqual([]);
     expect(targetOf(model, 'web', 'web3')).toMatchObject({
       status: 'skipped',
-      reason: 'it did not begin, because more than 1 were not ok',
+      reason: 'not started, because more than 1 node failed',
     });
     expect(model.result).toMatchObject({ outcome: 'failed', steps: [{ outcome: 'failed', done: [] }] });
   });
@@ -216,7 +235,7 @@ describe('many targets', () => {
     expect(model.go()).toEqual([]);
     expect(targetOf(model, 'web', 'web2')).toMatchObject({
       status: 'skipped',
-      reason: 'it did not begin, because another one was not ok',
+      reason: 'not started, because another node failed',
     });
   });
 
@@ -239,7 +258,7 @@ describe('many targets', () => {
     model.go();
     expect(targetOf(model, 'web', 'web1')).toMatchObject({
       status: 'sleeping',
-      reason: 'the next try follows; the last one: no',
+      reason: 'retrying after: no',
     });
     model.nowMs += 1000;
     expect(model.go()).toEqual(['web1/web.2']);
@@ -256,12 +275,12 @@ describe('conditions', () => {
   test('a step whose condition does not hold is left out, and nobody waits for it', () => {
     const model = start(...steps);
     expect(model.go()).toEqual(['mon1/smoke.1']);
-    expect(targetOf(model, 'undo', 'web1')).toMatchObject({ reason: 'waits for step smoke' });
+    expect(targetOf(model, 'undo', 'web1')).toMatchObject({ reason: 'waiting for step smoke' });
     model.end('mon1/smoke.1');
     expect(model.go()).toEqual(['mon1/tell.1']);
     expect(stepIn(model, 'undo')).toMatchObject({
       status: 'skipped',
-      reason: 'left out, because it is only for the case that smoke is failed',
+      reason: 'not needed: it runs only if smoke is failed',
     });
     model.end('mon1/tell.1');
     model.go();
@@ -277,7 +296,7 @@ describe('conditions', () => {
     model.go();
     model.end('mon1/tell.1');
     model.go();
-    expect(model.result).toMatchObject({ outcome: 'failed', cause: 'step smoke failed: mon1: HTTP 500' });
+    expect(model.result).toMatchObject({ outcome: 'failed', cause: 'step smoke failed on mon1: HTTP 500' });
   });
 
   test('a step that is left out leaves no gap', () => {
@@ -288,7 +307,7 @@ describe('conditions', () => {
     );
     const model = new ModelRun(runOf(plan, { skip: ['web'] }));
     expect(model.go()).toEqual(['db1/db.1']);
-    expect(targetOf(model, 'smoke', 'mon1')).toMatchObject({ reason: 'waits for step db' });
+    expect(targetOf(model, 'smoke', 'mon1')).toMatchObject({ reason: 'waiting for step db' });
     model.end('db1/db.1');
     expect(model.go()).toEqual(['mon1/smoke.1']);
   });
@@ -302,7 +321,7 @@ describe('approvals', () => {
     expect(model.go()).toEqual([]);
     expect(stepIn(model, 'sure')).toMatchObject({
       status: 'waiting',
-      reason: 'waits until somebody approves it: Is sure right?',
+      reason: 'waiting for approval: Is sure right?',
       asks: 'Is sure right?',
     });
     model.approvals.set('sure', 'approved');
@@ -316,7 +335,7 @@ describe('approvals', () => {
     model.go();
     expect(model.result).toMatchObject({
       outcome: 'failed',
-      cause: 'step sure failed: refused: not on a Friday',
+      cause: 'step sure was refused: not on a Friday',
     });
   });
 
@@ -324,7 +343,7 @@ describe('approvals', () => {
     const model = start(approvalOf('sure', { maxFailures: 1 }), stepOf('web', { require: ['sure'] }));
     model.approvals.set('sure', { refused: 'no' });
     expect(model.go()).toEqual([]);
-    expect(model.result).toMatchObject({ outcome: 'failed', cause: 'step sure failed: refused: no' });
+    expect(model.result).toMatchObject({ outcome: 'failed', cause: 'step sure was refused: no' });
   });
 
   test('nobody is asked if nothing is changed', () => {
@@ -337,7 +356,7 @@ describe('approvals', () => {
     const model = start(...steps);
     model.approvals.set('sure', { refused: '' });
     model.go();
-    expect(model.result?.cause).toBe('step sure failed: refused, without a reason');
+    expect(model.result?.cause).toBe('step sure was refused without a reason');
   });
 });
 
@@ -362,7 +381,7 @@ describe('time', () => {
     model.nowMs += 5 * minuteMs + 1;
     model.go();
     expect(model.result).toMatchObject({
-      cause: 'step web timed out: web1: the node has not begun within 5m',
+      cause: 'step web timed out on web1: the node did not start within 5m',
     });
   });
 
@@ -377,7 +396,7 @@ describe('time', () => {
     model.nowMs += 1 * minuteMs;
     model.go();
     expect(model.result).toMatchObject({
-      cause: 'step web timed out: web1: the node has not said how it ended, 1m after it had to',
+      cause: 'step web timed out on web1: the node reported no result within 1m after the timeout',
     });
   });
 
@@ -411,8 +430,8 @@ describe('time', () => {
       {
         outcome: 'timed_out',
         leftOut: {
-          web1: { cause: 'the machine was to restart, and its relay has not come back within 10m' },
-          web2: { outcome: 'skipped', cause: 'it did not begin, because another one was not ok' },
+          web1: { cause: 'the relay did not reconnect within 10m after the reboot was ordered' },
+          web2: { outcome: 'skipped', cause: 'not started, because another node failed' },
         },
       },
     ]);
@@ -458,7 +477,7 @@ describe('time', () => {
     model.go();
     expect(model.result).toMatchObject({
       outcome: 'failed',
-      cause: expect.stringContaining('it needs a supervisor') as string,
+      cause: expect.stringContaining('run it under a supervisor') as string,
     });
   });
 
@@ -468,7 +487,7 @@ describe('time', () => {
     model.go();
     model.nowMs += minuteMs;
     model.go();
-    expect(model.result).toMatchObject({ outcome: 'timed_out', cause: 'the plan has not ended within 1m' });
+    expect(model.result).toMatchObject({ outcome: 'timed_out', cause: 'the plan did not finish within 1m' });
     expect(model.open).toEqual([]);
   });
 });
@@ -589,7 +608,7 @@ describe('a window', () => {
     expect(model.go()).toEqual([]);
     expect(planView(model, model.nowMs).steps[0]?.targets[2]).toMatchObject({
       status: 'waiting',
-      reason: 'it did not begin, because the window of the run has closed',
+      reason: "not started, because the run's window closed",
     });
     model.end('web2/web.1', 'failed', 'no');
     expect(model.go()).toEqual(['web2/web.2']);
@@ -604,18 +623,18 @@ describe('a window', () => {
     expect(model.go()).toEqual([]);
     const leftOut = {
       outcome: 'skipped',
-      cause: 'it did not begin, because the window of the run has closed',
+      cause: "not started, because the run's window closed",
     };
     expect(model.result).toEqual({
       outcome: 'timed_out',
-      cause: 'the window of the run has closed before all nodes had their turn',
+      cause: "the run's window closed before all nodes had started",
       isUnfinished: true,
       steps: [
         { name: 'web', ...leftOut, done: ['web1', 'web2'], leftOut: { web3: leftOut } },
         {
           name: 'mon',
           outcome: 'skipped',
-          cause: `2 of 3 were not ok, the first one: ${leftOut.cause}`,
+          cause: leftOut.cause,
           done: ['web1'],
           leftOut: { web2: leftOut, web3: leftOut },
         },
@@ -626,7 +645,7 @@ describe('a window', () => {
   test('is not closed by what a node says', () => {
     const model = within(hourMs, stepOf('web'));
     for (const order of model.go())
-      model.end(order, 'changed', 'it did not begin, because the window of the run has closed');
+      model.end(order, 'changed', "not started, because the run's window closed");
     model.go();
     expect(model.result).toMatchObject({ outcome: 'ok' });
   });
@@ -681,7 +700,7 @@ describe('a window', () => {
     model.go();
     expect(model.result).toMatchObject({
       outcome: 'failed',
-      cause: 'step web failed: 3 of 3 were not ok, the first one: web1: no',
+      cause: 'step web failed on web1 (2 nodes skipped): no',
     });
   });
 
@@ -747,7 +766,7 @@ describe('a window', () => {
     expect(model.result).toMatchObject({
       outcome: 'failed',
       isUnfinished: true,
-      cause: 'step web failed: 2 of 3 were not ok, the first one: web1: no',
+      cause: 'step web failed on web1 (1 node skipped): no',
     });
   });
 
@@ -772,8 +791,8 @@ describe('a plan that can not run', () => {
     ['step web: another step has the same name', runOf(planOf(stepOf('web'), stepOf('web')))],
     ['step web: it has no targets', runOf(planOf(stepOf('web', { targets: [] })))],
     ['step web: a target is named twice', runOf(planOf(stepOf('web', { targets: ['a', 'a'] })))],
-    ['step web: a/b can not be the name of a node', runOf(planOf(stepOf('web', { targets: ['a/b'] })))],
-    ['step a/b: its name can not be part of a key', runOf(planOf(stepOf('a/b')))],
+    ['step web: a/b is not a valid node name', runOf(planOf(stepOf('web', { targets: ['a/b'] })))],
+    ['step a/b: its name cannot be part of a key', runOf(planOf(stepOf('a/b')))],
     [
       'step web: it has a check, so no other step can be called web.check',
       runOf(
@@ -785,7 +804,7 @@ describe('a plan that can not run', () => {
   test.each(problems)('says why: %s', (problem, run) => {
     const model = new ModelRun(run);
     expect(model.go()).toEqual([]);
-    expect(model.result).toMatchObject({ outcome: 'failed', cause: `the plan can not run: ${problem}` });
+    expect(model.result).toMatchObject({ outcome: 'failed', cause: `the plan cannot run: ${problem}` });
   });
 
   test('steps and nodes can have the names that objects have by themselves', () => {

@@ -18,6 +18,8 @@ import { events, happen } from './support/events.ts';
 import { ModelRun } from './support/model.ts';
 import { plans, runOf } from './support/plans.ts';
 
+const isLeftOut = (reason = ''): boolean => /^(not needed:|skipped at the operator's request)/.test(reason);
+
 /** Everything that is open ends well, until the run has ended. */
 const finish = (model: ModelRun): void => {
   for (let turn = 0; model.result === undefined; turn += 1) {
@@ -58,7 +60,7 @@ const checkBeginning = (model: ModelRun, plan: Plan, order: string): void => {
   if (step === undefined) return;
   for (const required of plan.steps.filter((one) => step.require.includes(one.name))) {
     const stand = planView(model).steps.find((one) => one.name === required.name);
-    if (stand?.reason?.startsWith('left out') === true) continue;
+    if (isLeftOut(stand?.reason)) continue;
     if (required.targets.includes(node)) expect(isThrough(model, required, node)).toBe(true);
     else if (required.work.kind === 'approve') expect(model.approvals.get(required.name)).toBe('approved');
     else {
@@ -101,7 +103,7 @@ test.prop([plans, events], runs(100))(
     const failed = planView(model).steps.some(
       ({ status, reason = '' }, index) =>
         !['changed', 'unchanged'].includes(status) &&
-        !reason.startsWith('left out') &&
+        !isLeftOut(reason) &&
         plan.steps[index]?.catchErrors === false,
     );
     expect(model.result?.outcome).toBe(failed ? 'failed' : 'ok');

@@ -95,9 +95,9 @@ test('a machine restarts as a step, or after the work of another one', () => {
   ]);
   expect([steps[0]?.work, steps[2]?.work]).toEqual([reboot, own]);
   expect(steps.map(stepText)).toEqual([
-    'restart the machine',
-    'run id; then restart the machine if updates need it',
-    'restart the machine if updates need it',
+    'reboot',
+    'run id; then reboot if updates require it',
+    'reboot if updates require it',
     'run id',
   ]);
 });

@@ -148,14 +148,14 @@ describe('the record of a run', () => {
     [{ ...run, noop: 'no' }, 'noop must be true or false'],
     [runWith({ targets: [] }), 'plan.steps[0].targets must not be empty'],
     [runWith({ targets: ['a/b'] }), 'plan.steps[0].targets[0] must be one segment of a key'],
-    [runWith({ targets: ['web1', 'web1'] }), 'plan.steps[0].targets has a node twice'],
+    [runWith({ targets: ['web1', 'web1'] }), 'plan.steps[0].targets lists a node twice'],
     [runWith({ tries: 0 }), 'plan.steps[0].tries must be a whole number of at least 1'],
-    [runWith({ require: ['undo.ask'] }), 'plan.steps[0] names a step that does not stand before it'],
+    [runWith({ require: ['undo.ask'] }), 'plan.steps[0] refers to a step that does not come before it'],
     [
       runWith({ when: [{ steps: ['web'], is: 'ok' }] }),
-      'plan.steps[0] names a step that does not stand before it',
+      'plan.steps[0] refers to a step that does not come before it',
     ],
-    [runWith({ name: 'undo.ask' }), 'plan.steps[1] names a step that does not stand before it'],
+    [runWith({ name: 'undo.ask' }), 'plan.steps[1] refers to a step that does not come before it'],
     [
       runWith({ work: { kind: 'shell' } }),
       'plan.steps[0].work.kind must be one of apply, agent, restart, reboot, update, command, script, task',
@@ -164,13 +164,13 @@ describe('the record of a run', () => {
       runWith({
         work: { kind: 'apply', sections: [{ kind: 'class', name: '--modulepath', parameters: {} }] },
       }),
-      'plan.steps[0].work.sections[0].name must be the name of a class, as profile::shop',
+      'plan.steps[0].work.sections[0].name must be a class name, such as profile::shop',
     ],
     [
       runWith({
         work: { kind: 'apply', sections: [{ kind: 'class', name: 'a', parameters: { 'b\u001b': 1 } }] },
       }),
-      'plan.steps[0].work.sections[0].parameters must have names of Puppet\'s parameters, not "b\\u001b"',
+      'plan.steps[0].work.sections[0].parameters must have valid Puppet parameter names, not "b\\u001b"',
     ],
   ])('%j is refused', (json, problem) => {
     expect(problemOf(json)).toBe(problem);
@@ -178,7 +178,7 @@ describe('the record of a run', () => {
 
   test('is not written if no reader would accept it', () => {
     expect(() => writePlanRun({ ...run, skip: ['a/b'] })).toThrow(
-      'The run is refused: skip[0] must be one segment of a key',
+      'The run is invalid: skip[0] must be one segment of a key',
     );
     const description = 'x'.repeat(1024 * 1024);
     expect(() => writePlanRun({ ...run, plan: { ...run.plan, description } })).toThrow(

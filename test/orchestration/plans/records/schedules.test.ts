@@ -22,7 +22,7 @@ const state: ScheduleState = {
   sinceMs: 5,
   isPaused: true,
   run: { plan: 'release', id: '20270105-0200-abcdef' },
-  leftOut: { atMs: 5, reason: 'no server could begin it in time' },
+  leftOut: { atMs: 5, reason: 'no server could start the run in time' },
 };
 
 const bytes = (json: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(json));
