@@ -1,6 +1,7 @@
 /** Real clusters: the built command in processes of its own, on loopback, killed by the process id we started. */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve as resolvePath } from 'node:path';
@@ -338,6 +339,7 @@ export class ProcessCluster {
 
   async close(): Promise<void> {
     await this.stop();
-    rmSync(this.directory, { recursive: true, force: true });
+    // An order's process outlives its relay by design, and may still write a last file here.
+    await rm(this.directory, { recursive: true, force: true, maxRetries: 10 });
   }
 }

@@ -153,8 +153,7 @@ export class PuppetAgents {
   /** Writes the puppet.conf of an agent with a server. `more`: lines that an administrator has added. */
   configure(name: string, serverPort: number, more = ''): void {
     const settings = {
-      vardir: this.path(name, 'var'),
-      publicdir: this.path(name, 'public'),
+      ...this.#directories(name),
       ssldir: this.path(name, 'ssl'),
       certname: name,
       server: 'localhost',
@@ -165,6 +164,12 @@ export class PuppetAgents {
     };
     const lines = Object.entries(settings).map(([setting, value]) => `${setting} = ${value}`);
     writeFileSync(this.path(name, 'conf', 'puppet.conf'), `[main]\n${lines.join('\n')}\n${more}\n`);
+  }
+
+  /** Puppet creates these when it starts, and fails if another Puppet creates one at the same moment. So no two agents share any. */
+  #directories(name: string): Readonly<Record<string, string>> {
+    const parts = ['var', 'public', 'run', 'log'];
+    return Object.fromEntries(parts.map((part) => [`${part}dir`, this.path(name, part)]));
   }
 
   /** A Puppet that is this agent's. */
@@ -203,8 +208,8 @@ export class PuppetAgents {
 
   async stopRelay(name: string, signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
     const child = this.#relays.get(name);
-    if (child === undefined) return;
     this.#relays.delete(name);
+    if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
     const ended = new Promise<void>((resolve) => child.once('exit', () => resolve()));
     child.kill(signal);
     await ended;
@@ -234,8 +239,7 @@ export class PuppetAgents {
       this.#modules,
       '--confdir',
       this.path(name, 'conf'),
-      '--vardir',
-      this.path(name, 'var'),
+      ...Object.entries(this.#directories(name)).flatMap(([setting, path]) => [`--${setting}`, path]),
       '--certname',
       name,
     ];
