@@ -63,8 +63,8 @@ interface StepFailures {
   readonly targets: number;
 }
 
-/** How relays of all versions start the cause when a program exits with an error. */
-const exitStatus = /^(?:it|the \w+) (?:ended|exited|failed) with (?:exit )?(?:code|status) (\d+)(?:: |$)/;
+/** How current and older relays start the cause when a program exits with an error. */
+const exitStatus = /^(?:exited with code|it ended with exit code) (\d+)(?:: |$)/;
 
 /** 'failed on 3 of 3 nodes (exit 1): disk full'. Names a node if only one failed, or as an example if the causes differ. */
 export const failedOn = (outcome: Outcome, { first, others, skipped, targets }: StepFailures): string => {

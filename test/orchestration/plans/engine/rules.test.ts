@@ -30,7 +30,7 @@ test.each([
     ],
     '3 of 3 nodes (exit 1): disk full',
   ],
-  [['it exited with code 2: disk full', 'no memory'], '2 of 3 nodes, for example web1 (exit 2): disk full'],
+  [['exited with code 2: disk full', 'no memory'], '2 of 3 nodes, for example web1 (exit 2): disk full'],
   [['no memory', 'no memory'], '2 of 3 nodes: no memory'],
   [['it ended with exit code 3'], 'web1 (exit 3)'],
 ])('a step whose nodes fail with %j failed on %s', (causes, summary) => {
