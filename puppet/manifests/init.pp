@@ -50,7 +50,7 @@ class futurestore (
     return()
   }
 
-  # Certnames have no capitals. Puppet's `in` ignores that, but the keys of a hash and the servers do not.
+  # Certnames are lowercase. Puppet's `in` ignores case, but hash keys and the servers do not.
   $members = $servers ? {
     Hash    => Hash($servers.map |$name, $number| { [$name.downcase, $number] }),
     default => Hash($servers.map |$index, $name| { [$name.downcase, $index + 1] }),
@@ -62,7 +62,7 @@ class futurestore (
     fail("futurestore::servers lists ${repeated.join(' and ')} twice: list each server once")
   }
 
-  # Where the node's own Puppet has its certificate.
+  # The paths of the node's Puppet certificate, key and CA.
   $puppet = $facts.get('futurestore.puppet')
   unless $puppet {
     fail('the fact `futurestore` is missing: the Puppet agent must download plugins (pluginsync) before it requests a catalog')

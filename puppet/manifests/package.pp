@@ -6,7 +6,7 @@ class futurestore::package {
   if $futurestore::ensure == 'absent' {
     $data = '/var/lib/futurestore-server'
     $is_empty_disk = "(mountpoint -q ${data} && test -z \"$(ls -A ${data})\")"
-    # The node leaves patterns such as `web*` at once. The package goes also if the servers are gone or refuse the node.
+    # Remove the node from selectors such as `web*` immediately. Purge the package even if the servers are down or refuse the node.
     exec { "/usr/bin/futurestore delete --timeout 5s nodes/${trusted['certname']}/relay || true":
       environment => ['FUTURESTORE_SOCKET=/run/futurestore-relay/relay.sock'],
       onlyif      => '/usr/bin/test -S /run/futurestore-relay/relay.sock -a -x /usr/bin/futurestore',
@@ -55,7 +55,7 @@ class futurestore::package {
       }
       -> package { 'futurestore': ensure => $upgrade }
     } else {
-      # Without a repository, all that the package manager says is that it knows no such package.
+      # Without a repository, the package manager reports only that the package is unknown.
       unless $facts.get('futurestore.installed') {
         notify { 'futurestore has no package file':
           message => @("END"/L),

@@ -15,14 +15,14 @@ class futurestore::policy {
         'policies'       => $futurestore::policies,
         'bindings'       => $futurestore::bindings,
     }),
-    # A server does not start with invalid policies, so one server after the other would stop.
+    # A server does not start with invalid policies, so the servers would stop one after another.
     validate_cmd => '/usr/bin/futurestore check-config --kind policy %',
     require      => File['/etc/futurestore/puppet-ca.pem', '/etc/futurestore/puppet-crl.pem'],
     notify       => Service['futurestore-server'],
   }
 
   $recover = '/usr/bin/futurestore acl recover --config /etc/futurestore/server.yaml'
-  # Without a decision, applied policies are not replaced: they may have rules that Hiera lacks.
+  # Unless policy_source is set, applied policies are not replaced: they may have rules that Hiera lacks.
   $advice = @("END"/L)
     futurestore acl apply has overridden the policies in Hiera, so an administrator who is removed from Hiera keeps all permissions. \
     Set futurestore::policy_source to hiera (Puppet replaces the applied policies) or to acl (the applied policies are kept)

@@ -33,7 +33,7 @@ class futurestore::relay (
       default => 'servers.pem',
     }
     $profile = { 'endpoints' => $endpoints, 'ca' => $authority, 'cert' => $puppet['certificate'], 'key' => $puppet['key'] }
-    # A node with a Puppet server has no classes of its own.
+    # A node with a Puppet server has no local manifests, so the server compiles ordered classes.
     $classes = $trusted['authenticated'] ? {
       'remote' => { 'classes' => 'server' },
       default  => {},
@@ -61,7 +61,7 @@ class futurestore::relay (
     }
     $command = "/usr/bin/futurestore relay --profile /etc/futurestore/relay.yaml${options}"
 
-    # Only root may write what decides what the relay does.
+    # Only root may write the files that control the relay.
     file {
       default:
         owner   => 'root',
@@ -72,9 +72,9 @@ class futurestore::relay (
       '/etc/futurestore/relay.yaml':
         content      => $has_password ? { true => Sensitive($text), default => $text },
         mode         => $has_password ? { true => '0600', default => '0644' },
-        # With a wrong setting, the relays of all nodes would end, and no order could mend that.
+        # An invalid setting would stop the relay on every node, and no order could fix that.
         validate_cmd => '/usr/bin/futurestore check-config --kind profile %';
-      # /etc/default/futurestore stays the administrator's, who may have set up a server by hand.
+      # /etc/default/futurestore is left to the administrator, who may have set up a server by hand.
       '/etc/systemd/system/futurestore-relay.service.d/options.conf':
         content => "# Puppet writes this file.\n[Service]\nExecStart=\nExecStart=${command}\n",
         notify  => Exec['/bin/systemctl daemon-reload # futurestore-relay'];
@@ -90,7 +90,7 @@ class futurestore::relay (
       }
     }
 
-    # A relay that takes orders has to change the node, so it can have no sandbox.
+    # A relay that accepts orders must be able to change the node, so it cannot be sandboxed.
     file { '/etc/systemd/system/futurestore-relay.service.d/sandbox.conf':
       ensure  => $orders.empty ? { true => absent, default => link },
       target  => '/dev/null',

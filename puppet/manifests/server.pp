@@ -23,7 +23,7 @@ class futurestore::server (
       fail("${certname} is not a Futurestore server: add it to futurestore::servers in Hiera")
     }
 
-    # A server does not start with the data of another number. So a list that was shortened or sorted would stop one after the other.
+    # A server does not start with another member's data, so shortening or sorting the list would stop the servers one after another.
     $cluster = sha256("futurestore ${futurestore::cluster}")[0, 32]
     $number = $facts.dig('futurestore', 'numbers', $cluster)
     if $futurestore::servers =~ Array and $number and $number != $members[$certname] {
@@ -33,7 +33,7 @@ class futurestore::server (
         |-END
     }
 
-    # Nor does it start with the data of another cluster. The name does not count if the settings have an id, as that of a restored cluster.
+    # Nor does it start with another cluster's data. The name is ignored if the settings have an id, as after a restore.
     $running = $facts.dig('futurestore', 'cluster_id')
     $goes_by_name = !('id' in $settings['cluster'])
     $is_serving = $facts.dig('futurestore', 'connected') and $running in $facts.get('futurestore.numbers', {})
@@ -54,7 +54,7 @@ class futurestore::server (
       },
       'member'        => $members[$certname],
       'data'          => 'data',
-      # The numbers are known, so the cluster has begun. A server with an empty disk gets the data from the others.
+      # Member numbers imply an existing cluster. A server with an empty disk gets the data from the others.
       'join'          => $futurestore::servers =~ Hash,
       'agents'        => { 'listen' => '0.0.0.0:7421', 'cert' => 'server.pem', 'key' => 'server.key' },
       'peers'         => { 'listen' => '0.0.0.0:7431', 'ca' => 'puppet-ca.pem', 'cert' => 'server.pem', 'key' => 'server.key' },
@@ -73,7 +73,7 @@ class futurestore::server (
       default => { 'source' => $crl_source },
     }
 
-    # The server runs as a user of its own, which may not read Puppet's files. It takes up new ones without a restart.
+    # The server runs as its own user, which cannot read Puppet's files. It reloads these copies without a restart.
     file {
       default:
         owner   => 'futurestore',
@@ -110,7 +110,7 @@ class futurestore::server (
         require => Package['futurestore'],
       }
       -> file { $drop_in: ensure => directory, mode => '0755' }
-      # With the minus, the server also starts if the directory is missing.
+      # The `-` prefix lets the server start even if the directory is missing.
       $sandbox = { 'content' => "# Puppet writes this file.\n[Service]\nReadWritePaths=-${directory}\n", 'mode' => '0644' }
     } else {
       $sandbox = { 'ensure' => absent }
@@ -119,7 +119,7 @@ class futurestore::server (
     ~> exec { '/bin/systemctl daemon-reload # futurestore-server': refreshonly => true }
     ~> Service['futurestore-server']
 
-    # A wrong setting must not get into the file: the server would not start again.
+    # An invalid setting must not reach the file: the server would fail to restart.
     file { '/etc/futurestore/server.yaml':
       owner        => 'futurestore',
       group        => 'futurestore',

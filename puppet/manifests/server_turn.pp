@@ -12,7 +12,7 @@ class futurestore::server_turn (
   $address = shellquote($admin.regsubst(/\A\[?(.*?)\]?:(\d+)\z/, '\1/\2'))
   # Every supported system has bash, but not curl.
   $ask = "(exec 3<>/dev/tcp/${address} && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && timeout 5 cat <&3)"
-  # Fails only after longer than an election takes.
+  # Fails only if there is no leader for longer than an election takes.
   $has_leader = "(for _ in {1..15}; do ${ask} | grep -q 'no leader is known' || exit 0; sleep 1; done; exit 1)"
   $path = ['/usr/bin', '/bin']
 

@@ -243,7 +243,7 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     expect(outcome && jsonOf(outcome)).toMatchObject({
       outcome: 'failed',
       cause: expect.stringContaining(
-        `a resource is set to noop, so this was not done: File[${work('c', 'never')}]/ensure: `,
+        `a resource is set to noop, so these changes were not applied: File[${work('c', 'never')}]/ensure: `,
       ) as string,
       status: 'changed',
       failed: [],

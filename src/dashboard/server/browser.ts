@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 
-/** Undefined if there is no screen that a browser could appear on. */
+/** Undefined if there is no display for a browser. */
 const opener = (variables: Readonly<Record<string, string | undefined>>): string | undefined => {
   if (process.platform === 'darwin') return 'open';
   return variables['DISPLAY'] || variables['WAYLAND_DISPLAY'] ? 'xdg-open' : undefined;

@@ -4,7 +4,7 @@ import { argument } from '../models/index.ts';
 import { ClusterSource } from './cluster-source.ts';
 import { startServer, type DashboardServer } from './server.ts';
 
-/** Free ports are given from 32768 on, so this one is rarely taken. It is fixed, so that addresses work for colleagues, too. */
+/** Below the ephemeral range (from 32768), so it is rarely in use. It is fixed so that shared URLs work for colleagues. */
 const usualPort = 7470;
 
 /** After an outage, the page must say as soon as a command that it is over. */

@@ -55,7 +55,7 @@ module PuppetX
         [outdated ? 'failed' : OUTCOMES.fetch(code, 'failed'), causes.join('; ')]
       end
 
-      # Who waits for this run relies on all that it was to do. Orders end with the same words (docs/reference/orders.md).
+      # Waiting nodes rely on every change being applied. Orders report the same cause (docs/reference/orders.md).
       def left_out
         return unless @report.noop_pending
 
@@ -63,7 +63,7 @@ module PuppetX
           status.events.select { |event| event.status == 'noop' }.map { |event| self.class.noop_text(status, event) }
         end
         more = " (and #{events.size - 1} more)" if events.size > 1
-        ['failed', "a resource is set to noop, so this was not done: #{events.first.to_s[0, MESSAGE_MAX]}#{more}"]
+        ['failed', "a resource is set to noop, so these changes were not applied: #{events.first.to_s[0, MESSAGE_MAX]}#{more}"]
       end
 
       # The report has the same status if the Puppet server is down. Only a server that tried to compile answers with 500.

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 /** A screen reader hears a text that changes at most this often. */
 const quietMs = 10_000;
 
-/** Tells those who can't see the page what has changed on it. */
+/** Announces changes on the page to screen readers. */
 export function Said({ text }: { readonly text: string | undefined }): JSX.Element {
   const [said, setSaid] = useState<string | undefined>(undefined);
   const saidAt = useRef(-Infinity);

@@ -11,7 +11,7 @@ interface SectionProps<Row> {
 
 const shownAtFirst = 10;
 
-/** A part of a page with a short list. The rest of a longer one is behind a button. */
+/** A page section with a short list. A button shows the rest of a longer list. */
 export function Section<Row extends { readonly id: string }>({
   title,
   rows,

@@ -2,10 +2,7 @@ import type { Window } from '../../models/index.ts';
 
 const groupRows = 100;
 
-/**
- * Where the rows of a long list are, though only the seen ones are drawn. A row that has not been drawn yet counts as high as the
- * others are on average.
- */
+/** Tracks row positions in a virtualized list. A row that has not been rendered yet is assumed to have the average height. */
 export class RowHeights {
   readonly #known = new Map<number, number>();
   /** What is known of `groupRows` rows together, so that few numbers are added while somebody scrolls. */
