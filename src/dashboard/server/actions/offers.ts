@@ -197,7 +197,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
               {
                 request: { name: 'cancel', plan, run: id },
                 label: 'Cancel the run',
-                question: `Nodes that work for ${title} are told to stop, and no other one begins. What was done stays. It can be resumed later.`,
+                question: `Nodes that are running ${title} will be told to stop, and no others will start. Completed work is kept, and you can resume the run later.`,
                 command: command('plan', 'cancel', id),
                 isFinal: false,
               },
@@ -211,7 +211,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
         {
           request: { name: 'resume', plan, run: id },
           label: 'Resume',
-          question: `A new run of ${title} does what was not ok in this one, with your rights, and leaves out the rest. ${startedBy} has written its steps:`,
+          question: `A new run of ${title} will do the work that did not succeed in this one, using your permissions. ${startedBy} defined its steps:`,
           work: shownWork(steps.map((step) => `${step.name}: ${stepText(step)}`)),
           command: command('plan', 'resume', id),
           isFinal: false,

@@ -47,13 +47,13 @@ export const rerunAction = async (
   const started = await rerunNodes(context, await namedTargets(context, [node]), { confirm }).catch(
     refusedAs({ not_found: `${node} has no recorded step to rerun: use futurestore run.` }),
   );
-  return `${node} does it again, in the run ${started.run}.`;
+  return `Started run ${started.run} to repeat the step on ${node}.`;
 };
 
 export const runAction = async (context: OperationContext, nodes: readonly string[]): Promise<string> => {
   const request = { name: 'run', work: { kind: 'agent', tags: [] } } as const;
   const started = await startWork(context, await namedTargets(context, nodes), request).catch(refusedAs({}));
-  return `The agent of ${rangesText(nodes)} runs, in the run ${started.run}.`;
+  return `Started run ${started.run}, which runs Puppet on ${rangesText(nodes)}.`;
 };
 
 export const cancelAction = async (

@@ -97,7 +97,7 @@ const about = ({ facts: { plan, id }, title }: RunState, step?: string) =>
   ({
     of: `run ${id}`,
     more: {
-      text: step === undefined || title !== plan ? `The whole run of ${title}` : `Step ${step} of ${plan}`,
+      text: step === undefined || title !== plan ? `View the run of ${title}` : `Step ${step} of ${plan}`,
       topic: {
         kind: 'plan-run',
         plan,
