@@ -115,10 +115,20 @@ export interface PlanRun {
   readonly noop: boolean;
   /** Steps that are left out because the operator said so. */
   readonly skip: readonly string[];
-  /** The run that this one resumes, and what was ok there: the targets by step. */
-  readonly resumes?: { readonly run: string; readonly done: Readonly<Record<string, readonly string[]>> };
+  readonly resumes?: Resumes;
   /** Its window closes at this cluster time, in milliseconds since 1970: no other node begins then. Absent: it has none. */
   readonly untilMs?: number;
+}
+
+/** What a run inherits from the run that it resumes, and from the runs that one has resumed. */
+export interface Resumes {
+  readonly run: string;
+  /** By step: the targets that have succeeded. */
+  readonly done: Readonly<Record<string, readonly string[]>>;
+  /** The steps that have made a change, among those that a `changed` or `unchanged` condition tests. */
+  readonly changed?: readonly string[];
+  /** By step: the targets for which its comparisons remain true. */
+  readonly due?: Readonly<Record<string, readonly string[]>>;
 }
 
 /** The value of `plans/PLAN/runs/RUN/result`. */
@@ -138,6 +148,8 @@ export interface StepResult {
   readonly done: readonly string[];
   /** Those of `done` where nothing had to be changed. */
   readonly unchanged?: readonly string[];
+  /** In a step with comparisons: the unfinished targets for which they remain true in a resumed run. */
+  readonly due?: readonly string[];
   /** All others, with the reason. */
   readonly leftOut: Readonly<Record<string, Pick<OrderResult, 'outcome' | 'cause'>>>;
 }

@@ -21,6 +21,10 @@ export interface PreparedStep {
   readonly firstOrders: readonly string[];
   /** What was ok in the run that is resumed. */
   readonly done: ReadonlySet<string>;
+  /** The step has made a change in the run that is resumed, so it cannot end as `unchanged`. */
+  readonly hasChanged: boolean;
+  /** Targets for which the comparisons were true in the run that is resumed. */
+  readonly due: ReadonlySet<string>;
   /** The operator said so. */
   readonly isSkipped: boolean;
 }
@@ -110,6 +114,8 @@ const restoredNeeds = (
 const stepsOf = (run: PlanRun, id: string): readonly PreparedStep[] => {
   const skipped = new Set(run.skip);
   const done = new Map(Object.entries(run.resumes?.done ?? {}));
+  const due = new Map(Object.entries(run.resumes?.due ?? {}));
+  const changed = new Set(run.resumes?.changed);
   const restored = restoredNeeds(run.plan, done);
   return run.plan.steps.map((step) => ({
     step,
@@ -117,6 +123,8 @@ const stepsOf = (run: PlanRun, id: string): readonly PreparedStep[] => {
     places: new Map(step.targets.map((node, place) => [node, place])),
     firstOrders: step.targets.map((node) => orderKey(node, id, firstOrderOf(step))),
     done: new Set(done.get(step.name)),
+    hasChanged: changed.has(step.name),
+    due: new Set(due.get(step.name)),
     isSkipped: skipped.has(step.name),
   }));
 };

@@ -1,42 +1,13 @@
 /** The stored result of a finished run: what a resumed run can skip, and which nodes failed or were skipped. */
 import { limits } from '../../../protocol/index.ts';
 import { isOk, type OrderResult } from '../order.ts';
-import type { PlanResult, PlanRun, StepResult } from '../plan.ts';
+import type { PlanResult, StepResult } from '../plan.ts';
 import type { RunFacts } from './facts.ts';
-import { isForTrouble } from './rules.ts';
+import { dueTargets } from './resume.ts';
 import { runStateOf, type RunState, type StepState } from './run-state.ts';
 import { sentence, shortened, withoutList } from './words.ts';
 
 type End = Pick<OrderResult, 'outcome' | 'cause'>;
-
-/**
- * The run that goes on where this one has ended, without what was ok. On a node where a step has made up for a failure, such as a rollback,
- * everything is done again: what earlier steps have done there may have been taken back.
- */
-export const resumedRun = (run: PlanRun, id: string, { steps }: PlanResult): PlanRun => {
-  const repairs = new Set(run.plan.steps.filter(isForTrouble).map(({ name }) => name));
-  const repaired = new Set(
-    steps
-      .filter(({ name }) => repairs.has(name))
-      .flatMap(({ done, leftOut }) => [
-        ...done,
-        ...Object.keys(leftOut).filter((node) => leftOut[node]?.outcome !== 'skipped'),
-      ]),
-  );
-  // What they have said is gone with their orders.
-  const asked = new Set(
-    run.plan.steps.flatMap(({ only = [], values = [] }) => [...only, ...values].map(({ step }) => step)),
-  );
-  const repeated = new Set(
-    run.plan.steps.flatMap(({ name, repeatOnResume }) => (repeatOnResume === true ? name : [])),
-  );
-  const done = steps
-    .filter(({ name }) => !asked.has(name) && !repeated.has(name))
-    .map((step) => [step.name, step.done.filter((node) => !repaired.has(node))] as const);
-  // The window was that of the earlier run.
-  const { untilMs: _, ...rest } = run;
-  return { ...rest, resumes: { run: id, done: Object.fromEntries(done) } };
-};
 
 /** Whoever resolves the result of the run with it has cancelled the run. `cause` says who, and why. */
 export const cancelledResult = (facts: RunFacts, cause: string): PlanResult =>
@@ -61,7 +32,10 @@ export const resultOf = (
   return fitting({
     outcome,
     ...(cause !== undefined && { cause: sentence(cause, 'failed') }),
-    steps: steps.map((state) => stepResult(state, open)),
+    steps: steps.map((state) => ({
+      ...stepResult(state, open),
+      ...(state.step.only !== undefined && { due: dueTargets(state, steps) }),
+    })),
   });
 };
 
@@ -119,9 +93,16 @@ const withShortCauses = (step: StepResult, length: number): StepResult => ({
   ),
 });
 
-const withoutThoseLeftOut = ({ name, outcome, cause, done, leftOut }: StepResult): StepResult => {
+const withoutThoseLeftOut = ({ name, outcome, cause, done, due, leftOut }: StepResult): StepResult => {
   const count = Object.keys(leftOut).length;
   const short = cause && shortened(cause, 30);
   const said = count === 0 ? short : withoutList(short, count);
-  return { name, outcome, ...(said !== undefined && { cause: said }), done, leftOut: {} };
+  return {
+    name,
+    outcome,
+    ...(said !== undefined && { cause: said }),
+    done,
+    ...(due && { due }),
+    leftOut: {},
+  };
 };

@@ -20,7 +20,13 @@ import {
   type Place,
   type StepEnd,
 } from './rules.ts';
-import { failedComparison, omittedValue, withValues, type EarlierTargets } from './step-values.ts';
+import {
+  failedComparison,
+  omittedValue,
+  withFreshComparisons,
+  withValues,
+  type EarlierTargets,
+} from './step-values.ts';
 import { isActive, noTargets, targetAtWork, TargetStates, type TargetState } from './target-state.ts';
 import { holdersFirst, inTurn, othersWaitForTurn } from './turns.ts';
 import * as words from './words.ts';
@@ -254,7 +260,7 @@ const workOf = (
     else if (first !== undefined) state = targetAtWork(facts, stepFor(step, earlier, node), node, first);
     else {
       const gate = gates.of(goesOnAlone(step) ? node : undefined);
-      const idle = gate.kind === 'open' ? withNothingToDo(step, earlier, node) : undefined;
+      const idle = gate.kind === 'open' ? withNothingToDo(prepared, earlier, node) : undefined;
       if (idle !== undefined) {
         if (!isOk(idle.outcome ?? 'unchanged')) failed += 1;
         return idle;
@@ -311,7 +317,7 @@ const workOf = (
   }
   // A member that does not start may be down, and then the next one could not use its place.
   hasQueue = (hasQueue && members?.hasSpare !== false) || othersWaitForTurn(facts, step);
-  return { targets: new TargetStates(prepared, states), hasQueue, probes, ...summary(step, states) };
+  return { targets: new TargetStates(prepared, states), hasQueue, probes, ...summary(prepared, states) };
 };
 
 /** Something happens in the step without anybody else: a node is at work, about to begin or in line for its turn, or a person is asked. */
@@ -322,10 +328,14 @@ const toCome = waits(words.aboutToBegin);
 const doneBefore: TargetState = { status: 'unchanged', outcome: 'unchanged', attempt: 0, runs: none };
 
 /** Who is left out by what was said, or lacks a value for a parameter. */
-const withNothingToDo = (step: Step, earlier: EarlierTargets, node: string): TargetState | undefined => {
+const withNothingToDo = (
+  { step, due }: PreparedStep,
+  earlier: EarlierTargets,
+  node: string,
+): TargetState | undefined => {
   const omitted = omittedValue(step, earlier, node);
   if (omitted !== undefined) return { ...skipped(omitted), status: 'failed', outcome: 'failed' };
-  const failed = failedComparison(step, earlier, node);
+  const failed = failedComparison(due.has(node) ? withFreshComparisons(step, earlier) : step, earlier, node);
   if (failed !== undefined)
     return { ...doneBefore, reason: words.nothingToDo(failed.comparison, failed.said) };
   if (step.work.kind === 'approve') return undefined;
@@ -357,12 +367,12 @@ const toBegin = ({ work }: Step, key: string): TargetState =>
   work.kind === 'approve' ? toCome : { ...toCome, next: { key, work, atMs: 0 } };
 
 const summary = (
-  step: Step,
+  { step, hasChanged: hadChanged }: PreparedStep,
   states: readonly TargetState[],
 ): Pick<StepState, 'hasBegun' | 'outcome' | 'reason'> => {
   let hasBegun = false;
   let hasEnded = true;
-  let hasChanged = false;
+  let hasChanged = hadChanged;
   const bad = new Map<Outcome, number>();
   const failures: words.NodeFailure[] = [];
   for (const [place, state] of states.entries()) {

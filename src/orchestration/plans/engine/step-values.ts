@@ -67,6 +67,12 @@ export const failedComparison = (
   return undefined;
 };
 
+/** Only the comparisons that a resumed run makes again although they were true: those of steps with `repeat_on_resume`. */
+export const withFreshComparisons = (step: Step, earlier: EarlierTargets): Step => ({
+  ...step,
+  only: (step.only ?? []).filter((one) => earlier(one.step)?.step.repeatOnResume === true),
+});
+
 /** A node can say anything, and an order that can't be written would end the run for all. */
 const depthMax = 56;
 const lengthMax = 32 * 1024;

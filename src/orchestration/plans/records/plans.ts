@@ -22,6 +22,7 @@ import type { RebootWork } from '../work.ts';
 import { fromStoredPlan, toStoredPlan } from './conditions.ts';
 import { enclosed, enclosedIn, isKnownToFirstServers } from './first-servers.ts';
 import { fromOne, fromZero, readJson, written } from './json.ts';
+import { fromStoredResumes, toStoredResumes } from './resumes.ts';
 import { work } from './work.ts';
 
 const names = list(segment);
@@ -111,6 +112,7 @@ const planResult = object({
       ...ending,
       done: names,
       unchanged: optional(names),
+      due: optional(names),
       leftOut: dictionary(object(ending)),
     }),
   ),
@@ -124,7 +126,14 @@ export const readPlanRun = (value: Uint8Array): Read<PlanRun> => {
   const read = readPlainRun(value);
   const inner = read.ok ? enclosedIn(read.value.plan) : undefined;
   const run = inner === undefined ? read : readPlainRun(new TextEncoder().encode(inner));
-  return run.ok ? { ...run, value: { ...run.value, plan: fromStoredPlan(run.value.plan) } } : run;
+  if (!run.ok) return run;
+  const { plan, resumes } = run.value;
+  const decoded = {
+    ...run.value,
+    plan: fromStoredPlan(plan),
+    ...(resumes && { resumes: fromStoredResumes(resumes) }),
+  };
+  return { ...run, value: decoded };
 };
 const readPlainRun = (value: Uint8Array): Read<PlanRun> => readJson(value, 'the run', planRun);
 export const readPlanResult = (value: Uint8Array): Read<PlanResult> =>
@@ -132,7 +141,8 @@ export const readPlanResult = (value: Uint8Array): Read<PlanResult> =>
 
 /** Throws INVALID_ARGUMENT if no reader would accept it, or if it is too large for a value. */
 export const writePlanRun = (given: PlanRun): Uint8Array => {
-  const run = { ...given, plan: toStoredPlan(given.plan) };
+  const { plan, resumes } = given;
+  const run = { ...given, plan: toStoredPlan(plan), ...(resumes && { resumes: toStoredResumes(resumes) }) };
   const plain = written('run', run, readPlainRun);
   if (isKnownToFirstServers(run)) return plain;
   const whole = new TextEncoder().encode(JSON.stringify(enclosed(run, new TextDecoder().decode(plain))));

@@ -12,7 +12,14 @@ import {
 } from '../../../../src/orchestration/plans/index.ts';
 import { shortOrLong } from '../../../support/length.ts';
 import { ModelRun } from '../engine/support/model.ts';
-import { doneAfter, interpret, type End, type Item } from './support/nested-interpreter.ts';
+import {
+  changedIn,
+  doneAfter,
+  interpret,
+  type End,
+  type History,
+  type Item,
+} from './support/nested-interpreter.ts';
 import { filesOf, nodeNames, runnablePlans } from './support/nested-plans.ts';
 
 const numRuns = shortOrLong(150, 3000);
@@ -84,13 +91,17 @@ const play = (engine: Engine, list: Events, start: () => void): void => {
 };
 
 /** Starts what the engine starts, all of which the interpreter must allow. Returns what the engine should have started, too. */
-const missedBy = (engine: Engine, items: readonly Item[], done: ReadonlySet<string>): readonly string[] => {
-  const history = { tasks: new Map(engine.tasks), done, skip: engine.model.run.skip };
+const missedBy = (
+  engine: Engine,
+  items: readonly Item[],
+  before: Pick<History, 'done' | 'changed'>,
+): readonly string[] => {
+  const history = { tasks: new Map(engine.tasks), ...before, skip: engine.model.run.skip };
   const early = interpret(items, history, 'early').due;
   const late = interpret(items, history, 'late').due;
   const started = engine.start();
   const tooEarly = started.filter((task) => !early.includes(task) && !late.includes(task));
-  expect(tooEarly, `started after ${JSON.stringify([...done, ...history.tasks])}`).toEqual([]);
+  expect(tooEarly, `started after ${JSON.stringify([...before.done, ...history.tasks])}`).toEqual([]);
   return early.filter((task) => late.includes(task) && !started.includes(task));
 };
 
@@ -99,7 +110,7 @@ const compare = (items: readonly Item[], run: PlanRun, list: Events) => {
   const engine = new Engine(run);
   const done = new Set<string>();
   play(engine, list, () =>
-    expect(missedBy(engine, items, done), `due after ${JSON.stringify([...engine.tasks])}`).toEqual([]),
+    expect(missedBy(engine, items, { done }), `due after ${JSON.stringify([...engine.tasks])}`).toEqual([]),
   );
   const interpreted = interpret(items, { tasks: engine.tasks, done, skip: run.skip }, 'early');
   const { result } = engine.model;
@@ -150,10 +161,11 @@ describe('random nested plans', { timeout: 100_000 + 200 * numRuns }, () => {
         );
         // The engine may also wait for what a finished step had required, so it can be later than the interpreter.
         const engine = new Engine(resumed);
-        play(engine, second, () => missedBy(engine, items, done));
+        const before = { done, changed: changedIn(interpreted) };
+        play(engine, second, () => missedBy(engine, items, before));
         expect(engine.model.result).toBeDefined();
         if (engine.model.result?.steps.every(({ leftOut }) => Object.keys(leftOut).length === 0))
-          expect(missedBy(engine, items, done)).toEqual([]);
+          expect(missedBy(engine, items, before)).toEqual([]);
       }),
       { numRuns },
     );

@@ -39,6 +39,8 @@ export interface History {
   readonly tasks: ReadonlyMap<string, End | 'running'>;
   /** Tasks that succeeded in the run that this one resumes. */
   readonly done: ReadonlySet<string>;
+  /** Steps that made a change there. */
+  readonly changed?: ReadonlySet<string>;
   /** Full step names, as for `--skip`. */
   readonly skip: readonly string[];
 }
@@ -135,7 +137,7 @@ export const interpret = (
     let end: End | undefined;
     if (takesPart === undefined || ends.has(undefined)) end = undefined;
     else if (failures() > (action.maxFailures ?? 0)) end = ends.has('failed') ? 'failed' : 'skipped';
-    else end = ends.has('changed') ? 'changed' : 'unchanged';
+    else end = ends.has('changed') || history.changed?.has(name) === true ? 'changed' : 'unchanged';
     const status = { action, end, nodes, isRepair };
     steps.set(name, status);
     return {
@@ -216,3 +218,6 @@ export const doneAfter = ({ steps }: Interpretation): ReadonlySet<string> => {
     ),
   );
 };
+
+export const changedIn = ({ steps }: Interpretation): ReadonlySet<string> =>
+  new Set([...steps].flatMap(([name, { nodes }]) => ([...nodes.values()].includes('changed') ? name : [])));

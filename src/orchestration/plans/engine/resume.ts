@@ -1,0 +1,121 @@
+/** What a resumed run inherits from the earlier one: the work that succeeded, and what its conditions had found. */
+import { isOk, type Outcome } from '../order.ts';
+import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
+import { isForTrouble } from './rules.ts';
+import type { StepState } from './run-state.ts';
+import { failedComparison, omittedValue } from './step-values.ts';
+import type { TargetState } from './target-state.ts';
+
+/**
+ * The run that continues this one, without the work that succeeded. A node on which a step has handled a failure, such as a rollback,
+ * repeats everything, because its earlier steps may have been undone.
+ */
+export const resumedRun = (run: PlanRun, id: string, result: PlanResult): PlanRun => {
+  const changed = changedSteps(run, result);
+  const due = dueAfter(run, result);
+  const resumes: Resumes = {
+    run: id,
+    done: doneAfter(run, result),
+    ...(changed.length > 0 && { changed }),
+    ...(Object.keys(due).length > 0 && { due }),
+  };
+  // The window was that of the earlier run.
+  const { untilMs: _, ...rest } = run;
+  return { ...rest, resumes };
+};
+
+const doneAfter = ({ plan, resumes }: PlanRun, { steps }: PlanResult): Resumes['done'] => {
+  const repairs = new Set(plan.steps.filter(isForTrouble).map(({ name }) => name));
+  const repaired = new Set(
+    steps
+      .filter(({ name }) => repairs.has(name))
+      .flatMap(({ done, leftOut }) => [
+        ...done,
+        ...Object.keys(leftOut).filter((node) => leftOut[node]?.outcome !== 'skipped'),
+      ]),
+  );
+  // Their results are deleted with their orders.
+  const asked = new Set(
+    plan.steps.flatMap(({ only = [], values = [] }) => [...only, ...values].map(({ step }) => step)),
+  );
+  const repeated = new Set(plan.steps.flatMap(({ name, repeatOnResume }) => (repeatOnResume ? name : [])));
+  // A step that its condition has skipped lists no targets, not even those that were done before.
+  const before = new Map(Object.entries(resumes?.done ?? {}));
+  return Object.fromEntries(
+    steps
+      .filter(({ name }) => !asked.has(name) && !repeated.has(name))
+      .map(({ name, done }) => [
+        name,
+        [...new Set([...done, ...(before.get(name) ?? [])])].filter((node) => !repaired.has(node)),
+      ]),
+  );
+};
+
+const changedSteps = ({ plan, resumes }: PlanRun, { steps }: PlanResult): readonly string[] => {
+  const tested = new Set(
+    plan.steps.flatMap(({ when }) =>
+      when.flatMap(({ is, steps: names }) => (is === 'changed' || is === 'unchanged' ? names : [])),
+    ),
+  );
+  const changed = new Set([...(resumes?.changed ?? []), ...steps.filter(hasChanged).map(({ name }) => name)]);
+  return [...tested].filter((name) => changed.has(name));
+};
+
+/** A result that was shortened lacks `unchanged`. */
+const hasChanged = ({ outcome, done, unchanged = [] }: StepResult): boolean =>
+  isOk(outcome) ? outcome === 'changed' : done.length > unchanged.length;
+
+const dueAfter = ({ plan, resumes }: PlanRun, result: PlanResult): NonNullable<Resumes['due']> => {
+  const comparing = new Set(plan.steps.flatMap(({ name, only }) => (only === undefined ? [] : name)));
+  const before = new Map(Object.entries(resumes?.due ?? {}));
+  return Object.fromEntries(
+    result.steps.flatMap((step) => {
+      if (!comparing.has(step.name)) return [];
+      const due = new Set([...(before.get(step.name) ?? []), ...(step.due ?? orderedIn(step, result))]);
+      for (const node of step.done) due.delete(node);
+      return due.size === 0 ? [] : [[step.name, [...due]]];
+    }),
+  );
+};
+
+/** For results of older servers, which lack `due`. A run that ends early gives its own outcome to targets that have had no order. */
+const orderedIn = ({ leftOut }: StepResult, { outcome }: PlanResult): readonly string[] => {
+  const withoutOrder: readonly Outcome[] = ['skipped', outcome === 'timed_out' ? outcome : 'cancelled'];
+  return Object.entries(leftOut).flatMap(([node, end]) => (withoutOrder.includes(end.outcome) ? [] : node));
+};
+
+/** `neverBegun` describes only the last order, which may be a retry, the reboot or the check. */
+const hasStarted = ({ attempt, neverBegun, last }: TargetState): boolean =>
+  attempt > (neverBegun === true && !isOk(last?.outcome ?? 'skipped') ? 1 : 0);
+
+const mayHaveChanged = (target: TargetState | undefined): boolean =>
+  target !== undefined && hasStarted(target) && target.outcome !== 'unchanged';
+
+/**
+ * The unfinished targets of a step whose comparisons were true, and for which the run itself may have changed the compared values since.
+ * Comparing again would mistake half-done work for work that is not needed. All other targets are compared again, with fresh values.
+ */
+export const dueTargets = ({ step, targets }: StepState, all: readonly StepState[]): readonly string[] => {
+  const byName = new Map(all.map((state) => [state.step.name, state]));
+  const earlier = (name: string): StepState | undefined => byName.get(name);
+  const isCompared = ({ name }: Step): boolean => step.only?.some((one) => one.step === name) === true;
+  const compared = all.filter((state) => isCompared(state.step));
+  const later = all
+    .slice(all.findIndex((state) => isCompared(state.step)))
+    .filter((state) => !isCompared(state.step));
+  return step.targets.filter((node) => {
+    const own = targets.get(node);
+    if (own === undefined || (own.outcome !== undefined && isOk(own.outcome))) return false;
+    if (hasStarted(own)) return true;
+    // The only target of a step provides the value for all nodes.
+    const sources = compared.map(
+      ({ step: { targets: nodes } }) => (nodes.length === 1 ? nodes[0] : node) ?? node,
+    );
+    return (
+      compared.every((state, at) => isOk(state.targets.get(sources[at] ?? node)?.outcome ?? 'skipped')) &&
+      omittedValue(step, earlier, node) === undefined &&
+      failedComparison(step, earlier, node) === undefined &&
+      later.some((state) => [node, ...sources].some((one) => mayHaveChanged(state.targets.get(one))))
+    );
+  });
+};

@@ -1,0 +1,179 @@
+/** A resumed run continues the earlier one, so its conditions see what has happened in both. */
+import { describe, expect, test } from 'vitest';
+import {
+  cancelledResult,
+  readPlanResult,
+  readPlanRun,
+  resumedRun,
+  writePlanResult,
+  writePlanRun,
+  type Condition,
+  type OrderResult,
+  type PlanResult,
+  type PlanRun,
+  type Step,
+} from '../../../../src/orchestration/plans/index.ts';
+import { ModelRun } from './support/model.ts';
+import { planOf, runOf, stepOf, work } from './support/plans.ts';
+
+/** By `NODE/STEP`: an outcome, or the version that the node reports. `running` leaves the order open, and the run is then cancelled. */
+type Ends = Readonly<Record<string, 'changed' | 'unchanged' | 'failed' | 'running' | 'offline' | number>>;
+
+interface Played {
+  readonly run: PlanRun;
+  readonly result: PlanResult;
+  /** As `NODE/STEP`. */
+  readonly ordered: readonly string[];
+}
+
+/** The run and its result pass through their stored form. Orders that `ends` omits end as `changed`. */
+const play = (given: PlanRun, ends: Ends = {}): Played => {
+  const run = readPlanRun(writePlanRun(given));
+  if (!run.ok) throw new Error(run.problem);
+  expect(run.value).toEqual(given);
+  const model = new ModelRun(run.value);
+  const ordered: string[] = [];
+  while (model.go().length > 0)
+    for (const [key, order] of model.orders) {
+      const name = key.replace(/^nodes\/(.*)\/orders\/.*\/(.*)\.1$/, '$1/$2');
+      if (ordered.includes(name)) continue;
+      ordered.push(name);
+      const end = ends[name] ?? 'changed';
+      if (end === 'running') continue;
+      if (end === 'offline') {
+        model.orders.set(key, { ...order, neverBegun: true, result: { outcome: 'timed_out', runs: [] } });
+        continue;
+      }
+      const result: OrderResult =
+        typeof end === 'number'
+          ? { outcome: 'changed', runs: [], data: { version: end } }
+          : { outcome: end, runs: [] };
+      model.orders.set(key, { ...order, result });
+    }
+  const result = readPlanResult(writePlanResult(model.result ?? cancelledResult(model, 'enough')));
+  if (!result.ok) throw new Error(result.problem);
+  return { run: run.value, result: result.value, ordered: ordered.toSorted() };
+};
+
+const start = (steps: readonly Step[], ends: Ends): Played => play(runOf(planOf(...steps)), ends);
+const resume = ({ run, result }: Played, ends?: Ends): Played => play(resumedRun(run, 'r0', result), ends);
+
+const step = (name: string, more: Partial<Step> = {}): Step => stepOf(name, { targets: ['a', 'b'], ...more });
+const when = (is: Condition['is'], ...steps: readonly string[]): Partial<Step> => ({ when: [{ steps, is }] });
+
+describe('a step that has made a change', () => {
+  const restart = step('restart', when('changed', 'config'));
+  const unchanged = { 'a/config': 'unchanged', 'b/config': 'unchanged' } as const;
+
+  test('remains changed, however often the run is resumed', () => {
+    const fails = { 'b/restart': 'failed' } as const;
+    const second = resume(start([step('config'), restart], fails), fails);
+    expect(second).toMatchObject({ ordered: ['b/restart'], result: { outcome: 'failed' } });
+    expect(resume(second)).toMatchObject({ ordered: ['b/restart'], result: { outcome: 'ok' } });
+  });
+
+  test('remains changed when it is repeated and changes nothing', () => {
+    const first = start([step('config', { repeatOnResume: true }), restart], { 'b/restart': 'failed' });
+    expect(resume(first, unchanged).ordered).toEqual(['a/config', 'b/config', 'b/restart']);
+  });
+
+  test('is changed when the node that had failed changes nothing', () => {
+    const first = start([step('config'), restart], { 'b/config': 'failed' });
+    expect(resume(first, unchanged).ordered).toEqual(['a/restart', 'b/config', 'b/restart']);
+  });
+
+  test('does not satisfy a condition if it fails when it is repeated, and the work that followed stays done', () => {
+    const first = start([step('config', { repeatOnResume: true }), restart], { 'b/restart': 'failed' });
+    const second = resume(first, { ...unchanged, 'a/config': 'failed' });
+    expect(second).toMatchObject({ ordered: ['a/config', 'b/config'], result: { outcome: 'failed' } });
+    expect(resume(second, unchanged).ordered).toEqual(['a/config', 'b/config', 'b/restart']);
+  });
+
+  test('keeps its sub-plan changed', () => {
+    const steps = [step('config'), step('other'), step('restart', when('changed', 'config', 'other'))];
+    expect(resume(start(steps, { ...unchanged, 'b/restart': 'failed' })).ordered).toEqual(['b/restart']);
+  });
+
+  test('does not start the steps that were skipped because of the change', () => {
+    const steps = [step('config'), step('idle', when('unchanged', 'config')), step('last')];
+    expect(resume(start(steps, { 'b/last': 'failed' })).ordered).toEqual(['b/last']);
+  });
+
+  test('is the only kind that counts as changed', () => {
+    const steps = [step('config'), restart, step('idle', when('unchanged', 'config'))];
+    expect(resume(start(steps, { ...unchanged, 'b/idle': 'failed' })).ordered).toEqual(['b/idle']);
+  });
+});
+
+describe('a comparison that was true', () => {
+  const only = [{ step: 'status', path: ['version'], isEqual: false, text: '2' }];
+  const update = step('update', { require: ['status'], only });
+  const old = { 'a/status': 1, 'b/status': 1 };
+  const updated = { 'a/status': 2, 'b/status': 2 };
+  const workIn = ({ ordered }: Played): readonly string[] =>
+    ordered.filter((one) => !one.endsWith('/status'));
+
+  test('remains true for a node that failed the step, however often the run is resumed', () => {
+    const first = start([step('status'), update], { ...old, 'b/update': 'failed' });
+    const second = resume(first, { ...updated, 'b/status': 'failed' });
+    expect(workIn(second)).toEqual([]);
+    expect(workIn(resume(second, updated))).toEqual(['b/update']);
+  });
+
+  test.each(['failed', 'running'] as const)(
+    'remains true in the steps after one that was %s, only on the nodes where it was true',
+    (end) => {
+      const steps = [
+        step('status'),
+        update,
+        step('migrate', { require: ['update'] }),
+        step('restart', { require: ['status', 'migrate'], only }),
+      ];
+      const first = start(steps, { 'a/status': 1, 'b/status': 2, 'a/migrate': end, 'b/migrate': end });
+      expect(workIn(resume(first, updated))).toEqual(['a/migrate', 'a/restart', 'b/migrate']);
+    },
+  );
+
+  test('remains true for all nodes once work has started on the node that provided the value', () => {
+    const steps = [
+      step('status', { targets: ['db'] }),
+      step('migrate', { targets: ['db'], require: ['status'] }),
+      { ...update, require: ['status', 'migrate'] },
+    ];
+    const first = start(steps, { 'db/status': 1, 'db/migrate': 'failed' });
+    expect(workIn(resume(first, { 'db/status': 2 }))).toEqual(['a/update', 'b/update', 'db/migrate']);
+  });
+
+  test('is made again for a node that has started no work', () => {
+    const steps = [step('status'), { ...update, concurrency: 1, maxFailures: 0 }];
+    expect(workIn(resume(start(steps, { ...old, 'a/update': 'failed' }), updated))).toEqual(['a/update']);
+  });
+
+  test('remains true for a node that missed only the check, but not for one that missed the work', () => {
+    const check = { work: work('healthy'), tries: 1, trySleepMs: 0 };
+    const ends = { ...old, 'a/update.check': 'offline', 'b/update': 'offline' } as const;
+    const first = start([step('status'), { ...update, check }], ends);
+    expect(workIn(resume(first, updated))).toEqual(['a/update', 'a/update.check']);
+  });
+
+  test('is made again if the compared step has repeat_on_resume', () => {
+    const first = start([step('status', { repeatOnResume: true }), update], { ...old, 'b/update': 'failed' });
+    expect(workIn(resume(first, updated))).toEqual([]);
+    expect(workIn(resume(first, old))).toEqual(['b/update']);
+  });
+
+  test('is inferred from the failed nodes in the result of an older server', () => {
+    const first = start([step('status'), update], { ...old, 'a/status': 'running', 'b/update': 'failed' });
+    const steps = first.result.steps.map(({ due: _, ...rest }) => rest);
+    expect(workIn(resume({ ...first, result: { ...first.result, steps } }, updated))).toEqual(['b/update']);
+  });
+});
+
+test('a resumed run is stored with the fields that older servers know', () => {
+  const resumes = { run: 'r0', done: { config: ['a'] }, changed: ['config'], due: { update: ['b'] } };
+  const stored = writePlanRun(runOf(planOf(step('config'), step('update')), { resumes }));
+  expect((JSON.parse(Buffer.from(stored).toString()) as PlanRun).resumes).toEqual({
+    run: 'r0',
+    done: { config: ['a'], '/changed': ['config'], '/due/update': ['b'] },
+  });
+});
