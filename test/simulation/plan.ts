@@ -236,8 +236,12 @@ export interface NodeFault {
     /** The leader of the cluster crashes. */
     | 'elect';
   readonly forMs: number;
-  /** It waits until the servers hear the node's claim of an order, or until the relay writes a record of an order. */
-  readonly moment?: { readonly of: 'claim' | 'record'; readonly skips: number; readonly delayMs: number };
+  /** It waits until the servers hear the node's claim of an order or its request for a turn, or the relay writes a record of an order. */
+  readonly moment?: {
+    readonly of: 'claim' | 'request' | 'record';
+    readonly skips: number;
+    readonly delayMs: number;
+  };
 }
 
 /** At the end, plans run again. A snapshot is saved meanwhile, and a little later the cluster is lost and restored from it. */
@@ -247,6 +251,16 @@ export interface Restore {
 }
 
 /** Nodes with relays that carry out plans (fleet/). */
+export type Workload =
+  /** One step that takes the nodes down one at a time. */
+  | 'rolling'
+  /** Short commands on all nodes, so that some node is almost always working. */
+  | 'busy'
+  /** A command that runs until the operator cancels the run. */
+  | 'endless'
+  /** Short commands, which the operator cancels while the first orders are being written. */
+  | 'regretted';
+
 export interface FleetPlan {
   readonly nodes: readonly NodePlan[];
   readonly faults: readonly NodeFault[];
@@ -255,8 +269,8 @@ export interface FleetPlan {
   /** From then on the clocks of all servers are right, and windows are judged by the true time. */
   readonly clocksRightFromMs?: number;
   readonly restore?: Restore;
-  /** Each plan is one step that takes the nodes down one at a time. */
-  readonly onlyRolls?: true;
+  /** All plans are of this kind. Absent: they are random. */
+  readonly workload?: Workload;
   readonly isWatched: boolean;
   readonly hasSchedule: boolean;
 }

@@ -50,9 +50,11 @@ export class Fleet {
     this.#checks.applied(entry);
     for (const change of entry.changes) {
       for (const producers of this.#producers) producers.applied(change);
-      const node = /^nodes\/([^/]+)\/orders\/[^~]+\/result$/.exec(change.key)?.[1];
-      if (node !== undefined && change.kind === 'future' && change.future.state === 'pending')
-        this.#faults.claimed(node);
+      if (change.kind !== 'future' || change.future.state !== 'pending') continue;
+      const claiming = /^nodes\/([^/]+)\/orders\/[^~]+\/result$/.exec(change.key)?.[1];
+      if (claiming !== undefined) this.#faults.claimed(claiming);
+      const requesting = /^nodes\/([^/]+)\/turns\/[^/]+\/granted$/.exec(change.key)?.[1];
+      if (requesting !== undefined) this.#faults.requested(requesting);
     }
   }
 

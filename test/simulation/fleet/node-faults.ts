@@ -46,6 +46,12 @@ export class NodeFaults {
     if (node !== undefined) this.#passes('claim', node);
   }
 
+  /** The servers have just heard that the node asks for a turn. */
+  requested(name: string): void {
+    const node = this.#nodes.find((one) => one.name === name);
+    if (node !== undefined) this.#passes('request', node);
+  }
+
   heal(): void {
     this.#isHealed = true;
     for (const end of this.#endings) end();
@@ -53,7 +59,7 @@ export class NodeFaults {
     for (const node of this.#nodes) node.heal();
   }
 
-  #passes(moment: 'record' | 'claim', node: FleetNode): void {
+  #passes(moment: 'record' | 'claim' | 'request', node: FleetNode): void {
     const { time } = this.#world;
     this.#ambushes = this.#ambushes.filter((ambush) => {
       const { fault } = ambush;

@@ -5,6 +5,7 @@ import {
   type KnownNode,
   type Plan,
 } from '../../../src/orchestration/plans/index.ts';
+import type { Workload } from '../plan.ts';
 import type { Random } from '../random.ts';
 import { turnName } from '../turn-takers.ts';
 import { service } from './node.ts';
@@ -107,12 +108,18 @@ export const compiled = (texts: Readonly<Record<string, Text>>, nodes: readonly 
   throw new Error(`${JSON.stringify(texts)} is refused: ${result.problems.map(planProblemText).join('; ')}`);
 };
 
-export const drawRollingPlan = (random: Random, nodes: readonly KnownNode[]): Plan => {
-  const work = random.pick([{ reboot: true }, { command: safeCommand, turn: turnName }]);
-  return compiled(
-    { [planName]: { steps: [{ name: 'roll', ...work, targets: '$nodes', concurrency: 1 }] } },
-    nodes,
-  );
+const drawStepsOf = (workload: Workload, random: Random): readonly Text[] => {
+  if (workload === 'endless') return [{ name: 'wait', command: endlessCommand, timeout: forever }];
+  if (workload === 'rolling') {
+    const work = random.pick([{ reboot: true }, { command: safeCommand, turn: turnName }]);
+    return [{ name: 'roll', ...work, concurrency: 1 }];
+  }
+  return ['one', 'two', 'three'].map((name) => ({ name, command: safeCommand, timeout: enough }));
+};
+
+export const drawPlanOf = (workload: Workload, random: Random, nodes: readonly KnownNode[]): Plan => {
+  const steps = drawStepsOf(workload, random).map((step) => ({ ...step, targets: '$nodes' }));
+  return compiled({ [planName]: { steps } }, nodes);
 };
 
 export const drawCompiledPlan = (random: Random, nodes: readonly KnownNode[], isEndless: boolean): Plan => {

@@ -23,7 +23,7 @@ import {
 import type { Future, SnapshotReadPart } from '../../../src/protocol/index.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
-import { compiled, drawCompiledPlan, drawRollingPlan, planName } from './plan-texts.ts';
+import { compiled, drawCompiledPlan, drawPlanOf, planName } from './plan-texts.ts';
 import { saveSnapshot } from './restore.ts';
 import { safeCommand } from './work.ts';
 
@@ -31,6 +31,8 @@ const meanAnswerMs = 150;
 const meanPauseMs = 500;
 /** Until somebody cancels a run that does not finish by itself. */
 const meanPatienceMs = 4000;
+/** A relay with a short grace period that is killed at the start of a run has lost its session by then. */
+const lostWithinMs = 5000;
 const windowsMs = [300, 2000, 6000];
 const check = 'runs of plans';
 
@@ -113,15 +115,16 @@ export class PlannedRuns {
     const { operations, time, plan } = this.#world;
     const { life, client, random } = this.#operator;
     const nodes = await this.#knownNodes();
+    const workload = plan.fleet?.workload;
     let resumed: PlanRun | undefined;
     while (!this.#quiet) {
       const id = this.#nextId();
-      const isEndless = resumed === undefined && random.chance(0.15);
+      const isEndless = workload === 'endless' || (resumed === undefined && random.chance(0.15));
       let run = resumed ?? {
         plan:
-          plan.fleet?.onlyRolls === true
-            ? drawRollingPlan(random, nodes)
-            : drawCompiledPlan(random, nodes, isEndless),
+          workload === undefined
+            ? drawCompiledPlan(random, nodes, isEndless)
+            : drawPlanOf(workload, random, nodes),
         noop: random.chance(0.05),
         skip: [],
       };
@@ -130,7 +133,9 @@ export class PlannedRuns {
         run = { ...run, untilMs: nowMs + random.pick(windowsMs) };
       }
       const isCancelled = isEndless || random.chance(0.15);
-      const result = await this.#run(id, run, isCancelled ? random.exponential(meanPatienceMs) : undefined);
+      const leastMs = workload === 'endless' ? lostWithinMs : 0;
+      const patienceMs = isCancelled ? leastMs + random.exponential(meanPatienceMs) : undefined;
+      const result = await this.#run(id, run, patienceMs);
       operations.add(resumed === undefined ? 'run of a plan' : 'resumed run of a plan');
       const resumes = result !== undefined && result.outcome !== 'ok' && !isEndless && random.chance(0.5);
       resumed = resumes ? resumedRun(run, id, result) : undefined;
@@ -144,7 +149,9 @@ export class PlannedRuns {
     const { time, trace } = this.#world;
     const { life, client } = this.#operator;
     trace.say(`the run ${id} starts: ${JSON.stringify(run)}`);
-    await this.#surely(() => client.resolve(planRunKey(planName, id), writePlanRun(run)));
+    const started = this.#surely(() => client.resolve(planRunKey(planName, id), writePlanRun(run)));
+    if (this.#world.plan.fleet?.workload === 'regretted' && !this.#quiet) await this.#regret(id);
+    await started;
     const answers = run.plan.steps
       .filter(({ work }) => work.kind === 'approve')
       .flatMap(({ name }) => [this.#operator, this.#colleague].map((one) => this.#answer(one, id, name)));
@@ -179,6 +186,16 @@ export class PlannedRuns {
       await client.resolve(planResultKey(planName, id), writePlanResult(cancelledResult(facts, 'enough')));
       this.#world.operations.add('run of a plan cancelled');
     });
+  }
+
+  /** Cancels without reading anything, so that the cancellation can be in the log while the leader is deciding. */
+  async #regret(id: string): Promise<void> {
+    const { time, plan, operations } = this.#world;
+    const { life, client, random } = this.#operator;
+    await pause(time, life, random.exponential(random.pick([1, 4]) * plan.network.latencyMs));
+    const result = writePlanResult({ outcome: 'cancelled', cause: 'a mistake', steps: [] });
+    await this.#surely(() => client.resolve(planResultKey(planName, id), result));
+    operations.add('run of a plan cancelled');
   }
 
   /** Reads the question, thinks about it, and answers. Somebody else may have answered meanwhile. */

@@ -2,6 +2,7 @@
 import type { Fault, FleetPlan, NodeFault, NodePlan, Plan } from '../plan.ts';
 import { Random, weighted } from '../random.ts';
 import { longGraceMs, usualRebootMs } from './node.ts';
+import { withTheme } from './themes.ts';
 
 const weights: readonly (readonly [kind: NodeFault['kind'], weight: number])[] = [
   ['kill_relay', 5],
@@ -35,6 +36,8 @@ export const withLongFleet = (drawn: Plan): Plan => {
   const nodes = random.whole(2, 4);
   if (random.chance(0.05)) return withWrongBootClock(drawn, nodes);
   if (new Random(drawn.seed, 'dead member').chance(0.06)) return withDeadMember(drawn);
+  const themed = withTheme(drawn);
+  if (themed !== undefined) return themed;
   const plan = withNodes(
     random.chance(0.15) ? withOutages(drawn) : drawn,
     nodes,
@@ -50,7 +53,7 @@ const withDeadMember = (drawn: Plan): Plan => {
   const plan = withNodes({ ...drawn, network, faults: [], durationMs: 4000 }, 3, 90_000);
   const nodes = plan.fleet.nodes.map((node) => ({ ...node, meanRebootMs: usualRebootMs }));
   const death: NodeFault = { atMs: 5000, node: drawn.seed % 2, kind: 'power_off', forMs: 300_000 };
-  return { ...plan, fleet: { ...plan.fleet, nodes, faults: [death], onlyRolls: true } };
+  return { ...plan, fleet: { ...plan.fleet, nodes, faults: [death], workload: 'rolling' } };
 };
 
 /** All servers are off for a while. Two come back first, and the clock of one is wrong for some seconds. */

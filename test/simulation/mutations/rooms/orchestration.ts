@@ -32,6 +32,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     find: 'return [guard, ...operations];',
     replace: 'return guard === undefined ? [] : operations;',
     relays: true,
+    likelySeed: 34,
   },
   {
     name: 'places-of-those-at-work-forgotten',
@@ -94,6 +95,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     find: 'Math.max(begunAtMs + order.timeoutMs, heardSinceMs)',
     replace: '(begunAtMs + order.timeoutMs)',
     relays: true,
+    likelySeed: 69,
   },
   {
     name: 'lost-nodes-go-on',
@@ -102,5 +104,6 @@ export const orchestrationMutations: readonly Mutation[] = [
     find: 'else if (order.mayGoOn === true)',
     replace: 'else if (order.mayGoOn === true && key === "")',
     relays: true,
+    likelySeed: 17,
   },
 ];

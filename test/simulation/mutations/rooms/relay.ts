@@ -104,5 +104,6 @@ export const relayMutations: readonly Mutation[] = [
     find: 'this.#loadEntry(Number(name), record);',
     replace: 'this.#state.remove(entryPrefix + name);',
     relays: true,
+    likelySeed: 9,
   },
 ];
