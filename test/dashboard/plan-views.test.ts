@@ -15,6 +15,7 @@ import {
   writeOrderResult,
   writePlanResult,
   writePlanRun,
+  type NodeCard,
   type OrderResult,
   type PlanResult,
 } from '../../src/orchestration/plans/index.ts';
@@ -24,10 +25,17 @@ import { allRights, FakeFacts, future, nowMs, painterOf } from './support/fake-f
 
 const window = { from: 0, count: 50 };
 
+const withRelays = (takes: NodeCard['takes'] = ['agent', 'command']): FakeFacts => {
+  const made = new FakeFacts();
+  const card = { version: '1', takes, variables: {}, start: '1', writtenAtMs: nowMs };
+  made.nodes = { ...made.nodes, cards: new Map(['web1', 'web2'].map((node) => [node, card])) };
+  return made;
+};
+
 let facts: FakeFacts;
 let painter: Painter;
 beforeEach(() => {
-  facts = new FakeFacts();
+  facts = withRelays();
   painter = painterOf(facts);
 });
 
@@ -191,7 +199,7 @@ describe('a run of a plan', () => {
   };
 
   test('that has failed speaks for its nodes when its orders are deleted, too', () => {
-    facts = new FakeFacts();
+    facts = withRelays();
     painter = painterOf(facts, allRights);
     ends(run);
     facts.addRun('web2', 'r1', { outcome: 'failed', cause: 'no space' }, nowMs - 60_000);
@@ -201,7 +209,7 @@ describe('a run of a plan', () => {
   });
 
   test('that is ad hoc is shown by its command, which the incident history never gets', () => {
-    facts = new FakeFacts();
+    facts = withRelays();
     painter = painterOf(facts, allRights);
     const own = planOfWork('command', { kind: 'command', command: 'check-disk' }, ['web1', 'web2'], {});
     const value = writePlanRun({ plan: withSelectors(own, ['web*']), noop: false, skip: [] });
@@ -242,7 +250,7 @@ describe('a run of a plan', () => {
 
   test('is not repeated for a failed run of Puppet that it has nothing to do with', () => {
     const offeredAfter = (done: Parameters<typeof planOfWork>[1], failedAtMs: number): readonly string[] => {
-      facts = new FakeFacts();
+      facts = withRelays();
       painter = painterOf(facts, allRights);
       const card = { version: '1', takes: ['agent'], variables: {}, start: '1', writtenAtMs: nowMs } as const;
       facts.nodes = { ...facts.nodes, cards: new Map([['web1', card]]) };
@@ -265,7 +273,7 @@ describe('a run of a plan', () => {
   });
 
   test('tells of the turn that its failed node keeps, and does not blame an older failure of that node', () => {
-    facts = new FakeFacts();
+    facts = withRelays();
     painter = painterOf(facts, allRights);
     ends('20261220-0700-aaaaaa', planOfWork('command', work, ['web1', 'web2'], {}));
     const steps = plan.steps.map((step) => ({ ...step, turn: { name: 'etcd', atMost: 1 } }));
@@ -284,7 +292,7 @@ describe('a run of a plan', () => {
 
   test('whose window has closed too early only has to go on, and one that could not begin needs another plan', () => {
     const end = (of: typeof plan, result: Omit<PlanResult, 'outcome'>): void => {
-      facts = new FakeFacts();
+      facts = withRelays();
       painter = painterOf(facts, allRights);
       const key = planRunKey(of.name, run);
       facts.addPlanPart(resolved(key, writePlanRun({ plan: of, noop: false, skip: [] })));
@@ -307,6 +315,21 @@ describe('a run of a plan', () => {
     ]);
   });
 
+  test('is not offered again if the operation would refuse it', () => {
+    const offered = (takes: NodeCard['takes'], result?: Partial<Future>): readonly string[] => {
+      facts = withRelays(takes);
+      painter = painterOf(facts, allRights);
+      ends(run);
+      if (result !== undefined) facts.addPlanPart(future(planResultKey('release', run), 'ann', result));
+      const { actions } = planRunView(painter, { plan: 'release', run, window });
+      return [...actions, ...nodeView(painter, { node: 'web2' }).actions].map(({ request }) => request.name);
+    };
+    expect(offered(['agent'])).toEqual(['resume', 'rerun']);
+    expect(offered(['apply'])).toEqual([]);
+    const rejection = { code: 'CANCELLED', message: 'no' };
+    expect(offered(['agent'], { state: 'rejected', rejection, revision: 2 })).toEqual([]);
+  });
+
   test('of signed work is not offered again, because a signature is good for one order', () => {
     const [step] = plan.steps;
     if (step === undefined) throw new Error('the plan has a step');
@@ -324,7 +347,7 @@ describe('a run of a plan', () => {
   });
 
   test('of one node is not forgotten because a colleague has run something on another one', () => {
-    facts = new FakeFacts();
+    facts = withRelays();
     painter = painterOf(facts, allRights);
     const at = (id: string, startedAtMs: number, nodes: readonly string[], isOk: boolean): void => {
       const own = planOfWork('run', work, nodes, {});

@@ -8,9 +8,11 @@ import {
   readPlanResult,
   readPlanRun,
   recordContentType,
+  recordsOf,
   resumedRun,
   runIdAt,
   startRunWrite,
+  unfitNodesProblem,
   writePlanResult,
 } from '../plans/index.ts';
 import type { FurtherFacts, KnownNode, PlanRun, Schedule, ScheduledRun } from '../plans/index.ts';
@@ -33,7 +35,9 @@ export interface PresentFacts {
 /** Anybody with the right to can write a schedule. So an error that one causes is a problem of its plan, and the others go on. */
 export const planned = (schedule: Schedule, { nodes, further }: PresentFacts): ScheduledPlan => {
   try {
-    return scheduledPlan(schedule, nodes, further);
+    const made = scheduledPlan(schedule, nodes, further);
+    const unfit = 'plan' in made ? unfitNodesProblem(made.plan.steps, recordsOf(nodes)) : undefined;
+    return unfit === undefined ? made : { problems: [unfit] };
   } catch (error) {
     return { problems: [error instanceof Error ? error.message : String(error)] };
   }

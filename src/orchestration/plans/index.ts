@@ -96,3 +96,5 @@ export type { AwaitedKey, EarlierValues, KeyReport } from './check/key-report.ts
 export { arrangedNet } from './drawing/arrangement.ts';
 export { netOfRun } from './drawing/marking.ts';
 export { withValuesThere } from './check/values.ts';
+export { namedMax, namesOf, recordsOf, unfitNodesProblem } from './unfit-nodes.ts';
+export type { NodeRecords } from './unfit-nodes.ts';

@@ -315,6 +315,19 @@ describe('a run that has ended', () => {
   });
 });
 
+test('plan cancel leaves a run alone whose result was rejected', async () => {
+  const cluster = new FakeCluster(nodes, () => undefined);
+  await plan(cluster, ['run', 'simple.yaml', '--no-wait']);
+  const key = `${cluster.matching('plans/*/runs/*')[0]?.key}/result`;
+  const rejection = { code: 'CANCELLED', message: 'wrong version' };
+  cluster.resolve(key, new Uint8Array(), { state: 'rejected', rejection });
+  const { code, stdout } = await plan(cluster, ['cancel', 'simple']);
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/already/)]);
+  expect(cluster.futures.get(key)).toMatchObject({ state: 'rejected', rejection });
+  const ended = await plan(cluster, ['status', '--follow']);
+  expect([ended.code, ended.stdout]).toEqual([10, expect.stringContaining('wrong version')]);
+});
+
 test('plan cancel ends a run at once, though no node answers', async () => {
   const cluster = new FakeCluster(nodes, () => undefined);
   await plan(cluster, ['run', 'simple.yaml', '--no-wait']);

@@ -333,6 +333,23 @@ describe('a schedule', () => {
     ]);
   });
 
+  test('orders nothing if a target would refuse its work', async () => {
+    await begin();
+    const card = { version: '1', takes: ['command'], variables: {}, start: '1' } as const;
+    await cluster.write([
+      resolveOperation(nodeCardKey('web1'), textOf(writeNodeCard(card))),
+      resolveOperation(nodeCardKey('signing'), textOf(writeNodeCard({ ...card, signed: ['command'] }))),
+    ]);
+    const text = 'steps: [{ name: web, command: uptime, targets: [web1, signing] }]';
+    const cause = /signing \w+ a command only with an operator's signature/;
+    await schedule('often', { files: { release: { file: 'release.yaml', text } } });
+    await pass(1.2);
+    expect(runs().map(resultOf)).toEqual([
+      { outcome: 'failed', cause: expect.stringMatching(cause), steps: [] },
+    ]);
+    expect([...cluster.nodes.futures.keys()].filter((key) => key.includes('/orders/'))).toEqual([]);
+  });
+
   test('waits for its last run, so that no work is done twice', async () => {
     await begin();
     await addNodes('web1');

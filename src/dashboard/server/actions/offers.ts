@@ -1,13 +1,15 @@
 /** The actions that the page offers, each with its confirmation text and its equivalent command. */
 import type { MemberStatus } from '../../../client/index.ts';
+import { canRepeat } from '../../../orchestration/operations/index.ts';
 import {
   approvalKey,
-  isSigned,
   nodeCardKey,
   orderKey,
+  planOfWork,
   planResultKey,
   planRunKey,
   stepText,
+  unfitNodesProblem,
 } from '../../../orchestration/plans/index.ts';
 import { connectionKey } from '../../../orchestration/waits/index.ts';
 import { turnAtWorkKey, turnGrantedKey } from '../../../protocol/waiting/index.ts';
@@ -17,6 +19,7 @@ import { clusterNameKey, noteKey, recordKey } from '../history/records.ts';
 import { isDown } from '../incidents/server-symptoms.ts';
 import { rangesText } from '../incidents/texts.ts';
 import { lastWorkOf, type PlansPicture, type RunState } from '../views/plans-picture.ts';
+import { agentWork } from './plan-actions.ts';
 import type { Rights } from './rights.ts';
 
 export interface Offers {
@@ -30,8 +33,13 @@ export interface Offers {
   /** For a node that keeps a turn. */
   toRelease(turn: string, node: string): readonly Action[];
   /** `principal`: whose runs these are, as `realm:name`. */
-  forNode(node: string, principal: string | undefined, plans: PlansPicture): readonly Action[];
-  forPlanRun(run: RunState): readonly Action[];
+  forNode(
+    node: string,
+    principal: string | undefined,
+    plans: PlansPicture,
+    known: NodeFacts,
+  ): readonly Action[];
+  forPlanRun(run: RunState, known: NodeFacts): readonly Action[];
   /** Prints all that the node has printed in the run. */
   outputCommand(run: string, node: string): string;
   /** Whether this dashboard can write down what was wrong. */
@@ -95,9 +103,9 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
     command: command('acl', 'restore', principal),
     isFinal: false,
   });
-  const rerun = (node: string, plans: PlansPicture): readonly Action[] => {
+  const rerun = (node: string, plans: PlansPicture, cards: NodeFacts['cards']): readonly Action[] => {
     const last = lastWorkOf(plans, node);
-    if (last === undefined || isSigned(last.step) || !mayRun('rerun', [node])) return [];
+    if (last === undefined || !canRepeat([last.step], cards) || !mayRun('rerun', [node])) return [];
     const { run, step } = last;
     return [
       {
@@ -111,8 +119,8 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
     ];
   };
   const runAgents = (nodes: readonly string[], cards: NodeFacts['cards']): readonly Action[] => {
-    const takesAgent = (node: string): boolean => cards.get(node)?.takes.includes('agent') === true;
-    if (nodes.length > nodesRunMax || !nodes.every(takesAgent) || !mayRun('run', nodes)) return [];
+    if (nodes.length > nodesRunMax || !mayRun('run', nodes)) return [];
+    if (unfitNodesProblem(planOfWork('run', agentWork, nodes, {}).steps, cards) !== undefined) return [];
     const names = rangesText(nodes);
     return [
       {
@@ -129,7 +137,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
     toRun: (nodes, plans, { runs, cards }) => {
       const [only] = nodes;
       const isOrdered = nodes.length === 1 && only !== undefined && isLastRunOrdered(only, plans, runs);
-      const again = isOrdered ? rerun(only, plans) : [];
+      const again = isOrdered ? rerun(only, plans, cards) : [];
       return again.length > 0 ? again : runAgents(nodes, cards);
     },
     forServer: (member, others) => {
@@ -182,14 +190,14 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
             },
           ]
         : [],
-    forNode: (node, principal, plans) => {
+    forNode: (node, principal, plans, { cards }) => {
       const mayRevoke = principal !== undefined && rights.may('acl.change');
       return [
-        ...rerun(node, plans),
+        ...rerun(node, plans, cards),
         ...(mayRevoke ? [rights.revoked.has(principal) ? restore(principal) : revoke(principal)] : []),
       ];
     },
-    forPlanRun: ({ facts, title, startedBy, isAsItEnded }) => {
+    forPlanRun: ({ facts, title, startedBy, isResumable }, { cards }) => {
       const { plan, id, result, run } = facts;
       if (result === undefined)
         return rights.may('resolve', planResultKey(plan, id))
@@ -205,8 +213,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
           : [];
       const { steps } = run.plan;
       const nodes = new Set(steps.flatMap(({ targets }) => targets));
-      const isOver = result.outcome === 'ok' || result.steps.length === 0 || !isAsItEnded;
-      if (isOver || steps.some(isSigned) || !mayRun(plan, nodes)) return [];
+      if (!isResumable() || !canRepeat(steps, cards) || !mayRun(plan, nodes)) return [];
       return [
         {
           request: { name: 'resume', plan, run: id },

@@ -50,8 +50,10 @@ export const rerunAction = async (
   return `Started run ${started.run} to repeat the step on ${node}.`;
 };
 
+export const agentWork = { kind: 'agent', tags: [] } as const;
+
 export const runAction = async (context: OperationContext, nodes: readonly string[]): Promise<string> => {
-  const request = { name: 'run', work: { kind: 'agent', tags: [] } } as const;
+  const request = { name: 'run', work: agentWork };
   const started = await startWork(context, await namedTargets(context, nodes), request).catch(refusedAs({}));
   return `Started run ${started.run}, which runs Puppet on ${rangesText(nodes)}.`;
 };

@@ -89,7 +89,7 @@ export const workingPlans = (plans: PlansPicture): readonly WorkingPlan[] =>
   }));
 
 export const planSymptoms = ({ facts, plans, offers }: Parts): readonly Symptom[] => [
-  ...failedPlans(plans, facts.nowMs).map((run) => failedPlan(run, offers)),
+  ...failedPlans(plans, facts.nowMs).map((run) => failedPlan(run, { offers, facts })),
   ...runningPlans(plans).flatMap((run) => symptomsOfRun(run, offers)),
 ];
 
@@ -119,7 +119,7 @@ const nextAfter = ({ facts: { run } }: RunState, isOnlyLate: boolean): string =>
     : 'Fix the cause, then resume the run. Work that succeeded is not repeated.';
 };
 
-const failedPlan = (run: RunState, offers: Picture['offers']): Symptom => {
+const failedPlan = (run: RunState, { offers, facts }: Pick<Parts, 'offers' | 'facts'>): Symptom => {
   const { plan, endedAtMs, result } = run.facts;
   const { failed, lost, skipped } = leftOutOf(run);
   /** Its window has closed too early, and nothing else is wrong. */
@@ -138,7 +138,7 @@ const failedPlan = (run: RunState, offers: Picture['offers']): Symptom => {
     effect: result?.cause ?? '',
     forViewer: { what: `${isOwnWork ? rangesText(failed) : run.title} ${ended}`, effect: run.cause },
     next: nextAfter(run, isOnlyLate),
-    actions: () => offers.forPlanRun(run),
+    actions: () => offers.forPlanRun(run, facts.nodes),
   };
 };
 

@@ -92,7 +92,7 @@ export const nodeView = (picture: Picture, { node }: { readonly node: string }):
     outdated: outdatedOf(picture, lastEnded),
     actions: [
       ...(state?.connection.kind === 'away' ? picture.offers.toForget(node) : []),
-      ...picture.offers.forNode(node, principal, picture.plans),
+      ...picture.offers.forNode(node, principal, picture.plans, picture.facts.nodes),
     ],
   };
 };

@@ -1,7 +1,7 @@
 /** A snapshot of the status of all plan runs. */
+import { isResumable } from '../../../orchestration/operations/index.ts';
 import { nameOf, type TurnLines } from '../../../orchestration/waits/index.ts';
 import {
-  isUnchanged,
   lastStepOf,
   planView,
   runTitle,
@@ -38,8 +38,8 @@ export interface RunState {
   readonly view: () => PlanView;
   /** What the node has really done in this run, if the run has ended. */
   readonly lastStepOf: (node: string) => Step | undefined;
-  /** It has ended, and nobody has written anything else into it since. */
-  readonly isAsItEnded: boolean;
+  /** Whether the run has finished with work left. Computed on demand. */
+  readonly isResumable: () => boolean;
 }
 
 export interface PlansPicture {
@@ -87,6 +87,7 @@ const stateOf = (records: RunRecords, turns: TurnLines, nowMs: number): RunState
   const facts = { ...own, turns };
   const status = facts.result?.outcome ?? 'running';
   let view: PlanView | undefined;
+  let resumable: boolean | undefined;
   return {
     facts,
     startedBy: nameOf(run.producer),
@@ -97,7 +98,7 @@ const stateOf = (records: RunRecords, turns: TurnLines, nowMs: number): RunState
     answers: new Map(records.approvals.flatMap(answerIn)),
     view: () => (view ??= planView(facts, nowMs)),
     lastStepOf: (node) => lastStepOf({ facts, run, result, orders }, node),
-    isAsItEnded: isUnchanged(run, result),
+    isResumable: () => (resumable ??= isResumable(facts.id, run, result)),
   };
 };
 

@@ -71,7 +71,7 @@ interface PlanRunTopic {
 }
 
 export const planRunView = (
-  { plans, offers }: Picture,
+  { plans, offers, facts: { nodes } }: Picture,
   { plan, run, step: opened, window }: PlanRunTopic,
 ): ViewOf<'plan-run'> => {
   const state = plans.byRun.get(run);
@@ -118,7 +118,7 @@ export const planRunView = (
       targets !== undefined && {
         targets: rowsOf(targets, window, (target) => targetRow(target, opened, times)),
       }),
-    actions: offers.forPlanRun(state),
+    actions: offers.forPlanRun(state, nodes),
   };
 };
 

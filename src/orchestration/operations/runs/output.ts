@@ -1,12 +1,12 @@
 /** The full output of a run, as far as the nodes still have it. */
 import { amountOfBytes } from '../../../lib/text/index.ts';
 import { OutputReader } from '../../outputs/index.ts';
-import { isOutcome, orderKey } from '../../plans/index.ts';
+import { isOutcome, namesOf, orderKey } from '../../plans/index.ts';
 import type { OutputPart, Plan, PlanView } from '../../plans/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
-import { knownNodes, namesOf } from '../nodes/known-nodes.ts';
+import { knownNodes } from '../nodes/known-nodes.ts';
 import { selectAmong } from '../nodes/selection.ts';
 import type { RunAddress } from './followed-run.ts';
 import { loadRun } from './status.ts';

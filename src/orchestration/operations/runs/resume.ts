@@ -1,4 +1,5 @@
 /** Resumes a run: a new run of the same plan, without the work that succeeded. */
+import type { Future } from '../../../protocol/index.ts';
 import {
   isSigned,
   isUnchanged,
@@ -7,8 +8,9 @@ import {
   readPlanResult,
   readPlanRun,
   resumedRun,
+  unfitNodesProblem,
 } from '../../plans/index.ts';
-import type { Step } from '../../plans/index.ts';
+import type { NodeRecords, PlanResult, PlanRun, Step } from '../../plans/index.ts';
 import { nameOf } from '../../waits/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
@@ -41,16 +43,14 @@ export interface ResumeRequest {
   readonly confirm?: (preview: ResumePreview) => Promise<void> | void;
 }
 
-export const resumeRun = async (
-  context: OperationContext,
-  { plan, run }: RunAddress,
-  { windowMs, confirm }: ResumeRequest = {},
-): Promise<StartedRun> => {
-  const { client, timeoutMs } = context;
-  const [began, ended] = await Promise.all([
-    client.get(planRunKey(plan, run), { timeoutMs }),
-    client.get(planResultKey(plan, run), { timeoutMs }),
-  ]);
+interface FinishedRun {
+  readonly value: PlanRun;
+  readonly result: PlanResult;
+  readonly producer: string;
+}
+
+/** Throws unless the run has finished with work left. `began` and `ended` are the futures of the run and of its result. */
+const finishedRun = (run: string, began: Future | undefined, ended: Future | undefined): FinishedRun => {
   const before = readPlanRun(began?.value ?? new Uint8Array());
   if (!before.ok)
     throw new OrchestrationError('not_found', `run ${run} cannot be resumed: ${before.problem}`);
@@ -78,8 +78,37 @@ export const resumeRun = async (
       'nothing_to_resume',
       `the plan of run ${run} could not start, so there is nothing to resume: start a new run`,
     );
+  return { value, result: result.value, producer: began.producer };
+};
+
+/** For a front end that offers to resume a run. `resumeRun` also requires `canRepeat` for its steps. */
+export const isResumable = (run: string, began: Future | undefined, ended: Future | undefined): boolean => {
+  try {
+    finishedRun(run, began, ended);
+    return true;
+  } catch (error) {
+    if (error instanceof OrchestrationError) return false;
+    throw error;
+  }
+};
+
+/** Whether `resumeRun` and `rerunNodes` accept these steps. */
+export const canRepeat = (steps: readonly Step[], records: NodeRecords): boolean =>
+  !steps.some(isSigned) && unfitNodesProblem(steps, records) === undefined;
+
+export const resumeRun = async (
+  context: OperationContext,
+  { plan, run }: RunAddress,
+  { windowMs, confirm }: ResumeRequest = {},
+): Promise<StartedRun> => {
+  const { client, timeoutMs } = context;
+  const [began, ended] = await Promise.all([
+    client.get(planRunKey(plan, run), { timeoutMs }),
+    client.get(planResultKey(plan, run), { timeoutMs }),
+  ]);
+  const { value, result, producer } = finishedRun(run, began, ended);
   refuseSigned(value.plan.steps);
-  const resumed = resumedRun(value, run, result.value);
+  const resumed = resumedRun(value, run, result);
   const left = value.plan.steps.flatMap((step) => {
     const ok = new Set(resumed.resumes?.done[step.name]);
     const targets = step.targets.filter((node) => !ok.has(node));
@@ -88,8 +117,8 @@ export const resumeRun = async (
   });
   const known = await knownNodes(client, timeoutMs);
   const preview = {
-    startedBy: nameOf(began.producer),
-    isOwn: began.producer === client.state.server?.principal,
+    startedBy: nameOf(producer),
+    isOwn: producer === client.state.server?.principal,
     left,
   };
   return launchRun(context, resumed, { known, windowMs, beforeStart: () => confirm?.(preview) });

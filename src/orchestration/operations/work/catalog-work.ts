@@ -1,8 +1,8 @@
 /** Signed catalogs as work for nodes. They are in the store once, and only these nodes can read them. */
 import { FuturestoreError } from '../../../protocol/index.ts';
+import { namesOf } from '../../plans/index.ts';
 import type { CatalogKey, StoredPackage, Work } from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
-import { namesOf } from '../nodes/known-nodes.ts';
 import type { Targets } from '../nodes/targets.ts';
 import { encryptFor, packageOf, publish } from './packages.ts';
 import { signed } from './signed-work.ts';

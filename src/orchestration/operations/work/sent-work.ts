@@ -1,11 +1,10 @@
 /** Scripts and tasks of this machine as work for nodes. Their files are in the store once, and only these nodes can read them. */
 import { amountOfBytes } from '../../../lib/text/index.ts';
-import { jsonText, sentBytesMax, sentModesName } from '../../plans/index.ts';
+import { jsonText, namesOf, sentBytesMax, sentModesName } from '../../plans/index.ts';
 import type { CatalogKey, Plan, ScriptWork, Sent, Step, TaskWork } from '../../plans/index.ts';
 import { sumOf } from '../../work/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
-import { namesOf } from '../nodes/known-nodes.ts';
 import type { Targets } from '../nodes/targets.ts';
 import type { PlanToRun } from '../plans/compile.ts';
 import { forNodes } from '../plans/script-files.ts';
