@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import type { ClientSocket } from '../../src/client/index.ts';
 import type { AgentWebSocket } from '../../src/store/gateway/index.ts';
 import { protobufCodec } from '../../src/protocol/index.ts';
 import { AgentNetwork, type SentFrame } from './agent-network.ts';
@@ -16,6 +17,7 @@ interface Connection {
   readonly client: Life;
   readonly server: Life;
   readonly socket: AgentWebSocket;
+  readonly clientSocket: ClientSocket;
   /** The first byte of each frame that the client was given, and how its socket ended. */
   readonly got: (number | string)[];
   /** The first byte of each frame that the checks were shown. */
@@ -45,7 +47,8 @@ const slowReader = async (): Promise<Connection> => {
   const arrived = ({ ws }: { readonly ws: AgentWebSocket }): void => void sockets.push(ws);
   const door = network.doorOf(1, server)({} as never, arrived, () => undefined);
   await door.listen();
-  network.openSocket({ agent: 1, client, codec: protobufCodec }, AgentNetwork.endpointOf(1), {
+  const caller = { agent: 1, client, codec: protobufCodec };
+  const clientSocket = network.openSocket(caller, AgentNetwork.endpointOf(1), {
     onOpen: () => undefined,
     onMessage: (bytes) => got.push(Number(bytes[0])),
     onActivity: () => undefined,
@@ -58,7 +61,7 @@ const slowReader = async (): Promise<Connection> => {
   time.stop(client);
   for (let frame = 0; frame < frames; frame += 1) socket.send(Buffer.alloc(frameBytes, frame), options);
   while (time.runNext(1000));
-  return { time, client, server, socket, got, judged, left };
+  return { time, client, server, socket, clientSocket, got, judged, left };
 };
 
 const goOn = ({ time, client }: Connection): void => {
@@ -120,4 +123,18 @@ describe('what a client does not read', () => {
     expect(connection.got).toEqual([0, 1, 2, 3, 'closed with 1006']);
     expect(connection.left).toEqual([]);
   });
+});
+
+test('a frame that arrives as the gateway resumes reading does not overtake unread ones', async () => {
+  const { time, server, socket, clientSocket } = await slowReader();
+  const read: number[] = [];
+  socket.on('message', (data) => read.push(Number((data as Buffer)[0])));
+  socket.pause();
+  clientSocket.send(Buffer.of(1));
+  while (time.runNext(2000));
+  // Just before the second frame arrives.
+  time.after(1, server, 'input', () => socket.resume());
+  clientSocket.send(Buffer.of(2));
+  while (time.runNext(3000));
+  expect(read).toEqual([1, 2]);
 });

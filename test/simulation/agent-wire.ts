@@ -225,7 +225,8 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
 
   arrived(bytes: Buffer): void {
     if (this.#wire.gatewayOver) return;
-    if (this.#paused) {
+    // After `resume`, the unread frames are still waiting for their event. No frame overtakes them.
+    if (this.#paused || this.#unread.length > 0) {
       this.#unread.push(bytes);
       return;
     }
