@@ -74,6 +74,18 @@ describe('a node that is to restart', () => {
     expect(asked()).toBe('reboot --message=a new kernel\n');
   });
 
+  test('does not report success if it goes down during a noop reboot', async () => {
+    const start = vi.fn();
+    const runners = { start, isRunning: () => true, end: () => undefined, cleanUp: () => undefined };
+    const relay = await site.relay(node.with({ settings: { ...node.settings, take: ['reboot'] }, runners }));
+    const order = await node.give(reboot, { noop: true });
+    await eventually('the order has started', () => start.mock.calls.length > 0);
+    await relay.close();
+    await node.reboot(0);
+    await site.relay(options());
+    expect(await node.result(order)).toMatchObject({ outcome: 'lost' });
+  });
+
   test('does what was ordered meanwhile when it is back', async () => {
     const relay = await site.relay(options());
     const orders = [await node.give(reboot)];

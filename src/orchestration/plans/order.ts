@@ -1,7 +1,7 @@
 /** Orders: what a node is asked to do, and how it went. Both are stored as JSON. */
 import type { CatalogValues } from './check/catalog-values.ts';
 import type { ParameterValue } from './parameter-values.ts';
-import type { Work } from './work.ts';
+import { endsRelay, type Work } from './work.ts';
 
 export interface Order {
   readonly work: Work;
@@ -14,6 +14,9 @@ export interface Order {
   /** What it is for, in words: 'release, step web'. */
   readonly purpose: string;
 }
+
+/** With `noop`, the relay keeps running and reports the result like that of any other work. */
+export const interruptsRelay = ({ work, noop }: Order): boolean => !noop && endsRelay(work);
 
 /** The whole list. Each but the first two has a cause. */
 export const outcomes = [

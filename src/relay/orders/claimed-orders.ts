@@ -137,10 +137,11 @@ export class ClaimedOrders {
       await this.ended(group, failedBy(error));
       return;
     }
+    const reboots = work.kind === 'reboot' && !order.noop;
     const begun = {
       directory,
       bootId,
-      ...(work.kind === 'reboot' && {
+      ...(reboots && {
         rebootsSinceMs: await this.#relay.uplink.client.clock({ signal: this.#relay.stopping }),
       }),
     };

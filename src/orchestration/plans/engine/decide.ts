@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { takenBack, type Order, type OrderResult } from '../order.ts';
+import { interruptsRelay, takenBack, type Order, type OrderResult } from '../order.ts';
 import type { PlanResult, Step } from '../plan.ts';
-import { endsRelay, type Work } from '../work.ts';
+import type { Work } from '../work.ts';
 import type { OrderFacts, RunFacts } from './facts.ts';
 import { reconnectMs } from '../default-limits.ts';
 import { preparedRun } from './prepared-run.ts';
@@ -206,7 +206,7 @@ const limitOf = (
     const ended = wasHeard ? timedOut(words.neverBegun(order.beginByMs - orderedAtMs)) : takenBack;
     return { atMs, result: ended, unlessBegun: true };
   }
-  if (endsRelay(order.work)) {
+  if (interruptsRelay(order)) {
     const atMs = Math.max(begunAtMs + order.timeoutMs, heardSinceMs + Math.min(order.timeoutMs, reconnectMs));
     return { atMs, result: timedOut(words.gone(order)), unlessBegun: false };
   }

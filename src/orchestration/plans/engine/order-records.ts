@@ -1,10 +1,9 @@
 /** The orders of one run, read from their futures. */
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
 import type { Read } from '../../../protocol/schemas/index.ts';
-import { isTakenBack, type Order, type OrderResult } from '../order.ts';
+import { interruptsRelay, isTakenBack, type Order, type OrderResult } from '../order.ts';
 import { readOrder, readOrderResult } from '../records/orders.ts';
 import { orchestratorName } from '../repeat.ts';
-import { endsRelay } from '../work.ts';
 import type { OrderFacts } from './facts.ts';
 import * as words from './words.ts';
 
@@ -81,7 +80,7 @@ const orderResultOf = (future: Future, order: Order): OrderResult => {
     const read = readOrderResult(value);
     return read.ok ? read.value : ended('failed', words.unreadable('result', read.problem));
   }
-  if (isLost(future)) return ended('lost', endsRelay(order.work) ? words.gone(order) : words.nodeLost);
+  if (isLost(future)) return ended('lost', interruptsRelay(order) ? words.gone(order) : words.nodeLost);
   if (rejection?.code === rejectionCodes.deadlineExceeded) return ended('timed_out', rejection.message);
   return ended('failed', rejection?.message ?? words.resultExpired);
 };

@@ -413,6 +413,21 @@ describe('time', () => {
     expect(model.go()).toEqual(['web1/web.2']);
   });
 
+  test.each([
+    ['machine', { kind: 'reboot', backWithinMs: 10_000 }],
+    ['relay', { kind: 'restart' }],
+  ] as const)('a noop restart of the %s gets the usual time to report its result', (_, work) => {
+    const model = start(stepOf('web', { work, timeoutMs: 10_000, noop: true, targets: ['web1'] }));
+    model.go();
+    model.begin('web1/web.1');
+    model.nowMs += 10_000 + minuteMs - 1;
+    model.go();
+    expect(model.result).toBeUndefined();
+    model.nowMs += 1;
+    model.go();
+    expect(model.result?.steps).toMatchObject([{ outcome: 'timed_out' }]);
+  });
+
   test('a machine that stays away keeps others from restarting, but not while no server leads', () => {
     const reboot = { work: { kind: 'reboot', backWithinMs: 10 * minuteMs } } as const;
     const model = start(
