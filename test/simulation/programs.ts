@@ -61,7 +61,7 @@ export const pause = (time: VirtualTime, life: Life, forMs: number): Promise<voi
     time.after(Math.ceil(forMs), life, 'timer', resolve);
   });
 
-/** Repeats a request until it has happened. Returns undefined if somebody else has settled or changed the future before. */
+/** Repeats a request until it has happened. Returns undefined if somebody else has settled, changed or deleted the future before. */
 export const surely = async <Answer>(
   time: VirtualTime,
   life: Life,
@@ -72,7 +72,7 @@ export const surely = async <Answer>(
       return await ask();
     } catch (error) {
       if (!(error instanceof FuturestoreError)) throw error;
-      if (error.code === 'ALREADY_SETTLED' || error.code === 'PRECONDITION_FAILED') return undefined;
+      if (['ALREADY_SETTLED', 'PRECONDITION_FAILED', 'NOT_FOUND'].includes(error.code)) return undefined;
       await pause(time, life, retryMs);
     }
   }

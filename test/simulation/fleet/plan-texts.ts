@@ -31,6 +31,15 @@ interface Drawing {
 
 const drawReboot = (random: Random): Text => ({ back_within: random.pick(['10s', '30s', '100s']) });
 
+/**
+ * Only the timeout ends an order whose relay has lost its state directory. The default of an hour, which also applies to the step's
+ * check, is longer than a simulation.
+ */
+const drawRebootStep = (random: Random): Text => {
+  const reboot = drawReboot(random);
+  return { reboot, timeout: reboot['back_within'] === '10s' ? enough : reboot['back_within'] };
+};
+
 const drawWork = ({ random, isEndless }: Drawing): Text => {
   if (isEndless) return { command: endlessCommand, timeout: forever };
   const works: readonly Text[] = [
@@ -39,7 +48,7 @@ const drawWork = ({ random, isEndless }: Drawing): Text => {
     { agent: true, timeout: enough },
     { agent: { tags: ['shop'] }, timeout: enough },
     { restart: random.pick([service, 'relay']), timeout: enough },
-    { reboot: drawReboot(random) },
+    drawRebootStep(random),
   ];
   return random.pick(works);
 };
