@@ -6,6 +6,7 @@ import type { SnapshotReadPart } from '../../src/protocol/index.ts';
 import type { Agent } from './agent.ts';
 import { agentRealm, nameOf } from './agent-policies.ts';
 import { checkLinearizable, type HistoryOperation } from './checks/index.ts';
+import { trackCombinedSignals } from './combined-signals.ts';
 import { nobodyOverstays, oneConnectionEach } from './connection-phases.ts';
 import type { Fleet } from './fleet/fleet.ts';
 import { inOwnTurn } from './microtasks.ts';
@@ -54,6 +55,7 @@ const runNow = (plan: Plan, options: RunOptions): RunResult => {
   };
   process.on('warning', warned);
   process.on('unhandledRejection', rejected);
+  const releaseSignals = trackCombinedSignals();
   let loaded = { simulatedMs: 0, processorMs: 0 };
   try {
     phases(world, () => {
@@ -64,6 +66,7 @@ const runNow = (plan: Plan, options: RunOptions): RunResult => {
   } finally {
     process.off('unhandledRejection', rejected);
     process.off('warning', warned);
+    releaseSignals();
   }
   const { failure, time } = world;
   return {
