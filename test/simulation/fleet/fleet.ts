@@ -1,4 +1,5 @@
 /** Nodes with real relays, and the people who run plans on them. */
+import type { Command } from '../../../src/store/state/index.ts';
 import { WorkChecks, type AppliedChanges } from '../checks/work-checks.ts';
 import type { FleetPlan } from '../plan.ts';
 import type { TurnTakers } from '../turn-takers.ts';
@@ -46,8 +47,10 @@ export class Fleet {
   }
 
   /** An entry of the log has been applied for the first time. */
-  applied(entry: AppliedChanges): void {
+  applied(entry: AppliedChanges, commands: readonly Command[], nowMs: number): void {
     this.#checks.applied(entry);
+    for (const { overtakenSessions } of this.#nodes)
+      for (const command of commands) overtakenSessions.applied(command, entry.timeMs, nowMs);
     for (const change of entry.changes) {
       for (const producers of this.#producers) producers.applied(change);
       if (change.kind !== 'future' || change.future.state !== 'pending') continue;

@@ -10,6 +10,7 @@ import {
   type RelayOptions,
 } from '../../../src/relay/index.ts';
 import { nameOf } from '../agent-policies.ts';
+import { OvertakenSessions } from '../checks/overtaken-sessions.ts';
 import { clientEnvironment } from '../client-environment.ts';
 import { Life, MachineClock } from '../clock.ts';
 import { textOf } from '../machine.ts';
@@ -62,6 +63,7 @@ export class FleetNode {
   readonly agent: number;
   readonly clock: MachineClock;
   readonly disk: NodeDisk;
+  readonly overtakenSessions = new OvertakenSessions();
   readonly runners: NodeRunners;
   /** Until when a fault of this node has lasted, or will last, in simulated time. */
   troubledUntilMs = -Infinity;
@@ -239,7 +241,7 @@ export class FleetNode {
       }),
       makeClient: ({ session, ...options }) => {
         const lost: typeof session.lost = (id, why) => {
-          this.#sessionLost(why);
+          this.#sessionLost(id, why);
           session.lost(id, why);
         };
         return new Client(
@@ -268,11 +270,11 @@ export class FleetNode {
   }
 
   /** A lost session ends the node's orders and promises. So nothing that other users do may cause it, such as watching. */
-  #sessionLost(why: Error): void {
+  #sessionLost(id: string, why: Error): void {
     const { operations, fail } = this.#world;
     this.losses += 1;
     operations.add('relay loses its session');
-    if (this.#plan.sessionGraceMs === longGraceMs && !this.#mayLoseSession)
+    if (this.#plan.sessionGraceMs === longGraceMs && !this.#mayLoseSession && !this.overtakenSessions.has(id))
       fail('relays keep their sessions', `the relay of ${this.name} has lost its session: ${why.message}`);
   }
 
