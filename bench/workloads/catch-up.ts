@@ -48,7 +48,7 @@ export const catchUpWorkload: SystemsWorkload = {
     );
     const tookMs = performance.now() - startedMs;
     const log = cluster.log(away + 1);
-    const snapshotMs = saidAtMs(log, 'the snapshot is the state now') - saidAtMs(log, 'receiving a snapshot');
+    const snapshotMs = saidAtMs(log, 'installed the snapshot') - saidAtMs(log, 'receiving a snapshot');
     const bytes = futures * (value.length + `fill/${futures - 1}`.length);
     return {
       'snapshot, begun → installed': bytes / 1e6 / (snapshotMs / 1000),

@@ -93,6 +93,6 @@ export const announceWait = async (
 };
 
 const verdictOf = (future: Future): WaitVerdict => {
-  const { wait = 0, message = 'it can never end' } = jsonOf(future) as Partial<WaitVerdict>;
+  const { wait = 0, message = 'the wait can never finish' } = jsonOf(future) as Partial<WaitVerdict>;
   return { wait, message };
 };

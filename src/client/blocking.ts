@@ -132,7 +132,7 @@ export class BlockingAwaits {
       if (!this.#warned)
         logger?.warn(
           { err: error },
-          `the cluster can't notice if this await and others wait for each other: does a policy let ${name} declare, resolve and delete nodes/${name}/waiting/**?`,
+          `the cluster cannot detect deadlocks that involve this await: check that a policy allows ${name} to declare, resolve and delete nodes/${name}/waiting/**`,
         );
       this.#warned = true;
       return 'refused';

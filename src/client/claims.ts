@@ -61,6 +61,6 @@ export async function claimKey(
 
 function nameOf(key: string, principal: string | undefined): string {
   if (principal !== undefined) return principal.slice(principal.indexOf(':') + 1);
-  const text = `the connection was lost while ${key} was claimed: claim it again`;
+  const text = `the connection was lost while claiming ${key}: claim it again`;
   throw new FuturestoreError('UNAVAILABLE', text);
 }

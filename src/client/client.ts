@@ -488,7 +488,10 @@ export class Client {
   async #seals(): Promise<Seals> {
     const seals = await this.#environment.seals?.();
     if (seals !== undefined) return seals;
-    throw new FuturestoreError('CONFIGURATION_INVALID', 'this client has no certificates to seal for');
+    throw new FuturestoreError(
+      'CONFIGURATION_INVALID',
+      'this client has no reader certificates, so it cannot seal values',
+    );
   }
 
   #sealPort(options: SealedWriteOptions): SealPort {
@@ -608,7 +611,7 @@ export class Client {
       onStateChange?.(stateOf(state));
     } catch (error) {
       // An error in the caller's function must not stop the client.
-      logger?.warn({ err: error }, 'onStateChange threw');
+      logger?.warn({ err: error }, 'the onStateChange callback threw an error');
     }
   }
 }

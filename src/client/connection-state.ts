@@ -458,7 +458,7 @@ function whileConnected(
       const next: Pausing = {
         kind: 'waiting',
         retryAtMs: world.nowMs + world.spreadMs(event.graceMs),
-        lastError: new FuturestoreError('UNAVAILABLE', `${state.endpoint} is going away`),
+        lastError: new FuturestoreError('UNAVAILABLE', `${state.endpoint} asked this client to reconnect`),
         tries: { ...noTries, known: true, full: state.tries.full },
         ...(event.hint !== undefined && { hint: event.hint }),
       };
@@ -542,7 +542,7 @@ function whileClosing(
 ): Transition {
   const error = new FuturestoreError(
     'CONNECTION_CLOSED',
-    'the client is closed: make a new one with connect()',
+    'the client is closed: create a new one with connect()',
   );
   switch (event.kind) {
     case 'lost':

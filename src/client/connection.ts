@@ -329,7 +329,7 @@ export class Connection {
     }
     const frame = this.#environment.codec.decodeServerFrame(bytes);
     if ((frame.welcome === undefined) !== link.welcomed) {
-      const what = link.welcomed ? 'a second welcome' : 'no welcome first';
+      const what = link.welcomed ? 'a second welcome' : 'a frame before its welcome';
       throw new FuturestoreError('PROTOCOL_ERROR', `${link.endpoint} sent ${what}`);
     }
     return frame;
@@ -396,18 +396,18 @@ const fatalCodes: ReadonlyMap<number, ErrorCode> = new Map<number, ErrorCode>([
 const fatalAdvice: ReadonlyMap<number, string> = new Map<number, string>([
   [
     closeCodes.protocolError,
-    "it refuses this client's frame: check that client and server have the same version",
+    'the server rejected a frame: check that the client and the server run the same version',
   ],
   [
     closeCodes.unauthenticated,
-    "it does not accept this client's identity: check the certificate's name and issuer",
+    "the server does not accept this client's identity: check the certificate's name and issuer",
   ],
-  [closeCodes.revoked, "this client's certificate or principal was revoked: have a new one issued"],
+  [closeCodes.revoked, "this client's certificate or principal was revoked: request a new certificate"],
   [closeCodes.replaced, 'another process took over as this principal: run only one'],
-  [closeCodes.frameTooLarge, "this client's frame is larger than it allows: write less at once"],
+  [closeCodes.frameTooLarge, "a frame exceeded the server's size limit: send smaller writes"],
   [
     closeCodes.versionNotSupported,
-    'it does not know the version of the protocol that this client uses: update one of them',
+    "the server does not support this client's protocol version: upgrade the client or the server",
   ],
 ]);
 
@@ -423,7 +423,7 @@ function problemOf(
   const words = reason.replace(/[^\x20-\x7e]/g, '?');
   const said = words === '' ? String(code) : `${String(code)}, ${words}`;
   if (code === closeCodes.authenticationExpired && typeof token === 'string') {
-    const text = `${endpoint} closed the connection (${said}): this client has no other token; give it a newer one, or a function that gets one`;
+    const text = `${endpoint} closed the connection (${said}): this client has no other token; pass a newer token, or a function that returns one`;
     return { verdict: 'fatal', error: new FuturestoreError('UNAUTHENTICATED', text) };
   }
   if (mayReconnect(code)) {
@@ -434,7 +434,7 @@ function problemOf(
         : new FuturestoreError('UNAVAILABLE', text);
     return { verdict: 'retry', error, retryAfterMs: retryAfterMsOfReason(reason) };
   }
-  const advice = fatalAdvice.get(code) ?? 'it asks this client not to come back';
+  const advice = fatalAdvice.get(code) ?? 'the server asked this client not to reconnect';
   const errorCode = fatalCodes.get(code) ?? 'CONNECTION_CLOSED';
   const text = `${endpoint} closed the connection (${said}): ${advice}`;
   const error =
@@ -458,7 +458,7 @@ function problemOfFailure(endpoint: string, failure: SocketFailure): Problem {
     }
     case 'dropped': {
       const advice =
-        'the server hung up right after the TLS handshake; most likely it does not accept this client\'s certificate: check that "cert" and "key" were issued by the CA that the servers trust for agents, and have not expired';
+        'the server closed the connection right after the TLS handshake; most likely it does not accept this client\'s certificate: check that "cert" and "key" were issued by the CA that the servers trust for agents, and have not expired';
       return { verdict: 'suspected', error: new FuturestoreError('UNAUTHENTICATED', `${said}: ${advice}`) };
     }
     case 'server_untrusted': {
@@ -468,7 +468,8 @@ function problemOfFailure(endpoint: string, failure: SocketFailure): Problem {
       return { verdict: 'refused', error: new FuturestoreError('UNAUTHENTICATED', `${said}: ${advice}`) };
     }
     case 'not_futurestore': {
-      const advice = 'the server there does not speak this protocol; check the endpoint and the versions';
+      const advice =
+        'the endpoint does not speak the Futurestore protocol; check the address and the versions';
       return {
         verdict: 'refused',
         error: new FuturestoreError('VERSION_NOT_SUPPORTED', `${said}: ${advice}`),

@@ -8,12 +8,12 @@ export function endpointProblem(endpoint: string): string | undefined {
   try {
     url = new URL(endpoint);
   } catch {
-    return `${JSON.stringify(endpoint.slice(0, 200))} is not an address: write wss://host:port`;
+    return `${JSON.stringify(endpoint.slice(0, 200))} is not an address: use wss://host:port`;
   }
-  if (url.protocol !== 'wss:')
-    return `${JSON.stringify(url.protocol)} is not supported: write wss://host:port`;
+  if (url.protocol !== 'wss:') return `${JSON.stringify(url.protocol)} is not supported: use wss://host:port`;
   if (url.username !== '' || url.password !== '')
-    return 'it must not have a user name or password: clients identify themselves by certificate or token';
-  if (url.pathname !== '/' || url.search !== '' || url.hash !== '') return 'it must end after the port';
+    return 'the address must not contain a user name or password: clients authenticate with a certificate or a token';
+  if (url.pathname !== '/' || url.search !== '' || url.hash !== '')
+    return 'the address must end after the port';
   return undefined;
 }

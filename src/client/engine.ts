@@ -239,7 +239,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     if (pending.phase === 'done') return;
     this.#withdraw(pending);
     const { content, mayHaveHappened, abortReason } = pending;
-    const doubt = mayHaveHappened ? '; it was sent, and may happen all the same' : '';
+    const doubt = mayHaveHappened ? '; it was already sent, and may still take effect' : '';
     const text = `${describe(content)} was cancelled by its signal${doubt}`;
     this.#settleFailed(pending, new CancelledError(text, mayHaveHappened, abortReason));
   }
@@ -304,7 +304,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     // The caller must know first of all that the write or change may have happened.
     return new UnansweredError(
       error.code,
-      `${error.message} (${describe(pending.content)} was sent, and may have happened)`,
+      `${error.message} (${describe(pending.content)} was sent, and may have taken effect)`,
       { cause: error },
     );
   }
@@ -329,7 +329,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   #checkAcceptable(bytes: number, content: Content, signal: AbortSignal | undefined): void {
     this.#checkOpen(signal);
     if (this.#pending.size >= pendingMax) {
-      const text = `this client has ${String(pendingMax)} unanswered requests: wait for some of them before you make more`;
+      const text = `this client has ${String(pendingMax)} unanswered requests: wait for some to finish before sending more`;
       throw new FuturestoreError('LIMIT_EXCEEDED', text);
     }
     if (bytes > protocolLimits.frameBytesMax) throw tooLarge(content, bytes, protocolLimits.frameBytesMax);
@@ -377,7 +377,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
 
   #openSession(nowMs: number): Request | undefined {
     if (this.#session.isDoubtful(nowMs)) {
-      this.#sessionLost('the session was away for too long to be resumed safely');
+      this.#sessionLost('the session was disconnected for too long to be resumed safely');
     }
     if (this.#session.state.kind === 'retrying' && this.#sessionRetry.heapIndex >= 0) return undefined;
     const id = this.#outbox.takeId();
@@ -423,7 +423,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     if (pending.content.kind === 'write') {
       if (failure.code === 'STALE_REQUEST') {
         if (pending.name === undefined)
-          this.#settleFailed(pending, outcomeUnknown('the cluster no longer has its answer'));
+          this.#settleFailed(pending, outcomeUnknown('the cluster no longer has the result'));
         else this.#nameWasUsed(pending, failure);
         return;
       }
@@ -438,7 +438,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       return;
     }
     if (pending.answerLost && concernsOnlyThisAttempt(pending.content, failure)) {
-      const why = `${failure.message} (${failure.code}), but it was sent before, and its answer was lost`;
+      const why = `${failure.message} (${failure.code}), but the response to an earlier attempt was lost`;
       this.#settleFailed(pending, outcomeUnknown(why, describe(pending.content)));
       return;
     }
@@ -454,7 +454,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#settleFailed(pending, errorOf(failure));
     const why = 'another process has written in this session';
     this.#sessionLost(why);
-    this.#connection.recycle(new FuturestoreError('SESSION_EXPIRED', `${why}: a new one is opened`));
+    this.#connection.recycle(new FuturestoreError('SESSION_EXPIRED', `${why}: opening a new session`));
   }
 
   #writeWithoutSession(pending: Pending, failure: Failure): void {
@@ -466,7 +466,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     const why = 'the session has expired';
     this.#sessionLost(why);
     // A new connection, because a late answer to a write of the lost session could detach a new session on this one.
-    this.#connection.recycle(new FuturestoreError('SESSION_EXPIRED', `${why}: a new one is opened`));
+    this.#connection.recycle(new FuturestoreError('SESSION_EXPIRED', `${why}: opening a new session`));
   }
 
   #retryLater(pending: Pending, failure: Failure): void {

@@ -104,8 +104,8 @@ export function errorOf(failure: Failure): FuturestoreError {
 export const outcomeUnknown = (why: string, what = 'the write'): FuturestoreError =>
   new FuturestoreError(
     'OUTCOME_UNKNOWN',
-    `${why}: it cannot be known whether ${what} happened; read the present state first`,
+    `${why}: it is unknown whether ${what} took effect; read the current state before retrying`,
   );
 
 export const clientClosed = (): FuturestoreError =>
-  new FuturestoreError('CONNECTION_CLOSED', 'the client is closed: make a new one with connect()');
+  new FuturestoreError('CONNECTION_CLOSED', 'the client is closed: create a new one with connect()');

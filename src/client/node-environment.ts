@@ -106,7 +106,7 @@ export function connectWithProfile(file: string, options: ProfileOptions = {}): 
         used = JSON.stringify(present);
       } catch (error) {
         // Perhaps only one of the files has been replaced yet. The next connection reads them again.
-        rest.logger?.warn({ err: error }, 'the profile cannot be read again: its last certificate is used');
+        rest.logger?.warn({ err: error }, 'failed to reload the profile: using the previous certificate');
       }
       return secureContext;
     };
@@ -154,7 +154,7 @@ type Credentials = Pick<ConnectOptions, 'ca' | 'cert' | 'key' | 'token'>;
 
 function secureContextOf({ ca, cert, key, token }: Credentials): SecureContext {
   if ((cert === undefined || key === undefined) && (cert !== key || token === undefined)) {
-    const text = 'cert and key belong together, and only with a token both may be left out';
+    const text = 'cert and key must be set together; both can be omitted only if a token is set';
     throw new FuturestoreError('INVALID_ARGUMENT', text);
   }
   try {
@@ -166,7 +166,7 @@ function secureContextOf({ ca, cert, key, token }: Credentials): SecureContext {
     });
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    const text = `ca, cert and key must be PEM that belong together (${why})`;
+    const text = `ca, cert and key must be in PEM format, and key must match cert (${why})`;
     throw new FuturestoreError('INVALID_ARGUMENT', text);
   }
 }
@@ -402,9 +402,9 @@ const serverUntrustedCodes: ReadonlySet<string> = new Set([
 function dateAdvice(code: string): string | undefined {
   const clock = `this machine's clock (${new Date().toISOString()})`;
   if (code === 'CERT_NOT_YET_VALID')
-    return `the server's certificate is not valid yet by ${clock}; check the clocks of both machines`;
+    return `the server's certificate is not valid yet according to ${clock}; check the clocks of both machines`;
   if (code === 'CERT_HAS_EXPIRED')
-    return `the server's certificate, or its CA, has expired by ${clock}; check the clock, and have the certificate renewed (futurestore cert renew)`;
+    return `the server's certificate, or its CA, has expired according to ${clock}; check the clock, and renew the certificate (futurestore cert renew)`;
   return undefined;
 }
 

@@ -18,9 +18,10 @@ export function notAnswered(
 ): FuturestoreError {
   const { content, lastFailure } = pending;
   const after = pending.timeoutMs === undefined ? '' : ` within ${String(pending.timeoutMs)} ms`;
-  const doubt = pending.mayHaveHappened ? '; it was sent, and may happen all the same' : '';
+  const doubt = pending.mayHaveHappened ? '; it was already sent, and may still take effect' : '';
   if (!everConnected && !pending.sent) {
-    const servers = endpoints === 1 ? 'the server could not' : `no server of ${String(endpoints)} could`;
+    const servers =
+      endpoints === 1 ? 'the server could not' : `none of the ${String(endpoints)} servers could`;
     const why = state.kind === 'waiting' ? `: ${state.lastError.message}` : '';
     const code = state.kind === 'waiting' ? state.lastError.code : 'UNAVAILABLE';
     return new FuturestoreError(code, `${servers} be reached${after}${why}`);

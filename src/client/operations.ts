@@ -59,7 +59,9 @@ const invalid = (message: string): FuturestoreError => new FuturestoreError('INV
 /** UTF-8 cannot express half of a surrogate pair: it would silently become U+FFFD. */
 function checkText(what: string, text: string): void {
   if (/\p{Surrogate}/u.test(text))
-    throw invalid(`${what} is not valid Unicode, it has half of a surrogate pair: remove it, or pass bytes`);
+    throw invalid(
+      `${what} is not valid Unicode, because it contains an unpaired surrogate: remove it, or pass bytes`,
+    );
 }
 
 function preconditionsOf(options: ConditionOptions): Preconditions {
@@ -95,7 +97,7 @@ export function resolveOperation(key: string, value: Value, options: ResolveOpti
 export function rejectOperation(key: string, options: RejectOptions = {}): Operation {
   const { code = rejectionCodes.unspecified, message = '', ttlMs, supersede = false } = options;
   const ttl = ttlMs === undefined ? {} : { ttlMs };
-  checkText(`the message of the rejection of ${key}`, message);
+  checkText(`the rejection message for ${key}`, message);
   return {
     kind: 'reject',
     key,
@@ -151,7 +153,7 @@ function checkNothingLost(key: string, value: unknown): void {
     const lost = lostMember(this, this[name], member);
     if (lost === undefined) return member;
     throw invalid(
-      `the value for ${key} contains ${lost}, which JSON does not have: give null, a text, an array or a plain object instead`,
+      `the value for ${key} contains ${lost}, which JSON cannot represent: use null, a string, an array or a plain object instead`,
     );
   });
 }

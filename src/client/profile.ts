@@ -96,7 +96,7 @@ function tokenFileOf({ file, settings: given, located }: Document, problems: str
   const value = given.get('token_file');
   if (value === undefined) return undefined;
   if (typeof value === 'string' && value !== '') return resolve(dirname(file), value);
-  problems.push(`${located('token_file')} must name a file with a token (JWT)`);
+  problems.push(`${located('token_file')} must name a file that contains a token (JWT)`);
   return undefined;
 }
 
@@ -151,7 +151,7 @@ function parseDocument(file: string): Document {
   const bytes = readBytes(file);
   if (typeof bytes === 'string') throw invalid(file, [bytes]);
   const text = decodeTextFile(bytes);
-  if (text === undefined) throw invalid(file, [`it ${encodingProblem(bytes)}`]);
+  if (text === undefined) throw invalid(file, [`the file ${encodingProblem(bytes)}`]);
   if (text.length > profileBytesMax) {
     throw invalid(file, [`the file is larger than ${String(profileBytesMax)} bytes: is it a profile?`]);
   }
@@ -160,13 +160,13 @@ function parseDocument(file: string): Document {
   try {
     document = parseYaml(text);
   } catch (error) {
-    if (error instanceof YamlError) throw invalid(file, [`it is not valid YAML: ${error.message}`]);
+    if (error instanceof YamlError) throw invalid(file, [`the file is not valid YAML: ${error.message}`]);
     throw error;
   }
   const { data, located } = document;
   if (typeof data !== 'object' || data === null || Array.isArray(data)) {
-    const found = data === undefined ? 'it is empty' : 'it has no settings';
-    throw invalid(file, [`${found}: a profile has ${settings.join(', ')}`]);
+    const found = data === undefined ? 'the file is empty' : 'the file has no settings';
+    throw invalid(file, [`${found}: the settings of a profile are ${settings.join(', ')}`]);
   }
   last = { text, document: { file, settings: new Map(Object.entries(data)), located } };
   return last.document;
@@ -178,14 +178,15 @@ function readBytes(file: string): Uint8Array | string {
     return readFileSync(file);
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
-    if (code === 'ENOENT') return `there is no such file: ${file}`;
+    if (code === 'ENOENT') return `no such file: ${file}`;
     return `${file} cannot be read (${code})${code === 'EACCES' ? ': run this as root, or as its owner' : ''}`;
   }
 }
 
 function unknownSetting({ located }: Document, name: string): string {
   const nearest = nearestName(name, settings);
-  const hint = nearest === undefined ? `known are ${settings.join(', ')}` : `did you mean "${nearest}"?`;
+  const hint =
+    nearest === undefined ? `valid settings are ${settings.join(', ')}` : `did you mean "${nearest}"?`;
   return located(name, `unknown setting ${JSON.stringify(name.slice(0, 80))}: ${hint}`);
 }
 
@@ -200,7 +201,7 @@ function endpointsOf({ settings: given, located }: Document, problems: string[])
   const endpoints: string[] = [];
   value.forEach((endpoint: unknown, index) => {
     const problem =
-      typeof endpoint === 'string' ? endpointProblem(endpoint) : 'it must be text such as wss://host:7421';
+      typeof endpoint === 'string' ? endpointProblem(endpoint) : 'must be a string such as wss://host:7421';
     if (problem !== undefined) problems.push(`${located(`endpoints[${String(index)}]`)}: ${problem}`);
     else if (typeof endpoint === 'string') endpoints.push(endpoint);
   });

@@ -2,15 +2,15 @@
 import { request } from 'node:http';
 import type { Duplex } from 'node:stream';
 
-const example = 'write http://host:port, or http://user:password@host:port';
+const example = 'use http://host:port or http://user:password@host:port';
 
 /** What is wrong with a proxy's address, without quoting it: it can have a password. Undefined: nothing. */
 export function proxyProblem(proxy: unknown): string | undefined {
-  if (typeof proxy !== 'string' || !URL.canParse(proxy)) return `it is not an address: ${example}`;
+  if (typeof proxy !== 'string' || !URL.canParse(proxy)) return `not a valid address: ${example}`;
   const url = new URL(proxy);
   if (url.protocol !== 'http:') return `only plain HTTP proxies are supported: ${example}`;
   if (url.pathname !== '/' || url.search !== '' || url.hash !== '')
-    return 'it must end after the port, and special characters in a password must be percent-encoded';
+    return 'the address must end after the port, and special characters in a password must be percent-encoded';
   try {
     credentialsOf(url);
   } catch {

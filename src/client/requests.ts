@@ -251,7 +251,7 @@ export function checkRequest(content: Content, { timeoutMs, name }: WriteOptions
 export const tooLarge = (content: Content, bytes: number, bytesMax: number): FuturestoreError =>
   new FuturestoreError(
     'LIMIT_EXCEEDED',
-    `${describe(content)} takes up to ${String(bytes)} bytes, but a frame can have only ${String(bytesMax)}: split it`,
+    `${describe(content)} needs up to ${String(bytes)} bytes, but a frame is limited to ${String(bytesMax)}: split the request`,
   );
 
 export const serverTooOld = (content: Content, server: string): FuturestoreError =>

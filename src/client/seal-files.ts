@@ -42,9 +42,7 @@ const trustOf = (profile: string, cert: string, ca: string): Trust => {
   if (named !== undefined) {
     const text = typeof named.value === 'string' ? textOf(named.pathOf(named.value)) : '';
     if (text.includes('-----BEGIN CERTIFICATE-----')) return { authorities: [text], lists: [text, ...lists] };
-    throw named.invalid([
-      `${named.located('readers_ca')} must name a file with the CA of the readers, as PEM`,
-    ]);
+    throw named.invalid([`${named.located('readers_ca')} must name a PEM file with the readers' CA`]);
   }
   const nearby = [join(certificates, 'ca.pem'), join(folder, '..', 'ca', 'agents.pem')].map(textOf);
   return {

@@ -44,7 +44,7 @@ export function serverMemoryIn(
         writeFileSync(draft, `${JSON.stringify(learned)}\n`, { mode: 0o600, flush: true });
         renameSync(draft, file);
       } catch (error) {
-        logger?.warn({ err: error, file }, 'the addresses of new servers cannot be saved for the next start');
+        logger?.warn({ err: error, file }, 'failed to save the addresses of new servers for the next start');
       }
     },
   };

@@ -46,7 +46,7 @@ function checkPart(part: SnapshotReadPart, expected: number, identity: string): 
   if (part.part !== expected || identityOf(part) !== identity) {
     throw new FuturestoreError(
       'PROTOCOL_ERROR',
-      `the server sent part ${part.part} of snapshot ${part.snapshot}, but part ${expected} of the present snapshot was expected`,
+      `the server sent part ${part.part} of snapshot ${part.snapshot}, but part ${expected} of the current snapshot was expected`,
     );
   }
   if (crc32(part.records) !== part.checksum) {

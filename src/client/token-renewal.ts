@@ -33,10 +33,7 @@ export class TokenRenewal {
     if (link === undefined || this.#underWayFor === link) return;
     const { token, logger } = this.#options;
     if (typeof token !== 'function') {
-      logger?.warn(
-        { remainingMs },
-        'the token expires soon, and this client has no function to get another one',
-      );
+      logger?.warn({ remainingMs }, 'the token expires soon, and this client has no function to renew it');
       return;
     }
     this.#underWayFor = link;

@@ -70,7 +70,7 @@ export const whyQueued = async (
   if (why?.state === 'resolved') return textOf(why);
   return isNew
     ? 'the request is queued'
-    : 'no server has answered the request: if the leader is of an older release, upgrade it (see futurestore status)';
+    : 'no server has answered the request: if the leader runs an older release, upgrade it (see futurestore status)';
 };
 
 /** For ports without `batch`. `passing` waits after an error that is transient, and throws the others. */

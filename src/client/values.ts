@@ -7,7 +7,7 @@ export function bytesOf(future: Future): Uint8Array {
   const problem = future.sealed?.problem;
   if (problem !== undefined) throw new FuturestoreError('SEALED', problem);
   if (future.value !== undefined) return future.value;
-  throw new FuturestoreError('NO_VALUE', `${future.key} is ${future.state} and has no value here: await it`);
+  throw new FuturestoreError('NO_VALUE', `${future.key} is ${future.state} and has no value: await it`);
 }
 
 /** The value as text. NO_VALUE as for `bytesOf`, INVALID_ARGUMENT if the value is not UTF-8. */

@@ -376,7 +376,7 @@ function startFromMessage(message: messages.agent.Subscribe.$Properties): Subscr
   }
   if (message.onlyNew === true) return { kind: 'only_new' };
   if (message.onlyNew === false)
-    throw malformed('subscribe.only_new', 'is false: leave it out to get the present state first');
+    throw malformed('subscribe.only_new', 'is false: omit it to get the current state first');
   return { kind: 'present_state' };
 }
 

@@ -178,7 +178,7 @@ function memberFromMessage(message: MemberMessage): Member {
 
 function oneOf<T extends string>(known: readonly T[], word: string, field: string): T {
   const found = known.find((one) => one === word);
-  if (found === undefined) throw malformed(field, `is ${shown(word)}: known are ${known.join(', ')}`);
+  if (found === undefined) throw malformed(field, `is ${shown(word)}: valid values are ${known.join(', ')}`);
   return found;
 }
 

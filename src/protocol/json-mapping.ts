@@ -61,7 +61,7 @@ export function messageFromJson(name: MessageName, value: JsonValue, place: stri
     if (member === null) continue;
     if (field.oneof) {
       if (chosen !== undefined)
-        throw malformed(place, `has both ${chosen} and ${field.name}: only one of them may be there`);
+        throw malformed(place, `has both ${chosen} and ${field.name}: only one of them is allowed`);
       chosen = field.name;
     }
     message[field.name] = fieldFromJson(field, member, `${place}.${inSnakeCase(field.name)}`);
@@ -88,7 +88,7 @@ function valueFromJson(type: JsonField['type'], value: JsonValue, place: string)
     case 'string':
       if (typeof value !== 'string') throw malformed(place, 'is not a string');
       if (loneSurrogate.test(value))
-        throw malformed(place, 'is not valid Unicode: it has half a surrogate pair');
+        throw malformed(place, 'is not valid Unicode: it contains an unpaired surrogate');
       return value;
     case 'bytes':
       return bytesFromJson(value, place);

@@ -150,7 +150,7 @@ class JsonParser<Own> {
       if (code < 0x20) break;
       if (code === 0x5c) at += 1;
     }
-    throw this.#error('a string that does not end, or has a control character');
+    throw this.#error('a string that is unterminated or contains a control character');
   }
 
   /** Copies the string even if nothing is escaped: a slice would keep the text of the whole frame in memory. */

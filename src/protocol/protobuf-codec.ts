@@ -174,7 +174,7 @@ function refuseUnknown(reader: StrictReader, where: string): void {
 }
 
 const describeUnknown = (field: number): string =>
-  `has a field that this version does not know, or of another type than it knows (number ${field}, there or in a message inside)`;
+  `has a field that this version does not know, or a field of the wrong type (number ${field}, possibly in a nested message)`;
 
 function readRequest(reader: StrictReader, ids: RequestIds): Request | RefusedRequest {
   const length = reader.size();

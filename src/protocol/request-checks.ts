@@ -46,7 +46,7 @@ function clientTextProblem(field: string, text: string): Failure | undefined {
 function tokenProblem(field: string, token: string): Failure | undefined {
   if (token.length <= limits.tokenBytesMax && tokenPattern.test(token)) return undefined;
   return invalid(
-    `${field} has ${token.length} characters: it must be a JWT, three parts of base64url with dots between, at most ${limits.tokenBytesMax}`,
+    `${field} has ${token.length} characters: it must be a JWT (three base64url parts separated by dots) of at most ${limits.tokenBytesMax}`,
   );
 }
 
@@ -160,7 +160,7 @@ function openSessionProblem(session: string, graceMs: number): Failure | undefin
   const { sessionIdBytes, sessionGraceMsMin, sessionGraceMsMax } = limits;
   if (!sessionPattern.test(session))
     return invalid(
-      `open_session.session_id is not ${sessionIdBytes} bytes: make ${sessionIdBytes} random ones`,
+      `open_session.session_id is not ${sessionIdBytes} bytes: generate ${sessionIdBytes} random bytes`,
     );
   if (Number.isSafeInteger(graceMs) && graceMs >= sessionGraceMsMin && graceMs <= sessionGraceMsMax)
     return undefined;
@@ -187,7 +187,7 @@ function pageLimitProblem(field: string, limit: number): Failure | undefined {
 function waitsProblem(pattern: string, after: string, limit: number): Failure | undefined {
   const problem = patternFailure('waits.pattern', pattern) ?? pageLimitProblem('waits.limit', limit);
   if (problem !== undefined || after === '' || isPlaceAmongWaits(after)) return problem;
-  return invalid(`waits.after is ${shown(after)}: pass \`next\` back as the server gave it`);
+  return invalid(`waits.after is ${shown(after)}: pass \`next\` back unchanged`);
 }
 
 /** Whether the text is a place from which a search for open awaits can continue: four numbers, see `OpenAwaits`. */
@@ -202,7 +202,7 @@ function awaitProblem(body: Extract<RequestBody, { kind: 'await' }>): Failure | 
       ? alternativesProblem(alternatives, atLeast !== undefined)
       : patternFailure('await.pattern', pattern)) ??
     (pattern !== undefined && alternatives.length > 0
-      ? invalid('await has both alternatives and a pattern: send two awaits')
+      ? invalid('await has both alternatives and a pattern: send two separate awaits')
       : undefined) ??
     (atLeast === undefined ? undefined : atLeastProblem(atLeast, alternatives.length)) ??
     (leastGeneration === undefined ? undefined : numberProblem('await.least_generation', leastGeneration, 1))
@@ -213,7 +213,7 @@ function awaitProblem(body: Extract<RequestBody, { kind: 'await' }>): Failure | 
 function atLeastProblem(atLeast: number, alternatives: number): Failure | undefined {
   const most = alternatives === 0 ? limits.awaitMatchesMax : alternatives;
   if (Number.isSafeInteger(atLeast) && atLeast >= 1 && atLeast <= most) return undefined;
-  const why = alternatives === 0 ? 'the most for a pattern' : 'the number of alternatives';
+  const why = alternatives === 0 ? 'the maximum for a pattern' : 'the number of alternatives';
   return invalid(`await.at_least is ${atLeast}: it must be 1..${most}, ${why}`);
 }
 
@@ -237,7 +237,7 @@ function alternativesProblem(
   if (keys > awaitKeysMax) {
     return failure(
       'LIMIT_EXCEEDED',
-      `await.alternatives has ${keys} keys together: at most ${awaitKeysMax} are allowed`,
+      `await.alternatives has ${keys} keys in total: at most ${awaitKeysMax} are allowed`,
     );
   }
   for (const [index, alternative] of alternatives.entries()) {
@@ -271,7 +271,7 @@ function subscribeProblem(patterns: readonly string[], start: SubscriptionStart)
   const { clusterId, epoch, revision } = start.position;
   if (clusterId === '' || clusterId.length > clusterIdLengthMax || !printableAscii.test(clusterId)) {
     return invalid(
-      `subscribe.position.cluster_id is ${shown(clusterId)}: pass a position back as the server gave it`,
+      `subscribe.position.cluster_id is ${shown(clusterId)}: pass the server's position back unchanged`,
     );
   }
   return (
@@ -289,17 +289,17 @@ function memberAddProblem(body: Extract<RequestBody, { kind: 'member_add' }>): F
   const { name, peersAddress, agentsUrl, replaces } = body;
   if (!isMemberName(name)) {
     return invalid(
-      `member_add.name is ${shown(name)}: it must be 1 to 64 letters, digits, '.', '_' or '-', beginning with a letter or digit`,
+      `member_add.name is ${shown(name)}: it must be 1 to 64 letters, digits, '.', '_' or '-', starting with a letter or digit`,
     );
   }
   if (!isPeersAddress(peersAddress)) {
     return invalid(
-      `member_add.peers_address is ${shown(peersAddress)}: it must be where other servers reach it, written host:port`,
+      `member_add.peers_address is ${shown(peersAddress)}: it must be the address that other servers connect to, as host:port`,
     );
   }
   if (!isAgentsUrl(agentsUrl)) {
     return invalid(
-      `member_add.agents_url is ${shown(agentsUrl)}: it must be where agents reach it, written wss://host:port`,
+      `member_add.agents_url is ${shown(agentsUrl)}: it must be the URL that agents connect to, as wss://host:port`,
     );
   }
   return replaces === undefined ? undefined : memberIdProblem('member_add.replaces', replaces);
@@ -307,7 +307,7 @@ function memberAddProblem(body: Extract<RequestBody, { kind: 'member_add' }>): F
 
 function aclApplyProblem(document: Uint8Array, ifRevision: number | undefined): Failure | undefined {
   const { policyDocumentBytesMax } = limits;
-  if (document.length === 0) return invalid('acl_apply.document is empty: give a policy document');
+  if (document.length === 0) return invalid('acl_apply.document is empty: provide a policy document');
   if (document.length > policyDocumentBytesMax) {
     return failure(
       'LIMIT_EXCEEDED',
@@ -326,7 +326,7 @@ function revocationProblem(field: string, revocation: Revocation): Failure | und
     case 'certificate':
       if (parseSerial(revocation.serial) === revocation.serial) return undefined;
       return invalid(
-        `${field}.serial is ${shown(revocation.serial)}: it must be lower-case hexadecimal digits, the first not 0`,
+        `${field}.serial is ${shown(revocation.serial)}: it must be lower-case hexadecimal digits without leading zeros`,
       );
     case 'principal':
       return isSegment(revocation.name) ? undefined : nameProblem(field, revocation.name);
@@ -356,7 +356,7 @@ function snapshotReadProblem(snapshot: number | undefined, part: number): Failur
   if (snapshot === undefined) {
     if (part === 0) return undefined;
     return invalid(
-      `snapshot_read.part is ${part}, but no snapshot is named: begin with part 0, then name the snapshot that its answer names`,
+      `snapshot_read.part is ${part}, but no snapshot is named: request part 0 first, then pass the snapshot id from its response`,
     );
   }
   return numberProblem('snapshot_read.snapshot', snapshot, 1) ?? numberProblem('snapshot_read.part', part, 0);
@@ -445,14 +445,14 @@ function effectProblem(operation: Operation): Failure | undefined {
       const { rejection, ttlMs } = operation;
       if (!rejectionCodePattern.test(rejection.code)) {
         return invalid(
-          `reject.code is ${shown(rejection.code)}: it must be A-Z first, then A-Z, 0-9 and _, at most ${limits.rejectionCodeBytesMax} characters`,
+          `reject.code is ${shown(rejection.code)}: it must start with A-Z, contain only A-Z, 0-9 and _, and have at most ${limits.rejectionCodeBytesMax} characters`,
         );
       }
       if (textBytesAbove(rejection.message, limits.rejectionMessageBytesMax)) {
         return invalid(`reject.message is longer than ${limits.rejectionMessageBytesMax} bytes of UTF-8`);
       }
       if (loneSurrogate.test(rejection.message))
-        return invalid('reject.message is not valid Unicode: it has half a surrogate pair');
+        return invalid('reject.message is not valid Unicode: it contains an unpaired surrogate');
       return ttlMs === undefined ? undefined : durationProblem('reject.ttl_ms', ttlMs);
     }
     case 'touch':

@@ -159,7 +159,7 @@ export class StrictReader extends Base {
     const length = this.size();
     const start = this.pos;
     const end = start + length;
-    if (end > this.len) throw new RangeError('it ends inside a text');
+    if (end > this.len) throw new RangeError('it ends inside a string');
     this.pos = end;
     for (let at = start; at < end; at += 1) {
       if ((this.#buffer[at] ?? 0) > 127) return strictText.decode(this.#buffer.subarray(start, end));

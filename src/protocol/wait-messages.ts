@@ -70,7 +70,7 @@ export function openAwaitFromMessage(message: OpenAwaitMessage): OpenAwait {
   const atLeast = incoming(message.atLeast, `${field}.at_least`);
   const leastGeneration = incoming(message.leastGeneration, `${field}.least_generation`);
   if (pattern !== '' && !parsePattern(pattern).ok)
-    throw malformed(`${field}.pattern`, `is ${shown(pattern)}, which is no pattern`);
+    throw malformed(`${field}.pattern`, `is ${shown(pattern)}, which is not a pattern`);
   return {
     member: incoming(message.member, `${field}.member`),
     server: message.server ?? '',

@@ -1,4 +1,8 @@
-/** Checks a write against the principal's policies: at the gateway, and again when the write is applied. */
+/**
+ * Checks a write against the principal's policies: at the gateway, and again when the write is applied.
+ *
+ * Do not reword the messages here. Sessions store them in the replicated state, which must be identical on servers of all releases.
+ */
 import type { Scope, Verb } from './scopes/index.ts';
 import type { Failure } from './errors.ts';
 import { limits } from './futures.ts';

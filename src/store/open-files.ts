@@ -45,8 +45,8 @@ export const connectionRoom = (
   if (filesNeeded !== undefined)
     logger.warn(
       { filesMax, filesNeeded, connectionsMax },
-      `limits.connections is ${wanted}, but this process may open only ${filesMax} files, so it takes at most ${connectionsMax} agents: ` +
-        `let it open ${filesNeeded} (LimitNOFILE= in a systemd unit, ulimit -n in a shell), or lower limits.connections`,
+      `limits.connections is ${wanted}, but this process may open only ${filesMax} files, so it accepts at most ${connectionsMax} agents: ` +
+        `raise the limit to ${filesNeeded} (LimitNOFILE= in a systemd unit, ulimit -n in a shell), or lower limits.connections`,
     );
   return { connectionsMax, refusalsMax };
 };

@@ -4,7 +4,10 @@ import type { ElectionsVerdict, TermsOfLoss } from './elections.ts';
 
 const changed = (term: number, leader: number | null): string =>
   JSON.stringify({ level: 'info', term, leader, role: 'follower', msg: 'leadership changed' });
-const slow = JSON.stringify({ level: 'warn', msg: 'this server is too slow to lead and hands over' });
+const slow = JSON.stringify({
+  level: 'warn',
+  msg: 'this server is too slow to lead: transferring leadership',
+});
 
 /** Server 1 led in term 1 and is killed; unless told otherwise the logs are of servers 2 and 3. */
 const judged = (logs: readonly string[][], loss: Partial<TermsOfLoss>): ElectionsVerdict =>

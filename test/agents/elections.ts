@@ -24,7 +24,7 @@ export const electionsIn = (logs: readonly string[], term: number): Elections =>
   const leaders = new Map<number, Set<number>>();
   let handedOver = 0;
   for (const line of logs.flatMap(linesOf)) {
-    if (line.msg === 'this server is too slow to lead and hands over') handedOver += 1;
+    if (line.msg === 'this server is too slow to lead: transferring leadership') handedOver += 1;
     if (line.msg !== 'leadership changed' || line.term === undefined || line.term <= term) continue;
     if (typeof line.leader !== 'number') continue;
     const known = leaders.get(line.term) ?? new Set<number>();

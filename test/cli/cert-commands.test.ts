@@ -218,7 +218,7 @@ describe('cert renew', () => {
     await makeCluster(3660);
     const outcome = await cert('web1');
     expect(outcome.code).toBe(2);
-    expect(outcome.stderr).toMatch(/the authority ".* agents CA" expired at .* renew the authority first/);
+    expect(outcome.stderr).toMatch(/the CA ".* agents CA" expired at .* renew the CA first/);
   });
 
   test('a revocation list keeps its entries and its length, and gets the next number', async () => {

@@ -317,7 +317,7 @@ describe('cert', () => {
     const two = await createAuthority('two', nowMs);
     const mixed = { certificate: one.certificate, privateKey: two.privateKey };
     const leaf = { commonName: 'x', hosts: [], server: false, client: true };
-    await expect(issueLeaf(mixed, leaf, nowMs)).rejects.toThrow(/private key is not that of its certificate/);
+    await expect(issueLeaf(mixed, leaf, nowMs)).rejects.toThrow(/private key does not match its certificate/);
   });
 
   test('a missing agents directory is made again', async () => {

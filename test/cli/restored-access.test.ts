@@ -133,7 +133,7 @@ describe('a restore of a snapshot with policies', () => {
     // The policies were changed, so they have a new revision.
     expect(access.revision).toBe(before.revision + 1);
     expect(said).toContain(`stay in force (as revision ${access.revision})`);
-    expect(said).toContain('changed: the realm agents now also accepts certificates of the new authority');
+    expect(said).toContain('changed: the realm agents now also accepts certificates from the new CA');
     expect(said).toContain(`${at('new', 'ca', 'servers.pem')} as their ca`);
     expect({ ...access.policies?.document, realms: {} }).toEqual({ ...policies, realms: {} });
   });
@@ -172,7 +172,7 @@ describe('a restore of a snapshot with policies', () => {
     const { access, said } = await restored();
     for (const verb of thingsNeeded) expect(may(access, 'agents:admin', verb)).toBe(true);
     expect(may(access, 'agents:admin', 'snapshot.save')).toBe(false);
-    expect(said).toMatch(/the policy restored-[0-9a-f]{8} is new: with it, agents:admin may/);
+    expect(said).toMatch(/added the policy restored-[0-9a-f]{8}, which allows agents:admin to/);
   });
 
   test.each([

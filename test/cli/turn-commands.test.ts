@@ -170,7 +170,7 @@ describe('turn', () => {
   test('does not wait in silence if no server grants turns', async () => {
     const { stderr } = await runCommand(['turn', 't', '--', 'true'], { client: slowly().client });
     expect(stderr).toMatch(
-      /no server has answered the request: if the leader is of an older release, upgrade it/,
+      /no server has answered the request: if the leader runs an older release, upgrade it/,
     );
   });
 

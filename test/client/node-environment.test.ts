@@ -290,8 +290,8 @@ describe('over real TLS', () => {
   });
 
   test.each([
-    [1, "is not valid yet by this machine's clock"],
-    [-3, "has expired by this machine's clock"],
+    [1, "is not valid yet according to this machine's clock"],
+    [-3, "has expired according to this machine's clock"],
   ])("a server's certificate that begins in %d days points to the clock", async (fromDays, said) => {
     const usual = serverCertificate;
     serverCertificate = await issue(serversCa, { cn: 'server-1', server: ['127.0.0.1'], fromDays });

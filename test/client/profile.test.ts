@@ -110,7 +110,7 @@ describe('a profile', () => {
     ['an invalid endpoint', { ...good, endpoints: ['nowhere'] }, 'endpoints[0]: "nowhere" is not an address'],
     ['a missing file', { ...good, key: 'nokey.pem' }, 'key: there is no such file'],
     ['a file that is no PEM', { ...good, ca: 'profile.yaml' }, 'ca: profile.yaml is not a PEM file'],
-    ['a list instead of settings', [1], 'it has no settings'],
+    ['a list instead of settings', [1], 'the file has no settings'],
   ])('with %s is refused', (_, document, text) => {
     const problem = problemOf(stringify(document));
     expect(problem.code).toBe('CONFIGURATION_INVALID');

@@ -79,7 +79,7 @@ describe('reads', () => {
     const get = watch(world.client().get('a', { timeoutMs: 2_000 }));
     await world.advance(2_000);
     expect(get).toMatchObject({ state: 'rejected', error: { code: 'UNAVAILABLE' } });
-    expect(String(get.error)).toMatch(/no server of 3 could be reached .*ECONNREFUSED 127.0.0.1:7421/);
+    expect(String(get.error)).toMatch(/none of the 3 servers could be reached .*ECONNREFUSED 127.0.0.1:7421/);
   });
 
   test('end with their AbortSignal, before and after they were sent, and leave no listener', async () => {

@@ -105,9 +105,9 @@ describe('a producer seals for nodes with certificates', () => {
     write('agents/db1.pem', own.cert);
     write('agents/db1.key', own.key);
     const file = profile('agents/db1.yaml', 'servers.pem', 'db1');
-    expect(await sealsFor(file, agents)).toContain('name the file in the profile');
+    expect(await sealsFor(file, agents)).toContain('set readers_ca in the profile');
     write('ca/agents.pem', puppet.cert);
-    expect(await sealsFor(file, puppet)).toContain('name the file in the profile');
+    expect(await sealsFor(file, puppet)).toContain('set readers_ca in the profile');
     // That of the cluster's own directory has signed its certificate.
     write('ca/agents.pem', agents.cert);
     expect(await sealsFor(file, agents)).toBe(true);

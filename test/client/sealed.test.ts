@@ -90,7 +90,7 @@ describe('a sealed value', () => {
       expect(() => read(future)).toThrow(
         expect.objectContaining({
           code: 'SEALED',
-          message: `${key} is sealed for web1, and not for web3: add it to the readers, and have it published again (by agents:db1)`,
+          message: `${key} is sealed for web1, and not for web3: add it to the readers, and ask agents:db1 to publish it again`,
         }) as Error,
       );
     // The producer keeps nothing with which it could be read again.
@@ -153,7 +153,7 @@ describe('a sealed value', () => {
     await db1.resolve(key, 'newer', { supersede: true, sealedFor: ['web1'] });
     await db1.resolve(key, value, { contentType, supersede: true });
     await expect(read(web1, key)).rejects.toThrow(
-      `was sealed for generation 1 of ${key}, and is in generation 3`,
+      `was sealed for generation 1 of ${key}, but is stored in generation 3`,
     );
     // Nor can somebody change the part that names the place.
     const jwe = JSON.parse(Buffer.from(value).toString()) as { protected: string };
@@ -161,7 +161,7 @@ describe('a sealed value', () => {
     const forged = Buffer.from(JSON.stringify({ ...label, key: other, generation: 2 })).toString('base64url');
     const changed = Buffer.from(JSON.stringify({ ...jwe, protected: forged }));
     await db1.resolve(other, changed, { contentType, supersede: true });
-    expect((await web1.get(other))?.sealed?.problem).toContain('that somebody has changed');
+    expect((await web1.get(other))?.sealed?.problem).toContain('that has been tampered with');
     await db1.resolve(other, '{}', { contentType, supersede: true });
     expect((await web1.get(other))?.sealed?.problem).toContain('damaged');
   });
@@ -185,7 +185,7 @@ describe('a sealed value', () => {
     const jwe = JSON.parse(Buffer.from((await stored(key)).value ?? []).toString()) as GeneralJwe;
     const value = Buffer.from(JSON.stringify({ ...jwe, ...change(jwe) }));
     const future = await sealsWith({ ca: '', ...certificate }).open({ ...(await stored(key)), value });
-    expect(future.sealed?.problem).toMatch(/is damaged|somebody has changed/);
+    expect(future.sealed?.problem).toMatch(/has a damaged sealed value|has been tampered with/);
   });
 
   test('fits a key that is pending, rejected, expired or was deleted', async () => {
@@ -288,7 +288,7 @@ describe('a reader counts only by a certificate', () => {
   // Promise: sealed-values
   test('of the right authority, for its own name, and within its dates', async () => {
     expect(await refused('web1', (await issue(await makeCa('agents'), { cn: 'web1' })).cert)).toContain(
-      'the certificate of web1 was not signed by a CA that this producer knows',
+      'the certificate of web1 was not signed by a CA that this producer trusts',
     );
     expect(await refused('web1', (await site.certificateOf('server-1')).cert)).toContain('is for server-1');
     expect(await refused('web1', (await site.certificateOf('web1', { fromDays: -5 })).cert)).toContain(
@@ -383,7 +383,7 @@ describe('a reader counts only by a certificate', () => {
       return site.connect({ ...site.agent, readersCa }).resolve(newKey(), secret, { sealedFor: ['web11'] });
     };
     expect(await giveWith()).toMatchObject({ sealedFor: ['web11'] });
-    await expect(giveWith(certificate.serialNumber)).rejects.toThrow('was signed by a CA that is revoked');
+    await expect(giveWith(certificate.serialNumber)).rejects.toThrow('was signed by a revoked CA');
   });
 
   test('that says the role, whatever the store says', async () => {
@@ -419,9 +419,9 @@ describe('a reader counts only by a certificate', () => {
 
   test.each([
     [[], 'name at least one'],
-    [['role=nobody'], 'no certificate in the store says role=nobody'],
-    [['colour=red'], 'chooses no readers'],
-    [['web 1'], 'is no reader'],
+    [['role=nobody'], 'no certificate in the store matches role=nobody'],
+    [['colour=red'], 'is not a valid reader selector'],
+    [['web 1'], 'is not a valid reader:'],
     [['never'], 'the certificate of never is not in the store'],
   ])('wrong readers are refused: %j', async (sealedFor, problem) => {
     const key = newKey();
@@ -434,7 +434,7 @@ describe('a reader counts only by a certificate', () => {
     const key = newKey();
     await expect(db1.resolve(key, 'a'.repeat(900_000), { sealedFor: ['web1'] })).rejects.toMatchObject({
       code: 'VALUE_TOO_LARGE',
-      message: expect.stringContaining('when it is sealed (readers: 1)') as string,
+      message: expect.stringContaining('when sealed (readers: 1)') as string,
     });
     expect(await db1.get(key)).toBeUndefined();
   });

@@ -307,7 +307,7 @@ describe('writes', () => {
     const write = watch(client.resolve('a', 'x', { timeoutMs: 1_000 }));
     await world.advance(1_000);
     expect(write.error).toMatchObject({ code: 'TIMED_OUT', mayHaveHappened: true });
-    expect(String(write.error)).toContain('may happen');
+    expect(String(write.error)).toContain('may still take effect');
     const [sent] = server.connection.of('write');
     expect(server.connection.of('cancel')[0]?.body.request).toBe(sent?.id);
     watch(client.resolve('b', 'x'));

@@ -162,12 +162,14 @@ describe('a run of a plan', () => {
     expect(waiting()).toMatchObject({ reason: 'waiting for turn etcd' });
     turn(future('nodes/db9/turns/etcd/granted', 'db9', { state: 'resolved' }));
     expect(waiting()).toMatchObject({
-      reason: 'waiting for turn etcd: db9 has the turn; it has ended without giving its turn back',
+      reason: 'waiting for turn etcd: db9 has the turn; the program exited without releasing its turn',
     });
     expect(incidents()).toContainEqual(
       expect.objectContaining({
         what: 'db9 still holds turn etcd',
-        effect: expect.stringContaining('web1 cannot start. db9: it has ended without giving its turn back'),
+        effect: expect.stringContaining(
+          'web1 cannot start. db9: the program exited without releasing its turn',
+        ),
         next: expect.stringContaining('futurestore turns etcd --release db9'),
       }),
     );

@@ -99,7 +99,7 @@ describe('policies', () => {
       await expect(agent.get(key)).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
     await agent.close();
     await eventually('its log says so', async () =>
-      cluster.log(away).includes("the cluster's policies are in force, and the policy file is not used"),
+      cluster.log(away).includes("the cluster's policies are in effect, and the policy file is ignored"),
     );
     expect(await acl('check', '--as', 'agents:web2', 'get', 'public/x')).toContain('may get public/x');
     expect(await acl('get')).toContain('public/**');

@@ -151,7 +151,7 @@ describe('who may do what', () => {
       cluster
         .log(1)
         .split('\n')
-        .some((line) => line.includes('intruder') && line.includes('of no peer')),
+        .some((line) => line.includes('intruder') && line.includes('the client is not a peer')),
     );
     expect(await run(['status', ...admin()])).toMatchObject({ code: 0 });
   });

@@ -117,7 +117,7 @@ describe.skipIf(chromiumFile === undefined)('a page in a browser', () => {
     const page = await open('https://elsewhere.example');
     expect(await page.run('connect', url, credential)).toEqual({ error: '1006' });
     await eventually('the server says why', () =>
-      Promise.resolve(cluster.log(1).includes('pages of the origin')),
+      Promise.resolve(cluster.log(1).includes('is not allowed to connect')),
     );
     expect(cluster.log(1)).not.toContain(credential);
   });

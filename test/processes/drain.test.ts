@@ -66,7 +66,7 @@ const agentsAt = (id: number): number => agents.endpoints.filter((endpoint) => e
  * about the last order.
  */
 const agentsWhenDrained = (log: string): number => {
-  const drained = log.lastIndexOf('this server takes no agents any more');
+  const drained = log.lastIndexOf('this server no longer accepts agents');
   expect(drained).toBeGreaterThan(0);
   const count = (what: string): number => log.slice(0, drained).split(`"msg":"${what}"`).length - 1;
   return count('an agent connected') - count('a connection ended');
@@ -112,7 +112,7 @@ describe('maintenance of a server that runs', () => {
     await eventually('another server leads', async () => ![undefined, drained].includes(await leader()));
     expect(await cluster.adminGet(drained, '/readyz')).toEqual({
       status: 503,
-      text: 'the server is drained: it takes no agents\n',
+      text: 'the server is drained: it accepts no agents\n',
     });
     await eventually('all agents are elsewhere', () =>
       Promise.resolve(agentsAt(drained) === 0 && !agents.endpoints.includes(undefined)),

@@ -169,7 +169,7 @@ describe('the members of a cluster change while agents write', () => {
     expect(readFileSync(cluster.configuration(away), 'utf8')).not.toContain('server-4');
     cluster.startServer(away);
     await cluster.ready([away]);
-    expect(cluster.log(away)).toContain('a server that is not known here (yet) is linked');
+    expect(cluster.log(away)).toContain('provisionally accepted a server that is not yet a known member');
     expect(await voters()).toEqual([1, 2, 3, 4]);
     await eventually('all are in touch', async () =>
       (await list()).members.every(({ reachable }) => reachable),
@@ -184,7 +184,7 @@ describe('the members of a cluster change while agents write', () => {
     const mark = readdirSync(cluster.path(`server-${lost}`)).find((name) => name.endsWith('has-data'));
     rmSync(cluster.path(`server-${lost}`, mark ?? ''));
     cluster.startServer(lost);
-    const refusal = /member 2 has come back with another data directory than the cluster knows/;
+    const refusal = /member 2 has come back with a different data directory/;
     await eventually('it is refused and ends', async () => !cluster.isRunning(lost));
     expect(cluster.log(lost)).toMatch(refusal);
     expect(cluster.log(lost)).toContain('"code":"DATA_OUTDATED"');
@@ -204,9 +204,7 @@ describe('the members of a cluster change while agents write', () => {
 
     const again = serve(cluster.path(`server-${lost}`));
     expect(await again.ended).toBe(9);
-    expect(again.log()).toMatch(
-      /futurestore: The data in .* must not be used any more: member 2 has come back/,
-    );
+    expect(again.log()).toMatch(/futurestore: The data in .* must no longer be used: member 2 has come back/);
   });
 
   test('a relay and the command remember servers that their profile does not name', async () => {

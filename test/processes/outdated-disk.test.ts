@@ -48,15 +48,15 @@ test('an older copy of a data directory never takes part, ends, and is replaced'
   expect(await ended).toBe(9);
   const log = cluster.log(back);
   expect(log).toMatch(
-    /has come back with an older copy of its data \(start 5, but not after the start 2 that/,
+    /has come back with an older copy of its data \(start 5, which does not follow from start 2 that/,
   );
-  expect(log).toMatch(/^futurestore: The data of this server must not be used any more: member \d has come/m);
+  expect(log).toMatch(/^futurestore: The data of this server must no longer be used: member \d has come/m);
   await cluster.ready(others);
   for (let again = 0; again < 2; again += 1) {
     const started = cluster.startServer(back);
     expect(await new Promise((resolve) => started.once('exit', resolve))).toBe(9);
   }
-  expect(cluster.log(back)).toMatch(/^futurestore: The data in .* must not be used any more: member \d has/m);
+  expect(cluster.log(back)).toMatch(/^futurestore: The data in .* must no longer be used: member \d has/m);
 
   const replacing = admin('member', 'replace', `${back}`);
   const directory = cluster.path('server-4');

@@ -42,7 +42,7 @@ describe('a schema', () => {
     'that is strict refuses the field %s, even as null',
     (name) => {
       expect(read(strictObject(fields), `{"name":"a","${name}":null}`)).toBe(
-        `the record has an unknown field "${name}"; known are name, size, isNew`,
+        `the record has an unknown field "${name}"; valid fields are name, size, isNew`,
       );
     },
   );

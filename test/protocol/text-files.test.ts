@@ -28,7 +28,7 @@ describe('a text file', () => {
       'is not UTF-8 text (see line 3): save it as UTF-8',
     ],
     ['a compressed file', Buffer.from([0x1f, 0x8b, 8, 0]), 'is compressed: unpack it'],
-    ['a binary file', Buffer.from([1, 2, 0, 0, 0xff]), 'is a binary file, where a text is needed'],
+    ['a binary file', Buffer.from([1, 2, 0, 0, 0xff]), 'is a binary file, but text is required'],
     ['a certificate as DER', Buffer.from([0x30, 0x82, 1, 2, 3]), 'convert it to PEM with openssl'],
   ])('is not guessed in %s, and the cause is told', (_what, bytes, problem) => {
     expect(decodeTextFile(bytes)).toBeUndefined();

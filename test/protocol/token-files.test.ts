@@ -18,7 +18,7 @@ describe('a file with a token', () => {
 
   test.each([
     ['nothing', '\n', 'is empty'],
-    ['the answer of an issuer', `{"access_token":"${token}"}`, 'has JSON'],
+    ['the answer of an issuer', `{"access_token":"${token}"}`, 'contains JSON'],
     ['a password', 'secret', 'has no token'],
     ['another encoding', Buffer.from('\xe4.b.c', 'latin1'), 'not UTF-8'],
   ])('with %s is refused, and never quoted', (_what, content, problem) => {

@@ -30,7 +30,7 @@ describe('YAML that people write', () => {
     ['a tab for indentation', 'a:\n\tb: 1', /^line 2 is indented with a tab: use spaces$/],
     ['a tab behind spaces', 'a:\n  b: 1\n \tc: 1', /^line 3 is indented with a tab: use spaces$/],
     ['a tag', 'a: !!js/function x', /tag/],
-    ['a command that begins with !', 'a: 1\ncommand: ! pgrep apt', /line 2 has a value that begins with !/],
+    ['a command that begins with !', 'a: 1\ncommand: ! pgrep apt', /line 2 has a value that starts with !/],
     ['an alias', 'a: &x 1\nb: *x', /line 2 has the alias \*x/],
     ['a setting named __proto__', 'a: 1\n__proto__: {}', /line 2 has a setting named __proto__/],
     ['typographic quotation marks', 'a: 1\nb: “data”', /line 2 has a typographic quotation mark \(“\)/],

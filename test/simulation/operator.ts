@@ -190,9 +190,10 @@ export class Operator {
         } else if (error.code === 'MEMBERSHIP_REFUSED') {
           // After a reconnection the client has sent the request twice. The first attempt may have been accepted, and the
           // second refused for that reason, or by a server that does not know of the first.
-          const isDone = /has left the cluster|being removed|is no member|was asked for before/.test(
-            error.message,
-          );
+          const isDone =
+            /has left the cluster|being removed|is not a member|is not in the cluster|was already processed/.test(
+              error.message,
+            );
           const isSecond = this.#dials > dials;
           finish({ kind: 'refused', message: error.message, unsure: unsure || isDone || isSecond });
         } else if (again.has(error.code)) {

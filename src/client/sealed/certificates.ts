@@ -116,10 +116,10 @@ const pathProblemText = (problem: PathProblem, [issuer]: Path): string | undefin
     case 'authority_expired':
     case 'authority_not_valid_yet':
       return problem.authority === issuer
-        ? "was signed by a CA whose certificate has expired: renew this producer's copy"
+        ? "was signed by a CA whose certificate has expired: update this producer's copy of the CA certificate"
         : undefined;
     case 'revoked':
-      return problem.authority === issuer ? 'is revoked' : 'was signed by a CA that is revoked';
+      return problem.authority === issuer ? 'is revoked' : 'was signed by a revoked CA';
     case 'list_missing':
     case 'list_expired':
       return undefined;
@@ -137,16 +137,16 @@ const problemOf = (
   // First, so that nothing else is read of what anybody could have made.
   const paths = pathsOf(certificate);
   if (paths.length === 0)
-    return "was not signed by a CA that this producer knows: if it is a CA of your nodes, name its file in the profile's readers_ca";
+    return "was not signed by a CA that this producer trusts: if that CA signs your nodes' certificates, set readers_ca in the profile to its file";
   const names = namesIn(certificate);
   if (!names.includes(name))
-    return `is for ${names.join(', ') || 'nobody'}: a server or somebody else has put it there`;
+    return `is for ${names.join(', ') || 'no name'}: a server or another client published it under the wrong name`;
   const leaf = { serial: serialOf(certificate), ...validityOf(certificate) };
   const problemsOn = (path: Path): readonly string[] => [
     ...pathProblems(leaf, path, nowMs, listsOf).flatMap((problem) => pathProblemText(problem, path) ?? []),
     ...(path.every((authority) => permitsName(authority.certificate, name))
       ? []
-      : ['is outside the name constraints of its CA: have it issued by a CA for that domain']),
+      : ['is outside the name constraints of its CA: request one from a CA for that domain']),
   ];
   // One good path is enough: the files may hold an expired certificate of a CA beside the renewed one.
   const [fewest = []] = paths.map(problemsOn).sort((one, other) => one.length - other.length);
@@ -154,7 +154,7 @@ const problemOf = (
     fewest[0] ??
     clientCertificateProblem(certificate, certificateParts(certificate.raw)) ??
     (algorithmFor(certificate.publicKey) === undefined
-      ? 'has a key that can only sign: give the node one with an RSA key, or with one of the curves P-256, P-384 and P-521'
+      ? 'has a key that can only sign: issue the node a certificate with an RSA, P-256, P-384 or P-521 key'
       : undefined)
   );
 };
@@ -173,6 +173,6 @@ export const certificateProblem = (
   try {
     return problemOf(certificate, name, store, nowMs);
   } catch {
-    return 'has a form that cannot be read: have it issued again';
+    return 'cannot be parsed: reissue it';
   }
 };

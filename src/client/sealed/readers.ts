@@ -26,7 +26,7 @@ const chosenBy = (text: string): Chosen => {
   if (at < 0) {
     if (isSegment(text)) return { name: text };
     throw invalid(
-      `${JSON.stringify(text)} is no reader: give the name of a node, or role=web for those whose certificate says so`,
+      `${JSON.stringify(text)} is not a valid reader: use a node name, or a certificate extension such as role=web`,
     );
   }
   const [name, value] = [text.slice(0, at), text.slice(at + 1)];
@@ -35,7 +35,7 @@ const chosenBy = (text: string): Chosen => {
     .find((one) => one?.kind === 'extension');
   if (source?.kind === 'extension' && value !== '') return { text, oid: source.oid, value };
   throw invalid(
-    `${JSON.stringify(text)} chooses no readers: write role=web, or another of Puppet's certificate extensions or its number`,
+    `${JSON.stringify(text)} is not a valid reader selector: use the name or OID of a Puppet certificate extension, such as role=web`,
   );
 };
 
@@ -86,7 +86,7 @@ const problemsText = (all: readonly Found[], trust: Trust): string => {
   }
   return [...names]
     .slice(0, problemsMax)
-    .map(([problem, nodes]) => `that of ${readersText(nodes)} ${problem}`)
+    .map(([problem, nodes]) => `the certificate of ${readersText(nodes)} ${problem}`)
     .join('; ');
 };
 
@@ -103,7 +103,7 @@ export const findReaders = async (
   if (trust.authorities.length === 0)
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
-      "this producer has no copy of the CA that signs its readers' certificates: name the file in the profile's readers_ca",
+      "this producer has no copy of the CA that signs its readers' certificates: set readers_ca in the profile",
     );
   const readers = new Map<string, Reader>();
   const problems: string[] = [];
@@ -131,13 +131,13 @@ export const findReaders = async (
     if (valid.length === 0)
       problems.push(
         matching.length === 0
-          ? `no certificate in the store says ${text}`
-          : `no valid certificate says ${text}: ${problemsText(matching, trust)}`,
+          ? `no certificate in the store matches ${text}`
+          : `no valid certificate matches ${text}: ${problemsText(matching, trust)}`,
       );
   }
   if (missing.length > 0)
     problems.push(
-      `the certificate of ${readersText(missing)} is not in the store: the relay there must run, and be as new as this program (older policies need futurestore acl upgrade)`,
+      `the certificate of ${readersText(missing)} is not in the store: the node's relay must be running, and at least as new as this program (older policies need futurestore acl upgrade)`,
     );
   if (problems.length > 0) throw new FuturestoreError('SEALED', `nothing was sealed: ${problems.join('; ')}`);
   return [...readers.values()].sort((one, other) => (one.name < other.name ? -1 : 1));

@@ -65,8 +65,8 @@ export class Seals {
       ...stored,
       sealed: { for: envelope?.label.for ?? [], problem: `${key} ${problem}` },
     });
-    const again = `have it published again (by ${producer})`;
-    if (envelope === undefined) return unopened(`has a sealed value that is damaged: ${again}`);
+    const again = `ask ${producer} to publish it again`;
+    if (envelope === undefined) return unopened(`has a damaged sealed value: ${again}`);
     const { label, jwe } = envelope;
     const own = this.#own();
     const readers = `is sealed for ${readersText(label.for)}`;
@@ -82,13 +82,13 @@ export class Seals {
     }
     if (label.key !== key || label.generation !== generation)
       return unopened(
-        `has a value that was sealed for generation ${label.generation} of ${label.key}, and is in generation ${generation}: somebody has moved it, so ${again}`,
+        `has a value that was sealed for generation ${label.generation} of ${label.key}, but is stored in generation ${generation}: the value was moved, so ${again}`,
       );
     try {
       const opened = await decrypt(jwe, own);
       return { ...stored, value: opened, contentType: label.cty, sealed: { for: label.for } };
     } catch {
-      return unopened(`has a sealed value that somebody has changed: ${again}`);
+      return unopened(`has a sealed value that has been tampered with: ${again}`);
     }
   }
 
@@ -183,7 +183,7 @@ export class Seals {
     };
     const sealed = await makeEnvelope(value, readers, label);
     if (sealed.length <= limits.valueBytesMax) return sealed;
-    const text = `${key} has ${value.length} bytes, and ${sealed.length} when it is sealed (readers: ${readers.length}), more than the ${limits.valueBytesMax} of a value: make it shorter, or seal it for some of them under another key`;
+    const text = `${key} has ${value.length} bytes, or ${sealed.length} when sealed (readers: ${readers.length}), which exceeds the limit of ${limits.valueBytesMax}: shorten the value, or split the readers across several keys`;
     throw new FuturestoreError('VALUE_TOO_LARGE', text);
   }
 

@@ -50,7 +50,7 @@ export const certificateParts = (raw: Buffer): CertificateParts => {
   );
   const [, key] = keyInfo === undefined ? [] : derElementsIn(raw, keyInfo);
   if (algorithm === undefined || subject === undefined || key === undefined)
-    throw new TypeError('this is no certificate');
+    throw new TypeError('not a certificate');
   return {
     subject: raw.subarray(subject.begin, subject.end),
     // The first byte counts unused bits.

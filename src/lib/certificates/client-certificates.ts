@@ -42,13 +42,13 @@ const strengthProblem = (
 ): string | undefined => {
   if (hash === undefined || hash === 'sha1') {
     const what = weakSignatures[oid] ?? `the unknown algorithm ${oid}`;
-    return `is signed with ${what}: have it issued with SHA-256`;
+    return `is signed with ${what}: reissue it with SHA-256`;
   }
   // Asked about the point at infinity, a key of one byte, Node.js 20 ends the process.
-  if (publicKey.length < keyBytesMin) return 'has a key that is far too short: make a new key';
+  if (publicKey.length < keyBytesMin) return 'has a key that is far too short: generate a new key';
   const bits = leaf.publicKey.asymmetricKeyDetails?.modulusLength;
   return bits !== undefined && bits < rsaBitsMin
-    ? `has an RSA key of ${bits} bits: make one with at least ${rsaBitsMin}`
+    ? `has an RSA key of ${bits} bits: generate one with at least ${rsaBitsMin}`
     : undefined;
 };
 
@@ -70,15 +70,15 @@ const usageProblem = (
 ): string | undefined => {
   const seen = new Set<string>();
   for (const { oid, critical } of extensions) {
-    if (seen.has(oid)) return `has the extension ${oid} twice: issue one that has it once`;
+    if (seen.has(oid)) return `has the extension ${oid} twice: reissue it without the duplicate`;
     seen.add(oid);
     if (critical && !heeded.has(oid))
-      return `has the critical extension ${oid}, which is not known here: issue one without it`;
+      return `has the unsupported critical extension ${oid}: issue one without it`;
   }
-  if (leaf.ca) return 'belongs to an authority: issue one for the agent itself';
+  if (leaf.ca) return 'is a CA certificate: issue one for the agent itself';
   const usages = extensions.find(({ oid }) => oid === keyUsages);
   if (usages !== undefined && !allowsSignatures(usages))
-    return 'is not for signatures (key usage), which TLS needs: issue one that is';
+    return 'does not allow digital signatures (key usage), which TLS needs: issue one that does';
   const purposes = extensions.find(({ oid }) => oid === extendedUsages);
   if (purposes === undefined) return undefined;
   const forClients = itemsIn(purposes)
@@ -107,7 +107,8 @@ export const dnsNamesIn = (extensions: readonly CertificateExtension[]): readonl
     .flatMap((extension) =>
       itemsIn(extension).flatMap(({ tag, content, end }) => {
         // DER forbids it, but OpenSSL reads it. So it must not be overlooked.
-        if (tag === dnsNameInPiecesTag) throw new TypeError('a DNS name comes in pieces');
+        if (tag === dnsNameInPiecesTag)
+          throw new TypeError('a DNS name uses constructed encoding, which DER forbids');
         return tag === derTags.dnsName ? extension.value.toString('latin1', content, end) : [];
       }),
     );

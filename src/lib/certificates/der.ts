@@ -28,12 +28,12 @@ export const derTags = {
 export const derElementAt = (bytes: Buffer, begin: number): DerElement => {
   const tag = bytes.readUInt8(begin);
   const first = bytes.readUInt8(begin + 1);
-  if (first === 0x80 || (tag & 0x1f) === 0x1f) throw new TypeError('an element has an unusual form');
+  if (first === 0x80 || (tag & 0x1f) === 0x1f) throw new TypeError('an element has an unsupported encoding');
   const lengthBytes = first < 0x80 ? 0 : first & 0x7f;
   const length = lengthBytes === 0 ? first : bytes.readUIntBE(begin + 2, lengthBytes);
   const content = begin + 2 + lengthBytes;
   const end = content + length;
-  if (end > bytes.length) throw new RangeError('the bytes end before their last element');
+  if (end > bytes.length) throw new RangeError('the last element is truncated');
   return { tag, begin, content, end };
 };
 
@@ -49,7 +49,7 @@ export const derElement = (tag: number, parts: readonly Buffer[]): Buffer => {
 export function* derElementsIn(bytes: Buffer, { content, end }: DerElement): Generator<DerElement, void> {
   for (let at = content; at < end;) {
     const element = derElementAt(bytes, at);
-    if (element.end > end) throw new RangeError('an element is longer than the one around it');
+    if (element.end > end) throw new RangeError('an element is longer than its parent');
     yield element;
     at = element.end;
   }
@@ -58,7 +58,7 @@ export function* derElementsIn(bytes: Buffer, { content, end }: DerElement): Gen
 /** Throws if the element is empty. */
 export const firstIn = (bytes: Buffer, { content, end }: DerElement): DerElement => {
   const first = derElementAt(bytes, content);
-  if (first.end > end) throw new RangeError('an element is longer than the one around it');
+  if (first.end > end) throw new RangeError('an element is longer than its parent');
   return first;
 };
 

@@ -17,10 +17,10 @@ const usualLabel: Readonly<Record<PemKind, string>> = {
 
 /** For what people have instead. `FILE` stands for its name. */
 const advice: readonly (readonly [RegExp, string])[] = [
-  [/^TRUSTED CERTIFICATE$/, 'is in a form that only OpenSSL reads: convert it with openssl x509 -in FILE'],
+  [/^TRUSTED CERTIFICATE$/, 'is in a format that only OpenSSL reads: convert it with openssl x509 -in FILE'],
   [/^PKCS7$/, 'is a PKCS #7 bundle: convert it with openssl pkcs7 -print_certs -in FILE'],
-  [/REQUEST$/, 'is a request for a certificate: give the certificate that the CA has made of it'],
-  [/PUBLIC KEY$/, 'is a public key: give the private one'],
+  [/REQUEST$/, 'is a certificate signing request: use the certificate that the CA issued for it'],
+  [/PUBLIC KEY$/, 'is a public key: use the private key'],
 ];
 
 const block = /-----BEGIN ([A-Z0-9 ]+)-----([^]*?)-----END \1-----/g;
@@ -41,10 +41,10 @@ export const readPem = (bytes: Uint8Array, kind: PemKind): string => {
 
 const binaryProblem: Readonly<Record<PemKind, string>> = {
   certificate:
-    'is binary (DER or PKCS #12), where PEM is needed: convert it with openssl x509 -in FILE, or openssl pkcs12 -nokeys -in FILE',
+    'is binary (DER or PKCS #12), but PEM is required: convert it with openssl x509 -in FILE, or openssl pkcs12 -nokeys -in FILE',
   'private key':
-    'is binary (DER or PKCS #12), where PEM is needed: convert it with openssl pkey -in FILE, or openssl pkcs12 -nocerts -noenc -in FILE',
-  'revocation list': 'is binary (DER), where PEM is needed: convert it with openssl crl -in FILE',
+    'is binary (DER or PKCS #12), but PEM is required: convert it with openssl pkey -in FILE, or openssl pkcs12 -nocerts -noenc -in FILE',
+  'revocation list': 'is binary (DER), but PEM is required: convert it with openssl crl -in FILE',
 };
 
 /** Like `readPem`, for a text that was decoded already. */
@@ -59,11 +59,11 @@ const missing = (text: string, kind: PemKind, other: string | undefined): string
   if (text.trim() === '') return 'is empty';
   for (const [label, what] of advice) if (other !== undefined && label.test(other)) return what;
   if (other !== undefined)
-    return `has no ${kind}, but a ${other.toLowerCase()}: were two files mixed up, or were they copied to each other's place?`;
+    return `has no ${kind}, but a ${other.toLowerCase()}: check whether two files were swapped`;
   const line = text.split('\n').findIndex((one) => /BEGIN [A-Z0-9 ]+/.test(one));
-  if (line < 0) return `is not a PEM file: it has no line -----BEGIN ${usualLabel[kind]}-----`;
+  if (line < 0) return `is not a PEM file: it has no -----BEGIN ${usualLabel[kind]}----- line`;
   if (/-----BEGIN [A-Z0-9 ]+-----/.test(text))
-    return `is cut off: the block of line ${line + 1} has no line -----END …-----`;
+    return `is truncated: the block that starts on line ${line + 1} has no -----END …----- line`;
   return `is damaged: line ${line + 1} must have five hyphens on each side of its text`;
 };
 
@@ -71,7 +71,7 @@ const mended = (label: string, content: string): string => {
   // An old form, whose encryption is described in lines of its own.
   if (label === 'ENCRYPTED PRIVATE KEY' || /^\s*Proc-Type:.*ENCRYPTED/.test(content))
     throw new Error(
-      'is protected by a passphrase, which nobody could type here: remove it with openssl pkey -in FILE, and let only its user read the file',
+      'is protected by a passphrase, which is not supported: remove it with openssl pkey -in FILE, and make the file readable only by its owner',
     );
   const base64 = content.replaceAll(/\\[nr]|\s/g, '');
   if (!/^[A-Za-z0-9+/]+={0,2}$/.test(base64))

@@ -76,7 +76,7 @@ export class RevocationList {
     const bytes = Buffer.from(pem.replaceAll(/-----[^-]+-----/g, ''), 'base64');
     const [signed, algorithm, signature] = derElementsIn(bytes, derElementAt(bytes, 0));
     if (signed?.tag !== derTags.sequence || algorithm === undefined || signature?.tag !== derTags.bits)
-      throw new TypeError('this is no revocation list');
+      throw new TypeError('not a revocation list');
     const fields = [...derElementsIn(bytes, signed)];
     const take = (...tags: number[]): DerElement | undefined =>
       tags.includes(fields[0]?.tag ?? 0) ? fields.shift() : undefined;
@@ -89,7 +89,7 @@ export class RevocationList {
     this.#entries = take(derTags.sequence);
     const extensions = take(derTags.explicit0);
     if (issuer === undefined || thisUpdate === undefined || fields.length > 0)
-      throw new TypeError('this is no revocation list');
+      throw new TypeError('not a revocation list');
     this.fromMs = timeIn(bytes, thisUpdate);
     this.untilMs = nextUpdate && timeIn(bytes, nextUpdate);
     this.extensions = extensionsIn(bytes, extensions);

@@ -52,8 +52,8 @@ const algorithmOf = ({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject): Si
         : curves.get(curve);
   if (algorithm !== undefined) return algorithm;
   throw new AuthorityError(
-    `the authority's key is of the kind ${asymmetricKeyType ?? 'unknown'} ${curve}, which cannot sign here: ` +
-      'use an authority with an RSA, P-256, P-384, P-521 or Ed25519 key',
+    `the CA's key type, ${asymmetricKeyType ?? 'unknown'} ${curve}, is not supported for signing: ` +
+      'use a CA with an RSA, P-256, P-384, P-521 or Ed25519 key',
   );
 };
 
@@ -74,7 +74,7 @@ export const signerOf = async (authority: Credentials): Promise<Signer> => {
   const privateKey = createPrivateKey(authority.privateKey);
   const node = new NodeCertificate(authority.certificate);
   if (!node.checkPrivateKey(privateKey))
-    throw new TypeError("the authority's private key is not that of its certificate");
+    throw new TypeError("the CA's private key does not match its certificate");
   const certificate = new x509.X509Certificate(node.raw);
   const algorithm = algorithmOf(privateKey);
   const pkcs8 = privateKey.export({ type: 'pkcs8', format: 'der' });
@@ -92,8 +92,8 @@ export const validSignerOf = async (authority: Credentials, nowMs: number): Prom
   const signer = await signerOf(authority);
   if (signer.expiresAtMs > nowMs) return signer;
   throw new AuthorityError(
-    `the authority ${JSON.stringify(signer.name.toString())} expired at ${instant(signer.expiresAtMs)}, and this machine's ` +
-      `clock says ${instant(nowMs)}: if the clock is right, renew the authority first (futurestore cert renew FILE)`,
+    `the CA ${JSON.stringify(signer.name.toString())} expired at ${instant(signer.expiresAtMs)}, and this machine's ` +
+      `clock reads ${instant(nowMs)}: if the clock is correct, renew the CA first (futurestore cert renew FILE)`,
   );
 };
 

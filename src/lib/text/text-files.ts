@@ -28,10 +28,10 @@ export const isDer = (bytes: Uint8Array): boolean => bytes[0] === 0x30 && (bytes
 /** Why `decodeTextFile` gave no text, to be put behind the name of the file. */
 export const encodingProblem = (bytes: Uint8Array): string => {
   if (isDer(bytes))
-    return 'is binary (DER or PKCS #12), where a text is needed: convert it to PEM with openssl';
+    return 'is binary (DER or PKCS #12), but text is required: convert it to PEM with openssl';
   if (bytes[0] === 0x1f && bytes[1] === 0x8b) return 'is compressed: unpack it with gunzip';
   // Text has no zero bytes in any encoding but UTF-16, which was tried.
-  if (bytes.includes(0)) return 'is a binary file, where a text is needed';
+  if (bytes.includes(0)) return 'is a binary file, but text is required';
   let line = 1;
   let start = 0;
   for (;;) {
@@ -59,9 +59,9 @@ export const readTokenText = (bytes: Uint8Array): string => {
     .replace(/^Bearer\s+/i, '')
     .replaceAll(/\s/g, '');
   if (token.test(bare)) return bare;
-  if (bare === '') throw new Error('is empty: put a token (JWT) there');
-  if (bare.startsWith('{')) throw new Error('has JSON, where only the token (JWT) itself belongs');
-  throw new Error('has no token (JWT): that is three parts with dots between them');
+  if (bare === '') throw new Error('is empty: it must contain a token (JWT)');
+  if (bare.startsWith('{')) throw new Error('contains JSON: it must contain only the token (JWT)');
+  throw new Error('has no token (JWT): expected three parts separated by dots');
 };
 
 /** The place of a setting in such a file, as in `cluster.members[1].name`. */

@@ -48,7 +48,7 @@ export type ReadUnquoted = (value: unknown, written: string) => unknown;
 /** Throws a YamlError. */
 export const parseYaml = (source: string, readUnquoted?: ReadUnquoted): YamlFile => {
   if (source.length > charactersMax)
-    throw new YamlError([`it has ${source.length} characters: at most ${charactersMax} are allowed`]);
+    throw new YamlError([`the file has ${source.length} characters: at most ${charactersMax} are allowed`]);
   const text = cleanYaml(source);
   const lines = new LineCounter();
   // Only plain data: names are strings, and tags have no effect. A name that is there twice is an error.
@@ -122,7 +122,7 @@ const unsafeNode = (
   visit(document, (_key, node) => {
     if (isAlias(node))
       // A small file could expand to a huge one.
-      problem = `line ${lineOf(node.range?.[0] ?? 0)} has the alias *${node.source}: write the setting out where it is needed`;
+      problem = `line ${lineOf(node.range?.[0] ?? 0)} has the alias *${node.source}: aliases are not supported, so repeat the value instead`;
     else if (isPair(node) && isScalar(node.key) && node.key.value === '__proto__')
       problem = `line ${lineOf(node.key.range?.[0] ?? 0)} has a setting named __proto__: remove it`;
     else if (isScalar(node) && node.range) {
@@ -132,12 +132,12 @@ const unsafeNode = (
       const code = (character: string): string =>
         `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`;
       if (hidden !== null)
-        problem = `line ${lineOf(start + hidden.index)} has an invisible character (${code(hidden[0])}): type the line anew`;
+        problem = `line ${lineOf(start + hidden.index)} has an invisible character (${code(hidden[0])}): retype the line`;
       // YAML drops it, and `! pgrep apt` would be the opposite of what it says.
       else if (node.tag === '!' && node.type === 'PLAIN')
-        problem = `line ${lineOf(start)} has a value that begins with !: put the whole value in quotation marks`;
+        problem = `line ${lineOf(start)} has a value that starts with !: put the whole value in quotation marks`;
       else if (typographic.test(written))
-        problem = `line ${lineOf(start)} has a typographic quotation mark (${written.slice(0, 1)}): write ' or "`;
+        problem = `line ${lineOf(start)} has a typographic quotation mark (${written.slice(0, 1)}): use ' or "`;
     }
     return problem === undefined ? undefined : visit.BREAK;
   });

@@ -7,7 +7,7 @@ export type Schema<T> = v.GenericSchema<unknown, T>;
 export const printable = (name: string): string =>
   JSON.stringify(name.slice(0, 80)).replaceAll(/[^\x20-\x7e]/g, '?');
 
-export const text: Schema<string> = v.string('must be a text');
+export const text: Schema<string> = v.string('must be a string');
 export const yesOrNo: Schema<boolean> = v.boolean('must be true or false');
 
 export const oneOf = <const T extends string>(words: readonly T[]): Schema<T> =>
@@ -120,7 +120,7 @@ export const strictObject = <Entries extends v.ObjectEntries>(entries: Entries):
     return known(json);
   };
   const unknownField = ({ input }: v.StrictObjectIssue): string =>
-    `has an unknown field ${printable(String(input))}; known are ${Object.keys(entries).join(', ')}`;
+    `has an unknown field ${printable(String(input))}; valid fields are ${Object.keys(entries).join(', ')}`;
   return v.pipe(converted(members, withFirstUnknown), v.strictObject(entries, unknownField));
 };
 

@@ -14,7 +14,7 @@ export const bindingNameProblems = ({ realms, bindings }: PolicyDocument): reado
     const colon = name.indexOf(':');
     if (colon < 0 || !Object.hasOwn(realms, name.slice(0, colon))) return;
     const [realm, own] = [name.slice(0, colon), name.slice(colon + 1)];
-    const problem = `'${name}' would apply to nobody: write only the name, '${own}', and the realm in 'realm: ${realm}'`;
+    const problem = `'${name}' would match no principal: use only the name, '${own}', and add 'realm: ${realm}'`;
     problems.push({ place, problem });
   };
   for (const [index, { realm, principal, where = {} }] of bindings.entries()) {

@@ -65,10 +65,10 @@ function questionOf(place: string, expectation: Expectation, policies: Policies,
   if (!known)
     report(
       `${place}.verb`,
-      `there is no verb '${verb}': the verbs are ${[...keyVerbs, ...clusterVerbs].join(' ')}`,
+      `unknown verb '${verb}': valid verbs are ${[...keyVerbs, ...clusterVerbs].join(' ')}`,
     );
   if (isClusterVerb(verb) && on !== undefined)
-    report(`${place}.on`, `must be left out: ${verb} is about the cluster, not about keys`);
+    report(`${place}.on`, `must be omitted: ${verb} applies to the cluster, not to keys`);
   if (isKeyVerb(verb)) {
     const parsed = on === undefined ? undefined : parsePattern(on);
     if (parsed === undefined) report(`${place}.on`, 'is missing: name a key or a pattern');
@@ -85,10 +85,7 @@ function principalOf(
 ): Principal {
   const principal = parsePrincipal(as);
   if (principal === undefined) {
-    report(
-      `${place}.as`,
-      `'${as}' is not a principal: write the realm, a colon and the name, as in puppet:web1`,
-    );
+    report(`${place}.as`, `'${as}' is not a principal: use REALM:NAME, as in puppet:web1`);
     return { realm: '', name: '' };
   }
   const realm = Object.hasOwn(document.realms, principal.realm)
@@ -108,7 +105,7 @@ function principalOf(
     } else if (parseVariableSource(source)?.kind === 'name') {
       report(
         `${place}.variables.${name}`,
-        `the variable '${name}' is the principal's name: give it only in 'as'`,
+        `the variable '${name}' is the principal's name: set it only in 'as'`,
       );
     }
   }

@@ -38,7 +38,7 @@ const segmentLengthMax = 128;
 const one = { kind: 'one' } as const;
 const rest = { kind: 'rest' } as const;
 const slash = 0x2f;
-const emptySegment = "has an empty segment (a '/' at its start, its end, or next to another)";
+const emptySegment = "has an empty segment (a leading, trailing or doubled '/')";
 const variablePattern = /^\$\{([a-z][a-z0-9_]{0,31})\}$/;
 
 /** Whether a key may contain the character, by character code. */

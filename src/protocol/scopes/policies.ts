@@ -72,12 +72,12 @@ function checkAuthorities(place: string, { tls, jwt }: RealmDocument, report: Re
   for (const setting of ['issuer', 'audience', 'keys', 'identity'] as const) {
     if (jwt[setting] === '') report(`${place}.jwt.${setting}`, 'is empty');
   }
-  if (jwt.algorithms.length === 0) report(`${place}.jwt.algorithms`, 'names no algorithm');
+  if (jwt.algorithms.length === 0) report(`${place}.jwt.algorithms`, 'must list at least one algorithm');
   for (const [index, algorithm] of jwt.algorithms.entries()) {
     if (jwtAlgorithms.some((known) => known === algorithm)) continue;
     report(
       `${place}.jwt.algorithms[${index}]`,
-      `'${algorithm}' is not accepted: tokens are signed with one of ${jwtAlgorithms.join(' ')}`,
+      `'${algorithm}' is not supported: tokens must be signed with one of ${jwtAlgorithms.join(' ')}`,
     );
   }
 }
@@ -89,19 +89,19 @@ function compileVariables(place: string, realm: RealmDocument, report: Report): 
     if (!parsePattern(`\${${name}}`, { variables: true }).ok) {
       report(
         `${place}.${name}`,
-        'is not a valid name for a variable: begin with a-z, then use a-z, 0-9 and _, at most 32 characters',
+        'is not a valid name for a variable: start with a-z, then use a-z, 0-9 and _, at most 32 characters',
       );
     }
     const source = parseVariableSource(text);
     if (source === undefined) {
       report(
         `${place}.${name}`,
-        `'${text}' is not a source of values: write cn, dns, extension:pp_role (or another of Puppet's extensions), oid:1.3.6.1…, or claim:NAME`,
+        `'${text}' is not a valid source: use cn, dns, extension:pp_role (or another Puppet extension), oid:1.3.6.1…, or claim:NAME`,
       );
       continue;
     }
     if (source.kind === 'name' && source.identity !== identity)
-      report(`${place}.${name}`, `'${text}' is not where this realm's names come from: write ${identity}`);
+      report(`${place}.${name}`, `'${text}' is not this realm's source of names: use ${identity}`);
     if (source.kind === 'extension' && realm.tls === undefined)
       report(`${place}.${name}`, `'${text}' is part of a certificate, but the realm has no tls`);
     if (source.kind === 'claim' && realm.jwt === undefined)
@@ -126,10 +126,7 @@ function checkBinding(
   if (realm !== undefined && !realms.has(realm))
     report(`${place}.realm`, `there is no realm '${realm}' under realms`);
   if (principal !== undefined && realm === undefined) {
-    report(
-      `${place}.principal`,
-      'needs a realm: add one, because the same name in two realms means two principals',
-    );
+    report(`${place}.principal`, 'needs a realm: add one, because the same name can exist in several realms');
   }
   if (principal !== undefined && !isSegment(principal)) {
     report(
@@ -143,8 +140,8 @@ function checkBinding(
     report(`${place}.where.${variable}`, `the variable '${variable}' is not in ${whose}`);
   }
   if (where !== undefined && Object.keys(where).length === 0)
-    report(`${place}.where`, 'names no variable: leave out where, and the binding is for all principals');
-  if (names.length === 0) report(`${place}.policies`, 'names no policy');
+    report(`${place}.where`, 'must list at least one variable: omit where to bind all principals');
+  if (names.length === 0) report(`${place}.policies`, 'must list at least one policy');
   for (const [index, name] of names.entries()) {
     if (!policies.has(name))
       report(`${place}.policies[${index}]`, `there is no policy '${name}' under policies`);

@@ -72,7 +72,7 @@ type Verbs = Pick<Rule, 'keyVerbs' | 'clusterVerbs'>;
 function compileVerbs(place: string, names: readonly string[], report: Report): Verbs {
   const ofKeys = new Set<KeyVerb>();
   const ofCluster = new Set<ClusterVerb>();
-  if (names.length === 0) report(place, 'names no verb');
+  if (names.length === 0) report(place, 'must list at least one verb');
   for (const name of names) {
     if (name === '*') for (const verb of keyVerbs) ofKeys.add(verb);
     else if (isKeyVerb(name)) ofKeys.add(name);
@@ -80,7 +80,7 @@ function compileVerbs(place: string, names: readonly string[], report: Report): 
     else
       report(
         place,
-        `there is no verb '${name}': the verbs are * ${keyVerbs.join(' ')} ${clusterVerbs.join(' ')}`,
+        `unknown verb '${name}': valid verbs are * ${keyVerbs.join(' ')} ${clusterVerbs.join(' ')}`,
       );
   }
   return { keyVerbs: ofKeys, clusterVerbs: ofCluster };
@@ -96,9 +96,9 @@ function compilePatterns(
   const texts = on === undefined ? [] : typeof on === 'string' ? [on] : on;
   const aboutKeys = verbs.keyVerbs.size > 0;
   if (texts.length === 0 && aboutKeys)
-    report(`${place}.on`, 'is missing: name the keys by a pattern, or write ** for all keys');
+    report(`${place}.on`, 'is missing: specify a key pattern, or ** for all keys');
   if (on !== undefined && !aboutKeys && verbs.clusterVerbs.size > 0) {
-    report(`${place}.on`, 'must be left out: all verbs of the rule are about the cluster, not about keys');
+    report(`${place}.on`, 'must be omitted: all verbs of the rule apply to the cluster, not to keys');
   }
   const patterns: Pattern[] = [];
   for (const [index, text] of texts.entries()) {
@@ -110,7 +110,7 @@ function compilePatterns(
     }
     for (const segment of parsed.pattern.segments) {
       if (segment.kind === 'variable' && !variables.has(segment.name)) {
-        report(patternPlace, `the variable '${segment.name}' is in no realm's vars`);
+        report(patternPlace, `the variable '${segment.name}' is not in any realm's vars`);
       }
     }
     patterns.push(parsed.pattern);
@@ -129,15 +129,15 @@ interface AllowMax {
 const valueMax: AllowMax = {
   setting: 'value_max',
   parse: parseSize,
-  inDeny: 'must be left out: a deny forbids values of any size',
-  unreadable: 'is not a size: write a whole number with B, KiB or MiB, as in 64KiB',
+  inDeny: 'must be omitted: a deny rule applies to values of any size',
+  unreadable: 'is not a size: use a whole number with B, KiB or MiB, as in 64KiB',
 };
 
 const ttlMax: AllowMax = {
   setting: 'ttl_max',
   parse: millisecondsIn,
-  inDeny: 'must be left out: a deny forbids values with any TTL',
-  unreadable: 'is not a duration: write a whole number with ms, s, m, h or d, as in 30d',
+  inDeny: 'must be omitted: a deny rule applies to values with any TTL',
+  unreadable: 'is not a duration: use a whole number with ms, s, m, h or d, as in 30d',
 };
 
 function compileAllowMax(
@@ -158,7 +158,10 @@ function compileAllowMax(
 function compileLimitRule(place: string, rule: RuleDocument, report: Report): RuleBody {
   for (const setting of ['on', 'value_max', 'ttl_max'] as const) {
     if (rule[setting] === undefined) continue;
-    report(`${place}.${setting}`, 'must be left out: a limit applies to the principal, not to single keys');
+    report(
+      `${place}.${setting}`,
+      'must be omitted: a limit applies to the principal, not to individual keys',
+    );
   }
   return {
     effect: 'limit',
@@ -186,7 +189,7 @@ const countMax = 1_000_000_000;
 
 function compileLimits(place: string, limit: LimitDocument, report: Report): Partial<ScopeLimits> {
   const limits: { -readonly [Name in keyof ScopeLimits]?: number } = {};
-  if (Object.keys(limit).length === 0) report(place, 'is empty: give at least one limit');
+  if (Object.keys(limit).length === 0) report(place, 'is empty: set at least one limit');
   for (const [setting, name, least] of counts) {
     const count = limit[setting];
     if (count === undefined) continue;

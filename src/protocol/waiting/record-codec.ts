@@ -45,7 +45,7 @@ const boundedNumber = converted(v.unknown(), (json) => (typeof json === 'number'
 
 const keySets = checked(list(list(futureKey, 1, keysMax), 1, setsMax), (sets) => {
   const keys = sets.reduce((sum, set) => sum + set.length, 0);
-  return keys > keysMax ? `have ${keys} keys together, more than ${keysMax}` : undefined;
+  return keys > keysMax ? `have ${keys} keys in total, more than ${keysMax}` : undefined;
 });
 
 const keyPattern = checked(text, (pattern) => {
@@ -131,7 +131,7 @@ export function writeWaitingRecord({ run, waits, owes }: WaitingRecord): Uint8Ar
   );
   const read = readWaitingRecord(value);
   if (!read.ok)
-    throw new FuturestoreError('INVALID_ARGUMENT', `The waiting record is refused: ${read.problem}`);
+    throw new FuturestoreError('INVALID_ARGUMENT', `The waiting record is invalid: ${read.problem}`);
   return value;
 }
 

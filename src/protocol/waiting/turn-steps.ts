@@ -86,7 +86,7 @@ export const turnFailure = (reason: string): Rejection => ({
 
 export const notReleased: Rejection = {
   code: turnFailed,
-  message: 'it has ended without giving its turn back',
+  message: 'the program exited without releasing its turn',
 };
 
 /** The node has lost its place through no decision of an operator, and may ask again. */

@@ -30,7 +30,7 @@ export const grantTurn = (view: AskedTurn): readonly Operation[] => {
 export const missTurn = ({ node, granted }: AskedTurn): readonly Operation[] => [
   rejected(granted.key, granted, {
     code: turnMissed,
-    message: `${node} had no connection when its turn came`,
+    message: `${node} was disconnected when its turn came`,
   }),
 ];
 

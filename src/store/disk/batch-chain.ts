@@ -58,7 +58,7 @@ export class BatchChain {
     if (first !== undefined && second !== undefined) {
       throw damaged(
         engine.where,
-        `the batch after number ${first[0]} of the ${lane} is missing, later ones are there`,
+        `the batch after number ${first[0]} of the ${lane} is missing, but later batches exist`,
       );
     }
     const [number, note] = first ?? [0, 0];

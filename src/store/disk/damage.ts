@@ -2,8 +2,8 @@ import { FuturestoreError } from '../../protocol/index.ts';
 
 /** What an operator should do about a damaged disk. The other servers have the data. */
 const wayOut =
-  'Stop this server, move the directory away, and replace the member: the others have its data. ' +
-  'Starting it without them could make acknowledged writes disappear.';
+  'Stop this server, move the directory aside, and replace the member: the other servers have the data. ' +
+  'Starting it without them could lose acknowledged writes.';
 
 /** Makes the error for damage in one place, as `damaged` and `damagedFile` do. */
 export type Damage = (what: string, cause?: unknown) => FuturestoreError;

@@ -70,7 +70,7 @@ export const encryptedOutput = async (
   if (publicKeys.length > publicKeysMax) {
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
-      `A snapshot can be encrypted for ${publicKeysMax} keys at most, and ${publicKeys.length} were given`,
+      `A snapshot can be encrypted for at most ${publicKeysMax} keys, but ${publicKeys.length} were given`,
     );
   }
   const { Encrypter, Stanza } = await loadAge();
@@ -159,7 +159,7 @@ export const readHeader = async (file: FileHandle, path: string): Promise<Header
   const start = buffer.subarray(0, bytesRead);
   if (start.toString('latin1', 0, beginning.length) !== beginning) return undefined;
   const length = headerLength(start);
-  if (length === undefined) throw damage('the end of its header is missing');
+  if (length === undefined) throw damage('its header is truncated');
   const header = start.toString('latin1', 0, length);
   const [, body] = header.split(`\n-> ${sectionName}\n`);
   if (body === undefined) return { length };
@@ -188,7 +188,7 @@ const sectionFrom = (body: string, damage: Damage): Section => {
     const found: unknown = JSON.parse(Buffer.from(text, 'base64').toString());
     return { ...checkedInfo(found), ...v.parse(ownFields, found) };
   } catch (error) {
-    throw damage('its header makes no sense', error);
+    throw damage('its header is malformed', error);
   }
 };
 
@@ -209,8 +209,8 @@ export const verifyEncrypted = async (
   const { sha256: expected, headerKey: _, ...summary } = section;
   const { size } = await file.stat();
   if (size !== summary.bytes) {
-    const what = size < summary.bytes ? 'its end is missing' : 'something follows its end';
-    throw damagedFile(path, `it has ${size} bytes, ${summary.bytes} were expected: ${what}`);
+    const what = size < summary.bytes ? 'it is truncated' : 'it has trailing data';
+    throw damagedFile(path, `it has ${size} bytes instead of ${summary.bytes}: ${what}`);
   }
   const sha256 = createHash('sha256');
   const piece = Buffer.alloc(pieceBytes);
@@ -221,7 +221,7 @@ export const verifyEncrypted = async (
     at += bytesRead;
     onRead(at / size);
   }
-  if (sha256.digest('hex') !== expected) throw damagedFile(path, 'the checksum over all of it is wrong');
+  if (sha256.digest('hex') !== expected) throw damagedFile(path, 'its overall checksum is wrong');
   return summary;
 };
 

@@ -335,8 +335,8 @@ export class KeyValueStorage implements Storage {
   #fail(cause: unknown): FuturestoreError {
     this.#failure ??= new FuturestoreError(
       'UNAVAILABLE',
-      `A write to ${this.#engine.where} failed. What is on disk is no longer known: this process must end. ` +
-        'Look at the disk (space, health), then start it again.',
+      `A write to ${this.#engine.where} failed. The state of the disk is unknown, so this process must exit. ` +
+        'Check the disk (free space, health), then restart the server.',
       { cause },
     );
     return this.#failure;

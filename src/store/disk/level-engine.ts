@@ -71,7 +71,7 @@ const isLocked = (error: unknown): boolean =>
 const inUse = (directory: string, cause: unknown): FuturestoreError =>
   new FuturestoreError(
     'DATA_IN_USE',
-    `The data directory ${directory} is in use by another process. Stop that one, or give this server its own.`,
+    `The data directory ${directory} is in use by another process. Stop that process, or give this server its own directory.`,
     { cause },
   );
 
@@ -86,7 +86,7 @@ const notOpened = (directory: string, error: unknown): FuturestoreError => {
   return new FuturestoreError(
     'UNAVAILABLE',
     `The data in ${directory} cannot be opened: ${cause.message}. ` +
-      'Nothing says that it is damaged: look at the disk (space, health), then start this server again.',
+      'There is no sign of corruption: check the disk (free space, health), then restart this server.',
     { cause: error },
   );
 };
@@ -110,8 +110,8 @@ const prepareDirectory = async (directory: string): Promise<void> => {
   } catch (error) {
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
-      `The data directory ${directory} cannot be made or written to (${error instanceof Error ? error.message : String(error)}). ` +
-        "Choose another one, or change its owner to this server's user.",
+      `The data directory ${directory} cannot be created or written to (${error instanceof Error ? error.message : String(error)}). ` +
+        "Choose another directory, or change its owner to this server's user.",
       { cause: error },
     );
   }

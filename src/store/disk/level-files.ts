@@ -21,7 +21,7 @@ import {
 
 const checkTable = (file: Buffer, refuse: (what: string) => Error): void => {
   const footer = readFooter(file.subarray(-footerBytes));
-  if (footer === undefined) throw refuse('has no valid end');
+  if (footer === undefined) throw refuse('has no valid footer');
   const dataEnd = file.length - footerBytes;
   let checkedBytes = 0;
   const checkBlock = (handle: BlockHandle): void => {
@@ -91,7 +91,7 @@ const checkFile = async (
     check(file, refuse);
   } catch (error) {
     // A RangeError means that a number points outside of the file.
-    throw error instanceof RangeError ? refuse(`makes no sense (${error.message})`, error) : error;
+    throw error instanceof RangeError ? refuse(`is malformed (${error.message})`, error) : error;
   }
 };
 

@@ -30,7 +30,7 @@ const readLogRecords = (file: Buffer, refuse: (what: string) => Error): Buffer[]
     }
     const end = at + logHeaderBytes + file.readUInt16LE(at + 4);
     if (end > blockEnd && blockEnd <= file.length)
-      throw refuse(`has a record of a wrong length at byte ${at}`);
+      throw refuse(`has a record with an invalid length at byte ${at}`);
     if (end > file.length) break;
     if (file.readUInt32LE(at) !== maskedCrc32c(file, at + 6, end)) {
       throw refuse(`has a record with a wrong checksum at byte ${at}`);
@@ -73,7 +73,7 @@ class VarintReader {
   varint(): number {
     let value = 0;
     for (let factor = 1; factor <= 2 ** 63; factor *= 128) {
-      if (this.#at >= this.#end) throw new RangeError('a number is cut off');
+      if (this.#at >= this.#end) throw new RangeError('a number is truncated');
       const byte = this.#bytes[this.#at] ?? 0;
       this.#at += 1;
       value += (byte & 127) * factor;
@@ -83,7 +83,7 @@ class VarintReader {
   }
 
   skip(length: number): void {
-    if (this.#at + length > this.#end) throw new RangeError('a string is cut off');
+    if (this.#at + length > this.#end) throw new RangeError('a string is truncated');
     this.#at += length;
   }
 

@@ -99,7 +99,7 @@ class Run {
 
   async #readIndex(table: TableToRead): Promise<void> {
     const footer = readFooter(await this.#read(table, table.bytes - footerBytes, Buffer.alloc(footerBytes)));
-    if (footer === undefined) throw new RangeError(`table ${table.number} has no valid end`);
+    if (footer === undefined) throw new RangeError(`table ${table.number} has no valid footer`);
     const [, { offset, size }] = footer;
     const index = await this.#read(table, offset, Buffer.alloc(size));
     // In reverse, because the next one is taken from the end.
@@ -163,7 +163,7 @@ class Run {
     const from = this.#next - shared;
     this.valueFrom = this.#next + added;
     this.valueTo = this.valueFrom + valueBytes;
-    if (this.valueTo > this.#end || end < internalKeyBytes) throw new RangeError('a row is cut off');
+    if (this.valueTo > this.#end || end < internalKeyBytes) throw new RangeError('a row is truncated');
     if (end > this.key.length) this.key = Buffer.concat([this.key], end * 2);
     const { key } = this;
     for (let at = shared; at < end; at += 1) key[at] = bytes[from + at] ?? 0;

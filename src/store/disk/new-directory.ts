@@ -13,7 +13,7 @@ const codeOf = (error: unknown): unknown =>
 const notNew = (directory: string, cause?: unknown): FuturestoreError =>
   new FuturestoreError(
     'CONFIGURATION_INVALID',
-    `The directory ${directory} is there and not empty. Name one that is not there yet, or move it away.`,
+    `The directory ${directory} exists and is not empty. Choose a new directory, or move this one aside.`,
     cause === undefined ? undefined : { cause },
   );
 

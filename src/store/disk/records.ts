@@ -52,7 +52,7 @@ export const decoded = <Value>(
   try {
     return decode(content);
   } catch (error) {
-    throw damaged(where, `the record "${key}" makes no sense`, error);
+    throw damaged(where, `the record "${key}" is malformed`, error);
   }
 };
 

@@ -64,9 +64,9 @@ const checkIdentity = (where: string, found: DiskIdentity, expected: StorageIden
   if (found.clusterId !== expected.clusterId || found.member !== expected.member) {
     throw new FuturestoreError(
       'DATA_FOREIGN',
-      `The data in ${where} belongs to member ${found.member} of cluster ${found.clusterId}, ` +
+      `The data in ${where} belongs to member ${found.member} of cluster ${found.clusterId}, but ` +
         `this server is member ${expected.member} of cluster ${expected.clusterId}. ` +
-        'Give it its own directory, or an empty one.',
+        'Give this server its own data directory, or an empty one.',
     );
   }
 };
@@ -75,8 +75,8 @@ const checkNotOutdated = (where: string, { member }: StorageIdentity, why: strin
   if (why === undefined) return;
   throw new FuturestoreError(
     'DATA_OUTDATED',
-    `The data in ${where} must not be used any more: ${why}. ` +
-      `Move the directory away and replace the member (futurestore member replace ${member}); the others have its data.`,
+    `The data in ${where} must no longer be used: ${why}. ` +
+      `Move the directory aside and replace the member (futurestore member replace ${member}); the other servers have the data.`,
   );
 };
 
@@ -121,16 +121,13 @@ const readLog = async (where: string, view: View, base: Position): Promise<Entry
     for (const { key, record } of page) {
       index = asLogIndex(index + 1);
       if (logPrefix + key !== logKey(index)) {
-        throw damaged(
-          where,
-          `log entry ${index} is missing, the record "${logPrefix}${key}" is in its place`,
-        );
+        throw damaged(where, `log entry ${index} is missing: found the record "${logPrefix}${key}" instead`);
       }
       const entry = decodeEntry(where, index, lastingCopy(record));
       if (entry.term < term) {
         throw damaged(
           where,
-          `log entry ${index} has term ${entry.term}, the one before has the later term ${term}`,
+          `log entry ${index} has term ${entry.term}, but the previous entry has the later term ${term}`,
         );
       }
       ({ term } = entry);
@@ -151,27 +148,33 @@ const checkBounds = (
   if (applied.index < base.index || applied.index > last) {
     throw damaged(
       where,
-      `the state is as of entry ${applied.index}, the log reaches from ${base.index} to ${last}`,
+      `the state is at entry ${applied.index}, but the log covers ${base.index} to ${last}`,
     );
   }
   const expected = applied.index === base.index ? base.term : entries[applied.index - base.index - 1]?.term;
   if (applied.term !== expected) {
     throw damaged(
       where,
-      `the state is as of entry ${applied.index} of term ${applied.term}, in the log its term is ${expected}`,
+      `the state is at entry ${applied.index} of term ${applied.term}, but that entry has term ${expected} in the log`,
     );
   }
   if (hardState === undefined) {
     if (last > 0)
-      throw damaged(where, `the record "${keys.hardState}" is missing, the log reaches to entry ${last}`);
+      throw damaged(
+        where,
+        `the record "${keys.hardState}" is missing, but the log has entries up to ${last}`,
+      );
     return;
   }
   if (hardState.commit > last) {
-    throw damaged(where, `entry ${hardState.commit} was committed, the log ends at ${last}`);
+    throw damaged(where, `entry ${hardState.commit} was committed, but the log ends at ${last}`);
   }
   const lastTerm = entries.at(-1)?.term ?? base.term;
   if (hardState.term < lastTerm) {
-    throw damaged(where, `the term is ${hardState.term}, the last log entry's is the later ${lastTerm}`);
+    throw damaged(
+      where,
+      `the term is ${hardState.term}, but the last log entry has the later term ${lastTerm}`,
+    );
   }
 };
 
@@ -202,7 +205,7 @@ export const readDisk = async (
   const identity = read(keys.identity, decodeIdentity);
   if (identity === undefined) {
     if (engine.syncedMark !== undefined || (await engine.lastKey(wholeRange)) !== undefined) {
-      throw damaged(where, `the record "${keys.identity}" is missing, others are there`);
+      throw damaged(where, `the record "${keys.identity}" is missing, but other records exist`);
     }
     return undefined;
   }
@@ -217,14 +220,15 @@ export const readDisk = async (
   const lineage = read(keys.lineage, decodeNumbers) ?? [];
   const peerRecords = readPeers(where, metas);
   checkNothingLost(engine, writes, staging, stagedBatches);
-  if (run === undefined || generation === 0) throw damaged(where, 'its run or generation number is missing');
+  if (run === undefined || generation === 0)
+    throw damaged(where, 'its start count or generation number is missing');
 
   const snapshot = read(keys.logBase, decodeSnapshotPoint);
   const applied = read(keys.applied, decodePosition) ?? start;
   const entries = await readLog(where, view, snapshot ?? start);
   const last = (snapshot ?? start).index + entries.length;
   if (last !== writes.note) {
-    throw damaged(where, `the log ends at entry ${last}, the last batch says ${writes.note}`);
+    throw damaged(where, `the log ends at entry ${last}, but the last batch recorded ${writes.note}`);
   }
   const [hardRow] = await allRows(engine, { from: keys.hardState, below: `${keys.hardState}\0` });
   const hardState =

@@ -169,7 +169,7 @@ export class SnapshotFileWriter {
   /** Throws DATA_DAMAGED if the last part is missing. */
   async finish(): Promise<SnapshotFileSummary> {
     assert(this.#open, 'a snapshot file was finished after it was closed');
-    if (!this.#checker.complete) throw received('the last part of the snapshot has not come');
+    if (!this.#checker.complete) throw received('the last part of the snapshot was not received');
     const records = this.#checker.recordsTotal;
     const trailer = Buffer.alloc(trailerBytes - digestBytes);
     trailer[0] = kinds.trailer;
@@ -205,7 +205,7 @@ export class SnapshotFileWriter {
 const received: Damage = (what, cause) =>
   new FuturestoreError(
     'DATA_DAMAGED',
-    `The snapshot that is being saved is damaged: ${what}. Save it again; if that fails too, from another server.`,
+    `The received snapshot is damaged: ${what}. Save it again; if that also fails, use another server.`,
     cause === undefined ? undefined : { cause },
   );
 
@@ -215,8 +215,8 @@ const wrongBeginning = (start: Buffer): string => {
     return 'it is compressed, so unpack it first (gunzip, unzstd or unxz)';
   // The magic has both kinds of line ends, which a program that copies texts changes.
   if (start.toString('latin1').startsWith('futurestore snapshot'))
-    return 'its line ends were changed, so it was copied as a text: copy it as binary data';
-  return 'it does not begin as one of futurestore';
+    return 'its line endings were changed, probably by a text-mode transfer: copy it in binary mode';
+  return 'it is not a Futurestore snapshot';
 };
 
 /**
@@ -265,12 +265,12 @@ export class SnapshotFileReader {
       let size = bytes;
       const encrypted = await readHeader(file, path);
       if (encrypted !== undefined && secretKeys === undefined)
-        throw unusable(path, 'read', 'it is encrypted: give the file with its secret key as --key');
+        throw unusable(path, 'read', 'it is encrypted: pass its secret key file with --key');
       if (encrypted === undefined && secretKeys !== undefined)
         throw unusable(
           path,
           'decrypted',
-          'it is not encrypted. If it should be, find out who wrote it; otherwise leave out --key',
+          'it is not encrypted. If it should be, find out who wrote it; otherwise omit --key',
         );
       if (encrypted !== undefined && secretKeys !== undefined)
         ({ input, size } = await decryptedInput(file, path, encrypted, secretKeys));
@@ -319,10 +319,10 @@ export class SnapshotFileReader {
     const at = this.#at;
     const header = await this.#read(partHeaderBytes);
     if (crc32(header.subarray(0, -checksumBytes)) !== header.readUInt32BE(partHeaderBytes - checksumBytes))
-      throw this.#damage(`the head of a part at byte ${at} has a wrong checksum`);
+      throw this.#damage(`the part header at byte ${at} has a wrong checksum`);
     const kind = header[0];
     if (kind !== kinds.part && kind !== kinds.lastPart)
-      throw this.#damage(`at byte ${at} is something of kind ${kind} where a part was expected`);
+      throw this.#damage(`expected a part at byte ${at}, but found a block of kind ${kind}`);
     const records = await this.#read(header.readUInt32BE(5));
     const last = kind === kinds.lastPart;
     const recordsTotal = last ? await this.#readTrailer() : 0;
@@ -347,10 +347,11 @@ export class SnapshotFileReader {
     const start = await this.#read(trailerBytes - digestBytes);
     const expected = this.#digest.copy().digest();
     const digest = await this.#read(digestBytes);
-    if (start[0] !== kinds.trailer) throw this.#damage(`its end at byte ${at} is of kind ${start[0]}`);
-    if (!digest.equals(expected)) throw this.#damage('the checksum over all of it is wrong');
+    if (start[0] !== kinds.trailer)
+      throw this.#damage(`expected the trailer at byte ${at}, but found a block of kind ${start[0]}`);
+    if (!digest.equals(expected)) throw this.#damage('its overall checksum is wrong');
     if (this.#at !== this.#size)
-      throw this.#damage(`${this.#size - this.#at} bytes follow its end at byte ${this.#at}`);
+      throw this.#damage(`it has ${this.#size - this.#at} trailing bytes after byte ${this.#at}`);
     return readSafeInteger(start, 1);
   }
 
@@ -366,7 +367,7 @@ const infoFromText = (text: string, damage: Damage): SnapshotFileInfo => {
   try {
     return checkedInfo(JSON.parse(text));
   } catch (error) {
-    throw damage('its header makes no sense', error);
+    throw damage('its header is malformed', error);
   }
 };
 
@@ -386,11 +387,13 @@ const readAt = async (
   damage: Damage,
 ): Promise<Buffer> => {
   if (from + length > size)
-    throw damage(`it has ${size} bytes, ${length} were expected from byte ${from} on: its end is missing`);
+    throw damage(
+      `it is truncated: it has ${size} bytes, but ${length} more were expected after byte ${from}`,
+    );
   const bytes = Buffer.alloc(length);
   for (let at = 0; at < length;) {
     const { bytesRead } = await input.read(bytes, at, length - at, from + at);
-    if (bytesRead === 0) throw damage(`it ends at byte ${from + at}, within what was expected there`);
+    if (bytesRead === 0) throw damage(`it ends unexpectedly at byte ${from + at}`);
     at += bytesRead;
   }
   return bytes;

@@ -39,7 +39,7 @@ export const checkedInfo = (value: unknown): SnapshotFileInfo => {
     return found;
   };
   const clusterId = fields.get('clusterId');
-  if (typeof clusterId !== 'string' || clusterId === '') throw new TypeError('it names no cluster');
+  if (typeof clusterId !== 'string' || clusterId === '') throw new TypeError('it has no cluster id');
   return {
     clusterId,
     epoch: number('epoch', 1),

@@ -40,7 +40,7 @@ export class GenerationStaging implements SnapshotStaging {
     this.point = point;
     this.#onFailure = onFailure;
     this.#checker = new PartChecker(
-      (what, cause) => damaged(engine.where, `what was received: ${what}`, cause),
+      (what, cause) => damaged(engine.where, `in the received snapshot, ${what}`, cause),
       point.index,
     );
   }

@@ -118,8 +118,8 @@ export class Feed {
     this.#refuse(connection, request, {
       code: 'LIMIT_EXCEEDED',
       message:
-        `The awaits of this connection wait for ${connection.waitingKeys} keys and this one for ${keys} more; ` +
-        `at most ${this.#waitingKeysMax} are allowed: wait for fewer at a time`,
+        `This connection is already waiting for ${connection.waitingKeys} keys, and this await adds ${keys}; ` +
+        `at most ${this.#waitingKeysMax} are allowed: wait for fewer keys at a time`,
     });
     return false;
   }

@@ -22,15 +22,15 @@ interface SubscriptionsOptions {
 const cutOff = (cursor: number, source: FeedSource): Failure => ({
   code: 'UNAVAILABLE',
   message:
-    `The subscription stands at revision ${cursor}, and the deletions up to ${source.forgottenUpTo} are forgotten: ` +
-    'subscribe again from its position, which answers with a reset and the present state',
+    `The subscription is at revision ${cursor}, but the deletions up to ${source.forgottenUpTo} have been compacted: ` +
+    'subscribe again from its position to receive a reset and the current state',
 });
 
 const replaced = (cursor: number, source: FeedSource): Failure => ({
   code: 'UNAVAILABLE',
   message:
-    `The subscription stands at revision ${cursor} of a state that was replaced by another, at revision ` +
-    `${source.revision} of epoch ${source.epoch}: subscribe again from its position, which answers with a reset`,
+    `The subscription is at revision ${cursor} of a state that has been replaced; the new state is at revision ` +
+    `${source.revision} of epoch ${source.epoch}: subscribe again from its position to receive a reset`,
 });
 
 /** All subscriptions. Live ones get changes as they happen, lagging ones read on, one connection after the other. */

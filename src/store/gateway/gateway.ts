@@ -460,12 +460,12 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     if (replicated && policies !== before.policies) {
       this.#setup.logger.info(
         { revision },
-        "the cluster's policies are in force, and the policy file is not used",
+        "the cluster's policies are in effect, and the policy file is ignored",
       );
       this.#listener.replaceRealms(policies.document.realms).catch((error: unknown) => {
         this.#setup.logger.error(
           { err: error },
-          'the realms of the new policies cannot be used: the old ones stay in force',
+          'the realms of the new policies cannot be used: the previous realms stay in effect',
         );
       });
     }
@@ -538,10 +538,13 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     // The other threads send their agents away at the same time.
     const graceMs = this.#leaderlessRedirect.graceMs(staying.length * this.#setup.sockets.gateways, cutOff);
     const problem = cutOff
-      ? 'has no contact with the majority of the servers'
-      : `has known no leader for ${Math.round(leaderlessMs / 1000)} s`;
+      ? 'cannot reach a majority of the servers'
+      : `has had no leader for ${Math.round(leaderlessMs / 1000)} s`;
     const reason = `the server ${problem}: connect to another one`;
-    this.#setup.logger.warn({ agents: staying.length, graceMs, leaderlessMs }, 'sending agents elsewhere');
+    this.#setup.logger.warn(
+      { agents: staying.length, graceMs, leaderlessMs },
+      'redirecting agents to other servers',
+    );
     for (const connection of staying) connection.goaway(graceMs, reason);
   }
 

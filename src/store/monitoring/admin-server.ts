@@ -30,8 +30,8 @@ export interface AdminServer {
 export const createAdminServer = (options: AdminServerOptions): AdminServer => new HttpAdminServer(options);
 
 const indexText = `Futurestore, for operators:
-/livez            the process works (200) or should be started anew (503)
-/readyz           agents can be served now (200) or why not (503); /readyz?verbose says more
+/livez            the process is healthy (200) or should be restarted (503)
+/readyz           the server can serve agents (200) or not (503, with reasons); /readyz?verbose adds details
 /metrics          Prometheus metrics
 `;
 
@@ -78,7 +78,7 @@ class HttpAdminServer implements AdminServer {
     });
     // Later errors concern single connections, and must not end the process.
     this.#server.on('error', (error) =>
-      this.#options.logger?.error({ err: error }, 'the admin port had an error'),
+      this.#options.logger?.error({ err: error }, 'error on the admin port'),
     );
     return { port: (this.#server.address() as AddressInfo).port };
   }
@@ -113,7 +113,8 @@ class HttpAdminServer implements AdminServer {
         const { status, body } = await action(request.headers.authorization ?? '');
         return { status, type: 'application/json', text: JSON.stringify(body) };
       }
-      if (request.method !== 'GET' && request.method !== 'HEAD') return plain(405, 'only GET and HEAD\n');
+      if (request.method !== 'GET' && request.method !== 'HEAD')
+        return plain(405, 'only GET and HEAD are allowed\n');
       switch (path) {
         case '/':
           return plain(200, indexText);
@@ -129,8 +130,8 @@ class HttpAdminServer implements AdminServer {
           return plain(404, 'no such page: see /\n');
       }
     } catch (error) {
-      this.#options.logger?.error({ err: error, path }, 'a bug: an admin page failed');
-      return plain(500, 'a bug in the server, see its log\n');
+      this.#options.logger?.error({ err: error, path }, 'internal error while serving an admin page');
+      return plain(500, "internal error: see the server's log\n");
     }
   }
 

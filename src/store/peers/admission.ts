@@ -38,14 +38,14 @@ export const admissionOf = (
       : { kind: 'refused', refusal: { reason, removed: false } };
   if (version < peerProtocolVersionLeast || version > peerProtocolVersion) {
     const known = `${peerProtocolVersionLeast} to ${peerProtocolVersion}`;
-    return refuse(`this server speaks the protocol versions ${known}, not ${version}`);
+    return refuse(`this server supports protocol versions ${known}, not ${version}`);
   }
   if (hello.clusterId !== clusterId)
     return refuse(`this is cluster "${clusterId}", not "${hello.clusterId}"`);
   if (to !== memberId) return refuse(`this is member ${memberId} ("${memberName}"), not ${to}`);
 
   const namesakes = members.named(certificateName).map(({ id }) => id);
-  const mismatch = `the certificate is of "${certificateName}", which is member ${namesakes.join(' and ')}, not ${from}`;
+  const mismatch = `the certificate belongs to "${certificateName}", which is member ${namesakes.join(' and ')}, not ${from}`;
   if (from === memberId || (members.get(from)?.name ?? certificateName) !== certificateName)
     return refuse(mismatch);
   const refusal = acceptPeer?.(from, presenceOf(certificateName, hello));

@@ -31,14 +31,16 @@ export const orderToMessage = ({ id, order }: NumberedOrder): messages.peer.Agen
 
 const numbered = (id: number): number => {
   const whole = asWhole(id);
-  if (whole === 0) throw new RangeError('an order about agents, or its outcome, has no id');
+  if (whole === 0) throw new RangeError('a drain or rebalance message has no id');
   return whole;
 };
 
 const graceFromMessage = (graceMs: number): number => {
   const whole = asWhole(graceMs);
   if (whole > limits.departureGraceMsMax)
-    throw new RangeError(`a grace of ${whole} ms, at most ${limits.departureGraceMsMax} ms are accepted`);
+    throw new RangeError(
+      `the grace period is ${whole} ms, but at most ${limits.departureGraceMsMax} ms are accepted`,
+    );
   return whole;
 };
 
@@ -54,11 +56,11 @@ const contentFromMessage = ({ drain, admit, move }: messages.peer.AgentsOrder): 
     return graceMs === 0 ? { kind: 'drain' } : { kind: 'drain', graceMs };
   }
   if (admit) return { kind: 'admit' };
-  if (!move) throw new RangeError('an order about agents has no content');
+  if (!move) throw new RangeError('a drain or rebalance message has no content');
   const { moves } = move;
   if (moves.length > movesMax)
     throw new RangeError(
-      `an order moves agents to ${moves.length} endpoints, at most ${movesMax} are accepted`,
+      `a rebalance moves agents to ${moves.length} endpoints, at most ${movesMax} are accepted`,
     );
   return { kind: 'move', graceMs: graceFromMessage(move.graceMs), moves: moves.map(moveFromMessage) };
 };

@@ -34,7 +34,7 @@ export const dial = (options: LinkOptions, peer: PeerAddress, bulk: boolean): TL
     const version = agreedVersion(socket);
     if (version === undefined) {
       const known = `${peerProtocolVersionLeast} to ${peerProtocolVersion}`;
-      socket.destroy(new Error(`the peer speaks none of the protocol versions ${known}`));
+      socket.destroy(new Error(`the peer supports none of the protocol versions ${known}`));
       return;
     }
     const { clusterId, memberId, run, diskId, standing, address, lineage } = options;

@@ -53,7 +53,7 @@ export class FrameAssembler {
       if (length > this.#limit) {
         throw new FuturestoreError(
           'PROTOCOL_ERROR',
-          `A frame of ${length} bytes is beyond the limit of ${this.#limit}.`,
+          `A frame of ${length} bytes exceeds the limit of ${this.#limit}.`,
         );
       }
       this.#frame = lastingBytes(length);

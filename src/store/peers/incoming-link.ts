@@ -118,7 +118,10 @@ export class IncomingLink {
   #letIn(peer: PeerAddress, hello: PeerHello): void {
     clearTimeout(this.#deadline);
     const silenceMax = hello.bulk ? this.#times.snapshotStallMax : this.#times.silenceMax * 2;
-    this.#deadline = setTimeout(() => this.#fail(protocolError(`silent for ${silenceMax} ms`)), silenceMax);
+    this.#deadline = setTimeout(
+      () => this.#fail(protocolError(`nothing received for ${silenceMax} ms`)),
+      silenceMax,
+    );
     this.#hello = hello;
     this.#peer = peer;
     this.#frames.limit = frameBytesMax;
@@ -133,9 +136,9 @@ export class IncomingLink {
     } else if (frame.kind === 'empty') {
       this.#socket.write(encodeFrame({ kind: 'empty' }));
       // A peer pings every two seconds. If this many answers are unread, it does not read at all.
-      if (this.#socket.writableLength > helloBytesMax * 16) throw protocolError('the peer does not read');
+      if (this.#socket.writableLength > helloBytesMax * 16) throw protocolError('the peer is not reading');
     } else {
-      throw protocolError(`a frame of kind ${frame.kind} is out of place here`);
+      throw protocolError(`unexpected frame of kind ${frame.kind}`);
     }
   }
 
@@ -172,8 +175,7 @@ export class IncomingLink {
   async #takeFrames(peer: PeerAddress): Promise<'more' | 'over'> {
     for (let bytes = this.#frames.next(); bytes !== undefined; bytes = this.#frames.next()) {
       const frame = decodeFrame(bytes);
-      if (frame.kind !== 'chunk')
-        throw protocolError(`a frame of kind ${frame.kind} is out of place in a snapshot`);
+      if (frame.kind !== 'chunk') throw protocolError(`unexpected frame of kind ${frame.kind} in a snapshot`);
       const { stream } = frame;
       // The time that this server's own disk needs must not count as the sender's silence.
       clearTimeout(this.#deadline);
@@ -219,7 +221,7 @@ export class IncomingLink {
 
   #fail(error: unknown): void {
     if (this.#socket.destroyed) return;
-    this.#warn(error instanceof Error ? error.message : String(error), 'closed the link of a peer');
+    this.#warn(error instanceof Error ? error.message : String(error), 'closed a peer connection');
     this.#socket.destroy();
   }
 

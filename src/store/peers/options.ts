@@ -96,7 +96,7 @@ export const parseAddress = (address: string): { readonly host: string; readonly
   if (host === undefined || port < 1 || port > 65_535) {
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
-      `The peer address "${address}" is not host:port. Write for example "server1.example.com:7420" or "[::1]:7420".`,
+      `The peer address "${address}" is not host:port. Use an address such as "server1.example.com:7420" or "[::1]:7420".`,
     );
   }
   return { host, port };

@@ -198,13 +198,11 @@ export class OutgoingLink {
     }
     if (frame.kind === 'hello_refused') {
       const { kind: _kind, ...refusal } = frame;
-      socket.destroy(new Error(`the peer refuses this server: ${refusal.reason}`));
+      socket.destroy(new Error(`the peer refused this server: ${refusal.reason}`));
       this.#events.refused(this.#peer.id, refusal);
       return;
     }
-    throw protocolError(
-      `the peer sent a frame of kind ${frame.kind} on a link on which only this server speaks`,
-    );
+    throw protocolError(`the peer sent a frame of kind ${frame.kind} on a send-only connection`);
   }
 
   #accepted(socket: TLSSocket): void {
@@ -271,10 +269,10 @@ export class OutgoingLink {
     if (!this.#closed) this.#connectLater(hasLasted ? this.#times.reconnectFirst : undefined);
     if (wasUp) {
       this.#missed = true;
-      this.#report('the link was closed');
+      this.#report('the connection was closed');
       if (!this.#silent) this.#events.disconnected(this.#peer.id);
     } else if (!withError) {
-      this.#report('the peer closed the link without a reason: it may not know this server yet');
+      this.#report('the peer closed the connection without a reason: it may not know this server yet');
     }
   }
 
@@ -292,7 +290,7 @@ export class OutgoingLink {
     if (this.#closed || this.#reported === reason) return;
     this.#reported = reason;
     const { logger = silentLogger } = this.#options;
-    logger.warn({ peer: this.#peer.id, name: this.#peer.name, reason }, 'no link to a peer');
+    logger.warn({ peer: this.#peer.id, name: this.#peer.name, reason }, 'cannot reach a peer');
   }
 }
 

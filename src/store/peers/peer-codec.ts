@@ -124,7 +124,7 @@ const helloToMessage = ({
 }: PeerHello): messages.peer.PeerHello.$Properties => {
   assert(
     lineage.length <= lineageMax,
-    `a hello with ${lineage.length} runs was about to be sent, at most ${lineageMax} are accepted`,
+    `a hello with ${lineage.length} incarnations was about to be sent, at most ${lineageMax} are accepted`,
   );
   const { term, lastIndex, founds = false } = standing;
   return {
@@ -264,7 +264,7 @@ const helloFromMessage = (message: messages.peer.PeerHello): PeerHello => {
   if (!isPeersAddress(address)) throw new RangeError('the address in the hello is not host:port');
   const runs = lineage.map(asWhole);
   if (runs.length > lineageMax)
-    throw new RangeError(`the hello has ${runs.length} runs, at most ${lineageMax} are accepted`);
+    throw new RangeError(`the hello has ${runs.length} incarnations, at most ${lineageMax} are accepted`);
   return {
     clusterId: text('the cluster id', message.clusterId),
     from: asMemberId(message.from),

@@ -48,7 +48,7 @@ export class SnapshotSender {
     });
     this.#socket.on('drain', () => this.#moved());
     this.#socket.on('error', (error) => this.fail(error.message, error));
-    this.#socket.on('close', () => this.fail('the link was closed'));
+    this.#socket.on('close', () => this.fail('the connection was closed'));
   }
 
   /** Resolves when the receiver has taken the whole snapshot. */
@@ -105,13 +105,13 @@ export class SnapshotSender {
     } else if (this.#sentAll) {
       this.#taken = true;
     } else {
-      return this.fail('the receiver said that it was complete before its last part');
+      return this.fail('the receiver reported completion before the last part was sent');
     }
     this.#moved();
   }
 
   #stallAfter(milliseconds: number): NodeJS.Timeout {
-    return setTimeout(() => this.fail(`nothing moved for ${milliseconds} ms`), milliseconds);
+    return setTimeout(() => this.fail(`no progress for ${milliseconds} ms`), milliseconds);
   }
 
   #moved(): void {

@@ -88,7 +88,7 @@ class TlsPeerTransport implements TlsTransport {
       this.#server.setSecureContext(context);
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error);
-      const text = `the certificates for other servers cannot be used: ${why}; give a CA, a certificate and its key`;
+      const text = `the peer certificates cannot be used: ${why}; provide a CA, a certificate and its key`;
       throw new FuturestoreError('CONFIGURATION_INVALID', text, { cause: error });
     }
     this.#options.certificates = certificates;
@@ -110,7 +110,7 @@ class TlsPeerTransport implements TlsTransport {
     });
     // Later errors concern single connections (such as too many open files), so the server goes on.
     this.#server.on('error', (error) =>
-      this.#logger.warn({ reason: error.message }, 'the peer port had an error'),
+      this.#logger.warn({ reason: error.message }, 'error on the peer port'),
     );
     this.#followMembers(events);
   }
@@ -129,7 +129,7 @@ class TlsPeerTransport implements TlsTransport {
       link.remove();
     }
     for (const sender of this.#senders) {
-      if (!this.#members.includes(sender.peer)) sender.fail('it is no longer a member');
+      if (!this.#members.includes(sender.peer)) sender.fail('the peer is no longer a member');
     }
     for (const link of this.#incoming) this.#keepOrClose(link);
     for (const member of this.#members.all()) {
@@ -161,7 +161,10 @@ class TlsPeerTransport implements TlsTransport {
     const refusal = renewedRefusalOf(this.#options, peer, hello);
     if (refusal === undefined) return;
     // The peer learns the reason when its next hello is refused.
-    this.#logger.warn({ peer: peer.id, reason: refusal.reason }, 'a peer may no longer take part');
+    this.#logger.warn(
+      { peer: peer.id, reason: refusal.reason },
+      'disconnecting a peer that is no longer accepted',
+    );
     link.close();
   }
 
@@ -174,7 +177,7 @@ class TlsPeerTransport implements TlsTransport {
     if (peer === undefined || this.#closed) {
       throw new FuturestoreError(
         'UNAVAILABLE',
-        `There is no link to member ${to}: it is not a member, or this server is stopping.`,
+        `There is no connection to member ${to}: it is not a member, or this server is stopping.`,
       );
     }
     const sender = new SnapshotSender(this.#options, this.#times, peer, term, source);
@@ -211,14 +214,16 @@ class TlsPeerTransport implements TlsTransport {
 
   #secured(socket: TLSSocket): void {
     socket.on('error', (error) => {
-      this.#logger.info({ from: socket.remoteAddress, reason: error.message }, 'the link of a peer broke');
+      this.#logger.info({ from: socket.remoteAddress, reason: error.message }, 'a peer connection failed');
     });
     const name = commonNameOf(socket.getPeerCertificate());
     const from = { from: socket.remoteAddress, name: name?.slice(0, loggedNameMax) };
     if (!socket.authorized || name === undefined || this.#events === undefined || this.#closed) {
       // Node's types call it an Error, but it is the code of one.
       const code = String(socket.authorizationError);
-      const reason = socket.authorized ? 'it does not have exactly one name' : withDateAdvice(code, code);
+      const reason = socket.authorized
+        ? 'the certificate does not have exactly one name'
+        : withDateAdvice(code, code);
       this.#refused({ ...from, reason });
       socket.destroy();
       return;
@@ -248,7 +253,7 @@ class TlsPeerTransport implements TlsTransport {
     if (!this.#logBudget.admits(performance.now())) return;
     const suppressed = this.#logBudget.takeSuppressed();
     const counted = suppressed === 0 ? fields : { ...fields, suppressed };
-    this.#logger.warn(counted, 'refused a connection to the peer port: it is of no peer');
+    this.#logger.warn(counted, 'refused a connection to the peer port: the client is not a peer');
   }
 
   /** Keeps only the newest link of each kind: a peer opens a new one only if it has none. */

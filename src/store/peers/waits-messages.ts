@@ -11,7 +11,7 @@ import type { WaitsAnswer, WaitsQuestion } from './types.ts';
 
 const numbered = (id: number): number => {
   const whole = asWhole(id);
-  if (whole === 0) throw new RangeError('a question about awaits, or its answer, has no id');
+  if (whole === 0) throw new RangeError('a waits request or response has no id');
   return whole;
 };
 
@@ -48,8 +48,7 @@ export const waitsAnswerToMessage = ({
 
 export const waitsAnswerFromMessage = (message: messages.peer.WaitsAnswer): WaitsAnswer => {
   const { next } = message;
-  if (next !== '' && !isPlaceAmongWaits(next))
-    throw new RangeError('an answer about awaits has no valid next place');
+  if (next !== '' && !isPlaceAmongWaits(next)) throw new RangeError('a waits response has an invalid cursor');
   return {
     id: numbered(message.id),
     awaits: message.awaits.map(openAwaitFromMessage),

@@ -181,14 +181,14 @@ export class Raft {
     if (this.#state === 'broken') violated(`${what} after a failure: this core cannot be used any more`);
     if (this.#state === 'busy') {
       this.#state = 'broken';
-      violated(`${what} was called while the core was at work: two drains would interleave`);
+      violated(`${what} was called while the core was busy: two drains would interleave`);
     }
     this.#state = 'busy';
   }
 
   #leave(): void {
     if (this.#state === 'broken')
-      violated('the core was called while it was at work, and cannot be used any more');
+      violated('the core was called while it was busy, and cannot be used any more');
     this.#state = 'idle';
   }
 

@@ -44,7 +44,7 @@ export const settingsOf = (options: RaftOptions): Settings => {
   if (settings.electionTicks <= settings.heartbeatTicks) {
     throw new RangeError(
       `electionTicks (${settings.electionTicks}) must be greater than heartbeatTicks (${settings.heartbeatTicks}): ` +
-        'every member would campaign between two heartbeats',
+        'otherwise every member would start an election between two heartbeats',
     );
   }
   return settings;

@@ -131,10 +131,11 @@ export class Server {
   readiness(): { readonly ready: boolean; readonly reasons: readonly string[] } {
     const reasons: string[] = [];
     if (this.#state !== 'running') reasons.push('the server is stopping');
-    if (this.#parts.drain.isOn) reasons.push('the server is drained: it takes no agents');
+    if (this.#parts.drain.isOn) reasons.push('the server is drained: it accepts no agents');
     if (this.#soft.leader === undefined)
-      reasons.push('no leader is known: fewer than half of the members are in touch');
-    if (!this.#parts.state.caughtUp) reasons.push('the state has not caught up with the log since the start');
+      reasons.push('no leader is known: a majority of the members may be unreachable');
+    if (!this.#parts.state.caughtUp)
+      reasons.push('the server is still catching up with the log after starting');
     return { ready: reasons.length === 0, reasons };
   }
 
@@ -409,7 +410,7 @@ export class Server {
     this.#scheduled = false;
     if (this.#state === 'stopped') return;
     this.#guard(() => {
-      assert(!this.#inTurn, 'two turns of the loop overlap');
+      assert(!this.#inTurn, 'two iterations of the loop overlap');
       this.#inTurn = true;
       try {
         this.#work();
@@ -523,7 +524,7 @@ export class Server {
     commands.submit({ kind: 'expire', futures: [], sessions: [] });
     this.#options.logger.warn(
       { byMs },
-      'cluster time is moved forward: a clock was wrong when the cluster started',
+      'moving cluster time forward: a clock was wrong when the cluster started',
     );
   }
 

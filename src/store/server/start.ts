@@ -89,7 +89,7 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
   await storage.write({ entries: [], stateWrites: [], lineage: [...lineage, run], sync: true });
   const acceptPeer: AcceptPeer = (member, presence) =>
     started.server === undefined
-      ? { reason: 'this server is about to start', removed: false }
+      ? { reason: 'this server is still starting', removed: false }
       : started.server.refusePeer(member, presence);
   const lastIndex = recovered.entries.at(-1)?.index ?? snapshot.index;
   const standing: PeerStanding = {

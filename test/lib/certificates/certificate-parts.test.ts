@@ -63,7 +63,7 @@ test('a certificate whose parts cannot be read is no reader, and stops no produc
   );
   expect(extensionIn(certificate, '1.2.3')).toBeUndefined();
   const trust = { authorities: [authority.pem], lists: [] };
-  expect(certificateProblem(certificate, 'web1', trust, Date.now())).toContain('cannot be read');
+  expect(certificateProblem(certificate, 'web1', trust, Date.now())).toContain('cannot be parsed');
 });
 
 describe('DER', () => {
@@ -73,10 +73,10 @@ describe('DER', () => {
   };
 
   test.each([
-    ['an element without a length', `30820082 3080 ${'00'.repeat(128)}`, 'unusual form'],
-    ['a tag of several bytes', '3003 1f0100', 'unusual form'],
+    ['an element without a length', `30820082 3080 ${'00'.repeat(128)}`, 'unsupported encoding'],
+    ['a tag of several bytes', '3003 1f0100', 'unsupported encoding'],
     ['an element that reaches out of the one around it', '3002 0401 00', 'longer than'],
-    ['an end that comes too early', '3003 0400', 'end before'],
+    ['an end that comes too early', '3003 0400', 'is truncated'],
   ])('does not have %s', (_what, hex, problem) => {
     expect(() => elementsIn(hex.replaceAll(' ', ''))).toThrow(problem);
   });

@@ -76,7 +76,7 @@ const expectVerdicts = async (shape: PkiShape, expected: Verdicts): Promise<void
 
 const over = { from: -10, until: -1 };
 const ahead = { from: 1 };
-const unknownCa = 'not signed by a CA that this producer knows';
+const unknownCa = 'not signed by a CA that this producer trusts';
 const revoked: Verdicts = ['certificate revoked', 'was revoked by', 'is revoked'];
 
 const accepted: readonly (readonly [string, PkiShape])[] = [
@@ -121,7 +121,7 @@ const refused: readonly Case[] = [
   [
     'a leaf that may not sign',
     { leaf: { extensions: { usage: extensions.usage(0x20) } } },
-    ['purpose', 'not for signatures', 'not for signatures'],
+    ['purpose', 'does not allow digital signatures', 'does not allow digital signatures'],
   ],
   [
     'an unknown critical extension in the leaf',
@@ -133,12 +133,12 @@ const refused: readonly Case[] = [
   [
     'an issuer that is no CA',
     { intermediate: { extensions: { basic: extensions.noAuthority } } },
-    ['invalid CA', 'does not belong to an authority', unknownCa],
+    ['invalid CA', 'is not a CA certificate', unknownCa],
   ],
   [
     'an issuer that may not sign certificates',
     { intermediate: { extensions: { usage: extensions.usage(0x02) } } },
-    ['invalid CA', 'does not belong to an authority', unknownCa],
+    ['invalid CA', 'is not a CA certificate', unknownCa],
   ],
   [
     'a name outside the permitted domains',
@@ -160,7 +160,7 @@ const refused: readonly Case[] = [
   [
     'a revoked intermediate',
     { rootList: { revoked: [serials.intermediate] } },
-    ['certificate revoked', 'was revoked by', 'CA that is revoked'],
+    ['certificate revoked', 'was revoked by', 'revoked CA'],
   ],
   ...['00', '0080', 'ff', '80f3', `7f${'e1'.repeat(19)}`].map((serial): Case => [
     `a revoked leaf with the serial number ${serial}`,
@@ -252,16 +252,20 @@ const differences: Readonly<Record<string, readonly Case[]>> = {
     [
       'a list for leaves only',
       { list: { extensions: [extensions.onlyLeaves] } },
-      [ok, 'is a partial one', ok],
+      [ok, 'is a partial list', ok],
     ],
-    ['a list that never expires', { list: { until: null } }, [ok, 'no date of its next update', ok]],
-    ['a list signed with SHA-224', { list: { hash: 'sha224' } }, [ok, 'was not signed by the pinned', ok]],
+    ['a list that never expires', { list: { until: null } }, [ok, 'no next update date', ok]],
+    [
+      'a list signed with SHA-224',
+      { list: { hash: 'sha224' } },
+      [ok, "was not signed by the realm's CA", ok],
+    ],
   ],
   'a client needs a certificate of its own, with SHA-256 or better': [
     [
       'a CA as the leaf',
       { leaf: { extensions: { basic: extensions.authority(), usage: undefined } } },
-      [ok, 'belongs to an authority', 'belongs to an authority'],
+      [ok, 'is a CA certificate', 'is a CA certificate'],
     ],
     [
       'a leaf signed with SHA-224',
@@ -297,14 +301,14 @@ const differences: Readonly<Record<string, readonly Case[]>> = {
     [
       'an unknown critical extension in a list',
       { list: { extensions: [extensions.unknown(true)] } },
-      ['unhandled critical CRL', 'is a partial one', ok],
+      ['unhandled critical CRL', 'is a partial list', ok],
     ],
   ],
   'to a producer, a list with the wrong signature is that of another CA with the same name': [
     [
       'a forged list',
       { list: { forged: true, revoked: [serials.leaf] } },
-      ['CRL signature failure', 'was not signed by the pinned', ok],
+      ['CRL signature failure', "was not signed by the realm's CA", ok],
     ],
   ],
 };

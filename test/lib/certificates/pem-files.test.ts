@@ -39,12 +39,17 @@ describe('a PEM file', () => {
   test.each<[string, string | Buffer, PemKind, string]>([
     ['is empty', '\n', 'certificate', 'is empty'],
     ['is DER', Buffer.from([0x30, 0x82, 1, 2]), 'certificate', 'openssl x509 -in FILE'],
-    ['is another text', 'hello', 'private key', 'no line -----BEGIN PRIVATE KEY-----'],
-    ['is cut off', certificate.slice(0, 90), 'certificate', 'is cut off: the block of line 1'],
+    ['is another text', 'hello', 'private key', 'no -----BEGIN PRIVATE KEY----- line'],
+    ['is cut off', certificate.slice(0, 90), 'certificate', 'is truncated: the block that starts on line 1'],
     ['has dashes of a word processor', certificate.replaceAll('-----', '—–'), 'certificate', 'five hyphens'],
     ['has other characters', certificate.replace('abcd', 'ab…d'), 'certificate', 'not base64'],
     ['has the key in place of the certificate', key, 'certificate', 'no certificate, but a private key'],
-    ['is a request', certificate.replaceAll('CATE-', 'CATE REQUEST-'), 'certificate', 'is a request'],
+    [
+      'is a request',
+      certificate.replaceAll('CATE-', 'CATE REQUEST-'),
+      'certificate',
+      'is a certificate signing request',
+    ],
     ['is a bundle', certificate.replaceAll('CERTIFICATE', 'PKCS7'), 'certificate', 'openssl pkcs7'],
     ['has a passphrase', key.replaceAll('PRIVATE', 'ENCRYPTED PRIVATE'), 'private key', 'passphrase'],
     [

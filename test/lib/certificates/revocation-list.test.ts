@@ -99,7 +99,7 @@ describe('a server', () => {
   test('refuses a file of more than 4 MiB', async () => {
     const file = { text: ' '.repeat(4 * 1024 * 1024 + 1), source: 'crl.pem', authorities: [], wallMs: nowMs };
     await expect(readRevocationLists(file)).rejects.toThrow(
-      'crl.pem has 4194305 characters, at most 4194304',
+      'crl.pem has 4194305 characters, but at most 4194304',
     );
   });
 });

@@ -271,7 +271,7 @@ test('a run that somebody has deleted leaves the line, and nodes at work keep th
   await cluster.until('a node is at work', has('web1/patch.1'));
   await remove(planRunKey('release', 'r2'));
   await cluster.servers.time.run(2 * minuteMs);
-  expect(await seekers()).toEqual(['web1 keeps: it has ended without giving its turn back']);
+  expect(await seekers()).toEqual(['web1 keeps: the program exited without releasing its turn']);
 });
 
 test('nothing is left of a plan whose turn a person has released', async () => {

@@ -171,7 +171,7 @@ describe('in words', () => {
     });
     expect(whyWith(failed)).toBe('db1 has the turn; Exec[ok] failed');
     expect(whyWith(failed, () => false)).toBe('db1 has the turn; it is not making progress');
-    expect(whyWith()).toBe('db1 has the turn; it has ended without giving its turn back');
+    expect(whyWith()).toBe('db1 has the turn; the program exited without releasing its turn');
   });
 
   test('a killed run is told from a failed one, and a released turn says why', () => {

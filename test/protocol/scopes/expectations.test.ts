@@ -116,5 +116,5 @@ test('a variable that holds the name takes its value from the field as, also in 
       { as: 'services:web1.example', variables, verb: 'get', on: 'nodes/db1/x', expect: 'deny' },
     ]);
   expect(() => given({})).not.toThrow();
-  expect(() => given({ node: 'web2.example' })).toThrow("is the principal's name: give it only in 'as'");
+  expect(() => given({ node: 'web2.example' })).toThrow("is the principal's name: set it only in 'as'");
 });

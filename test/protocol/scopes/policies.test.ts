@@ -479,9 +479,9 @@ test('the message about a document with thousands of problems names the first on
     }
     return '';
   };
-  expect(text(verbs)).toMatch(/there is no verb 'x'.* and 29981 more$/);
+  expect(text(verbs)).toMatch(/unknown verb 'x'.* and 29981 more$/);
   expect(text(verbs).length).toBeLessThan(10_000);
-  expect(text(verbs.slice(-1))).toMatch(/there is no verb '\ufffdyyy/);
+  expect(text(verbs.slice(-1))).toMatch(/unknown verb '\ufffdyyy/);
   expect(text(verbs.slice(-1))).not.toMatch(/\p{Surrogate}/u);
 });
 
@@ -508,7 +508,7 @@ test('a principal written as realm:name in a binding is reported, because the bi
       .map(({ place, problem }) => `${place} ${problem}`)
       .join();
   expect(foundIn({ principal: 'puppet:web1' })).toMatch(
-    /^bindings\[0\]\.principal .*write only the name, 'web1'/,
+    /^bindings\[0\]\.principal .*use only the name, 'web1'/,
   );
   expect(foundIn({ where: { node: 'puppet:web1' } })).toMatch(/^bindings\[0\]\.where\.node /);
   // A name may contain a colon. This one does not begin with the name of a realm.

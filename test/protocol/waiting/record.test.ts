@@ -67,9 +67,9 @@ describe('a waiting record', () => {
     [{ waits: [{ sets: [[]] }] }, 'waits[0].sets[0] must not be empty'],
     [
       { waits: [{ sets: [['a', 'b//c']] }] },
-      "waits[0].sets[0][1] has an empty segment (a '/' at its start, its end, or next to another)",
+      "waits[0].sets[0][1] has an empty segment (a leading, trailing or doubled '/')",
     ],
-    [{ waits: [{ sets: [manyKeys, manyKeys] }] }, 'waits[0].sets have 258 keys together, more than 256'],
+    [{ waits: [{ sets: [manyKeys, manyKeys] }] }, 'waits[0].sets have 258 keys in total, more than 256'],
     [{ waits: [{ ...wait, at_least: 2 }] }, 'waits[0].at_least must be a whole number from 1 to 1'],
     [{ waits: [{ pattern: 'a', at_least: 0 }] }, 'waits[0].at_least must be a whole number of at least 1'],
     [
@@ -122,7 +122,7 @@ describe('a waiting record', () => {
 
   test('is not written if nobody could read it', () => {
     expect(() => writeWaitingRecord({ waits: [], owes: [] })).toThrow(
-      'The waiting record is refused: waits must not be empty',
+      'The waiting record is invalid: waits must not be empty',
     );
   });
 });

@@ -264,7 +264,7 @@ describe('damaged files', () => {
     for (const path of taken) mkdirSync(path);
     await expect(openStorage({ directory, identity })).rejects.toMatchObject({
       code: 'UNAVAILABLE',
-      message: expect.stringMatching(/look at the disk/),
+      message: expect.stringMatching(/check the disk/),
     });
     for (const path of taken) rmSync(path, { recursive: true });
     expect(await dumpOf(directory)).toEqual(written);

@@ -143,7 +143,7 @@ describe('an encrypted snapshot file', () => {
         small,
         Array.from({ length: 21 }, () => publicKey),
       ),
-    ).rejects.toThrow('20 keys at most');
+    ).rejects.toThrow('at most 20 keys');
     expect(readdirSync(directory)).toEqual([]);
   });
 

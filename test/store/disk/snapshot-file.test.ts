@@ -149,7 +149,7 @@ describe('a snapshot file', () => {
       records: Uint8Array.from(first.records, (byte, at) => (at === 9 ? byte ^ 1 : byte)),
     };
     for (const [parts, what] of [
-      [[first], /the last part of the snapshot has not come/],
+      [[first], /the last part of the snapshot was not received/],
       [[second], /part 1 .* comes where part 0 was expected/],
       [[flipped], /part 0 .* wrong checksum/],
       [[first, first], /part 0 .* comes where part 1 was expected/],
@@ -219,10 +219,8 @@ describe('damage to a snapshot file', () => {
         damaged(/damaged: /),
       );
     }
-    expect(await verdict(Buffer.concat([whole, Buffer.from([0])]))).toEqual(
-      damaged(/1 bytes follow its end/),
-    );
-    expect(await verdict(Buffer.concat([whole, whole]))).toEqual(damaged(/bytes follow its end/));
+    expect(await verdict(Buffer.concat([whole, Buffer.from([0])]))).toEqual(damaged(/1 trailing bytes/));
+    expect(await verdict(Buffer.concat([whole, whole]))).toEqual(damaged(/trailing bytes/));
   });
 
   test('is detected wherever random bytes are written into a large file', async ({ signal }) => {
@@ -275,7 +273,7 @@ describe('damage to a snapshot file', () => {
     expect(await verdict(made(first))).toEqual(damaged(/part 2 .* comes where part 1/));
     expect(await verdict(made(first, first, second))).toEqual(damaged(/part 0 .* comes where part 1/));
     // This part is intact and in the right place. Only the checksum over the whole file shows that it is foreign.
-    expect(await verdict(made(first, foreign))).toEqual(damaged(/checksum over all of it is wrong/));
+    expect(await verdict(made(first, foreign))).toEqual(damaged(/overall checksum is wrong/));
   });
 
   test('is detected if the header is from another file', async () => {
@@ -285,7 +283,7 @@ describe('damage to a snapshot file', () => {
     const whole = readFileSync(path);
     const headerBytes = 36 + whole.readUInt32BE(28);
     const mixed = Buffer.concat([other.subarray(0, headerBytes), whole.subarray(headerBytes)]);
-    expect(await verdict(mixed)).toEqual(damaged(/checksum over all of it is wrong/));
+    expect(await verdict(mixed)).toEqual(damaged(/overall checksum is wrong/));
   });
 
   test('is described with its place in the file', async () => {
@@ -297,13 +295,13 @@ describe('damage to a snapshot file', () => {
       bytes[offset] = (bytes[offset] ?? 0) ^ 4;
       return bytes;
     };
-    expect(await verdict(at(3))).toEqual(damaged(/does not begin as one of futurestore/));
+    expect(await verdict(at(3))).toEqual(damaged(/is not a Futurestore snapshot/));
     expect(await verdict(at(40))).toEqual(damaged(/its header has a wrong checksum/));
-    expect(await verdict(at(head + 7))).toEqual(damaged(new RegExp(`the head of a part at byte ${head} `)));
+    expect(await verdict(at(head + 7))).toEqual(damaged(new RegExp(`the part header at byte ${head} `)));
     expect(await verdict(at(head + 17))).toEqual(damaged(/./));
-    expect(await verdict(whole.subarray(0, -5))).toEqual(damaged(/its end is missing/));
+    expect(await verdict(whole.subarray(0, -5))).toEqual(damaged(/it is truncated/));
     expect(await verdict(Buffer.from('PK\x03\x04 some other file of good length'))).toEqual(
-      damaged(/does not begin as one of futurestore/),
+      damaged(/is not a Futurestore snapshot/),
     );
   });
 
@@ -313,7 +311,7 @@ describe('damage to a snapshot file', () => {
     writeFileSync(path, gzipSync(bytes));
     await expect(verifySnapshotFile(path)).rejects.toThrow('it is compressed, so unpack it first');
     writeFileSync(path, Buffer.from(bytes.toString('latin1').replaceAll('\r\n', '\n'), 'latin1'));
-    await expect(verifySnapshotFile(path)).rejects.toThrow('its line ends were changed');
+    await expect(verifySnapshotFile(path)).rejects.toThrow('its line endings were changed');
   });
 
   test('is reported before the reader returns the last part', async () => {
@@ -323,7 +321,7 @@ describe('damage to a snapshot file', () => {
     writeFileSync(path, bytes);
     const reader = await SnapshotFileReader.open(path);
     for (let given = 1; given < large.length; given += 1) expect((await reader.next())?.last).toBe(false);
-    await expect(reader.next()).rejects.toThrow(damaged(/checksum over all/));
+    await expect(reader.next()).rejects.toThrow(damaged(/overall checksum/));
     await reader.close();
   });
 });
@@ -372,7 +370,7 @@ describe('a data directory that is created with content', () => {
     const again = makeDataDirectory({ directory: target(), identity }, fill);
     await expect(again).rejects.toMatchObject({
       code: 'CONFIGURATION_INVALID',
-      message: expect.stringMatching(/data is there and not empty/),
+      message: expect.stringMatching(/data exists and is not empty/),
     });
     const file = join(directory, 'file');
     writeFileSync(file, '');

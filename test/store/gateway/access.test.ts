@@ -241,7 +241,7 @@ describe('the policies of the cluster', () => {
     const agent = await rig.greeted();
     rig.gateway.deliver([access([{ allow: ['get'], on: 'elsewhere/**' }])]);
     expect(rig.log.lines.map(({ message }) => message)).toContain(
-      "the cluster's policies are in force, and the policy file is not used",
+      "the cluster's policies are in effect, and the policy file is ignored",
     );
     const get = agent.request({ kind: 'get', key: 'elsewhere/a', stale: false });
     await rig.port.until(({ requests }) => requests.length === 1);
@@ -384,7 +384,7 @@ describe('an agent that changes access', () => {
       [{ ...good, surprises: [] }, /surprises/],
       [
         { ...good, bindings: [{ realm: 'puppet', principal: 'puppet:web1', policies: ['agent'] }] },
-        /write only the name, 'web1'/,
+        /use only the name, 'web1'/,
       ],
       [
         { ...good, realms: { puppet: { tls: { issuer: 'ca.pem', identity: 'cn' } } } },

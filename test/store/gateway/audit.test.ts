@@ -141,7 +141,7 @@ describe('a refused agent is logged with principal, reason and code', () => {
   test('by a certificate without a usable name', async () => {
     await start();
     const credentials = await issue(rig.world.puppet, { subject: 'CN=a/b' });
-    await expectRefused(await rig.agent({ credentials }), 4501, 'nobody', /no segment/);
+    await expectRefused(await rig.agent({ credentials }), 4501, 'nobody', /not a valid key segment/);
   });
 
   test('by a token and a certificate for different principals', async () => {

@@ -234,7 +234,7 @@ describe('a running gateway', () => {
     rig.clock.advance(1_000);
     expect(await old.closed).toMatchObject({
       code: 4501,
-      reason: expect.stringContaining('no CA of its realm'),
+      reason: expect.stringContaining('no longer trusts the CA'),
     });
     await expect(
       rig.gateway.replaceFileRealms({ puppet: { tls: { issuer: 'x', identity: 'cn' } } }),

@@ -90,7 +90,7 @@ describe('a gateway with an age for its connections', () => {
     await goaway(agent);
     expect(agent.frames.at(-1)?.goaway).toEqual({
       graceMs: 20_000,
-      reason: 'the connection has reached its maximum age: connect again',
+      reason: 'the connection has reached its maximum age: reconnect',
     });
     const young = await rig.greeted();
     expect(rig.gateway.connections).toBe(2);

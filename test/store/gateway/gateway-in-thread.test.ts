@@ -236,7 +236,7 @@ describe('a gateway in a thread', () => {
     const { greeted, log, clock } = await start();
     const one = await greeted();
     const rounds = (): number =>
-      log.lines.filter(({ message }) => message === 'sending agents elsewhere').length;
+      log.lines.filter(({ message }) => message === 'redirecting agents to other servers').length;
     // The clock jumps, so nothing that is sent on the way arrives before the end.
     clock.advance(gatewayLimits.leaderlessMs + 1000);
     expect((await one.frame()).goaway).toBeDefined();

@@ -157,7 +157,7 @@ describe('a server with gateways in threads', () => {
   test('ends when a thread fails, and rejects the calls to it', async () => {
     for (const [event, argument, why] of [
       ['error', new Error('out of memory'), /gateway thread 1 has failed: out of memory/],
-      ['exit', 7, /gateway thread 1 has failed: it ended with code 7/],
+      ['exit', 7, /gateway thread 1 has failed: it exited with code 7/],
     ] as const) {
       const { gateway, second, fatal } = await scripted(2);
       const call = gateway.lookForLists();
@@ -195,7 +195,7 @@ describe('a server with gateways in threads', () => {
     expect(first.take(toGateway.tick)).toHaveLength(1);
     expect([messages(), metrics.silentSeconds]).toEqual([[], 2]);
     clock.advance(4000);
-    expect(messages()).toEqual(['a gateway thread does not answer: its agents are not served']);
+    expect(messages()).toEqual(['a gateway thread is unresponsive: its agents are not being served']);
     const report = {
       connections: 5,
       refused: {},
@@ -205,7 +205,7 @@ describe('a server with gateways in threads', () => {
       delayMaxMs: 2,
     };
     first.say([toServer.report, report]);
-    expect(messages().at(-1)).toBe('a gateway thread answers again');
+    expect(messages().at(-1)).toBe('a gateway thread is responding again');
     expect([gateway.connections, metrics.silentSeconds]).toEqual([5, 0]);
     clock.advance(60_000);
     expect(fatal).toEqual([]);

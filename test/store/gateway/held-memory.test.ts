@@ -110,7 +110,7 @@ describe('the memory of one principal', () => {
     const requests = Array.from({ length: 20 }, () => agent.request({ kind: 'await', alternatives: [keys] }));
     const { code, message } = await agent.failure(requests.at(-1) ?? 0);
     expect(code).toBe('LIMIT_EXCEEDED');
-    expect(message).toMatch(/ of the 1048576 bytes .*: end awaits or subscriptions/);
+    expect(message).toMatch(/ of the 1048576 bytes .*: cancel awaits or subscriptions/);
     expect(rig.port.requests.length).toBeGreaterThan(8);
     expect(rig.port.requests.length).toBeLessThan(14);
     // What holds nothing is still answered.

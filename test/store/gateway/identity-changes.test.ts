@@ -106,7 +106,7 @@ describe('new authorities and keys', () => {
     rig.clock.advance(999);
     expect(await idle.closed).toMatchObject({
       code: 4501,
-      reason: expect.stringContaining('no CA of its realm'),
+      reason: expect.stringContaining('no longer trusts the CA'),
     });
     expect(rig.gateway.connections).toBe(0);
     agent.ws.resume();

@@ -107,7 +107,7 @@ describe('an identity', () => {
     ['a line feed', 'CN=web1\\0AO=x'],
     ['too long a text', `CN=${'a'.repeat(129)}`],
   ])('is not %s', async (_what, subject) => {
-    expect(problemOf(await judge(puppet, { subject }))).toContain('no segment of a key');
+    expect(problemOf(await judge(puppet, { subject }))).toContain('not a valid key segment');
   });
 
   test('needs exactly one common name, and ignores all other names', async () => {
@@ -142,9 +142,9 @@ describe('an identity', () => {
     expect(problemOf(forServers)).toContain('not for clients');
     expect(await judge(puppet, { subject, usages: [] })).toMatchObject({ ok: true });
     const toEncipher = await judge(puppet, { subject, keyUsages: x509.KeyUsageFlags.keyEncipherment });
-    expect(problemOf(toEncipher)).toContain('not for signatures');
+    expect(problemOf(toEncipher)).toContain('does not allow digital signatures');
     const authority = await makeAuthority('CN=web1', puppet);
-    expect(problemOf(judgeLeaf(authority.pem, realms))).toContain('belongs to an authority');
+    expect(problemOf(judgeLeaf(authority.pem, realms))).toContain('is a CA certificate');
   });
 
   test('is refused if only bytes behind its key usage would allow signatures', async () => {
@@ -181,7 +181,7 @@ describe('an identity', () => {
     });
     const verdict = readCertificate(new X509Certificate(Buffer.from(rawData)), 'cn');
     expect(verdict.ok ? 'accepted' : verdict.problem).toMatch(
-      algorithm.hash === 'SHA-1' ? /issued with SHA-256/ : /^accepted/,
+      algorithm.hash === 'SHA-1' ? /reissue it with SHA-256/ : /^accepted/,
     );
   });
 
@@ -204,9 +204,9 @@ describe('an identity', () => {
     expect(start).toBe('3082');
     expect(readCertificate(loose, 'cn')).toEqual({
       ok: false,
-      problem: expect.stringContaining('not in DER'),
+      problem: expect.stringContaining('not valid DER'),
     });
-    expect(authorityProblem(loose)).toContain('not in DER');
+    expect(authorityProblem(loose)).toContain('not valid DER');
   });
 
   test('is refused if the certificate has an unknown critical extension', async () => {
@@ -269,7 +269,7 @@ describe('an identity by DNS name', () => {
     [
       'more than a segment of a key may have',
       [['dns', `${'a'.repeat(63)}.${'b'.repeat(63)}.c`]],
-      'segment of a key',
+      'not a valid key segment',
     ],
   ] as const)('is not taken from %s', async (_what, names, problem) => {
     const extensions = names.length === 0 ? [] : [named(...names)];
@@ -354,7 +354,7 @@ describe('realms', () => {
     const broken = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----';
     expect(() => realmsOf({ a: broken })).toThrow(/realm a: .*cannot be read/);
     const leaf = await issue(puppet, { subject: 'CN=web1' });
-    expect(() => realmsOf({ a: leaf.cert })).toThrow(/realm a: .*does not belong to an authority/);
+    expect(() => realmsOf({ a: leaf.cert })).toThrow(/realm a: .*is not a CA certificate/);
   });
 
   test('may have several issuers each', async () => {
@@ -374,10 +374,10 @@ describe('realms', () => {
     expect(by.version).toBe(before);
     await by.replace(pinning({ lab: lab.pem }), Date.now());
     expect(by.version).not.toBe(before);
-    expect(problemOf(by.judgeAgain(web1, Date.now()))).toContain('its realm does not exist');
+    expect(problemOf(by.judgeAgain(web1, Date.now()))).toContain('realm no longer exists');
     const other = await makeAuthority('CN=Puppet CA');
     await by.replace(pinning({ puppet: other.pem }), Date.now());
-    expect(problemOf(by.judgeAgain(web1, Date.now()))).toContain('no CA of its realm any more');
+    expect(problemOf(by.judgeAgain(web1, Date.now()))).toContain('no longer trusts the CA');
   });
 });
 
@@ -440,12 +440,12 @@ describe('a revocation list', () => {
     const impostor = await makeAuthority('CN=Puppet CA');
     const files: (readonly [string | undefined, RegExp])[] = [
       [undefined, /no such file/],
-      ['nothing', /has no line -----BEGIN X509 CRL-----/],
+      ['nothing', /has no -----BEGIN X509 CRL----- line/],
       ['-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----', /cannot be read/],
       [await makeRevocationList(puppet, { from: -3, until: -1 }), /expired/],
       [await makeRevocationList(puppet, { from: 1, until: 2 }), /check the clocks/],
-      [await makeRevocationList(impostor), /was not signed by the pinned authority of that name/],
-      [await makeRevocationList(other), /no list of an authority that the realm pins/],
+      [await makeRevocationList(impostor), /was not signed by the realm's CA of that name/],
+      [await makeRevocationList(other), /no list from any of the realm's CAs/],
       [
         await makeRevocationList(puppet, {
           extensions: [new x509.Extension('2.5.29.27', true, Buffer.from([2, 1, 1]))],
@@ -472,7 +472,7 @@ describe('a revocation list', () => {
     const web1 = await issue(signing, { subject: 'CN=web1' });
     const ofSigning = await makeRevocationList(signing);
     await listed.write(ofSigning);
-    expect(problemOf(judgeLeaf(web1.cert, listed.realms))).toMatch(/no list of .*CN=Root/);
+    expect(problemOf(judgeLeaf(web1.cert, listed.realms))).toMatch(/no list from .*CN=Root/);
     await listed.write(ofSigning + (await makeRevocationList(root, { from: -0.9 })));
     expect(judgeLeaf(web1.cert, listed.realms)).toMatchObject({ ok: true });
     const revoked = [new X509Certificate(signing.pem).serialNumber];

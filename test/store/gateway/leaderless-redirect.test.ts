@@ -61,18 +61,20 @@ describe('a gateway without a leader', () => {
     const early = await rig.greeted();
     rig.port.withoutLeader(3000);
     rig.clock.advance(1000);
-    expect(rig.log.lines.filter(({ message }) => message === 'sending agents elsewhere')).toEqual([]);
+    expect(rig.log.lines.filter(({ message }) => message === 'redirecting agents to other servers')).toEqual(
+      [],
+    );
     rig.clock.advance(1000);
     await early.until((frames) => frames.some(({ goaway }) => goaway !== undefined));
     expect(early.frames.at(-1)?.goaway).toEqual({
       graceMs: 5010,
-      reason: 'the server has known no leader for 5 s: connect to another one',
+      reason: 'the server has had no leader for 5 s: connect to another one',
     });
     const late = await rig.greeted();
     rig.clock.advance(5000);
     await late.until((frames) => frames.some(({ goaway }) => goaway !== undefined));
     expect([goaways(early).length, goaways(late).length]).toEqual([1, 1]);
-    const told = rig.log.lines.filter(({ message }) => message === 'sending agents elsewhere');
+    const told = rig.log.lines.filter(({ message }) => message === 'redirecting agents to other servers');
     expect(told.map(({ fields }) => fields)).toMatchObject([{ agents: 1 }, { agents: 1 }]);
     expect(rig.gateway.connections).toBe(2);
   });
@@ -84,7 +86,7 @@ describe('a gateway without a leader', () => {
     await agent.until((frames) => frames.some(({ goaway }) => goaway !== undefined));
     expect(agent.frames.at(-1)?.goaway).toEqual({
       graceMs: 510,
-      reason: 'the server has no contact with the majority of the servers: connect to another one',
+      reason: 'the server cannot reach a majority of the servers: connect to another one',
     });
     rig.clock.advance(9000);
     expect(goaways(agent)).toHaveLength(1);
@@ -96,6 +98,8 @@ describe('a gateway without a leader', () => {
     rig.port.withoutLeader(4000);
     rig.port.withoutLeader(0);
     rig.clock.advance(60_000);
-    expect(rig.log.lines.filter(({ message }) => message === 'sending agents elsewhere')).toEqual([]);
+    expect(rig.log.lines.filter(({ message }) => message === 'redirecting agents to other servers')).toEqual(
+      [],
+    );
   });
 });

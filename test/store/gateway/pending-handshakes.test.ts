@@ -46,12 +46,12 @@ test('silent sockets make room for new ones, but sockets that wait for a handsha
   await first;
   expect(closed).toEqual([]);
   expect(connectionRefused).toEqual([
-    'capacity: too many connections have no identity, and this one had waited longest',
+    'capacity: too many connections are unauthenticated, and this one was the oldest',
   ]);
   // The queue is limited, too.
   const late = await open('x');
   await new Promise((resolve) => late.resume().once('close', resolve));
   expect(closed).toEqual([]);
-  expect(connectionRefused.at(-1)).toBe('capacity: too many connections wait for a TLS handshake');
+  expect(connectionRefused.at(-1)).toBe('capacity: too many connections are queued for a TLS handshake');
   expect(handshakes.queued).toBe(4);
 });

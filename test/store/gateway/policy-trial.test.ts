@@ -40,11 +40,7 @@ describe('policies with a revocation list', () => {
     ['is missing', async () => undefined, '/crl.pem does not exist'],
     ['is empty', async () => '', 'no certificate of the realm puppet would be accepted'],
     ['has expired', () => makeRevocationList(authority, { from: -3, until: -2 }), 'expired at'],
-    [
-      "is another authority's",
-      () => makeRevocationList(other),
-      'has no list of an authority that the realm pins',
-    ],
+    ["is another authority's", () => makeRevocationList(other), "has no list from any of the realm's CAs"],
     [
       'names their author',
       () => makeRevocationList(authority, { revoked: ['2a'] }),

@@ -133,8 +133,8 @@ describe('the listener for agents', () => {
   });
 
   test.each([
-    ['a wildcard', 'CN=*', 'no segment'],
-    ['a slash', 'CN=a/b', 'no segment'],
+    ['a wildcard', 'CN=*', 'not a valid key segment'],
+    ['a slash', 'CN=a/b', 'not a valid key segment'],
     ['two names', 'CN=web1, CN=admin', 'more than one'],
     ['no name', 'O=web1', 'no common name'],
   ])('closes with 4501 and says why: a certificate with %s', async (_what, subject, why) => {
@@ -160,8 +160,12 @@ describe('the listener for agents', () => {
       const chunks = (await response.toArray()) as Buffer[];
       return Buffer.concat(chunks).toString();
     };
-    expect(await refusal({ cert, key })).toMatch(/UNAUTHENTICATED.*CN=web1.*signed by no CA of a realm/);
-    expect(await refusal({})).toMatch(/UNAUTHENTICATED: a client certificate of a realm is required/);
+    expect(await refusal({ cert, key })).toMatch(
+      /UNAUTHENTICATED.*CN=web1.*not signed by the CA of any realm/,
+    );
+    expect(await refusal({})).toMatch(
+      /UNAUTHENTICATED: a client certificate from one of the realms is required/,
+    );
     await rig.log.until((lines) => lines.filter((line) => line.fields['stage'] === 'http').length === 2);
     await stillServes(rig);
   });

@@ -59,8 +59,8 @@ describe('a token', () => {
     ['without an audience', { aud: undefined }, /no realm accepts tokens/],
     ['for somebody else', { aud: 'other' }, /no realm accepts tokens/],
     ['without a name', { sub: undefined }, /claim sub/],
-    ['whose name is no segment', { sub: 'a/b' }, /no segment of a key/],
-    ['whose name is a wildcard', { sub: '**' }, /no segment of a key/],
+    ['whose name is no segment', { sub: 'a/b' }, /not a valid key segment/],
+    ['whose name is a wildcard', { sub: '**' }, /not a valid key segment/],
     ['whose id is no text', { jti: 7 }, /claim jti/],
     ['whose id nobody could name to revoke it', { jti: 'a\ud800' }, /claim jti/],
     ['whose id is longer than one that can be revoked', { jti: 'x'.repeat(257) }, /claim jti/],
@@ -163,9 +163,9 @@ describe('a token', () => {
       { nbf: 4_102_444_800 },
       "the token's claim nbf says that it is not valid before 2100-01-01T00:00:00.000Z: check the clocks",
     ],
-    [{ sub: undefined }, "the token's claim sub is missing: realm ci needs it"],
-    [{ exp: 'soon' }, "the token's claim exp is no time: it must be in seconds since 1970"],
-    [{ aud: 7 }, 'no realm accepts tokens of this issuer for this audience: check iss and aud'],
+    [{ sub: undefined }, "the token's claim sub is missing: realm ci requires it"],
+    [{ exp: 'soon' }, "the token's claim exp is not a valid time: it must be in seconds since 1970"],
+    [{ aud: 7 }, 'no realm accepts tokens from this issuer for this audience: check iss and aud'],
   ])('with %j is refused with the real reason', async (claims, text) => {
     const payload = { iss: issuer, aud: audience, sub: 'build-7', exp: 4_200_000_000, ...claims };
     const signing = new CompactSign(Buffer.from(JSON.stringify(payload)));
@@ -176,7 +176,7 @@ describe('a token', () => {
     const damaged = realmsOf({ ci: tokenRealm([{ ...k1.jwk, x: 'AAAA' }]) });
     expect(await problem(token({ key: k1.key }), damaged)).toMatch(/key of realm ci .* is damaged/);
     const twice = realmsOf({ ci: tokenRealm([k1.jwk, { ...k2.jwk, kid: 'k1' }]) });
-    expect(await problem(token({ key: k1.key }), twice)).toMatch(/each needs a kid of its own/);
+    expect(await problem(token({ key: k1.key }), twice)).toMatch(/each key needs its own kid/);
   });
 
   test('that is no JWT is refused', async () => {
@@ -210,7 +210,7 @@ describe('a realm with tokens', () => {
 
   test('cannot share both issuer and audience with another one', () => {
     const both = { a: tokenRealm([k1.jwk]), b: tokenRealm([k2.jwk]) };
-    expect(() => realmsOf(both)).toThrow(/realms a and b accept tokens of the same issuer/);
+    expect(() => realmsOf(both)).toThrow(/realms a and b accept tokens from the same issuer/);
     const apart = { a: tokenRealm([k1.jwk]), b: tokenRealm([k2.jwk], { audience: 'b' }) };
     expect(() => realmsOf(apart)).not.toThrow();
   });

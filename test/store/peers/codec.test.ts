@@ -257,6 +257,6 @@ describe('framing', () => {
   test('a frame beyond the limit is refused before its content arrives', () => {
     const assembler = new FrameAssembler(1000);
     assembler.push(Buffer.from([0, 0, 3, 0xe9]));
-    expect(() => assembler.next()).toThrow(/1001 bytes is beyond the limit of 1000/);
+    expect(() => assembler.next()).toThrow(/1001 bytes exceeds the limit of 1000/);
   });
 });

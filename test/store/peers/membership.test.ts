@@ -82,7 +82,7 @@ describe('changes of members', () => {
     await first.signal.until(() => !first.up.has(three));
     await third.signal.until(() => !third.up.has(one));
     await expect(first.transport.sendSnapshot(three, asTerm(5), endless())).rejects.toThrow(
-      /no link to member 3/,
+      /no connection to member 3/,
     );
     // The removed member connects again and is refused.
     await first.signal.until(() => first.warnings.some(({ reason }) => reason === 'no member has this name'));
@@ -114,7 +114,7 @@ describe('changes of members', () => {
     const [first, second] = await startPair();
     await first.signal.until(() => first.up.has(two));
     const sending = first.transport.sendSnapshot(two, asTerm(5), endless());
-    const ended = expect(sending).rejects.toThrow(/not delivered: it is no longer a member/);
+    const ended = expect(sending).rejects.toThrow(/not delivered: the peer is no longer a member/);
     await second.signal.until(() => second.parts.length > 2);
     first.transport.setMembers([]);
     await ended;
@@ -232,7 +232,7 @@ describe('two members with the same name', () => {
     expect(await answersTo(peer.transport.port, nameOf(2), hello({ from: four }))).toEqual([
       {
         kind: 'hello_refused',
-        reason: 'the certificate is of "server2.test", which is member 2 and 3, not 4',
+        reason: 'the certificate belongs to "server2.test", which is member 2 and 3, not 4',
         removed: false,
       },
     ]);
@@ -266,7 +266,8 @@ describe('servers that are not in the list of members', () => {
     expect(second.up.size).toBe(0);
     expect(
       first.warnings.some(
-        ({ message, reason }) => message.endsWith('it is of no peer') && reason === 'member 2 was removed',
+        ({ message, reason }) =>
+          message.endsWith('the client is not a peer') && reason === 'member 2 was removed',
       ),
     ).toBe(true);
     expect(first.heard).toEqual([]);
@@ -287,11 +288,11 @@ describe('servers that are not in the list of members', () => {
     const nine = asMemberId(9);
     expect(await answersTo(port, nameOf(9), hello({ from: nine }))).toEqual([]);
     expect(first.warnings.at(-1)).toEqual({
-      message: 'refused a connection to the peer port: it is of no peer',
+      message: 'refused a connection to the peer port: the client is not a peer',
       reason: 'no member has this name',
     });
     // With the certificate of a member it is refused too, but is told why.
-    const reason = 'the certificate is of "server2.test", which is member 2, not 9';
+    const reason = 'the certificate belongs to "server2.test", which is member 2, not 9';
     expect(await answersTo(port, nameOf(2), hello({ from: nine }))).toEqual([
       { kind: 'hello_refused', reason, removed: false },
     ]);

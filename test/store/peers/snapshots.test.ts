@@ -141,7 +141,7 @@ describe('snapshots', () => {
     await first.signal.until(() => first.up.has(two));
     second.takePart = () => new Promise(() => undefined);
     await expect(first.transport.sendSnapshot(two, asTerm(5), new TestSource(1))).rejects.toThrow(
-      /nothing moved for 100 ms/,
+      /no progress for 100 ms/,
     );
   });
 

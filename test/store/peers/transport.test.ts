@@ -182,7 +182,7 @@ describe('access to the peer port', () => {
     expect(await framesUntilClosed(socket)).toEqual([]);
     await peer.signal.until(() =>
       peer.warnings.some(
-        ({ message }) => message === 'refused a connection to the peer port: it is of no peer',
+        ({ message }) => message === 'refused a connection to the peer port: the client is not a peer',
       ),
     );
     expect(peer.heard).toEqual([]);
@@ -226,7 +226,7 @@ describe('access to the peer port', () => {
     [
       'the id of another member',
       { from: three },
-      /certificate is of "server2.test", which is member 2, not 3/,
+      /certificate belongs to "server2.test", which is member 2, not 3/,
     ],
     ['the name of another cluster', { clusterId: 'other' }, /this is cluster "test", not "other"/],
     ['another receiver', { to: three }, /this is member 1 \("server1.test"\), not 3/],
@@ -289,8 +289,8 @@ describe('access to the peer port', () => {
   });
 
   test.each([
-    ['garbage', Buffer.from('GET / HTTP/1.1\r\n\r\n'), /beyond the limit/],
-    ['a length beyond the limit', Buffer.from([0x7f, 0xff, 0xff, 0xff]), /beyond the limit/],
+    ['garbage', Buffer.from('GET / HTTP/1.1\r\n\r\n'), /exceeds the limit/],
+    ['a length beyond the limit', Buffer.from([0x7f, 0xff, 0xff, 0xff]), /exceeds the limit/],
     ['an invalid frame', Buffer.from([0, 0, 0, 2, 0xff, 0xff]), /not valid/],
     [
       'a message before the hello',
@@ -312,7 +312,7 @@ describe('access to the peer port', () => {
       socket.write(Buffer.concat([encodeFrame(hello()), Buffer.from([0x01, 0x00, 0x00, 0x01])])),
     );
     expect(await framesUntilClosed(socket)).toEqual([{ kind: 'empty' }]);
-    expect(peer.warnings.at(-1)?.reason).toMatch(/16777217 bytes is beyond the limit/);
+    expect(peer.warnings.at(-1)?.reason).toMatch(/16777217 bytes exceeds the limit/);
   });
 
   test('pitfall 52: a connection is closed if its hello or its TLS handshake does not come in time', async () => {
@@ -366,7 +366,7 @@ describe('access to the peer port', () => {
     const socket = await rawClient(peer.transport.port, nameOf(2));
     socket.on('secureConnect', () => socket.write(encodeFrame(hello())));
     expect(await framesUntilClosed(socket)).toEqual([{ kind: 'empty' }]);
-    expect(peer.warnings.at(-1)?.reason).toMatch(/silent for/);
+    expect(peer.warnings.at(-1)?.reason).toMatch(/nothing received for/);
   });
 
   test('the link to a peer that answers no ping is closed, whether it is used or not', async () => {

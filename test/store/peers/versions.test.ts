@@ -99,7 +99,7 @@ describe('a server without a common protocol version', () => {
     ports.set(2, listener.port);
     const first = await startPeer(1, ports);
     await first.signal.until(() => first.warnings.length > 0);
-    expect(first.warnings[0]?.reason).toBe('the peer speaks none of the protocol versions 7 to 9');
+    expect(first.warnings[0]?.reason).toBe('the peer supports none of the protocol versions 7 to 9');
     expect(heard).toEqual([]);
   });
 
@@ -108,7 +108,7 @@ describe('a server without a common protocol version', () => {
     expect(await answersTo(peer.transport.port, nameOf(2), hello({ version }))).toEqual([
       {
         kind: 'hello_refused',
-        reason: `this server speaks the protocol versions 7 to 9, not ${version}`,
+        reason: `this server supports protocol versions 7 to 9, not ${version}`,
         removed: false,
       },
     ]);

@@ -196,7 +196,7 @@ describe('durability', () => {
       },
     });
     started = true;
-    expect(() => raft.step({ kind: 'campaign' })).toThrow(/while the core was at work/);
+    expect(() => raft.step({ kind: 'campaign' })).toThrow(/while the core was busy/);
     expect(reentered).toBe(true);
     expect(() => raft.ready()).toThrow(/cannot be used any more/);
   });

@@ -43,7 +43,7 @@ describe('a drained server', () => {
       expect(cluster.door(drained).calls).toEqual(['drain 3000']);
       expect(cluster.server(drained).readiness()).toEqual({
         ready: false,
-        reasons: ['the server is drained: it takes no agents'],
+        reasons: ['the server is drained: it accepts no agents'],
       });
       for (const id of cluster.ids) expect(await draining(cluster, id)).toEqual([drained]);
       expect(await cluster.member(asked, drained)).toMatchObject({ standing: 'voter', draining: true });
@@ -242,7 +242,7 @@ describe('an order to drain', () => {
       .server(2)
       .drain(2000)
       .then(() => (over = true));
-    expect(await ask(cluster, 1, 2, true)).toMatchObject(refused('its process is stopping'));
+    expect(await ask(cluster, 1, 2, true)).toMatchObject(refused('it is stopping'));
     expect(cluster.door(2).calls).toEqual(['drain 2000']);
     expect(over).toBe(false);
   });

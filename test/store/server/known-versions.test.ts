@@ -26,6 +26,6 @@ test('a feature is not used before every member knows it', () => {
 });
 
 test('an unreachable member counts as one of the first release', () => {
-  expect(behind(8, { 2: 8 })).toMatch(/^server-3 \(member 3\) is not in touch/);
+  expect(behind(8, { 2: 8 })).toMatch(/^server-3 \(member 3\) is unreachable/);
   expect(behind(7, { 2: 8 })).toBeUndefined();
 });

@@ -145,7 +145,7 @@ describe('members that a server does not know yet', () => {
     expect(cluster.leads).not.toBe(4);
     cluster.network.heal();
     await expectServing(cluster, away);
-    expect(refusal()?.reason).toMatch(/another data directory than the cluster knows/);
+    expect(refusal()?.reason).toMatch(/a different data directory/);
     await cluster.time.run(6000);
     expect(await cluster.member(away, 4)).toMatchObject({ reachable: false });
     // A server with the original disk would be accepted.
@@ -163,7 +163,7 @@ describe('members that a server does not know yet', () => {
         introduction: { name, address: `s${id}:7422` },
       });
     const stranger = {
-      reason: expect.stringMatching(/not known here as a member/) as string,
+      reason: expect.stringMatching(/not a known member/) as string,
       removed: false,
     };
 

@@ -123,7 +123,7 @@ describe('an added server', () => {
     await cluster.start(4, { file: [1, 2, 3, 4] });
     await cluster.time.run(5000);
     expect(cluster.network.refusals.at(-1)).toMatch(
-      /member 4 is not known here as a member, and has begun a cluster of its own: add it, and start it with --join/,
+      /member 4 is not a known member, and has started its own cluster: add it, and start it with --join/,
     );
     expect(cluster.server(4).status().leader).toBeUndefined();
     await expectServing(cluster, 1);
@@ -277,7 +277,7 @@ describe('a replaced member', () => {
     cluster.disks.set(wiped, new MemoryDisk());
     await cluster.start(wiped);
     await cluster.time.run(3000);
-    expect(cluster.network.refusals.at(-1)).toMatch(/another data directory.*until it has been replaced/);
+    expect(cluster.network.refusals.at(-1)).toMatch(/a different data directory.*until it has been replaced/);
     expect(await cluster.member(leader, wiped)).toMatchObject({ reachable: false });
     cluster.crash(wiped);
     await cluster.add(leader, 4, wiped);
@@ -341,7 +341,7 @@ describe('a disk that is restored from a copy of the last run', () => {
       expect(cluster.leads).toBeDefined();
     });
     await cluster.time.run(1000);
-    expect(cluster.network.refusals.at(-1)).toMatch(/older copy of its data \(it knows term \d+/);
+    expect(cluster.network.refusals.at(-1)).toMatch(/older copy of its data \(its term is \d+/);
     expect(cluster.fatal).toMatchObject([{ id: back, error: { code: 'DATA_OUTDATED' } }]);
   });
 
@@ -381,7 +381,7 @@ describe('an unsafe change of members', () => {
     await cluster.settled(leader);
     await cluster.remove(leader, other);
     await cluster.settled(leader);
-    await refusal(cluster.remove(leader, leader)).toThrow(/the last one that votes/);
+    await refusal(cluster.remove(leader, leader)).toThrow(/the last voter/);
     await refusal(cluster.add(leader, 4, leader)).toThrow(/1 voters, of which 1 are needed and 0/);
     await expectServing(cluster, leader);
   });
@@ -391,8 +391,8 @@ describe('an unsafe change of members', () => {
     const leader = cluster.leader as number;
     await cluster.add(leader, 4);
     await cluster.settled(leader);
-    await refusal(cluster.promote(leader, 4)).toThrow(/not reachable from here/);
-    await refusal(cluster.promote(leader, leader)).toThrow(/votes already/);
+    await refusal(cluster.promote(leader, 4)).toThrow(/not reachable from this server/);
+    await refusal(cluster.promote(leader, leader)).toThrow(/is already a voter/);
     await refusal(cluster.promote(leader, 9)).toThrow(/there is no member 9/);
     await cluster.start(4, { join: true });
     await cluster.time.run(2500);
@@ -411,9 +411,9 @@ describe('an unsafe change of members', () => {
   test('is refused if a name or an address is taken, or a member has left or is unknown', async () => {
     const cluster = await started(3);
     const taken = { ...describeMember(4), kind: 'member_add', name: 'server-2' } as const;
-    await refusal(cluster.change(1, taken)).toThrow(/the name server-2 is that of member 2/);
+    await refusal(cluster.change(1, taken)).toThrow(/the name server-2 is already used by member 2/);
     const address = { ...describeMember(4), kind: 'member_add', peersAddress: 's3:7422' } as const;
-    await refusal(cluster.change(1, address)).toThrow(/s3:7422 is that of member 3/);
+    await refusal(cluster.change(1, address)).toThrow(/s3:7422 is already used by member 3/);
     await refusal(cluster.remove(1, 7)).toThrow(/there is no member 7/);
     await refusal(cluster.add(1, 4, 7)).toThrow(/there is no member 7/);
     await cluster.grow(1, 4);

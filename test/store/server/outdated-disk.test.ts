@@ -92,7 +92,7 @@ describe('an older copy of a disk', () => {
     cluster.network.heal();
     await expectOutdated(cluster, back);
     expect(cluster.network.refusals.at(-1)).toMatch(
-      /\(start \d+, but not after the start \d+ that the cluster/,
+      /\(start \d+, which does not follow from start \d+ that the cluster/,
     );
     await expectReplaceable(cluster, leader, back);
   });

@@ -40,7 +40,7 @@ describe('what a peer has said before a restart', () => {
     const { come, say } = setup();
     expect(come(1, { term: 3, lastIndex: 10 })).toBeUndefined();
     say(1, 4, { kind: 'vote_response', granted: true });
-    expect(come(2, { term: 3, lastIndex: 10 })).toMatch(/knows term 3 and has been heard in term 4/);
+    expect(come(2, { term: 3, lastIndex: 10 })).toMatch(/term is 3, but it has sent messages in term 4/);
     expect(come(2, { term: 4, lastIndex: 10 })).toBeUndefined();
   });
 
@@ -49,7 +49,7 @@ describe('what a peer has said before a restart', () => {
     come(1, { term: 4, lastIndex: 10 });
     say(1, 4, accepted(20));
     say(1, 4, rejected);
-    expect(come(2, { term: 4, lastIndex: 19 })).toMatch(/ends at 19, and it has acknowledged 20/);
+    expect(come(2, { term: 4, lastIndex: 19 })).toMatch(/ends at 19, but it has acknowledged 20/);
     expect(come(2, { term: 5, lastIndex: 12 })).toBeUndefined();
   });
 
@@ -203,7 +203,7 @@ describe('the stored memory of a peer', () => {
       expect(() => decodePeerRecords(damaged)).toThrow(expect.objectContaining({ code: 'DATA_DAMAGED' }));
     }
     server.records.delete('2/told');
-    expect(() => server.restart()).toThrow(/"2\/told" about a peer is not valid/);
+    expect(() => server.restart()).toThrow(/peer record "2\/told" is not valid/);
   });
 });
 
@@ -223,7 +223,7 @@ describe('the earlier runs of a disk', () => {
     expect(refused(run(2), disk(run(4), [run(1), run(2), run(3)]))).toBeUndefined();
     expect(refused(run(2), disk(run(9), [run(1), run(2, 8), run(3)]))).toMatchObject({
       outdated: true,
-      reason: expect.stringMatching(/\(start 9, but not after the start 2/) as string,
+      reason: expect.stringMatching(/\(start 9, which does not follow from start 2/) as string,
     });
     expect(refused(run(5), disk(run(4), [run(3)]))).toMatchObject({ outdated: true });
     expect(refused(run(4, 8), disk(run(4), [run(3)]))).toMatchObject({ outdated: true });
@@ -233,7 +233,7 @@ describe('the earlier runs of a disk', () => {
   test('do not make a disk outdated if the list may be too short to include the run', () => {
     const found = refused(run(2), disk(run(9), [run(1), run(8)]));
     expect(found?.outdated).toBe(false);
-    expect(found?.reason).toMatch(/too short to show start 2,/);
+    expect(found?.reason).toMatch(/too short to include start 2,/);
   });
 
   test('prove that a disk lacks entries that one of these runs has confirmed', () => {
@@ -273,7 +273,7 @@ describe('the earlier runs of a disk', () => {
     const { memory, come } = setup();
     memory.announced(peer, { run: runOf(3), diskId });
     expect(come(3)).toBeUndefined();
-    expect(come(2)).toMatch(/start 2, the cluster has seen start 3/);
+    expect(come(2)).toMatch(/start 2, but the cluster has seen start 3/);
     const { memory: next } = setup();
     next.announced(peer, { run: runOf(3), diskId });
     const presence = { run: runOf(5), diskId, standing: { term: 0, lastIndex: 0 } };

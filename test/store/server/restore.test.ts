@@ -300,7 +300,7 @@ describe('a restore is refused, and leaves nothing behind,', () => {
       await refused('DATA_DAMAGED', /backup\.snapshot is damaged/);
     }
     writeFileSync(file, whole.subarray(0, -1));
-    await refused('DATA_DAMAGED', /its end is missing/);
+    await refused('DATA_DAMAGED', /it is truncated/);
   });
 
   test('if the file does not exist', async () => {
@@ -312,7 +312,7 @@ describe('a restore is refused, and leaves nothing behind,', () => {
 
   test('if the directory is not empty', async () => {
     await restoreSnapshotFile(options());
-    await refused('CONFIGURATION_INVALID', /server-1 is there and not empty/);
+    await refused('CONFIGURATION_INVALID', /server-1 exists and is not empty/);
   });
 
   // Promise: safe-restores
@@ -322,12 +322,12 @@ describe('a restore is refused, and leaves nothing behind,', () => {
   });
 
   test('if the server is not a member of the new cluster', async () => {
-    await refused('CONFIGURATION_INVALID', /Member 4 is none of the members 1, 2, 3/, options(4));
+    await refused('CONFIGURATION_INVALID', /Member 4 is not among the members 1, 2, 3/, options(4));
   });
 
   test('if the header does not agree with the state', async () => {
     await source.save(file, { revision: 3 });
-    await refused('DATA_DAMAGED', /revision \d+ of epoch 1, its header says 3/);
+    await refused('DATA_DAMAGED', /revision \d+ of epoch 1, but the header has revision 3/);
   });
 
   // Promise: safe-restores

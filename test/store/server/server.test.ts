@@ -185,7 +185,7 @@ describe('a cluster of servers', () => {
     expect(cluster.time.nowMs - startedMs).toBeLessThan(350);
     const body = await cluster.answer(agent, written);
     expect(body).toMatchObject({ kind: 'failed', failure: { code: 'TIMED_OUT' } });
-    expect(body.kind === 'failed' && body.failure.message).toMatch(/may still happen/);
+    expect(body.kind === 'failed' && body.failure.message).toMatch(/may still take effect/);
     expect(cluster.time.nowMs - startedMs).toBeLessThan(750);
   });
 
@@ -366,7 +366,7 @@ describe('a member that has lost data from its disk', () => {
     await cluster.start(wiped);
     await cluster.time.run(5000);
     expect(cluster.network.refusals[0]).toMatch(
-      new RegExp(`member ${wiped} has come back with another data directory`),
+      new RegExp(`member ${wiped} has come back with a different data directory`),
     );
     expect(cluster.fatal).toMatchObject([{ id: wiped, error: { code: 'DATA_OUTDATED' } }]);
     await expect(cluster.start(wiped)).rejects.toMatchObject({ code: 'DATA_OUTDATED' });

@@ -103,7 +103,7 @@ describe('the question who waits', () => {
     expect(page.awaits.map(keysOf)).toEqual(['nodes/db1/out/port']);
     const reasons = new Map(page.silent.map(({ name, reason }) => [name, reason]));
     expect(reasons.get(`server-${old}`)).toMatch(/upgrade it/);
-    expect(reasons.get(`server-${gone}`)).toMatch(/not in touch/);
+    expect(reasons.get(`server-${gone}`)).toMatch(/unreachable/);
     expect(reasons.size).toBe(2);
   });
 

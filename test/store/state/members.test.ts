@@ -88,9 +88,11 @@ describe('a new member', () => {
 
   test('cannot replace one that is already being removed, or that is not a member', () => {
     add('north', { replaces: 3 });
-    expect(add('south', { replaces: 3 })).toEqual(refused(/3, which was to be replaced, is being removed/));
+    expect(add('south', { replaces: 3 })).toEqual(refused(/cannot replace member 3, which is being removed/));
     cluster.store.applyConfiguration([1, 2, 4]);
-    expect(add('south', { replaces: 3 })).toEqual(refused(/3, which was to be replaced, is no member/));
+    expect(add('south', { replaces: 3 })).toEqual(
+      refused(/cannot replace member 3, which is not in the cluster/),
+    );
     expect(wishes()).toEqual(['4 north voter']);
   });
 
@@ -117,8 +119,8 @@ describe('a member', () => {
   });
 
   test('cannot have the id 0', () => {
-    expect(promote(0)).toEqual(refused(/0 is no member/));
-    expect(remove(0)).toEqual(refused(/0 is no member/));
+    expect(promote(0)).toEqual(refused(/0 is not a member/));
+    expect(remove(0)).toEqual(refused(/0 is not a member/));
   });
 
   // Promise: removal-is-permanent
@@ -132,9 +134,11 @@ describe('a member', () => {
     expect(wishes()).toEqual(['4 north removed']);
     cluster.store.applyConfiguration([1, 2, 3]);
     expect(wishes()).toEqual([]);
-    expect(promote(4)).toEqual(refused(/4 is no member/));
-    expect(remove(4)).toEqual(refused(/4 is no member/));
-    expect(add('south', { replaces: 4 })).toEqual(refused(/4, which was to be replaced/));
+    expect(promote(4)).toEqual(refused(/4 is not a member/));
+    expect(remove(4)).toEqual(refused(/4 is not a member/));
+    expect(add('south', { replaces: 4 })).toEqual(
+      refused(/cannot replace member 4, which is not in the cluster/),
+    );
     expect(add('north', { least: 1 })).toEqual(member(5));
   });
 
@@ -226,9 +230,9 @@ describe('a command that is sent again', () => {
     start(5);
     cluster.store.applyConfiguration([1, 2, 3]);
     const promotion: CommandBody = { kind: 'member_promote', member: 4 };
-    expect(send(promotion, 7)).toEqual(refused(/4 is no member/));
+    expect(send(promotion, 7)).toEqual(refused(/4 is not a member/));
     expect(send(north, 1, 1, 1)).toEqual(member(4));
-    expect(send(promotion, 7)).toEqual(refused(/asked for before, and decided/));
+    expect(send(promotion, 7)).toEqual(refused(/was already processed/));
     expect(wishes()).toEqual(['4 north learner']);
   });
 
@@ -236,8 +240,8 @@ describe('a command that is sent again', () => {
     start(5);
     send(north, 7);
     send({ kind: 'member_remove', member: 3 }, 9);
-    expect(send(north, 7)).toEqual(refused(/asked for before, and decided/));
-    expect(send({ kind: 'member_promote', member: 4 }, 8)).toEqual(refused(/asked for before/));
+    expect(send(north, 7)).toEqual(refused(/was already processed/));
+    expect(send({ kind: 'member_promote', member: 4 }, 8)).toEqual(refused(/already processed/));
     expect(wishes()).toEqual(['3 - removed', '4 north learner']);
   });
 
@@ -256,14 +260,14 @@ describe('a command that is sent again', () => {
   test('is refused if its server has restarted or left since', () => {
     start(5);
     start(6);
-    expect(send(north, 7)).toEqual(refused(/member 2, which was asked, has left or has been started again/));
+    expect(send(north, 7)).toEqual(refused(/member 2, which received the request, has left or restarted/));
     expect(send(north, 1, 2, 6)).toEqual(member(4));
     cluster.store.applyConfiguration([1, 2, 3, 4]);
     send({ kind: 'member_remove', member: 2 }, 1, 1, 1);
     cluster.store.applyConfiguration([1, 3, 4]);
     const digest = cluster.store.digest();
     expect(send({ ...north, name: 'south' }, 9, 2, 6)).toEqual(
-      refused(/member 2, which was asked, has left/),
+      refused(/member 2, which received the request, has left/),
     );
     expect(cluster.store.digest()).toBe(digest);
   });
@@ -279,7 +283,7 @@ describe('the records about members', () => {
     expect(copy.lastMember).toBe(5);
     expect(copy.digest()).toBe(cluster.store.digest());
     const late = { timeMs: cluster.nowMs, commands: [command({ kind: 'member_promote', member: 3 }, 2)] };
-    expect(copy.apply(late, 99).results).toEqual([refused(/3 is no member/)]);
+    expect(copy.apply(late, 99).results).toEqual([refused(/3 is not a member/)]);
   });
 
   test('are written once for each change, and removed with the member', () => {
@@ -319,7 +323,7 @@ describe('the records about members', () => {
     const wish = records.find(({ key }) => key === 'w/4');
     if (wish === undefined) throw new Error('no record of the member');
     const before = recordsOf(new ClusterOfOne());
-    expect(load([...before, wish])).toThrow(/"w\/4" of the state has an id above the last one given, 0/);
+    expect(load([...before, wish])).toThrow(/state record "w\/4" has an id above the last one assigned, 0/);
     expect(load([...records, wish])).toThrow(/"w\/4" of the state is there twice/);
     expect(load([wish])).toThrow(/"state" of the state is missing/);
     expect(load([...records, { key: 'w/5', value: wish.value }])).toThrow(/holds the content of "w\/4"/);

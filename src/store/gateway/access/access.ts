@@ -55,7 +55,7 @@ export const accessAfter = (before: AccessInForce, event: AccessEvent): AccessIn
 const noFiles = {
   version: () => undefined,
   read: (path: string) => {
-    throw new Error(`${path} is not to be read here`);
+    throw new Error(`${path} must not be read while checking policies`);
   },
 };
 const silent = { info() {}, error() {} };
@@ -76,7 +76,7 @@ const withoutLists = (
 export const revokesItself: Failure = {
   code: 'ACCESS_REFUSED',
   message:
-    'this would revoke the credential that you are using, and perhaps the last one that may change access: use another credential that stays valid',
+    'this would revoke the credential that you are using, which may be the last one allowed to change access: use another credential that stays valid',
 };
 
 export interface CheckedDocument {

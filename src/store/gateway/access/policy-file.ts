@@ -19,7 +19,7 @@ export function parsePolicyFile(source: string, fileName: string): PolicyDocumen
   const { data, located } = file;
   if (typeof data !== 'object' || data === null || Array.isArray(data))
     throw invalidPolicyFile(fileName, [
-      `it is ${data === undefined ? 'empty' : 'no mapping'}: it needs realms, policies and bindings`,
+      `the file is ${data === undefined ? 'empty' : 'not a mapping'}: it needs realms, policies and bindings`,
     ]);
   return checkPolicyDocument(data, fileName, located);
 }

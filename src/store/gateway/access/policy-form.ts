@@ -110,7 +110,7 @@ function describeIssue(issue: v.BaseIssue<unknown>, located: YamlFile['located']
   if (issue.expected === 'never') {
     const nearest = nearestName(name, knownNames);
     const suggestion = nearest === undefined ? '' : `; did you mean '${nearest}'?`;
-    return `${place}: there is no setting '${name}'${suggestion}`;
+    return `${place}: unknown setting '${name}'${suggestion}`;
   }
   if (issue.received === 'undefined') return `${place}: is missing`;
   return `${place === '' ? 'the file' : place}: must be a mapping, not ${issue.received}`;
@@ -118,7 +118,7 @@ function describeIssue(issue: v.BaseIssue<unknown>, located: YamlFile['located']
 
 function describeValue(issue: v.BaseIssue<unknown>): string {
   const expected: Readonly<Record<string, string>> = {
-    string: 'a text',
+    string: 'a string',
     number: 'a number',
     Array: 'a list',
     Object: 'a mapping',

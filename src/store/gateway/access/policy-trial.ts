@@ -37,7 +37,9 @@ export const policyTrialProblem = async (
     const unusable = (why: string): string =>
       `no certificate of the realm ${name} would be accepted (${why}): correct realms.${name}.tls.crl, or put a valid list at that path on every server`;
     if (files.version(tls.crl) === undefined)
-      return unusable(`the revocation list ${tls.crl} does not exist, or the server may not open its folder`);
+      return unusable(
+        `the revocation list ${tls.crl} does not exist, or the server cannot access its directory`,
+      );
     const authorities = parseAuthorities(name, tls.issuer);
     let read: RevocationLists;
     try {
@@ -47,7 +49,7 @@ export const policyTrialProblem = async (
     }
     const unlisted = authorities.find(({ fingerprint }) => !read.has(fingerprint));
     if (unlisted !== undefined)
-      return `the certificates of ${JSON.stringify(unlisted.certificate.subject)} would be refused, since ${tls.crl} has no list of that authority: add its list, or remove it from the realm ${name}`;
+      return `the certificates of ${JSON.stringify(unlisted.certificate.subject)} would be refused, because ${tls.crl} has no list from that CA: add its list, or remove the CA from the realm ${name}`;
     const issuer = authorities.find(({ fingerprint }) => fingerprint === author?.issuer);
     if (author?.realm !== name || issuer === undefined) continue;
     const own = { serial: author.serial, fromMs: -Infinity, untilMs: Infinity };
@@ -55,7 +57,7 @@ export const policyTrialProblem = async (
       (one) => one.kind === 'revoked',
     );
     if (revoked !== undefined)
-      return `your own certificate would be refused (${revokedText(revoked)}): apply them with another certificate, or use force`;
+      return `your own certificate would be refused (${revokedText(revoked)}): apply the policies with another certificate, or use force`;
   }
   return undefined;
 };

@@ -136,7 +136,7 @@ const letIn = (
   if (fits(document)) return { document, realm, forAgents, changes };
   const policy = `restored-${made.clusterId.slice(0, 8)}`;
   const granted = withGrant(document, realm, policy);
-  const grant = `the policy ${policy} is new: with it, ${realm}:${administratorName} may see the cluster and change policies`;
+  const grant = `added the policy ${policy}, which allows ${realm}:${administratorName} to view the cluster and change policies`;
   return fits(granted) ? { document: granted, realm, forAgents, changes: [...changes, grant] } : undefined;
 };
 
@@ -164,13 +164,13 @@ export const admitAdministrator = (access: SnapshotAccess, made: NewCluster): Ad
   const former = formerRealm(document, made.oldClusterId);
   const realm = former === undefined ? undefined : document.realms[former];
   if (former !== undefined && realm !== undefined && takesOurs(realm)) {
-    const beside = `the realm ${former} now also accepts certificates of the new authority`;
+    const beside = `the realm ${former} now also accepts certificates from the new CA`;
     const joined = withAuthority(document, former, made.authority);
     const admitted = letIn(joined, former, true, [beside], access, made);
     if (admitted !== undefined) return admitted;
   }
   const own = `restored-${made.clusterId.slice(0, 8)}`;
-  const apart = `the realm ${own} is new, for certificates of the new authority: no other realm could let its administrator in`;
+  const apart = `added the realm ${own} for certificates from the new CA, because no existing realm could admit the new administrator`;
   const admitted = letIn(withRealm(document, own, made.authority), own, false, [apart], access, made);
   if (admitted === undefined) throw keptOut();
   return admitted;
@@ -180,5 +180,5 @@ const keptOut = (): FuturestoreError =>
   new FuturestoreError(
     'CONFIGURATION_INVALID',
     'The policies or revocations of the snapshot would lock out the administrator of the new cluster: run the same command ' +
-      'with --file-policies, which leaves them out, and apply policies with futurestore acl apply when its servers run.',
+      'with --file-policies, which omits them, and apply policies with futurestore acl apply once the servers are running.',
   );

@@ -64,7 +64,7 @@ export class ConnectionAges {
     const now = Math.floor(nowMs / 1000);
     for (const [connection, second] of this.#leaving) {
       if (second >= now) break;
-      connection.close(closeCodes.draining, 'the connection is older than allowed: connect again');
+      connection.close(closeCodes.draining, 'the connection is older than allowed: reconnect');
     }
     this.#second ??= now;
     if (!asks) return;
@@ -79,7 +79,7 @@ export class ConnectionAges {
     const due = take(this.#byDueSecond, second);
     for (const connection of due) {
       this.#leaving.set(connection, now - 1 + this.#graceSeconds);
-      const reason = 'the connection has reached its maximum age: connect again';
+      const reason = 'the connection has reached its maximum age: reconnect';
       // This server goes on. So an agent that finds no other server may open its next connection here, before this
       // one ends.
       connection.goaway(this.#graceMs, reason, { here: true });

@@ -43,9 +43,9 @@ export class AgentSession {
   /** Why this session cannot be opened; undefined if it can. */
   refusalToOpen(session: string): string | undefined {
     if (this.#id !== undefined)
-      return 'this connection has a session already: close it first (close_session), or connect again';
+      return 'this connection already has a session: close it first (close_session), or reconnect';
     if (this.#toDetach !== undefined && this.#toDetach !== session)
-      return 'it is not known whether the previous session was opened: open the same one again, or connect again';
+      return 'it is not known whether the previous session was opened: open the same one again, or reconnect';
     return undefined;
   }
 

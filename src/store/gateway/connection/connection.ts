@@ -231,7 +231,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     if (mayRead) return true;
     this.#setup.logger.info(
       { connection: this.id, principal: this.principal },
-      'a closing connection is cut: its agent may no longer read the unsent data',
+      'dropped a closing connection: its agent is no longer allowed to read the unsent data',
     );
     this.#ws.terminate();
     return false;
@@ -308,7 +308,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     const seconds = Math.round((nowMs - this.#outbox.progressAtMs) / 1000);
     const resume =
       this.#requests.subscriptions.size === 0
-        ? 'connect again and read faster'
+        ? 'reconnect and read faster'
         : `resume from revision ${this.#requests.subscriptions.sentRevision}`;
     this.close(closeCodes.slowConsumer, `slow consumer: nothing was read for ${seconds} s; ${resume}`);
   }
@@ -457,7 +457,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
       // ws closes the connection itself. AgentWebSocket has the codes.
       this.#setup.logger.info(
         { connection: this.id, principal: this.principal, problem: error.message },
-        'a connection broke the WebSocket protocol or was lost',
+        'a connection violated the WebSocket protocol or was lost',
       );
     });
     this.#socket.on('drain', () => this.flush());
@@ -470,7 +470,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     const bytes = asBuffer(data);
     if (isBinary !== this.#codec.binary) {
       const wanted = this.#codec.binary ? 'binary' : 'text';
-      this.violated(`${this.#codec.subprotocol} has only ${wanted} messages`);
+      this.violated(`${this.#codec.subprotocol} allows only ${wanted} messages`);
       return;
     }
     if (!this.#greeting.allows(bytes.length)) return;
@@ -524,7 +524,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   #broken(error: unknown): void {
     this.#setup.logger.error(
       { connection: this.id, principal: this.principal, err: error },
-      'a bug: handling a connection failed',
+      'internal error while handling a connection',
     );
     this.close(1011, 'INTERNAL: a bug in the server, please report it');
   }

@@ -122,7 +122,10 @@ export class Greeting {
     const { owner, setup } = this.#parts;
     const { helloMs } = setup.limits;
     if (nowMs - acceptedAtMs < helloMs) return;
-    owner.close(closeCodes.helloTimeout, `no hello came within ${helloMs} ms: send it at once`);
+    owner.close(
+      closeCodes.helloTimeout,
+      `no hello received within ${helloMs} ms: send it immediately after connecting`,
+    );
   }
 
   clear(): void {
@@ -168,7 +171,7 @@ export class Greeting {
     const { owner, authentication, socket } = this.#parts;
     if (this.#isDone) {
       if (hello === undefined) return true;
-      owner.violated('a second hello: only the first frame has one');
+      owner.violated('received a second hello: only the first frame may have one');
       return false;
     }
     if (hello === undefined) {

@@ -312,7 +312,7 @@ export class Outbox {
     const { frameBytesMax } = this.#limits;
     const isLong = body.kind === 'snapshot_part' || body.kind === 'access';
     if (bytes > (isLong ? Math.max(frameBytesMax, snapshotPartBytesMax) : frameBytesMax)) {
-      const message = `the answer would have about ${bytes} bytes, but a frame has at most ${frameBytesMax}: ask for fewer keys at once`;
+      const message = `the response would be about ${bytes} bytes, but a frame is limited to ${frameBytesMax}: request fewer keys at a time`;
       return {
         kind: 'answer',
         request,
@@ -321,7 +321,7 @@ export class Outbox {
     }
     const hasValues = body.kind === 'got' || body.kind === 'awaited' || body.kind === 'listed';
     if (!hasValues || this.#memory.hasRoomFor(bytes)) return answer;
-    const failure = this.#memory.refusal('TOO_MANY_REQUESTS', `the answer has about ${bytes} bytes`);
+    const failure = this.#memory.refusal('TOO_MANY_REQUESTS', `the response needs about ${bytes} bytes`);
     return { kind: 'answer', request, body: { kind: 'failed', failure } };
   }
 

@@ -60,7 +60,7 @@ interface Base {
 /** For one connection. Each part holds about 256 KiB of the state, or one large value, until it has been sent. */
 const snapshotReadsMax = 2;
 
-const openAgain = 'the session could not be opened: open it again (open_session), then send this again';
+const openAgain = 'the session could not be opened: open it again (open_session), then resend this request';
 const openFirst = 'open a session first (open_session): writes and close_session need one';
 
 export class Requests {
@@ -226,7 +226,7 @@ export class Requests {
     if (this.#isTaken(id)) return this.#refuseTaken(id, body.kind);
     const requestsInFlightMax = this.requestsInFlightMax;
     if (this.#inFlight.size >= requestsInFlightMax) {
-      const message = `${requestsInFlightMax} requests are in flight, which is the maximum for a connection: wait for answers`;
+      const message = `${requestsInFlightMax} requests are in flight, which is the maximum for a connection: wait for responses`;
       return this.#putOff(id, { code: 'TOO_MANY_REQUESTS', message }, body.kind);
     }
     const limited = this.#rateRefusal();
@@ -263,7 +263,7 @@ export class Requests {
     if (perSecond === Infinity) return undefined;
     const retryAfterMs = this.#owner.rateWaitMs(this.#principal, perSecond);
     if (retryAfterMs === 0) return undefined;
-    const message = `${this.#principal} makes more than the ${perSecond} requests a second that its policies allow: wait ${retryAfterMs} ms`;
+    const message = `${this.#principal} has exceeded the ${perSecond} requests per second that its policies allow: wait ${retryAfterMs} ms`;
     return { code: 'RATE_LIMITED', message, retryAfterMs };
   }
 
@@ -333,7 +333,7 @@ export class Requests {
 
   #refusePage(id: number): undefined {
     const { listPagesPerPrincipalMax } = this.#setup.limits;
-    const message = `${listPagesPerPrincipalMax} pages of lists are on their way to ${this.#principal}, which is the maximum for a principal: read them, then ask again`;
+    const message = `${listPagesPerPrincipalMax} list pages are in flight to ${this.#principal}, which is the maximum for a principal: read them, then retry`;
     return this.refuse(id, { code: 'TOO_MANY_REQUESTS', message }, 'list');
   }
 
@@ -403,7 +403,7 @@ export class Requests {
       (verb) => this.#scope?.allows(verb, '') === true && checked.scope?.allows(verb, '') !== true,
     );
     if (lost !== undefined && !force) {
-      const message = `with these policies ${this.#principal} could no longer change policies (${lost}): allow it, or use force`;
+      const message = `with these policies ${this.#principal} could no longer change policies (${lost}): grant that permission, or use force`;
       return this.refuse(base.request, { code: 'ACCESS_REFUSED', message }, 'acl.change');
     }
     this.#audit.asked(base.request, body);
@@ -440,7 +440,7 @@ export class Requests {
     body: Extract<Request['body'], { kind: 'snapshot_read' }>,
   ): GatewayRequest | undefined {
     if (this.#inFlight.snapshotReads >= snapshotReadsMax) {
-      const message = `${snapshotReadsMax} parts of snapshots are on their way to this connection, which is the maximum: wait for one`;
+      const message = `${snapshotReadsMax} snapshot parts are in flight on this connection, which is the maximum: wait for one to arrive`;
       return this.refuse(base.request, { code: 'TOO_MANY_REQUESTS', message }, body.kind);
     }
     if (body.snapshot === undefined) this.#audit.asked(base.request, body);
@@ -451,7 +451,7 @@ export class Requests {
   #subscribe(id: number, body: Extract<Request['body'], { kind: 'subscribe' }>): GatewayRequest | undefined {
     const subscriptionsMax = this.subscriptionsMax;
     if (this.#subscriptions.size + this.#inFlight.subscribing >= subscriptionsMax) {
-      const message = `the connection has ${subscriptionsMax} subscriptions, which is the maximum: cancel one, or put more patterns into one`;
+      const message = `the connection has ${subscriptionsMax} subscriptions, which is the maximum: cancel one, or combine several patterns in one subscription`;
       return this.refuse(id, { code: 'LIMIT_EXCEEDED', message }, body.kind);
     }
     this.#inFlight.beginRead(id, body);
@@ -464,7 +464,7 @@ export class Requests {
   }
 
   #refuseTaken(id: number, kind: string): undefined {
-    const message = `request id ${id} is in flight or names a subscription: use another, 1 up to 2^53-1`;
+    const message = `request id ${id} is in flight or names a subscription: use another id from 1 to 2^53-1`;
     return this.refuse(id, { code: 'PROTOCOL_ERROR', message }, kind);
   }
 
@@ -480,7 +480,7 @@ export class Requests {
 
   #cancel(id: number, target: number): void {
     if (this.#isTaken(id)) {
-      const message = `request id ${id} is in flight or names a subscription: give the cancel an id of its own`;
+      const message = `request id ${id} is in flight or names a subscription: give the cancel request its own id`;
       this.refuse(id, { code: 'PROTOCOL_ERROR', message }, 'cancel');
       return;
     }
@@ -505,7 +505,8 @@ export class Requests {
     if (flight === undefined) return;
     this.#owner.notify({ kind: 'cancel', connection: this.#connection, request: target });
     this.#inFlight.over(target);
-    const message = 'the request was cancelled by its client; a write may have happened, or may still happen';
+    const message =
+      'the request was cancelled by its client; a write may have taken effect, or may still do so';
     const body = { kind: 'failed', failure: { code: 'CANCELLED', message } } as const;
     this.#audit.answered(target, body);
     this.#outbox.add({ kind: 'own_answer', request: target, body });

@@ -148,7 +148,7 @@ export class Authentication {
   renew(request: number, token: string): void {
     const { authenticateEveryMs } = this.#setup.limits;
     if (this.#verifying || this.#setup.clock.nowMs() - this.#triedAtMs < authenticateEveryMs) {
-      const message = `a token is being verified, or was less than ${authenticateEveryMs} ms ago: wait`;
+      const message = `a token is being verified, or was verified less than ${authenticateEveryMs} ms ago: try again later`;
       this.#owner.refuse(request, { code: 'TOO_MANY_REQUESTS', message });
       return;
     }
@@ -182,7 +182,7 @@ export class Authentication {
     if (!verdict.ok || before === undefined || principalText(before) === principalText(verdict.identity))
       return verdict;
     return refused(
-      `the token is for ${principalText(verdict.identity)}, but the connection belongs to ${principalText(before)}: connect again to change the principal`,
+      `the token is for ${principalText(verdict.identity)}, but the connection belongs to ${principalText(before)}: reconnect to change the principal`,
     );
   }
 }

@@ -26,13 +26,13 @@ export const parseAuthorities = (realm: string, pem: string): readonly PinnedAut
   if (blocks.length === 0) {
     throw invalid(
       realm,
-      `its issuer holds no PEM certificate: give the file of the CA that signs its agents' certificates`,
+      "its issuer contains no PEM certificate: specify the file of the CA that signs its agents' certificates",
     );
   }
   if (blocks.length > authoritiesMax) {
     throw invalid(
       realm,
-      `its issuer holds ${blocks.length} certificates, at most ${authoritiesMax} are allowed`,
+      `its issuer contains ${blocks.length} certificates, but at most ${authoritiesMax} are allowed`,
     );
   }
   const authorities = latestOfEach(blocks.map((block) => parseAuthority(realm, block)));
@@ -74,7 +74,7 @@ export const refuseSharedKeys = (authorities: readonly PinnedAuthority[]): void 
     if (other !== undefined && other !== realm) {
       throw new FuturestoreError(
         'CONFIGURATION_INVALID',
-        `realms ${other} and ${realm} have the same issuer, so nobody could tell their agents apart: give each its own CA`,
+        `realms ${other} and ${realm} have the same issuer, so their agents cannot be told apart: give each realm its own CA`,
       );
     }
     realmByKey.set(key, realm);

@@ -42,8 +42,7 @@ export const readCertificate = (leaf: X509Certificate, identity: TlsIdentity): C
   } catch {
     return {
       ok: false,
-      problem:
-        'the certificate is not in DER, the strict form of X.509, or its key cannot be read: have it issued again',
+      problem: 'the certificate is not valid DER, or its key cannot be read: reissue it',
     };
   }
 };
@@ -76,13 +75,13 @@ const verdictOn = (leaf: X509Certificate, identity: TlsIdentity): CertificateVer
 
 /** Why an authority's certificate cannot be pinned; undefined if it can. */
 export const authorityProblem = (certificate: X509Certificate): string | undefined => {
-  if (!certificate.ca) return "does not belong to an authority: give the authority's own certificate";
+  if (!certificate.ca) return "is not a CA certificate: use the CA's own certificate";
   try {
     return hasNameConstraints(certificate)
-      ? 'has name constraints, which are not checked here: pin one without them'
+      ? 'has name constraints, which are not supported: use a CA without them'
       : undefined;
   } catch {
-    return 'is not in DER, the strict form of X.509: have it issued again';
+    return 'is not valid DER: reissue it';
   }
 };
 
@@ -141,6 +140,6 @@ export const segmentProblem = (
 ): { readonly ok: false; readonly problem: string } | undefined => {
   if (isSegment(name)) return undefined;
   const shown = JSON.stringify(name.slice(0, 40));
-  const problem = `the ${what} ${shown} is no segment of a key: it must be 1 to 128 of A-Z a-z 0-9 . _ ~ @ : = -, and not . or ..`;
+  const problem = `the ${what} ${shown} is not a valid key segment: it must be 1 to 128 of A-Z a-z 0-9 . _ ~ @ : = -, and not . or ..`;
   return { ok: false, problem };
 };

@@ -192,7 +192,7 @@ export class Realms {
   /** Takes half a millisecond of processor time. */
   async proveToken(token: string, wallMs: number): Promise<Proved<ProvenToken>> {
     const claimed = tokenIssuer(token);
-    if (claimed === undefined) return refused('the token is no JWT with an issuer (iss): get a new one');
+    if (claimed === undefined) return refused('the token is not a JWT with an issuer (iss): get a new one');
     for (const { token: realm } of this.#table.values()) {
       if (realm?.issuer !== claimed.issuer || !claimed.audiences.includes(realm.audience)) continue;
       const verdict = await realm.verify(token, wallMs);
@@ -203,7 +203,7 @@ export class Realms {
         refused(problem, expired ? closeCodes.authenticationExpired : closeCodes.unauthenticated),
       );
     }
-    return refused('no realm accepts tokens of this issuer for this audience: check iss and aud');
+    return refused('no realm accepts tokens from this issuer for this audience: check iss and aud');
   }
 
   /**
@@ -215,10 +215,10 @@ export class Realms {
     if (realm === undefined) {
       const proved = certificate ?? token;
       return proved === undefined
-        ? refused('there is neither a certificate nor a token: connect with one of them')
+        ? refused('the client has neither a certificate nor a token: connect with one of them')
         : ofPrincipal(
             proved,
-            refused('its realm does not exist any more: get a certificate or a token of another realm'),
+            refused("the client's realm no longer exists: get a certificate or a token for another realm"),
           );
     }
     const refusal =
@@ -268,11 +268,11 @@ export class Realms {
     const issuer = realm.authorities.find(({ fingerprint }) => fingerprint === certificate.issuer);
     if (issuer === undefined)
       return refused(
-        'the CA that signed the certificate is no CA of its realm any more: have a new one issued',
+        'the realm no longer trusts the CA that signed the certificate: request a new certificate',
       );
     if (realm.document.tls?.identity !== certificate.namedBy) {
       // The new name is read from the certificate when the agent shows it again.
-      const text = `the realm takes names from another part of certificates (${realm.document.tls?.identity}): connect again`;
+      const text = `the realm now takes names from a different certificate field (${realm.document.tls?.identity}): reconnect`;
       return refused(text, closeCodes.authenticationExpired);
     }
     const { serial, issuedAtMs: fromMs, expiresAtMs: untilMs } = certificate;
@@ -303,7 +303,7 @@ export class Realms {
       realm.listVersion = version;
       // New realms get their lists before they are in force.
       if (this.#table.get(realm.name) === realm) this.#versionChanged();
-      this.#logger.info({ realm: realm.name, file: path }, 'a revocation list was read');
+      this.#logger.info({ realm: realm.name, file: path }, 'loaded a revocation list');
     } catch (error) {
       const problem = error instanceof Error ? error.message : String(error);
       realm.listVersion = version;
@@ -313,8 +313,8 @@ export class Realms {
       this.#logger.error(
         { realm: realm.name, file: path, problem, kept },
         kept
-          ? 'a new revocation list cannot be used: the old one stays in force until it expires'
-          : 'a revocation list cannot be used: no certificate of its realm is accepted',
+          ? 'a new revocation list cannot be used: the previous one stays in effect until it expires'
+          : 'a revocation list cannot be used: all certificates of its realm are refused',
       );
     }
   }
@@ -351,7 +351,7 @@ const ofPrincipal = (
 ): RefusedIdentity =>
   proved === undefined ? refusal : { ...refusal, principal: `${proved.realm}:${proved.name}` };
 
-const instant = (ms: number): string => (Number.isNaN(ms) ? 'no time' : new Date(ms).toISOString());
+const instant = (ms: number): string => (Number.isNaN(ms) ? 'an invalid time' : new Date(ms).toISOString());
 
 /** Undefined for what a server tolerates. A list that is missing or expired never means "not revoked". */
 const pathRefusal = (
@@ -383,10 +383,10 @@ const pathRefusal = (
       if (document.tls?.crl === undefined) return undefined;
       return lists === undefined
         ? unknown("the realm's revocation list cannot be used", "see the server's log")
-        : unknown(`there is no list of ${name()}`);
+        : unknown(`there is no list from ${name()}`);
     case 'list_expired':
       return freshness === 'fresh'
-        ? unknown(`the list of ${name()} expired at ${instant(problem.untilMs)}`)
+        ? unknown(`the list from ${name()} expired at ${instant(problem.untilMs)}`)
         : undefined;
     default:
       return problem satisfies never;
@@ -399,7 +399,7 @@ const tokenRefusal = (realm: Realm, token: ProvenToken, wallMs: number): Refused
     return refused(text, closeCodes.authenticationExpired);
   }
   if (realm.token?.verifiedWith === token.verifiedWith || realm.name !== token.realm) return undefined;
-  const text = 'the keys that verified the token have changed: show the token again';
+  const text = 'the keys that verified the token have changed: present the token again';
   return refused(text, closeCodes.authenticationExpired);
 };
 
@@ -407,7 +407,7 @@ const disagreement = (certificate: ProvenCertificate, token: ProvenToken): Refus
   certificate.realm === token.realm && certificate.name === token.name
     ? undefined
     : refused(
-        `the certificate is for ${certificate.realm}:${certificate.name}, but the token is for ${token.realm}:${token.name}: use two for the same principal, or only one of them`,
+        `the certificate is for ${certificate.realm}:${certificate.name}, but the token is for ${token.realm}:${token.name}: both must be for the same principal, or use only one`,
       );
 
 /** The variables for policies. The name itself is not among them, because policies know it. */
@@ -481,7 +481,7 @@ const refuseSharedIssuers = (realms: readonly TokenRealm[]): void => {
     if (other === undefined) continue;
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
-      `realms ${other.realm} and ${realm.realm} accept tokens of the same issuer for the same audience, so their principals cannot be told apart: give each an audience of its own`,
+      `realms ${other.realm} and ${realm.realm} accept tokens from the same issuer for the same audience, so their principals cannot be told apart: give each realm its own audience`,
     );
   }
 };

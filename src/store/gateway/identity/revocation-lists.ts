@@ -43,7 +43,7 @@ export const readRevocationLists = async ({
   wallMs,
 }: ListFile): Promise<RevocationLists> => {
   if (text.length > charactersMax)
-    throw new Error(`${source} has ${text.length} characters, at most ${charactersMax} are read`);
+    throw new Error(`${source} has ${text.length} characters, but at most ${charactersMax} are allowed`);
   // Lets sockets send what was just written: a revoked connection with unsent data is cut without a reason.
   await setImmediate();
   const lists = new Map<string, VerifiedList>();
@@ -51,22 +51,22 @@ export const readRevocationLists = async ({
     const named = authorities.filter(({ certificate }) => list.namesIssuer(certificate));
     if (named.length === 0) continue;
     const unusable = (problem: string): Error =>
-      new Error(`${source}: the list of ${JSON.stringify(list.issuer)} ${problem}`);
+      new Error(`${source}: the list from ${JSON.stringify(list.issuer)} ${problem}`);
     const signer = named.find(({ certificate }) => list.isSignedBy(certificate) === true);
-    if (signer === undefined) throw unusable('was not signed by the pinned authority of that name');
+    if (signer === undefined) throw unusable("was not signed by the realm's CA of that name");
     const unknown = list.extensions.find(
       ({ oid, critical }) => critical && oid !== crlNumber && oid !== authorityKeyIdentifier,
     );
-    if (unknown !== undefined) throw unusable(`is a partial one (critical extension ${unknown.oid})`);
+    if (unknown !== undefined) throw unusable(`is a partial list (critical extension ${unknown.oid})`);
     const { fromMs, untilMs } = list;
-    if (untilMs === undefined) throw unusable('has no date of its next update');
+    if (untilMs === undefined) throw unusable('has no next update date');
     if (fromMs > wallMs + skewMs)
       throw unusable(`is dated ${new Date(fromMs).toISOString()}, in the future: check the clocks`);
     if (untilMs <= wallMs) throw unusable(`expired at ${new Date(untilMs).toISOString()}`);
     if (fromMs > (lists.get(signer.fingerprint)?.fromMs ?? -Infinity))
       lists.set(signer.fingerprint, { serials: await serialsOf(list, source), fromMs, untilMs });
   }
-  if (lists.size === 0) throw new Error(`${source} has no list of an authority that the realm pins`);
+  if (lists.size === 0) throw new Error(`${source} has no list from any of the realm's CAs`);
   return lists;
 };
 

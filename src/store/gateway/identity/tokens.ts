@@ -68,7 +68,7 @@ export class TokenRealm {
       const all = jwtAlgorithms.join(' ');
       throw invalid(
         realm,
-        `its tokens' algorithms must be some of ${all}, not ${JSON.stringify(weak ?? [])}`,
+        `its token algorithms must be chosen from ${all}, not ${JSON.stringify(weak ?? [])}`,
       );
     }
     this.#algorithms = [...algorithms, ...(algorithms.includes('EdDSA') ? ['Ed25519'] : [])];
@@ -104,18 +104,18 @@ export class TokenRealm {
   #read(payload: JWTPayload): TokenVerdict {
     const name = payload[this.identity];
     if (typeof name !== 'string')
-      return refused(`the token's claim ${this.identity} is no text: it must be a name`);
+      return refused(`the token's claim ${this.identity} is not a string: it must be a name`);
     const unfit = segmentProblem(`token's claim ${this.identity}`, name);
     if (unfit !== undefined) return refused(unfit.problem);
     const { exp, iat, jti } = payload;
-    if (exp === undefined) return refused('the token has no exp: it must say when it expires');
+    if (exp === undefined) return refused('the token has no exp claim: an expiry time is required');
     // The library accepts any number here, also fractions and huge ones, and this one goes into the log.
     const issuedAtMs = iat === undefined ? 0 : Math.max(0, Math.floor(iat * 1000));
     if (!(issuedAtMs <= instantMsMax))
-      return refused("the token's claim iat is no time: it must be in seconds since 1970");
+      return refused("the token's claim iat is not a valid time: it must be in seconds since 1970");
     if (jti !== undefined && !isTokenId(jti))
       return refused(
-        `the token's claim jti must be 1 to ${limits.tokenIdBytesMax} printable ASCII characters, so that it can be revoked by it`,
+        `the token's claim jti must be 1 to ${limits.tokenIdBytesMax} printable ASCII characters, so that the token can be revoked`,
       );
     const token: ProvenToken = {
       realm: this.realm,
@@ -142,7 +142,7 @@ const isTokenId = (jti: unknown): boolean =>
 
 const instantOf = (seconds: unknown): string => {
   const date = new Date(typeof seconds === 'number' ? seconds * 1000 : Number.NaN);
-  return Number.isNaN(date.getTime()) ? 'some time' : date.toISOString();
+  return Number.isNaN(date.getTime()) ? 'an unknown time' : date.toISOString();
 };
 
 /** The library's messages may quote the token, so only their claims and reasons are used. */
@@ -150,23 +150,23 @@ const problemOf = (error: unknown, { issuer, audience, realm }: TokenRealm): str
   const of = `realm ${realm}`;
   if (error instanceof errors.JWTClaimValidationFailed) {
     const claim = `the token's claim ${error.claim}`;
-    if (error.reason === 'missing') return `${claim} is missing: ${of} needs it`;
-    if (error.reason === 'invalid') return `${claim} is no time: it must be in seconds since 1970`;
+    if (error.reason === 'missing') return `${claim} is missing: ${of} requires it`;
+    if (error.reason === 'invalid') return `${claim} is not a valid time: it must be in seconds since 1970`;
     if (error.claim === 'nbf')
       return `${claim} says that it is not valid before ${instantOf(error.payload.nbf)}: check the clocks`;
-    const wanted = `${of} wants issuer ${issuer} and audience ${audience}`;
+    const wanted = `${of} expects issuer ${issuer} and audience ${audience}`;
     return `${claim} is wrong: ${wanted}`;
   }
   if (error instanceof errors.JOSEAlgNotAllowed) return `the token's algorithm is not allowed in ${of}`;
   if (error instanceof errors.JWKSNoMatchingKey)
     return `the token names a key (kid) that ${of} does not have`;
   if (error instanceof errors.JWKSMultipleMatchingKeys)
-    return `several keys of ${of} fit the token: each needs a kid of its own, and the token must name it`;
+    return `several keys of ${of} match the token: each key needs its own kid, and the token must name one`;
   if (error instanceof errors.JWSSignatureVerificationFailed)
-    return `the token's signature is not by a key of ${of}`;
+    return `the token was not signed by a key of ${of}`;
   // The library has errors of its own for all that can be wrong with a token. It looks into a key only when a token needs it.
   if (!(error instanceof errors.JOSEError))
-    return `the key of ${of} for this token is damaged or too short: mend the realm's keys`;
+    return `the key of ${of} for this token is damaged or too short: fix the realm's keys`;
   return 'the token cannot be verified as a JWT: get a new one from its issuer';
 };
 
@@ -186,7 +186,7 @@ const parseKeys = (realm: string, text: string): JWTVerifyGetKey => {
   try {
     keys = JSON.parse(text);
   } catch (error) {
-    throw invalid(realm, 'its keys are not valid JSON: give a JWKS, {"keys": [...]}', error);
+    throw invalid(realm, 'its keys are not valid JSON: provide a JWKS, {"keys": [...]}', error);
   }
   const list: unknown = typeof keys === 'object' && keys !== null && 'keys' in keys ? keys.keys : undefined;
   if (!Array.isArray(list) || list.length === 0 || list.length > keysMax)
@@ -209,9 +209,12 @@ const withEitherName = (key: JWK): JWK => {
 
 const checkKey = (realm: string, index: number, key: unknown): void => {
   if (typeof key !== 'object' || key === null || !('kty' in key))
-    throw invalid(realm, `keys[${index}] is no key: it needs a kty`);
+    throw invalid(realm, `keys[${index}] is not a key: it needs a kty`);
   if (key.kty === 'oct' || 'd' in key || 'k' in key)
-    throw invalid(realm, `keys[${index}] is a secret key: give its public half only, and make a new key`);
+    throw invalid(
+      realm,
+      `keys[${index}] is a secret key: generate a new key pair, and provide only the public key`,
+    );
 };
 
 /** Used to find the realm that has to verify the token. Nothing in it can be trusted yet. */

@@ -109,8 +109,8 @@ export class HeldMemory {
   refusal(code: 'LIMIT_EXCEEDED' | 'TOO_MANY_REQUESTS', need: string): Failure {
     const usedBytes = (this.#principal?.kibibytes ?? 0) * 1024;
     const message =
-      `${need}, and the principal takes up ${usedBytes} of the ${this.#bytesMax} bytes that it may have at a server, ` +
-      'over all of its connections: end awaits or subscriptions, or read the answers that are under way, then ask again';
+      `${need}, and the principal already uses ${usedBytes} of the ${this.#bytesMax} bytes that it is allowed on each server, ` +
+      'across all of its connections: cancel awaits or subscriptions, or read the pending responses, then retry';
     return { code, message };
   }
 

@@ -49,12 +49,12 @@ export class IdentityRefusal {
     if (code === closeCodes.revoked)
       this.#setup.logger.warn(
         { audit: 'revoked', ...fields },
-        'a connection with a revoked credential is closed',
+        'closed a connection with a revoked credential',
       );
     else
       this.#setup.logger.warn(
         { audit: 'ended', ...fields },
-        'a connection whose identity is no longer valid is closed',
+        'closed a connection whose identity is no longer valid',
       );
   }
 }

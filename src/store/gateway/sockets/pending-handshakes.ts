@@ -58,7 +58,8 @@ export class PendingHandshakes {
       nowMs,
       nextTurn: setImmediate,
       begin: (socket) => this.#begin(socket),
-      tooLate: (socket) => this.#refuse(socket, 'capacity', 'it waited too long for a TLS handshake'),
+      tooLate: (socket) =>
+        this.#refuse(socket, 'capacity', 'the connection was queued too long for a TLS handshake'),
     });
   }
 
@@ -111,7 +112,7 @@ export class PendingHandshakes {
       Math.max(1, limits.unauthenticatedMax - unidentifiedElsewhere()),
     );
     if (evicted === undefined) return;
-    const problem = 'too many connections have no identity, and this one had waited longest';
+    const problem = 'too many connections are unauthenticated, and this one was the oldest';
     this.#options.connectionRefused('capacity', problem, this.remoteOf(evicted));
   }
 
@@ -153,7 +154,7 @@ export class PendingHandshakes {
     this.#stopReading(socket);
     this.#unidentified.leave(socket);
     if (this.#queue.enter(socket)) return;
-    this.#refuse(socket, 'capacity', 'too many connections wait for a TLS handshake');
+    this.#refuse(socket, 'capacity', 'too many connections are queued for a TLS handshake');
   }
 
   #begin(socket: Socket): void {
@@ -165,8 +166,8 @@ export class PendingHandshakes {
   #tooSlow({ socket, header }: SilentSocket): void {
     const { tlsHandshakeMs } = this.#options.limits;
     if (header === undefined)
-      this.#refuse(socket, 'tls', `no TLS handshake began within ${tlsHandshakeMs} ms`);
-    else this.#refuse(socket, 'proxy', `no complete PROXY header came within ${tlsHandshakeMs} ms`);
+      this.#refuse(socket, 'tls', `no TLS handshake started within ${tlsHandshakeMs} ms`);
+    else this.#refuse(socket, 'proxy', `no complete PROXY header received within ${tlsHandshakeMs} ms`);
   }
 
   #refuse(socket: Socket, stage: RefusalStage, problem: string): void {

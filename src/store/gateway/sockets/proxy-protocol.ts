@@ -47,7 +47,7 @@ export const readProxyHeader = (bytes: Uint8Array): ProxyHeader => {
   for (const [index, expected] of signature.entries()) {
     if (index >= bytes.length) return incomplete;
     if (bytes[index] !== expected)
-      return refused('the connection does not begin with a PROXY header of version 2');
+      return refused('the connection does not start with a version 2 PROXY header');
   }
   if (bytes.length < fixedBytes) return incomplete;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -89,7 +89,7 @@ const addressed = (
 ): ProxyHeader => {
   const bytes = 2 * addressBytes + 4;
   if (variable.length < bytes)
-    return refused(`the PROXY header has ${variable.length} bytes, its addresses need ${bytes}`);
+    return refused(`the PROXY header has ${variable.length} bytes, but its addresses need ${bytes}`);
   if (!areTlvs(variable.subarray(bytes)))
     return refused('the PROXY header has invalid fields after its addresses');
   const view = new DataView(variable.buffer, variable.byteOffset, variable.byteLength);

@@ -40,7 +40,7 @@ export class RefusalLog {
   socket(stage: RefusalStage, problem: string, remote: string | undefined): void {
     const suppressed = this.#count(stage);
     if (suppressed === undefined) return;
-    this.#options.logger.info({ stage, problem, remote, ...suppressed }, 'a socket was turned away');
+    this.#options.logger.info({ stage, problem, remote, ...suppressed }, 'refused a connection');
   }
 
   identity({ stage, principal = 'nobody', problem, remote, code, connection }: RefusedConnection): void {
@@ -57,7 +57,7 @@ export class RefusalLog {
         code,
         ...suppressed,
       },
-      'an agent was turned away',
+      'refused an agent',
     );
   }
 

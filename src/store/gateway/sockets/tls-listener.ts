@@ -40,8 +40,8 @@ import { fileReader, lookEveryMs } from '../watched-files.ts';
 
 const codecNames = codecs.map((codec) => codec.subprotocol).join(' and ');
 
-const upgradeText = `This is Futurestore's port for agents: it speaks WebSocket only (${codecNames}, GET / with Upgrade).
-Use the command futurestore or the client library; operators find /livez, /readyz and /metrics on the admin port.
+const upgradeText = `This is Futurestore's port for agents: it accepts only WebSocket connections (${codecNames}, GET / with Upgrade).
+Use the futurestore command or the client library. /livez, /readyz and /metrics are on the admin port.
 `;
 
 /** For the headers of an upgrade. Certificates are not part of it. */
@@ -162,7 +162,7 @@ export class TlsListener implements AgentListener {
     } catch (error) {
       this.#certificate = before;
       const why = error instanceof Error ? error.message : String(error);
-      const text = `the certificate for agents cannot be used: ${why}; give a certificate and its key`;
+      const text = `the certificate for agents cannot be used: ${why}; provide a certificate and its key`;
       throw new FuturestoreError('CONFIGURATION_INVALID', text, { cause: error });
     }
   }
@@ -254,7 +254,7 @@ export class TlsListener implements AgentListener {
     });
     this.#server.on('error', (error) => {
       // Errors of `listen` itself are reported to its caller.
-      if (this.#accepting) this.#setup.logger.error({ err: error }, 'accepting agents failed');
+      if (this.#accepting) this.#setup.logger.error({ err: error }, 'failed to accept agent connections');
     });
     this.#server.on('drop', (data) => this.#refused('capacity', tooMany, data?.remoteAddress));
     this.#server.on('tlsClientError', (error: Error & { code?: string }, socket) => {
@@ -270,7 +270,7 @@ export class TlsListener implements AgentListener {
       try {
         this.#upgrade(request, socket, head);
       } catch (error) {
-        this.#setup.logger.error({ err: error }, 'a bug: an upgrade failed');
+        this.#setup.logger.error({ err: error }, 'internal error during a WebSocket upgrade');
         socket.destroy();
       }
     });
@@ -363,17 +363,16 @@ export class TlsListener implements AgentListener {
   #upgradeProblem(request: IncomingMessage): { readonly status: string; readonly text: string } | undefined {
     if (request.method !== 'GET')
       return { status: '405 Method Not Allowed', text: 'only GET may be upgraded' };
-    if (request.url !== '/')
-      return { status: '404 Not Found', text: "agents connect to '/': leave out the path" };
+    if (request.url !== '/') return { status: '404 Not Found', text: "agents connect to '/': omit the path" };
     const { origin } = request.headers;
     if (origin !== undefined && !this.#origins.has(origin)) {
-      const text = `pages of the origin ${printable(origin)} may not connect: add it to agents.origins if they should`;
+      const text = `the origin ${printable(origin)} is not allowed to connect: add it to agents.origins to allow it`;
       return { status: '403 Forbidden', text };
     }
     const offered = request.headers['sec-websocket-protocol'];
     if (codecAmong(offeredBy(request)) !== undefined) return undefined;
     const said = offered === undefined ? 'no subprotocol' : `only ${printable(offered)}`;
-    const text = `VERSION_NOT_SUPPORTED: the client offers ${said}, but this server speaks ${codecNames}: use a client of this version`;
+    const text = `VERSION_NOT_SUPPORTED: the client offers ${said}, but this server supports ${codecNames}: use a client of this version`;
     return { status: '400 Bad Request', text };
   }
 
@@ -387,7 +386,7 @@ export class TlsListener implements AgentListener {
     const { connectionsMax, retryAfterMs } = this.#setup.limits;
     this.#refused('capacity', 'too many connections are open', this.#pendingHandshakes.remoteOf(socket));
     const seconds = retryAfterSeconds(retryAfterMs);
-    const text = `UNAVAILABLE: ${connectionsMax} connections are open, which is the maximum: try another server, or come back in ${seconds} s`;
+    const text = `UNAVAILABLE: ${connectionsMax} connections are open, which is the maximum: try another server, or retry in ${seconds} s`;
     endWithStatus(socket, '503 Service Unavailable', text, `Retry-After: ${seconds}\r\n`);
   }
 
@@ -440,8 +439,8 @@ const codecAmong = (offered: Iterable<string>): FrameCodec | undefined => {
 /** Why a connection without an identity is refused, for the person who configured its certificate. */
 const certificateProblem = (leaf: X509Certificate | undefined): string =>
   leaf === undefined
-    ? 'a client certificate of a realm is required'
-    : `the client certificate (${printable(leaf.subject)}) was signed by no CA of a realm: have it issued by one`;
+    ? 'a client certificate from one of the realms is required'
+    : `the client certificate (${printable(leaf.subject)}) was not signed by the CA of any realm: request one from a realm's CA`;
 
 /** OpenSSL takes at most 32 bytes. */
 const sessionContextOf = (clusterId: string): string =>

@@ -121,7 +121,7 @@ class GatewayThreads implements AgentGateway, ThreadLinkOwner {
     if (others.length > 0) {
       if (descriptor === undefined)
         throw new Error(
-          'this version of Node.js does not tell the descriptor of a listening socket: set gateway.workers to 1',
+          'this version of Node.js does not expose the descriptor of a listening socket: set gateway.workers to 1',
         );
       this.#descriptor = descriptor;
       for (const link of others) {

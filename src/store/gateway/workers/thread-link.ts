@@ -68,7 +68,7 @@ export class ThreadLink implements DeliveryGateway {
       hearing((item) => this.#take(item)),
     );
     worker.on('error', (error) => this.#died(error));
-    worker.on('exit', (code) => this.#died(new Error(`it ended with code ${code}`)));
+    worker.on('exit', (code) => this.#died(new Error(`it exited with code ${code}`)));
   }
 
   /** As of the last report. */
@@ -92,15 +92,15 @@ export class ThreadLink implements DeliveryGateway {
       this.#gateway.send([toGateway.tick]);
     } else if (this.#unanswered === silentSecondsToWarn + 1) {
       const fields = { thread: this.place, agents: this.#connections, seconds: silentSecondsToWarn };
-      this.#owner.logger.error(fields, 'a gateway thread does not answer: its agents are not served');
+      this.#owner.logger.error(fields, 'a gateway thread is unresponsive: its agents are not being served');
     } else if (this.#unanswered > silentSecondsMax) {
-      this.#died(new Error(`it has not answered for ${silentSecondsMax} s`));
+      this.#died(new Error(`it has been unresponsive for ${silentSecondsMax} s`));
     }
   }
 
   /** Resolves with the result of the call, or rejects with its error. */
   call<Name extends CallName>(name: Name, argument: Calls[Name]['argument']): Promise<Calls[Name]['result']> {
-    if (this.#ended) return Promise.reject(new Error(`gateway thread ${this.place} has ended`));
+    if (this.#ended) return Promise.reject(new Error(`gateway thread ${this.place} has exited`));
     this.#lastCall += 1;
     const number = this.#lastCall;
     this.#gateway.send([toGateway.call, number, name, argument]);
@@ -143,7 +143,7 @@ export class ThreadLink implements DeliveryGateway {
   /** The thread is alive, even if it has not answered the last tick. */
   #heard(): void {
     if (this.#unanswered > silentSecondsToWarn)
-      this.#owner.logger.info({ thread: this.place }, 'a gateway thread answers again');
+      this.#owner.logger.info({ thread: this.place }, 'a gateway thread is responding again');
     this.#unanswered = Math.min(this.#unanswered, 1);
   }
 

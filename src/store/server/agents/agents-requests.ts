@@ -75,7 +75,7 @@ export class AgentsRequests {
   #drain(inFlight: InFlight, { member, graceMs, end }: DrainRequest): void {
     const { membership, answer } = this.#options;
     if (!membership.directory.current.some(({ id }) => id === member)) {
-      answer(inFlight, failed('DRAIN_REFUSED', `there is no member ${member}: see the list of members`));
+      answer(inFlight, failed('DRAIN_REFUSED', `there is no member ${member}: see futurestore member list`));
       return;
     }
     const drain: AgentsOrder = { kind: 'drain', ...(graceMs !== undefined && { graceMs }) };
@@ -140,7 +140,7 @@ export class AgentsRequests {
     const { self, drain, membership, environment, electionTimeoutMs } = this.#options;
     if (member === self) return drain.carryOut(order, (outcome) => done(this.#resultOf(member, outcome)));
     if (!membership.isReachable(member)) {
-      const message = `${this.#titleOf(member)} is not in touch with the server that was asked: ask another one, or look at why it cannot be reached`;
+      const message = `${this.#titleOf(member)} is unreachable from the server that received the request: try another server, or check the connection between them`;
       return done({ code: 'UNAVAILABLE', message });
     }
     this.#lastId += 1;
@@ -168,7 +168,7 @@ export class AgentsRequests {
     this.#asked = this.#asked.filter(({ untilMs }) => nowMs < untilMs);
     for (const asked of this.#asked) if (nowMs >= asked.againMs) this.#send(asked, nowMs);
     for (const { member, done } of late) {
-      const message = `${this.#titleOf(member)} did not answer within ${patience} election timeouts: ask again, which is harmless`;
+      const message = `${this.#titleOf(member)} did not answer within ${patience} election timeouts: it is safe to retry`;
       done({ code: 'UNAVAILABLE', message });
     }
   }
@@ -213,7 +213,7 @@ export class AgentsRequests {
   #resultOf(member: number, outcome: AgentsOutcome): Result {
     const { refusal } = outcome;
     if (refusal === undefined) return { outcome };
-    return { code: 'DRAIN_REFUSED', message: `${this.#titleOf(member)} refuses: ${refusal}` };
+    return { code: 'DRAIN_REFUSED', message: `${this.#titleOf(member)} refused: ${refusal}` };
   }
 
   #titleOf(member: number): string {

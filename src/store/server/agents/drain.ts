@@ -37,7 +37,7 @@ const nobody: AgentsDoor = {
 };
 
 const nowhereToGo =
-  'no other server that takes agents is in touch with it, so they would have nowhere to go: start one, or end a drain, first';
+  'it cannot reach any other server that accepts agents, so its agents would have nowhere to go: start a server or end a drain first';
 
 /**
  * Orders to two servers may cross each other, so that neither server knows about the other's drain. This is assumed for
@@ -51,9 +51,9 @@ const hearingShare = 0.25;
 /** If no server takes agents for this long, a drained one does. By then a server that was only restarted is back. */
 const nobodyMsMax = 30_000;
 
-const drainedAgain = 'another drain was begun while this one was being ended, and stays in force';
+const drainedAgain = 'another drain started while this one was being ended, and stays in effect';
 
-const stopping = 'its process is stopping, and takes no more agents';
+const stopping = 'it is stopping, and no longer accepts agents';
 
 const endedAgain = 'the drain was ended before a leader was found';
 
@@ -140,7 +140,7 @@ export class Drain {
         // A stop has its own grace, and would be ended as hung if it took longer.
         if (!this.#stops)
           this.#begin(order.graceMs ?? departureGraceMs(agents)).catch((error: unknown) => {
-            this.#options.logger.error({ err: error }, 'agents cannot be sent away');
+            this.#options.logger.error({ err: error }, 'failed to move agents to other servers');
           });
         const fromMs = nowMs + hearingShare * electionTimeoutMs;
         this.#asked.push({ done, agents, fromMs, untilMs: nowMs + electionTimeoutMs });
@@ -151,7 +151,7 @@ export class Drain {
         this.#end(done);
         return;
       case 'move':
-        if (this.isOn) return done(this.#outcome('it is drained: all of its agents are to leave'));
+        if (this.isOn) return done(this.#outcome('it is drained, so all of its agents are already leaving'));
         this.#sendAway(order, done);
         return;
       default:
@@ -174,7 +174,7 @@ export class Drain {
     this.#handsOverUntilMs = -Infinity;
     this.#handOver(environment.monotonicMs());
     announce();
-    logger.info({ agents: this.#options.agents(), graceMs }, 'this server takes no agents any more');
+    logger.info({ agents: this.#options.agents(), graceMs }, 'this server no longer accepts agents');
     this.#leaving = new WorkLog(this.#options, 'agents are still leaving');
     // The next call of the door does not wait for this one: a drain may be ended before all agents have left.
     return new Promise((resolve, reject) => {
@@ -229,7 +229,7 @@ export class Drain {
     if (!crossed && nowMs - this.#aloneSinceMs < (1 + before) * nobodyMsMax) return;
     this.#aloneSinceMs = nowMs;
     this.#begunAtMs = -Infinity;
-    logger.warn({ drained }, 'no other server takes agents: the drain of this one is ended');
+    logger.warn({ drained }, 'no other server accepts agents: ending the drain of this server');
     this.#refuse(nowhereToGo);
     this.#end(() => {});
   }
@@ -272,7 +272,7 @@ export class Drain {
       try {
         await this.#door.admit();
       } catch (error) {
-        logger.error({ err: error }, 'agents cannot be taken again');
+        logger.error({ err: error }, 'failed to accept agents again');
         const why = error instanceof Error ? error.message : String(error);
         const refusal = `it cannot listen for agents again, and stays drained: ${why}`;
         return guard(() => done(this.#outcome(refusal)));
@@ -288,7 +288,7 @@ export class Drain {
     this.#graceMs = undefined;
     raft.step({ kind: 'reluctance', reluctant: false });
     announce();
-    logger.info({}, 'this server takes agents again');
+    logger.info({}, 'this server accepts agents again');
     // Open orders must be answered here, since `tick` does nothing any more.
     this.#refuse(endedAgain);
     done(this.#outcome(undefined));
@@ -298,14 +298,14 @@ export class Drain {
     const { logger, guard } = this.#options;
     this.#atDoor(async () => {
       const agents = await this.#door.sendAway(moves, graceMs);
-      logger.info({ agents, graceMs }, 'agents are asked to go to servers that have fewer');
+      logger.info({ agents, graceMs }, 'moving agents to servers that have fewer');
       guard(() => done({ ...this.#outcome(undefined), agents, graceMs }));
     });
   }
 
   #atDoor(work: () => Promise<void>): void {
     this.#doorWork = this.#doorWork.then(work).catch((error: unknown) => {
-      this.#options.logger.error({ err: error }, 'a gateway has failed to carry out an order');
+      this.#options.logger.error({ err: error }, 'a gateway failed to drain, admit or move agents');
     });
   }
 

@@ -29,8 +29,8 @@ export const memberBehind = (
   if (member === undefined) return undefined;
   const { id, name } = member;
   return membership.versionOf(id) === undefined
-    ? `${name} (member ${id}) is not in touch with this server, and may run a version that does not know this: start it, replace it if it is lost, or ask another server`
-    : `${name} (member ${id}) runs a version that does not know this: upgrade all servers first`;
+    ? `${name} (member ${id}) is unreachable from this server, and may run a version that does not support this request: start it, replace it if it is lost, or try another server`
+    : `${name} (member ${id}) runs a version that does not support this request: upgrade all servers first`;
 };
 
 /**

@@ -64,12 +64,12 @@ export class Leadership {
   request(inFlight: InFlight, member: number | undefined): void {
     const { membership, environment, electionTimeoutMs, soft } = this.#options;
     if (member !== undefined && !allVoters(membership.configuration).includes(member)) {
-      const message = `member ${member} does not vote, so it cannot lead: see the list of members`;
+      const message = `member ${member} is not a voter, so it cannot lead: see futurestore member list`;
       this.#options.answer(inFlight, { kind: 'failed', failure: { code: 'MEMBERSHIP_REFUSED', message } });
       return;
     }
     if (member !== undefined && this.#options.isDraining(member)) {
-      const message = `member ${member} is drained, and would hand leadership over again: end its drain first`;
+      const message = `member ${member} is drained, and would give up leadership again: end its drain first`;
       this.#options.answer(inFlight, { kind: 'failed', failure: { code: 'MEMBERSHIP_REFUSED', message } });
       return;
     }
@@ -100,8 +100,8 @@ export class Leadership {
         return false;
       }
       if (nowMs >= asked.untilMs) {
-        const whom = asked.target === undefined ? 'no other member' : `member ${asked.target}`;
-        const message = `${whom} leads after ${patience} election timeouts: it may be behind, or out of reach`;
+        const whom = asked.target === undefined ? 'another member' : `member ${asked.target}`;
+        const message = `leadership did not move to ${whom} within ${patience} election timeouts: it may be behind or unreachable`;
         answer(asked.inFlight, { kind: 'failed', failure: { code: 'UNAVAILABLE', message } });
         return false;
       }
@@ -181,7 +181,10 @@ export class Leadership {
     const target = this.#mostUpToDate()?.id;
     if (target === undefined) return;
     this.#handedOverMs = nowMs;
-    logger.warn({ lateMs, diskBusyMs, to: target }, 'this server is too slow to lead and hands over');
+    logger.warn(
+      { lateMs, diskBusyMs, to: target },
+      'this server is too slow to lead: transferring leadership',
+    );
     raft.step({ kind: 'transfer_leader', target });
   }
 

@@ -166,12 +166,12 @@ export class Membership {
     if (!isKnown && this.#directory.isGone(member)) return this.#refusalOfGone(member);
     if (!isKnown && !this.#directory.has(member) && this.#isFounderOfAnother(presence)) {
       const reason =
-        `member ${member} is not known here as a member, and has begun a cluster of its own: ` +
+        `member ${member} is not a known member, and has started its own cluster: ` +
         'add it, and start it with --join on an empty data directory';
       return { reason, removed: false };
     }
     if (!isKnown && !this.#takeProvisionally(member, presence)) {
-      const reason = `member ${member} is not known here as a member: it has to be added`;
+      const reason = `member ${member} is not a known member: add it first`;
       return { reason, removed: false };
     }
     const refusal = this.#memory.refusalOf(member, store().server(member), presence);
@@ -193,7 +193,10 @@ export class Membership {
     if (!isMemberName(name)) return false;
     if (!this.#directory.takeProvisionally(member, name, address)) return false;
     const { environment, logger } = this.#options;
-    logger.info({ peer: member, name, address }, 'a server that is not known here (yet) is linked');
+    logger.info(
+      { peer: member, name, address },
+      'provisionally accepted a server that is not yet a known member',
+    );
     this.#strangersMs.set(member, environment.monotonicMs());
     this.#follow();
     return true;
@@ -231,7 +234,7 @@ export class Membership {
     const { logger, onRemoved, self } = this.#options;
     logger.warn(
       { code: 'MEMBER_REMOVED', member: self, reason },
-      'this server has been removed from the cluster; its data directory is of no use any more',
+      'this server has been removed from the cluster; its data directory can no longer be used',
     );
     onRemoved(reason);
   }
@@ -354,7 +357,7 @@ export class Membership {
     if (nameless.length === 0) return;
     this.#options.logger.warn(
       { members: nameless.map(({ id }) => id) },
-      'the addresses of these members are not known here: add them to cluster.members of the configuration file',
+      'the addresses of these members are unknown: add them to cluster.members in the configuration file',
     );
   }
 
@@ -404,6 +407,6 @@ export class Membership {
   dropped({ reason }: Dropped): void {
     if (this.#refusedFor === reason) return;
     this.#refusedFor = reason;
-    this.#options.logger.debug({ reason }, 'the change of members cannot be begun yet; it is tried again');
+    this.#options.logger.debug({ reason }, 'the membership change cannot start yet; retrying');
   }
 }

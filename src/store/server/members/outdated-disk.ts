@@ -46,8 +46,8 @@ export class OutdatedDisk {
     onFound();
     const error = new FuturestoreError(
       'DATA_OUTDATED',
-      `The data of this server must not be used any more: ${reason}. ` +
-        `Move its data directory away and replace the member (futurestore member replace ${self}); the others have its data.`,
+      `The data of this server must no longer be used: ${reason}. ` +
+        `Move its data directory aside and replace the member (futurestore member replace ${self}); the other servers have the data.`,
     );
     this.#end(reason)
       .catch((cause: unknown) => {

@@ -76,7 +76,7 @@ const decoded = <Value>(key: string, bytes: Uint8Array, form: v.GenericSchema<un
   } catch (cause) {
     throw new FuturestoreError(
       'DATA_DAMAGED',
-      `The record "${key}" about a peer is not valid: replace this member, the others have its data`,
+      `The peer record "${key}" is not valid: replace this member; the other servers have the data`,
       { cause },
     );
   }

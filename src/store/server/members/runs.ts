@@ -70,7 +70,7 @@ interface Refusal {
 const refusalBy = (member: number, known: KnownRun | undefined, now: DiskOfRun): Refusal | undefined => {
   if (known === undefined) return undefined;
   if (!Buffer.from(known.diskId).equals(now.diskId)) {
-    const reason = `member ${member} has come back with another data directory than the cluster knows: ${advice}`;
+    const reason = `member ${member} has come back with a different data directory: ${advice}`;
     return { reason, forGood: true };
   }
   const finding = findingOf(known.run, now);
@@ -80,17 +80,17 @@ const refusalBy = (member: number, known: KnownRun | undefined, now: DiskOfRun):
       return undefined;
     case 'left out': {
       const reason =
-        `member ${member} has come back with data that may be an older copy: its list of starts is too short to show ` +
-        `start ${knownStarts}, the last one known here. It is admitted when a later start becomes known here; otherwise replace it`;
+        `member ${member} has come back with data that may be an older copy: its start history is too short to include ` +
+        `start ${knownStarts}, the last one known to this server. It will be admitted once this server learns of a later start; otherwise replace it`;
       return { reason, forGood: false };
     }
     case 'not had': {
       const why =
         starts > knownStarts
-          ? `start ${starts}, but not after the start ${knownStarts} that the cluster has seen`
+          ? `start ${starts}, which does not follow from start ${knownStarts} that the cluster has seen`
           : starts === knownStarts
             ? `start ${starts}, but the cluster has seen a start ${starts} from another copy`
-            : `start ${starts}, the cluster has seen start ${knownStarts}`;
+            : `start ${starts}, but the cluster has seen start ${knownStarts}`;
       const reason = `member ${member} has come back with an older copy of its data (${why}): ${advice}`;
       return { reason, forGood: true };
     }
@@ -303,7 +303,7 @@ const isAnother = (
 
 /** What a disk lacks of what its server has acknowledged; undefined if nothing is missing. */
 const missingFrom = ({ term, lastIndex }: PeerPresence['standing'], told: Told): string | undefined => {
-  if (term < told.term) return `it knows term ${term} and has been heard in term ${told.term}`;
+  if (term < told.term) return `its term is ${term}, but it has sent messages in term ${told.term}`;
   const has = term === told.term ? Math.max(told.indexInTerm, told.applied) : told.applied;
-  return lastIndex < has ? `its log ends at ${lastIndex}, and it has acknowledged ${has}` : undefined;
+  return lastIndex < has ? `its log ends at ${lastIndex}, but it has acknowledged ${has}` : undefined;
 };

@@ -54,7 +54,7 @@ const received = (from: number, encoded: Uint8Array): EncodedCommand | string =>
   try {
     const command = decodeCommand(encoded);
     const { member } = command.origin;
-    return member === from ? { command, encoded } : `a command in the name of member ${member}`;
+    return member === from ? { command, encoded } : `a command on behalf of member ${member}`;
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }
@@ -126,10 +126,17 @@ export class Commands {
       return encoded;
     } catch (cause) {
       const why = cause instanceof Error ? cause.message : String(cause);
-      this.#options.logger.error({ kind: command.kind, problem: why }, 'a bug: a command cannot be sent');
-      throw new FuturestoreError('INTERNAL', `a bug: a ${command.kind} could not be read back (${why})`, {
-        cause,
-      });
+      this.#options.logger.error(
+        { kind: command.kind, problem: why },
+        'internal error: a command cannot be sent',
+      );
+      throw new FuturestoreError(
+        'INTERNAL',
+        `internal error: a ${command.kind} command could not be decoded (${why})`,
+        {
+          cause,
+        },
+      );
     }
   }
 
@@ -142,10 +149,7 @@ export class Commands {
       const command = received(from, encoded);
       if (typeof command !== 'string') this.#foreign.push(command);
       else
-        this.#options.logger.error(
-          { peer: from, problem: command },
-          'dropped a command that a peer has forwarded',
-        );
+        this.#options.logger.error({ peer: from, problem: command }, 'dropped a command forwarded by a peer');
     }
   }
 
@@ -256,7 +260,7 @@ export class Commands {
   dropped(dropped: Dropped): void {
     const offered = this.#offered.get(dropped.token);
     if (offered === undefined)
-      throw new Error(`raft dropped proposal ${dropped.token}, which this turn did not offer`);
+      throw new Error(`raft dropped proposal ${dropped.token}, which this iteration did not offer`);
     this.#offered.delete(dropped.token);
     // Raft drops the entries of one turn in their order, so appending keeps the order.
     this.#returned.own.push(...offered.own);

@@ -25,7 +25,7 @@ export interface MemberRequestsOptions {
   readonly raft: Raft;
 }
 
-const notHeardYet = 'this server has not heard from the cluster yet: ask another one';
+const notHeardYet = 'this server has not heard from the cluster yet: try another server';
 
 const majorityOf = (count: number): number => Math.floor(count / 2) + 1;
 
@@ -124,10 +124,10 @@ export class MemberRequests {
     if (isAskedAgain && alike.member !== replaces) return undefined;
     for (const other of membership.directory.current) {
       if (other.id === replaces || this.#recordOf(other.id)?.wanted === 'removed') continue;
-      const advice = 'take another one, or replace that member';
-      if (other.name === name) return `the name ${name} is that of member ${other.id}: ${advice}`;
+      const advice = 'choose another one, or replace that member';
+      if (other.name === name) return `the name ${name} is already used by member ${other.id}: ${advice}`;
       if (other.peersAddress === peersAddress)
-        return `the peers' address ${peersAddress} is that of member ${other.id} (${other.name}): ${advice}`;
+        return `the peer address ${peersAddress} is already used by member ${other.id} (${other.name}): ${advice}`;
     }
     return replaces === undefined ? undefined : this.#problemWithReplacing(replaces);
   }
@@ -137,9 +137,9 @@ export class MemberRequests {
     const unknown = this.#problemWithId(member);
     if (unknown !== undefined) return unknown;
     if (this.#recordOf(member)?.wanted === 'removed')
-      return `member ${member} is being removed already: add a new member`;
+      return `member ${member} is already being removed: add a new member`;
     const voters: readonly number[] = membership.configuration.voters;
-    if (!voters.includes(member)) return `member ${member} does not vote: remove it and add a new one`;
+    if (!voters.includes(member)) return `member ${member} is not a voter: remove it and add a new one`;
     return this.#problemWithLoss(member, 1);
   }
 
@@ -149,11 +149,11 @@ export class MemberRequests {
     const unknown = this.#problemWithId(member);
     if (unknown !== undefined) return unknown;
     if (this.#recordOf(member)?.wanted === 'removed') return `member ${member} is being removed`;
-    if (voters.some((id) => id === member)) return `member ${member} votes already`;
+    if (voters.some((id) => id === member)) return `member ${member} is already a voter`;
     if (!learners.some((id) => id === member))
-      return `member ${member} is no learner yet: wait until the change that adds it is carried out`;
+      return `member ${member} is not a learner yet: wait until it has been added`;
     if (!membership.isReachable(member))
-      return `member ${member} is not reachable from here: start it, or look at why it cannot be reached`;
+      return `member ${member} is not reachable from this server: start it, or check the connection to it`;
     const lag = this.#lagOf(member);
     if (lag > promotionLagMax)
       return `member ${member} is ${lag} entries behind, more than ${promotionLagMax}: wait until it has caught up`;
@@ -174,13 +174,13 @@ export class MemberRequests {
     const { membership } = this.#options;
     const remaining = membership.wanted.voters.filter((id) => id !== member);
     const count = remaining.length + added;
-    if (count === 0) return `member ${member} is the last one that votes: a cluster needs one`;
+    if (count === 0) return `member ${member} is the last voter: a cluster needs at least one`;
     const reachable = remaining.filter((id) => membership.isReachable(id)).length;
     const needed = majorityOf(count);
     if (reachable >= needed) return undefined;
     return (
       `without member ${member} there would be ${count} voters, of which ${needed} are needed and ${reachable} are ` +
-      'reachable: bring back the others first'
+      'reachable: bring the other servers back first'
     );
   }
 
@@ -189,7 +189,7 @@ export class MemberRequests {
     if (directory.has(member)) return undefined;
     return directory.isGone(member)
       ? `member ${member} has left the cluster, or is about to`
-      : `there is no member ${member}: see the list of members`;
+      : `there is no member ${member}: see futurestore member list`;
   }
 
   #recordOf(member: number): MemberRecord | undefined {

@@ -57,7 +57,7 @@ export class OwnAwaits {
   /** `done` is called in a later turn. Never, if a gateway does not answer. */
   ask({ pattern, after, limit }: Omit<WaitsQuestion, 'id'>, done: Done): void {
     const parsed = parsePattern(pattern);
-    if (!parsed.ok) throw new Error(`a question about awaits with the pattern ${pattern} was let pass`);
+    if (!parsed.ok) throw new Error(`a waits request with the invalid pattern ${pattern} was not refused`);
     const place = placeFromText(after);
     const search = this.#options.feed.searchWaits({
       pattern: parsed.pattern,

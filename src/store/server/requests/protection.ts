@@ -42,7 +42,7 @@ export const protectionFailure = (
     const earlier = [...commands.pendingOperations(session), ...operations.slice(0, index)];
     if (earlier.some((one) => one.key === key && removesValue(one))) continue;
     const [state, remedy] = losesSeal
-      ? ['sealed', 'name its readers again']
+      ? ['sealed', 'specify its readers again']
       : ['sensitive', 'mark it as sensitive'];
     const message = `${key} is ${state}, and the new value is not: ${remedy}, or delete the key first to drop the protection`;
     return { code: 'INVALID_ARGUMENT', message, operation: index };

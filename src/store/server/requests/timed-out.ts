@@ -11,11 +11,11 @@ export const timedOut = (request: GatewayRequest): Failure => ({
 const timedOutText = (request: GatewayRequest): string => {
   const { kind } = request;
   if (kind === 'write')
-    return 'the write was not confirmed within its timeout and may still happen: send it again with its sequence number, or read the key';
+    return 'the write was not confirmed within its timeout and may still take effect: resend it with the same sequence number, or read the key';
   if (kind !== 'session_open' && kind !== 'session_close') {
     const { checkWith } = requestKinds[kind];
     if (checkWith !== undefined)
-      return `the ${kind} was not confirmed within its timeout and may still happen: check with ${checkWith}`;
+      return `the ${kind} was not confirmed within its timeout and may still take effect: check with ${checkWith}`;
   }
   return `the ${kind} was not answered within its timeout`;
 };

@@ -38,8 +38,8 @@ interface Asked {
   readonly untilMs: number;
 }
 
-const behind = 'it runs a version that cannot tell who waits there: upgrade it';
-const unreachable = 'it is not in touch with the server that was asked';
+const behind = 'it runs a version that cannot list waits: upgrade it';
+const unreachable = 'it is unreachable from the server that received the request';
 const late = `it did not answer within ${answerMsMax / 1000} s`;
 
 export class WaitsRequests {

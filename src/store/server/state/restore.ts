@@ -66,11 +66,13 @@ const checkOptions = (
   if (clusterId === identity.clusterId) {
     refuse(
       `The snapshot ${file} was taken from cluster ${clusterId}, which cannot be restored under the same id: ` +
-        'servers and agents of the old one would take the new one for it. Restore it with a new cluster id.',
+        'servers and agents of the old cluster would mistake the new one for it. Restore it with a new cluster id.',
     );
   }
   if (!members.includes(identity.member))
-    refuse(`Member ${identity.member} is none of the members ${members.join(', ')} of the restored cluster.`);
+    refuse(
+      `Member ${identity.member} is not among the members ${members.join(', ')} of the restored cluster.`,
+    );
 };
 
 /** The file is undamaged, but its content is not a valid state: that was so before it was saved. */
@@ -155,7 +157,7 @@ export const restoreInto = async (
   if (store.epoch !== epoch || store.revision !== revision) {
     throw noState(
       file,
-      `it is as of revision ${store.revision} of epoch ${store.epoch}, its header says ${revision} of ${epoch}.`,
+      `the state is at revision ${store.revision} of epoch ${store.epoch}, but the header has revision ${revision} of epoch ${epoch}.`,
     );
   }
   const kept = options.keepAccess ?? true;

@@ -88,7 +88,7 @@ export class SnapshotViews {
     if (snapshot === undefined) return this.#begin(inFlight, part);
     const view = this.#views.get(snapshot);
     if (view === undefined) {
-      const message = `snapshot ${snapshot} is not open on this server (any more): begin a new one`;
+      const message = `snapshot ${snapshot} is not open on this server: start a new one`;
       answer(inFlight, failed('INVALID_ARGUMENT', message));
     } else this.#next(inFlight, view, part);
     return false;
@@ -97,12 +97,12 @@ export class SnapshotViews {
   #begin(inFlight: InFlight, part: number): boolean {
     const { answer, environment, leaderlessMsMax } = this.#options;
     if (part !== 0) {
-      answer(inFlight, failed('INVALID_ARGUMENT', `a new snapshot begins with part 0, not ${part}`));
+      answer(inFlight, failed('INVALID_ARGUMENT', `a new snapshot starts with part 0, not ${part}`));
       return false;
     }
     this.#dropWaiting();
     if (this.#reading + this.#opening + this.#waiting.size >= viewsMax) {
-      const message = `${viewsMax} snapshots are being read from this server: wait, or ask another one`;
+      const message = `${viewsMax} snapshots are being read from this server: wait, or try another server`;
       answer(inFlight, failed('LIMIT_EXCEEDED', message));
       return false;
     }
@@ -133,7 +133,7 @@ export class SnapshotViews {
     const { given } = view;
     if (given?.part === part) answer(inFlight, { kind: 'snapshot_part', part: given });
     else if (view.isBusy || given === undefined || given.last || part !== given.part + 1) {
-      const message = `part ${part} of snapshot ${view.number} was asked for, the next one is ${(given?.part ?? -1) + 1}; ask for one at a time`;
+      const message = `part ${part} of snapshot ${view.number} was requested, but the next part is ${(given?.part ?? -1) + 1}: request one part at a time`;
       answer(inFlight, failed('INVALID_ARGUMENT', message));
     } else this.#follow(inFlight, this.#give(inFlight, view));
   }
@@ -144,7 +144,7 @@ export class SnapshotViews {
         this.#options.logger.warn({ err: error }, 'a snapshot could not be read');
         this.#options.answer(
           inFlight,
-          failed('UNAVAILABLE', 'the snapshot could not be read: begin a new one, or ask another server'),
+          failed('UNAVAILABLE', 'the snapshot could not be read: start a new one, or try another server'),
         );
       })
       .finally(() => this.#underWay.delete(followed));
@@ -234,7 +234,7 @@ export class SnapshotViews {
     for (const view of this.#views.values()) {
       if (view.isBusy || nowMs < view.untilMs) continue;
       this.#close(view).catch((error: unknown) =>
-        this.#options.logger.warn({ err: error }, 'a view of the state could not be closed'),
+        this.#options.logger.warn({ err: error }, 'failed to close a snapshot reader'),
       );
     }
   }

@@ -69,12 +69,8 @@ export class Snapshots {
   #sent(to: MemberId, error: unknown): void {
     this.#sending.delete(to);
     const ok = error === undefined;
-    if (ok) this.#options.logger.info({ peer: to }, 'the snapshot was taken');
-    else
-      this.#options.logger.warn(
-        { peer: to, err: error },
-        'the snapshot could not be sent; it is tried again',
-      );
+    if (ok) this.#options.logger.info({ peer: to }, 'the peer accepted the snapshot');
+    else this.#options.logger.warn({ peer: to, err: error }, 'failed to send a snapshot; retrying');
     this.#options.metrics.snapshotSent(ok);
     this.#options.onSent(to, ok);
   }
@@ -104,7 +100,7 @@ export class Snapshots {
     const incoming = this.#incoming;
     if (incoming === undefined || incoming.from !== from || incoming.staging.point.index !== point.index) {
       throw new Error(
-        `part ${part.number} of the snapshot of index ${point.index} belongs to no stream that began here`,
+        `part ${part.number} of the snapshot at index ${point.index} does not belong to a transfer in progress`,
       );
     }
     try {
@@ -140,7 +136,7 @@ export class Snapshots {
     this.#incoming = undefined;
     this.#inUse = false;
     this.#options.metrics.snapshotReceived(true);
-    this.#options.logger.info({ index: point.index }, 'the snapshot is the state now');
+    this.#options.logger.info({ index: point.index }, 'installed the snapshot');
     return incoming.store;
   }
 

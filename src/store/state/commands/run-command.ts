@@ -20,7 +20,7 @@ const notDescribed: CommandResult = {
   failure: {
     code: 'UNAVAILABLE',
     message:
-      'the cluster has just begun to decide over access, and does not know whose session this is: send it again',
+      "the cluster's policies have just taken effect, and this session's identity is not recorded yet: retry the write",
   },
 };
 
@@ -67,7 +67,7 @@ const writeOfSession = (tables: Tables, command: CommandOf<'write'>, changes: Ch
   if (sequence < session.answeredBelow) {
     return failed(
       'STALE_REQUEST',
-      `write ${sequence} is below ${session.answeredBelow}, up to where the client has all answers: give it a new number`,
+      `write ${sequence} is below ${session.answeredBelow}, up to which the client has confirmed all responses: use a new sequence number`,
     );
   }
   const remembered = session.answers?.get(sequence);
@@ -80,7 +80,7 @@ const writeOfSession = (tables: Tables, command: CommandOf<'write'>, changes: Ch
   if ((session.answers?.size ?? 0) >= limits.rememberedAnswersMax) {
     return failed(
       'LIMIT_EXCEEDED',
-      `the session has ${limits.rememberedAnswersMax} remembered answers: say with answered_below which have arrived`,
+      `the session has ${limits.rememberedAnswersMax} unconfirmed responses: confirm the received ones with answered_below`,
     );
   }
   const { revision, timeMs, generationFloor } = tables.counters;
@@ -122,7 +122,7 @@ const writeOfSession = (tables: Tables, command: CommandOf<'write'>, changes: Ch
 const usedByAnother = (sequence: number): CommandResult =>
   failed(
     'STALE_REQUEST',
-    `write ${sequence} of this session was another one: its client has a copy of older data, and must open a new session`,
+    `sequence number ${sequence} of this session was used for a different write: the client has an older copy of its data, and must open a new session`,
   );
 
 const expire = (

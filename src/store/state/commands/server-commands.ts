@@ -50,7 +50,9 @@ const changeOnce = (
 ): CommandResult => {
   const known = tables.servers.get(member);
   if (tables.members.isGone(member) || (known !== undefined && known.run > run))
-    return refuse({ why: `member ${member}, which was asked, has left or has been started again: ask anew` });
+    return refuse({
+      why: `member ${member}, which received the request, has left or restarted: retry the request`,
+    });
   const last = known?.run === run ? known.change : undefined;
   if (last !== undefined && request <= last.request) return refuse({ decided: last });
   const result = decide();
@@ -72,7 +74,7 @@ export const changeMembers = (tables: Tables, command: MemberCommand, origin: Or
       const { decided } = notBegun;
       if (origin.request < decided.request || decided.member === 0)
         return changeRefused(
-          'this was asked for before, and decided: see in the list of members what it is now',
+          'this request was already processed: see futurestore member list for the current members',
         );
       return { kind: 'member', member: decided.member };
     },
@@ -88,7 +90,7 @@ export const changeAccess = (tables: Tables, command: AccessCommand, origin: Ori
       accessRefused(
         'why' in notBegun
           ? notBegun.why
-          : 'this was asked for before, and decided: see with acl get what holds now',
+          : 'this request was already processed: see futurestore acl get for the current state',
       ),
     () => tables.access.change(command),
   );

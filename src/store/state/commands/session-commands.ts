@@ -27,7 +27,7 @@ export const openSession = (
     if (tables.sessions.countOf(principal) >= tables.limits.sessionsPerPrincipalMax) {
       return failed(
         'LIMIT_EXCEEDED',
-        `${principal} has ${tables.limits.sessionsPerPrincipalMax} sessions: close some, or wait until their grace has passed`,
+        `${principal} has ${tables.limits.sessionsPerPrincipalMax} sessions: close some, or wait until their grace period has passed`,
       );
     }
     if (tables.sessions.size >= tables.limits.sessionsMax) {

@@ -1,4 +1,8 @@
-/** The rules of one operation on one key: a pure function from the key as it is to the key as it will be. */
+/**
+ * The rules of one operation on one key: a pure function from the key's current state to its next state.
+ *
+ * Do not reword the messages here. They are stored in the replicated state, which must be identical on servers of all releases.
+ */
 import {
   rejectionCodes,
   type ErrorCode,

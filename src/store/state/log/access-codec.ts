@@ -40,7 +40,7 @@ export const subjectFromMessage = (message: SubjectMessage | null | undefined, f
   const realm = message?.realm ?? '';
   const name = message?.name ?? '';
   if (message === null || message === undefined || realm === '' || name === '')
-    throw new FuturestoreError('PROTOCOL_ERROR', `${field} is nobody`);
+    throw new FuturestoreError('PROTOCOL_ERROR', `${field} has no principal`);
   const variables = message.variables ?? [];
   const credential: Credential = {
     realm,

@@ -104,13 +104,9 @@ const decoded = <T>(bytes: Uint8Array, decode: (reader: StrictReader) => T): T =
     return decode(new StrictReader(asBuffer(bytes), partsWithoutBound));
   } catch (cause) {
     if (cause instanceof FuturestoreError) throw cause;
-    throw new FuturestoreError(
-      'PROTOCOL_ERROR',
-      'The bytes of a log entry or command are not what protobuf allows',
-      {
-        cause,
-      },
-    );
+    throw new FuturestoreError('PROTOCOL_ERROR', 'A log entry or command is not valid protobuf', {
+      cause,
+    });
   }
 };
 

@@ -155,7 +155,7 @@ export class AccessControl {
     if (ifRevision !== undefined && ifRevision !== this.revision) {
       return failed(
         'PRECONDITION_FAILED',
-        `the policies are of revision ${this.revision}, not ${ifRevision}: look at what has changed and decide anew`,
+        `the policies are at revision ${this.revision}, not ${ifRevision}: review what has changed, then retry`,
       );
     }
     if (document.length > limits.policyDocumentBytesMax)
@@ -165,7 +165,7 @@ export class AccessControl {
       policies = policiesOf(document);
     } catch (error) {
       // All servers must give the same answer. The text of other errors can differ between versions of Node.
-      const why = error instanceof PolicyError ? error.message : 'they are no policy document';
+      const why = error instanceof PolicyError ? error.message : 'not a policy document';
       return failed('CONFIGURATION_INVALID', `the policies are not valid: ${why}`);
     }
     this.#policies.set({ revision: this.#counters.revision + 1, document, policies, strictQuotas });
@@ -177,7 +177,7 @@ export class AccessControl {
     if (untilMs !== undefined && untilMs <= timeMs)
       return failed(
         'INVALID_ARGUMENT',
-        'the revocation would end before it begins: give a later end, or none',
+        'the revocation would already have expired: set a later end time, or none',
       );
     const known = this.#revocations.get(revocationId(revocation));
     const both = known === undefined ? { revocation, untilMs } : united(known, { revocation, untilMs });
@@ -185,7 +185,7 @@ export class AccessControl {
     if (known === undefined && this.#revocations.size >= limits.revocationsMax) {
       return failed(
         'LIMIT_EXCEEDED',
-        `there are ${limits.revocationsMax} revocations: take some back, or revoke all that was issued before an instant`,
+        `there are ${limits.revocationsMax} revocations, which is the maximum: remove some, or revoke everything issued before a given time`,
       );
     }
     this.#revocations.put({ ...both, revision: revision + 1 });

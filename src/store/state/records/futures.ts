@@ -341,7 +341,7 @@ export class FutureTable implements StateTable {
       if (record.future?.state !== 'pending') continue;
       const found = sessions.find(session);
       if (found === undefined)
-        throw damaged(`${this.prefix}${record.key}`, 'is tied to a session that is not there');
+        throw damaged(`${this.prefix}${record.key}`, 'is tied to a session that does not exist');
       record.tied = found;
       (found.tied ??= new Set()).add(record);
     }

@@ -42,7 +42,7 @@ const codec: RecordCodec<number, MemberRecord> = {
     const member = incoming(message.member, 'member');
     check(recordKey, member > 0, 'has no member id');
     const wanted = wantedOf[message.wanted];
-    if (wanted === undefined) throw damaged(recordKey, 'has a wish that this version does not know');
+    if (wanted === undefined) throw damaged(recordKey, 'has a desired role that this version does not know');
     return {
       member,
       name: message.name,
@@ -102,7 +102,7 @@ export class MemberTable extends KeyedRecords<number, MemberRecord> {
     if (namesake !== undefined) {
       if (namesake.peersAddress !== peersAddress || namesake.agentsUrl !== agentsUrl) {
         return changeRefused(
-          `member ${namesake.member} has the name ${name} and other addresses: take another name, or replace that member`,
+          `member ${namesake.member} already has the name ${name}, with different addresses: choose another name, or replace that member`,
         );
       }
       // The same request again. The member to be replaced may be gone by now.
@@ -114,19 +114,21 @@ export class MemberTable extends KeyedRecords<number, MemberRecord> {
     }
     if (replaces !== 0 && this.isGone(replaces)) {
       return changeRefused(
-        `member ${replaces}, which was to be replaced, is no member: add a new one instead`,
+        `cannot replace member ${replaces}, which is not in the cluster: add a new member instead`,
       );
     }
     if (this.get(replaces)?.wanted === 'removed') {
       return changeRefused(
-        `member ${replaces}, which was to be replaced, is being removed: add a new one instead`,
+        `cannot replace member ${replaces}, which is being removed: add a new member instead`,
       );
     }
     if (this.size >= recordsMax) {
-      return changeRefused(`${this.size} members were added or are to leave: finish these changes first`);
+      return changeRefused(
+        `${this.size} members have been added or are being removed: finish these changes first`,
+      );
     }
     const member = Math.max(least, this.#counters.lastMember + 1, replaces + 1);
-    if (!Number.isSafeInteger(member)) return changeRefused(`${member} is too large for the id of a member`);
+    if (!Number.isSafeInteger(member)) return changeRefused(`${member} is too large for a member id`);
     this.#counters.lastMember = member;
     this.put({ member, name, peersAddress, agentsUrl, wanted: replaces === 0 ? 'learner' : 'voter' });
     if (replaces !== 0) this.#want(replaces, 'removed');
@@ -134,7 +136,8 @@ export class MemberTable extends KeyedRecords<number, MemberRecord> {
   }
 
   #promote(member: number): CommandResult {
-    if (member === 0 || this.isGone(member)) return changeRefused(`${member} is no member: see who is`);
+    if (member === 0 || this.isGone(member))
+      return changeRefused(`${member} is not a member: see futurestore member list`);
     if (this.get(member)?.wanted === 'removed') {
       return changeRefused(`member ${member} is being removed: add a new one instead`);
     }
@@ -143,7 +146,8 @@ export class MemberTable extends KeyedRecords<number, MemberRecord> {
   }
 
   #remove(member: number): CommandResult {
-    if (member === 0 || this.isGone(member)) return changeRefused(`${member} is no member: see who is`);
+    if (member === 0 || this.isGone(member))
+      return changeRefused(`${member} is not a member: see futurestore member list`);
     this.#want(member, 'removed');
     return about(member);
   }
@@ -170,7 +174,7 @@ export class MemberTable extends KeyedRecords<number, MemberRecord> {
   finishLoad({ counters: { lastMember } }: Tables): void {
     const last = this.sorted.at(-1);
     if (last !== undefined && last.member > lastMember)
-      throw damaged(`${this.prefix}${last.member}`, `has an id above the last one given, ${lastMember}`);
+      throw damaged(`${this.prefix}${last.member}`, `has an id above the last one assigned, ${lastMember}`);
   }
 
   #findByName(name: string, except: number): MemberRecord | undefined {

@@ -64,7 +64,7 @@ export class PolicyTable extends SingleRecord<AppliedPolicies | NoPolicies> {
         try {
           return { revision, document, policies: policiesOf(document), strictQuotas };
         } catch (cause) {
-          throw damaged(recordKey, 'is no policy document', cause);
+          throw damaged(recordKey, 'is not a policy document', cause);
         }
       },
     });

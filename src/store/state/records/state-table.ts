@@ -36,7 +36,7 @@ export interface StateTable {
 export const damaged = (recordKey: string, problem: string, cause?: unknown): FuturestoreError =>
   new FuturestoreError(
     'DATA_DAMAGED',
-    `The record ${JSON.stringify(recordKey)} of the state ${problem}: replace this member, the others have its data`,
+    `The state record ${JSON.stringify(recordKey)} ${problem}: replace this member; the other servers have the data`,
     cause === undefined ? undefined : { cause },
   );
 
