@@ -62,7 +62,7 @@ const entryOf = (number: number): LogEntry => ({
   commands: Array.from({ length: perEntry }, (_, index) => {
     const sequence = number * perEntry + index + 1;
     return {
-      origin: { member: 1, run: 1, request: sequence },
+      origin: { member: 1, incarnation: 1, request: sequence },
       kind: 'write' as const,
       session,
       principal: 'puppet:web1.example.com',
@@ -77,7 +77,7 @@ const openEntry: LogEntry = {
   timeMs: 1_700_000_000_000,
   commands: [
     {
-      origin: { member: 1, run: 1, request: 0 },
+      origin: { member: 1, incarnation: 1, request: 0 },
       kind: 'session_open',
       session,
       principal: 'puppet:web1.example.com',

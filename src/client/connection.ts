@@ -145,10 +145,10 @@ export class Connection {
   }
 
   #nextEndpoint(leaving: string | undefined, full: readonly string[]): string {
-    const inTurn = this.#endpoints.map((_, skip) => this.#endpointAt(skip));
-    const open = inTurn.filter((endpoint) => !full.includes(endpoint));
+    const rotation = this.#endpoints.map((_, skip) => this.#endpointAt(skip));
+    const open = rotation.filter((endpoint) => !full.includes(endpoint));
     const endpoint = open.find((candidate) => candidate !== leaving) ?? open[0] ?? this.#endpointAt(0);
-    this.#endpointIndex += inTurn.indexOf(endpoint) + 1;
+    this.#endpointIndex += rotation.indexOf(endpoint) + 1;
     return endpoint;
   }
 

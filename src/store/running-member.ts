@@ -203,13 +203,13 @@ class MemberParts {
         sendAway: (moves, graceMs) => started(this.#gateway).sendAway(moves, graceMs),
       },
       storage,
-      transport: (acceptPeer, run, standing, lineage) => {
+      transport: (acceptPeer, incarnation, standing, lineage) => {
         this.#transport = createTlsTransport({
           memberId: self.id,
           memberName: self.name,
           address: formatHostAndPort(self.peers),
           clusterId,
-          run,
+          incarnation,
           standing,
           lineage,
           diskId: storage.recovered.diskId,

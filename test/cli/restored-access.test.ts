@@ -56,7 +56,7 @@ const save = async ({ document, revoked = [] }: Before): Promise<Store> => {
     document === undefined ? [] : [{ kind: 'acl_apply', by, document: Buffer.from(canonicalJson(document)) }];
   const revoking = revoked.map((revocation): CommandBody => ({ kind: 'acl_revoke', by, revocation }));
   const commands = [...applied, ...revoking].map((body, number) => ({
-    origin: { member: 1, run: 1, request: number + 1 },
+    origin: { member: 1, incarnation: 1, request: number + 1 },
     ...body,
   }));
   store.apply({ timeMs: nowMs, commands }, 1);

@@ -30,7 +30,7 @@ afterEach(() => directory.remove());
 /** The record of a future with a secret value. */
 const stateOfOneFuture = (): Store => {
   const store = new Store({ clusterId });
-  const origin = { member: 1, run: 1, request: 1 };
+  const origin = { member: 1, incarnation: 1, request: 1 };
   const operation = {
     kind: 'resolve',
     key: 'nodes/web1/out/token',

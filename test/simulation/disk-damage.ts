@@ -160,7 +160,7 @@ export class DiskDamage {
       () => machine.starts > starts + 1 || machine.damage !== undefined,
       () => {
         this.#world.count(kind, true);
-        machine.lostRun = machine.process?.run;
+        machine.lostIncarnation = machine.process?.incarnation;
         machine.knownBetterBy = new Set(this.#others(machine));
         this.#putBack(machine, kind === 'wipe_disk' ? undefined : machine.disk.copies.at(-1));
         this.#restart(machine, byHearsay);
@@ -188,7 +188,8 @@ export class DiskDamage {
     if (process === undefined) return false;
     return this.#allOthers(
       machine,
-      (other) => other.process?.server.inspect().store.server(machine.id)?.run === process.run,
+      (other) =>
+        other.process?.server.inspect().store.server(machine.id)?.incarnation === process.incarnation,
     );
   }
 

@@ -46,7 +46,7 @@ export interface Process {
   readonly server: Server;
   readonly gateway: LocalGateway;
   readonly diskId: Uint8Array;
-  readonly run: number;
+  readonly incarnation: number;
 }
 
 export interface AnswerJudge {
@@ -100,7 +100,7 @@ export class Machine {
   /** A peer has noticed the damage. Other peers may notice later, or never. */
   foundOut = false;
   /** A run of this server that its present disk does not know about. A peer that knows of that run must refuse it. */
-  lostRun: number | undefined;
+  lostIncarnation: number | undefined;
   /** The peers that have heard more from this server than its disk now knows, and have that on their own disks. */
   knownBetterBy: ReadonlySet<Machine> = new Set();
   /** When the last completed synced write began. */
@@ -213,8 +213,8 @@ export class Machine {
         sendAway: (moves, graceMs) => agents().sendAway(moves, graceMs),
       },
       storage,
-      transport: (accept, run, standing, lineage) => {
-        announced = run;
+      transport: (accept, incarnation, standing, lineage) => {
+        announced = incarnation;
         return world.peers.transport({
           id: this.id,
           name: self.name,
@@ -226,7 +226,7 @@ export class Machine {
             return refusal;
           },
           presence: {
-            run,
+            incarnation,
             diskId,
             standing: standing(),
             lineage,
@@ -252,7 +252,7 @@ export class Machine {
         start: (options) => startOrchestrator({ ...options, environment, logger }),
       });
     }
-    this.#process = { life, server, gateway, diskId, run: announced };
+    this.#process = { life, server, gateway, diskId, incarnation: announced };
     this.begun = true;
     world.trace.say(`server ${this.id} is up`);
     world.started(this, this.#process);

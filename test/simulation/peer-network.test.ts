@@ -54,7 +54,7 @@ const start = (network: PeerNetwork, id: number, accept = letsIn): Started => {
   const heardOf: number[] = [];
   const gone: number[] = [];
   const events: PeerEvents = {
-    received: (_from, run) => heardOf.push(run),
+    received: (_from, incarnation) => heardOf.push(incarnation),
     connected: (peer) => reached.push(peer),
     refused: () => undefined,
     disconnected: () => undefined,
@@ -66,7 +66,7 @@ const start = (network: PeerNetwork, id: number, accept = letsIn): Started => {
     life,
     accept,
     presence: {
-      run: 1,
+      incarnation: 1,
       diskId: new Uint8Array(16),
       standing: { term: 0, lastIndex: 0 },
       lineage: [],

@@ -497,7 +497,7 @@ export class PeerNetwork {
         for (const message of given.raft) this.#trace.note(describeRaft, message);
         if (given.status !== undefined) up.receiver.heardApplied.set(link.from, given.status.appliedIndex);
         this.#onReceived(link.to, link.from, given);
-        up.receiver.events.received(asMemberId(link.from), up.sender.presence.run, given);
+        up.receiver.events.received(asMemberId(link.from), up.sender.presence.incarnation, given);
       }
     });
   }
@@ -544,7 +544,7 @@ export class PeerNetwork {
     forwardTerm: number,
     withinMs = this.conditions.reorderMs * 3,
   ): void {
-    const { run } = sender.presence;
+    const { incarnation } = sender.presence;
     const delayMs = this.#latencyMs() + Math.round(this.#random.between(0, withinMs));
     this.#time.after(delayMs, this.#time.world, 'input', () => {
       const receiver = this.#endpoints.get(link.to);
@@ -552,7 +552,11 @@ export class PeerNetwork {
       this.#time.after(0, receiver.life, 'input', () => {
         if (!receiver.letIn.has(sender)) return;
         this.#trace.note(describeLate, message);
-        receiver.events.received(asMemberId(link.from), run, { raft: [message], forward: [], forwardTerm });
+        receiver.events.received(asMemberId(link.from), incarnation, {
+          raft: [message],
+          forward: [],
+          forwardTerm,
+        });
       });
     });
   }

@@ -302,8 +302,8 @@ export class World {
     const other = this.#machineById.get(peer);
     if (other?.knownBetterBy.has(machine) === true && machine.damage === undefined)
       this.fail('admission', `server ${id} lets in server ${peer}, whose data lack what it has been told`);
-    const lost = other?.lostRun;
-    if (lost === undefined || process?.server.inspect().store.server(peer)?.run !== lost) return;
+    const lost = other?.lostIncarnation;
+    if (lost === undefined || process?.server.inspect().store.server(peer)?.incarnation !== lost) return;
     this.fail('admission', `server ${id} lets in server ${peer}, whose data lack the run that it knows`);
   }
 

@@ -4,7 +4,7 @@
  * The OpenSSL inside Node.js parses certificates, matches them with their issuers and verifies every signature. Node.js exposes neither
  * extensions, nor CRLs, nor path validation outside of a handshake, so `der.ts` locates those fields. No code outside this module reads DER.
  *
- * Promises:
+ * Guarantees:
  * - It loads no npm package. Issuing, which needs one, is in `lib/issuing`.
  * - Verdicts equal those of `openssl verify`, except where `test/lib/certificates/openssl.test.ts` gives a reason.
  */

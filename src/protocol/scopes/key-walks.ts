@@ -74,7 +74,7 @@ export class KeyShape {
 }
 
 /** Whether the pattern's keys stand next to each other in the sorted order. That is so if it has no `*`. */
-export const isOneRun = ({ segments }: Pattern): boolean => segments.every(({ kind }) => kind !== 'one');
+export const isContiguous = ({ segments }: Pattern): boolean => segments.every(({ kind }) => kind !== 'one');
 
 /** The name of the group that the pattern matches, as `KeyShape.groupOf` returns it for the pattern's own shape. */
 export const groupOfPattern = ({ segments }: Pattern): string =>

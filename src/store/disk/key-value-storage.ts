@@ -35,7 +35,7 @@ import type {
 
 const firstGeneration = 1;
 
-/** Written beside the run: the first start that the lineage covers. It is always 1, and the first release needs it. */
+/** Written beside the start count: the first start that the lineage covers. It is always 1, and the first release needs it. */
 const lineageSince = 1;
 
 /** Keys are stored with one byte for each character, and their length in snapshots has two bytes. */
@@ -44,7 +44,7 @@ const ascii = /^[\x20-\x7e]+$/;
 
 const createdDisk = (identity: StorageIdentity, diskId: Uint8Array): DiskContents => ({
   identity: { ...identity, formatVersion, diskId },
-  runs: 0,
+  starts: 0,
   lineage: [],
   peerRecords: new Map(),
   writes: new BatchChain('writes', 0, 0),
@@ -100,7 +100,7 @@ export class KeyValueStorage implements Storage {
       snapshot: disk.snapshot,
       entries: disk.entries,
       applied: disk.applied,
-      run: disk.runs + 1,
+      starts: disk.starts + 1,
       lineage: disk.lineage,
       peerRecords: disk.peerRecords,
       diskId: disk.identity.diskId,
@@ -139,7 +139,7 @@ export class KeyValueStorage implements Storage {
       batch.put(keys.identity, encodeIdentity(keys.identity, disk.identity));
       batch.put(keys.generation, encodePair(keys.generation, disk.generation, 0));
     }
-    batch.put(keys.run, encodePair(keys.run, storage.recovered.run, lineageSince));
+    batch.put(keys.starts, encodePair(keys.starts, storage.recovered.starts, lineageSince));
     const number = disk.writes.link(batch, storage.#last);
     await batch.write(true);
     engine.markSynced(number);

@@ -26,7 +26,7 @@ const under = (prefix: string): KeyRange => ({ from: `${prefix}/`, below: `${pre
 export const keys = {
   hardState: 'hard_state',
   identity: 'meta/identity',
-  run: 'meta/run',
+  starts: 'meta/run',
   lineage: 'meta/lineage',
   outdated: 'meta/outdated',
   generation: 'meta/generation',

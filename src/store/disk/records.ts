@@ -56,7 +56,7 @@ export const decoded = <Value>(
   }
 };
 
-/** Two numbers in a record: applied (index, term), generation (generation, staging batches), run (run, lineage since), batch (number, note). */
+/** Two numbers in a record: applied (index, term), generation (generation, staging batches), run (starts, lineage since), batch (number, note). */
 export const encodePair = (key: string, first: number, second: number): Buffer => {
   const record = Buffer.allocUnsafe(sealedHeaderBytes + 16);
   writeSafeInteger(record, first, sealedHeaderBytes);

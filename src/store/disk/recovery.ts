@@ -39,7 +39,7 @@ export const start: Position = { index: asLogIndex(0), term: asTerm(0) };
 export interface DiskContents {
   readonly identity: DiskIdentity;
   /** How often it was opened before. */
-  readonly runs: number;
+  readonly starts: number;
   readonly lineage: readonly number[];
   readonly peerRecords: ReadonlyMap<string, Uint8Array>;
   readonly writes: BatchChain;
@@ -216,11 +216,11 @@ export const readDisk = async (
   const writes = await BatchChain.recover(engine, 'writes');
   const staging = await BatchChain.recover(engine, 'staging');
   const [generation, stagedBatches] = read(keys.generation, decodePair) ?? [0, 0];
-  const run = read(keys.run, decodePair);
+  const starts = read(keys.starts, decodePair);
   const lineage = read(keys.lineage, decodeNumbers) ?? [];
   const peerRecords = readPeers(where, metas);
   checkNothingLost(engine, writes, staging, stagedBatches);
-  if (run === undefined || generation === 0)
+  if (starts === undefined || generation === 0)
     throw damaged(where, 'its start count or generation number is missing');
 
   const snapshot = read(keys.logBase, decodeSnapshotPoint);
@@ -242,7 +242,7 @@ export const readDisk = async (
   );
   return {
     identity,
-    runs: run[0],
+    starts: starts[0],
     lineage,
     peerRecords,
     writes,

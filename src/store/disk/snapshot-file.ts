@@ -304,7 +304,7 @@ export class SnapshotFileReader {
 
   /** After the last part. */
   get summary(): SnapshotFileSummary {
-    assert(this.#checker.complete, 'a snapshot file was summed up before it was read to its end');
+    assert(this.#checker.complete, 'a snapshot file was summarised before it was read to its end');
     return { ...this.info, records: this.#checker.recordsTotal, ...this.#file };
   }
 

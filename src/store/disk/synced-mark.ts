@@ -46,7 +46,7 @@ export class SyncedMark {
 
   /**
    * Writes the number soon, on another thread. The kernel blocks a writer while it writes the same page to disk, 0.4 ms
-   * on average under load. Only the newest number waits for its turn.
+   * on average under load. Only the newest number stays queued.
    */
   write(batchNumber: number): void {
     if (this.#failure !== undefined) throw this.#failure;

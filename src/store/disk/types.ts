@@ -14,7 +14,7 @@ export interface PeerWrite {
   readonly value: Uint8Array | undefined;
 }
 
-/** All changes of one turn of the server's loop. They are written together or not at all. */
+/** All changes of one iteration of the server's loop. They are written together or not at all. */
 export interface WriteBatch {
   readonly hardState?: HardState;
   /** Deletes the entries from this index on, before the new ones are added. */
@@ -30,7 +30,7 @@ export interface WriteBatch {
   readonly applied?: { readonly index: LogIndex; readonly term: Term };
   /** Deletes the log up to this index, inclusive. The log then begins after this point. */
   readonly compactTo?: SnapshotPoint;
-  /** The runs of this directory that are to be remembered, including the present one. Replaces the earlier list. */
+  /** The incarnations of this directory that are to be remembered, including the present one. Replaces the earlier list. */
   readonly lineage?: readonly number[];
   /** Records about peers belong to this directory alone. No snapshot has or replaces them. */
   readonly peerWrites?: readonly PeerWrite[];
@@ -48,9 +48,9 @@ export interface Recovered {
   /** The entries after `snapshot.index`, without a gap. */
   readonly entries: readonly Entry[];
   readonly applied: { readonly index: LogIndex; readonly term: Term };
-  /** How often this directory has been opened, including this time. This is the server's run number. */
-  readonly run: number;
-  /** The remembered runs, oldest first, without the present one. The caller adds that one. */
+  /** How often this directory has been opened, including this time. */
+  readonly starts: number;
+  /** The remembered incarnations, oldest first, without the present one. The caller adds that one. */
   readonly lineage: readonly number[];
   /** By key. See `WriteBatch.peerWrites`. */
   readonly peerRecords: ReadonlyMap<string, Uint8Array>;

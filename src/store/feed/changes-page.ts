@@ -3,7 +3,7 @@ import type { ChangesPage, ChangesQuery } from '../state/index.ts';
 import type { FeedSource } from './types.ts';
 import type { Work } from './work.ts';
 
-/** How much one reader may read before the next one's turn. That takes a fraction of a millisecond. */
+/** How much one reader may read before the next one is served. That takes a fraction of a millisecond. */
 export const slice = { changes: 256, visits: 1024, bytes: 64 * 1024 } as const;
 
 /** Reads the next slice of changes. The source must have changes after the revision. */

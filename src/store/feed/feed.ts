@@ -28,14 +28,14 @@ const invalidPattern = (text: string, problem: string): Failure => ({
 });
 
 /**
- * How many deliveries one turn may make. At 0.1–0.3 µs each, ten thousand subscriptions of one key take a few
+ * How many deliveries one iteration may make. At 0.1–0.3 µs each, ten thousand subscriptions of one key take a few
  * milliseconds.
  */
-const defaultAdmissionsPerTurn = 16_384;
+const defaultAdmissionsPerIteration = 16_384;
 
 /**
  * Passes changes to the awaits and subscriptions that wait for them. The server's loop drives it: it passes in the
- * gateways' requests, calls `changed` after each apply, and then `take` until nothing is `pending` or the turn is over.
+ * gateways' requests, calls `changed` after each apply, and then `take` until nothing is `pending` or the iteration is over.
  */
 export class Feed {
   readonly #waitingKeysMax: number;
@@ -54,20 +54,20 @@ export class Feed {
     bytesPerTakeMax = 4 * 1024 * 1024,
     encodingsBytesMax = 8 * 1024 * 1024,
     encode = encodeChange,
-    admissionsPerTurn = defaultAdmissionsPerTurn,
+    admissionsPerIteration = defaultAdmissionsPerIteration,
   }: FeedOptions) {
     assert(windowBytes >= 1, `a window of ${windowBytes} bytes is none`);
     this.#source = source;
     this.#waitingKeysMax = waitingKeysPerConnectionMax;
     this.#bytesPerTakeMax = bytesPerTakeMax;
-    this.#patternWaits = new PatternWaits(this.#connections, admissionsPerTurn);
+    this.#patternWaits = new PatternWaits(this.#connections, admissionsPerIteration);
     this.#subscriptions = new Subscriptions({
       connections: this.#connections,
       encodings: new Encodings(encode, encodingsBytesMax),
       notices: this.#notices,
       windowBytes,
       revision: source.revision,
-      admissionsPerTurn,
+      admissionsPerIteration,
     });
   }
 
@@ -189,7 +189,7 @@ export class Feed {
   take(nowMs: number, visitsMax: number = defaultVisits): FeedEvent[] {
     const work = new Work(nowMs, visitsMax, this.#bytesPerTakeMax);
     this.#notices.take(work);
-    // Each part leaves half of the remaining turn to those after it, even if it has work without end.
+    // Each part leaves half of the remaining iteration to those after it, even if it has work without end.
     if (this.#patternWaits.pending || this.#subscriptions.pending) work.reserveHalf();
     this.#waits.take(work, this.#source);
     work.useReserve();
@@ -236,7 +236,7 @@ export class Feed {
     return this.behind(gateway, id) ? undefined : this.#subscriptions.revision;
   }
 
-  /** Finds open awaits, for people. The caller does the steps of the search, each within a turn. */
+  /** Finds open awaits, for people. The caller does the steps of the search, each within an iteration. */
   searchWaits(query: WaitSearchQuery): WaitSearch {
     return new WaitSearch(this.#connections, query);
   }

@@ -12,14 +12,14 @@ const failOrder = (revision: number, before: number): never =>
  * Passes changes to live subscriptions as they happen.
  *
  * A subscription gets a revision as a whole or not at all, because its position is a revision. If a revision does not
- * fit, the subscription falls behind, with its cursor before that revision. The same happens when a turn has no time
+ * fit, the subscription falls behind, with its cursor before that revision. The same happens when an iteration has no time
  * left: thousands of changes for thousands of subscriptions are millions of deliveries. Subscriptions that are behind
  * read on in slices, and skip changes that were overwritten meanwhile.
  */
 export class Live {
   readonly #encodings: Encodings;
   readonly #schedule: Schedule;
-  readonly #admissionsPerTurn: number;
+  readonly #admissionsPerIteration: number;
   /** Only live subscriptions, so that lagging ones cost nothing when a key changes. */
   readonly #trie = new SegmentTrie<Subscription>();
   /** The revision up to which all changes were passed on. */
@@ -36,12 +36,12 @@ export class Live {
   /** One closure for all changes. */
   readonly #visit = (subscription: Subscription): void => this.#admit(subscription);
 
-  constructor(encodings: Encodings, schedule: Schedule, revision: number, admissionsPerTurn: number) {
+  constructor(encodings: Encodings, schedule: Schedule, revision: number, admissionsPerIteration: number) {
     this.#encodings = encodings;
     this.#schedule = schedule;
     this.#revision = revision;
-    this.#admissionsPerTurn = admissionsPerTurn;
-    this.#admissionsLeft = admissionsPerTurn;
+    this.#admissionsPerIteration = admissionsPerIteration;
+    this.#admissionsLeft = admissionsPerIteration;
   }
 
   get revision(): number {
@@ -71,9 +71,9 @@ export class Live {
     this.#schedule.lag(subscription);
   }
 
-  /** A new turn begins, with new time for deliveries. */
-  beginTurn(): void {
-    this.#admissionsLeft = this.#admissionsPerTurn;
+  /** A new iteration begins, with new time for deliveries. */
+  beginIteration(): void {
+    this.#admissionsLeft = this.#admissionsPerIteration;
   }
 
   route(changes: readonly Change[]): void {

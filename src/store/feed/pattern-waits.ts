@@ -35,7 +35,7 @@ const valueBytes = (futures: readonly Future[]): number =>
  */
 export class PatternWaits {
   readonly #connections: Connections;
-  readonly #notesPerTurn: number;
+  readonly #notesPerIteration: number;
   readonly #tallies = new Map<string, Tally>();
   /** Only live tallies. The others read the changes by themselves. */
   readonly #live = new SegmentTrie<Tally>();
@@ -44,11 +44,11 @@ export class PatternWaits {
   #notesLeft: number;
   #count = 0;
 
-  /** `notesPerTurn`: how many changes tallies are told between two `take`s. Beyond that they read on from the state. */
-  constructor(connections: Connections, notesPerTurn: number) {
+  /** `notesPerIteration`: how many changes tallies are told between two `take`s. Beyond that they read on from the state. */
+  constructor(connections: Connections, notesPerIteration: number) {
     this.#connections = connections;
-    this.#notesPerTurn = notesPerTurn;
-    this.#notesLeft = notesPerTurn;
+    this.#notesPerIteration = notesPerIteration;
+    this.#notesLeft = notesPerIteration;
   }
 
   get count(): number {
@@ -130,7 +130,7 @@ export class PatternWaits {
   }
 
   take(work: Work, source: FeedSource): void {
-    this.#notesLeft = this.#notesPerTurn;
+    this.#notesLeft = this.#notesPerIteration;
     while (!work.exhausted) {
       const tally = this.#due.shift();
       if (tally === undefined) return;

@@ -42,7 +42,7 @@ export class Schedule {
     this.again(connection);
   }
 
-  /** The subscription is not live, and reads on from its cursor when it is its turn. */
+  /** The subscription is not live, and reads on from its cursor when it is scheduled. */
   lag(subscription: Subscription): void {
     const { connection } = subscription;
     this.flowOf(connection).lagging.push(subscription);

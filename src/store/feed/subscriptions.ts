@@ -16,7 +16,7 @@ interface SubscriptionsOptions {
   readonly notices: Notices;
   readonly windowBytes: number;
   readonly revision: number;
-  readonly admissionsPerTurn: number;
+  readonly admissionsPerIteration: number;
 }
 
 const cutOff = (cursor: number, source: FeedSource): Failure => ({
@@ -49,13 +49,13 @@ export class Subscriptions {
     notices,
     windowBytes,
     revision,
-    admissionsPerTurn,
+    admissionsPerIteration,
   }: SubscriptionsOptions) {
     this.#connections = connections;
     this.#encodings = encodings;
     this.#notices = notices;
     this.#schedule = new Schedule(windowBytes);
-    this.#live = new Live(encodings, this.#schedule, revision, admissionsPerTurn);
+    this.#live = new Live(encodings, this.#schedule, revision, admissionsPerIteration);
     this.#catchUp = new CatchUp(encodings, this.#schedule, this.#live);
   }
 
@@ -137,7 +137,7 @@ export class Subscriptions {
   }
 
   take(work: Work, source: FeedSource): void {
-    this.#live.beginTurn();
+    this.#live.beginIteration();
     while (!work.exhausted) {
       const connection = this.#schedule.next();
       if (connection === undefined) return;

@@ -23,7 +23,7 @@ export interface FeedOptions {
    * How many deliveries to live subscriptions there may be between two `take`s, and as many to awaits of patterns. Those
    * beyond that read on from the state. Default 16,384.
    */
-  readonly admissionsPerTurn?: number;
+  readonly admissionsPerIteration?: number;
   /** How many bytes of encodings are kept for other subscriptions. Default 8 MiB. */
   readonly encodingsBytesMax?: number;
   /** Encodes a change as an agent.Change message. Only tests replace it. */

@@ -77,11 +77,11 @@ export const gatewayLimits = {
   /** For the first byte (and the PROXY header, if one is expected), and once more for the handshake. */
   tlsHandshakeMs: 5_000,
   /**
-   * Handshakes that may begin between two turns of the event loop. Each takes 3 ms of the thread that serves all
+   * Handshakes that may begin between two iterations of the event loop. Each takes 3 ms of the thread that serves all
    * agents.
    */
-  handshakesPerTurnMax: 4,
-  /** How long a handshake may wait for its turn. Clients give up after ten seconds. */
+  handshakesPerIterationMax: 4,
+  /** How long a handshake may stay queued. Clients give up after ten seconds. */
   handshakeWaitMs: 5_000,
   /** More than a processor can do in `handshakeWaitMs`, even if it does nothing else. */
   handshakesWaitingMax: 2_000,

@@ -14,9 +14,9 @@ export type Admission =
 
 const presenceOf = (
   certificateName: string,
-  { run, diskId, standing, lineage, address }: PeerHello,
+  { incarnation, diskId, standing, lineage, address }: PeerHello,
 ): PeerPresence => ({
-  run,
+  incarnation,
   diskId,
   standing,
   lineage,

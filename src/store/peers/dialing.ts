@@ -37,8 +37,18 @@ export const dial = (options: LinkOptions, peer: PeerAddress, bulk: boolean): TL
       socket.destroy(new Error(`the peer supports none of the protocol versions ${known}`));
       return;
     }
-    const { clusterId, memberId, run, diskId, standing, address, lineage } = options;
-    const hello = { clusterId, from: memberId, to: peer.id, run, diskId, version, bulk, address, lineage };
+    const { clusterId, memberId, incarnation, diskId, standing, address, lineage } = options;
+    const hello = {
+      clusterId,
+      from: memberId,
+      to: peer.id,
+      incarnation,
+      diskId,
+      version,
+      bulk,
+      address,
+      lineage,
+    };
     socket.write(encodeFrame({ kind: 'hello', hello: { ...hello, standing: standing() } }));
   });
   return socket;

@@ -129,10 +129,10 @@ export class IncomingLink {
     this.#socket.write(encodeFrame({ kind: 'empty' }));
   }
 
-  #received(frame: PeerFrame, { run }: PeerHello, peer: PeerAddress): void {
+  #received(frame: PeerFrame, { incarnation }: PeerHello, peer: PeerAddress): void {
     if (frame.kind === 'batch') {
       this.#checkSender(frame.batch, peer);
-      this.#events.received(peer.id, run, frame.batch);
+      this.#events.received(peer.id, incarnation, frame.batch);
     } else if (frame.kind === 'empty') {
       this.#socket.write(encodeFrame({ kind: 'empty' }));
       // A peer pings every two seconds. If this many answers are unread, it does not read at all.

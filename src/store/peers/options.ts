@@ -16,7 +16,7 @@ export interface TlsTransportOptions {
   /** Where peers reach this server: 'host:port'. It is sent to peers that may not know this server yet. */
   readonly address: string;
   readonly clusterId: string;
-  readonly run: number;
+  readonly incarnation: number;
   /** 16 bytes. */
   readonly diskId: Uint8Array;
   /** The members until `setMembers` is called. This server's own entry is ignored. */

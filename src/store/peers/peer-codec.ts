@@ -33,7 +33,7 @@ export const isProtocolError = (error: unknown): error is FuturestoreError =>
   error instanceof FuturestoreError && error.code === 'PROTOCOL_ERROR';
 
 /**
- * The most runs in a hello. At eight bytes each they leave room for the rest of the hello, and they cover a server that is
+ * The most incarnations in a hello. At eight bytes each they leave room for the rest of the hello, and they cover a server that is
  * restarted every second for an hour without reaching anybody.
  */
 export const lineageMax = 4096;
@@ -48,7 +48,7 @@ export interface PeerHello {
   readonly clusterId: string;
   readonly from: MemberId;
   readonly to: MemberId;
-  readonly run: number;
+  readonly incarnation: number;
   readonly diskId: Uint8Array;
   /** The protocol version of the link. */
   readonly version: number;
@@ -117,6 +117,7 @@ const batchToMessage = ({
 });
 
 const helloToMessage = ({
+  incarnation,
   standing,
   address,
   lineage,
@@ -129,6 +130,7 @@ const helloToMessage = ({
   const { term, lastIndex, founds = false } = standing;
   return {
     ...hello,
+    run: incarnation,
     term: asWhole(term),
     lastIndex: asWhole(lastIndex),
     founds,
@@ -262,14 +264,16 @@ const helloFromMessage = (message: messages.peer.PeerHello): PeerHello => {
   if (diskId.length !== diskIdBytes)
     throw new RangeError(`the disk id has ${diskId.length} bytes instead of ${diskIdBytes}`);
   if (!isPeersAddress(address)) throw new RangeError('the address in the hello is not host:port');
-  const runs = lineage.map(asWhole);
-  if (runs.length > lineageMax)
-    throw new RangeError(`the hello has ${runs.length} incarnations, at most ${lineageMax} are accepted`);
+  const incarnations = lineage.map(asWhole);
+  if (incarnations.length > lineageMax)
+    throw new RangeError(
+      `the hello has ${incarnations.length} incarnations, at most ${lineageMax} are accepted`,
+    );
   return {
     clusterId: text('the cluster id', message.clusterId),
     from: asMemberId(message.from),
     to: asMemberId(message.to),
-    run: asWhole(message.run),
+    incarnation: asWhole(message.run),
     diskId: new Uint8Array(diskId),
     version: asWhole(message.version),
     bulk: message.bulk,
@@ -279,7 +283,7 @@ const helloFromMessage = (message: messages.peer.PeerHello): PeerHello => {
       ...(message.founds && { founds: true }),
     },
     address,
-    lineage: runs,
+    lineage: incarnations,
   };
 };
 

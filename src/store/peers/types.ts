@@ -22,7 +22,7 @@ export interface PeerStatus {
   readonly backupAtMs?: number;
 }
 
-/** Everything for one peer from one turn of the server's loop. */
+/** Everything for one peer from one iteration of the server's loop. */
 export interface PeerBatch {
   readonly raft: readonly Message[];
   /** Encoded commands for the leader's log, in the sender's order. */
@@ -139,11 +139,11 @@ export interface PeerStanding {
 
 /** What a server says about itself when it opens a link. */
 export interface PeerPresence {
-  /** A number for the life of the server's process, which grows with each start (`makeRun` in the room `server`). */
-  readonly run: number;
+  /** A number for the life of the server's process, which grows with each start (`makeIncarnation` in `store/server`). */
+  readonly incarnation: number;
   readonly diskId: Uint8Array;
   readonly standing: PeerStanding;
-  /** The earlier runs of the server's disk, oldest first, at most `lineageMax`. If there were more, some are left out. */
+  /** The earlier incarnations of the server's disk, oldest first, at most `lineageMax`. If there were more, some are left out. */
   readonly lineage: readonly number[];
   /**
    * For a receiver that does not know this server yet. The name comes from the verified certificate; the address is only
@@ -176,8 +176,8 @@ export interface SnapshotStreamPart {
 
 /** How the transport reports to the server. All methods return at once. */
 export interface PeerEvents {
-  /** `run` is the sender's. */
-  received(from: MemberId, run: number, batch: PeerBatch): void;
+  /** `incarnation` is the sender's. */
+  received(from: MemberId, incarnation: number, batch: PeerBatch): void;
   /**
    * The link to the peer is up. Everything that was sent on an earlier link may be lost. `version` is the protocol
    * version of the link.

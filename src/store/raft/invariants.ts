@@ -147,7 +147,7 @@ const checkSuccession = (previous: InvariantView, now: InvariantView): void => {
   if (isOneStep && before.voters.length > 0 && !mayFollow(before, after)) violated(`${change} in one step`);
 };
 
-/** Compares a state with an earlier one of the same run of a member. Throws an InvariantViolation. */
+/** Compares a state with an earlier one of the same incarnation of a member. Throws an InvariantViolation. */
 export const checkInvariants = (previous: InvariantView | undefined, now: InvariantView): void => {
   if (now.applied > Math.min(now.commit, now.durable)) {
     violated(`applied ${now.applied} is beyond commit ${now.commit} or durable ${now.durable}`);

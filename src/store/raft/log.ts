@@ -39,7 +39,7 @@ export class Log {
   #baseIndex: LogIndex;
   #baseTerm: Term;
   #entries: Entry[];
-  /** The indexes of the configuration entries, ascending. There are few, and every turn needs them. */
+  /** The indexes of the configuration entries, ascending. There are few, and every iteration needs them. */
   #configurations: LogIndex[] = [];
   #commit: LogIndex;
   /** The last entry handed out to be applied. */

@@ -102,7 +102,7 @@ export const appliedTo = (core: Core, index: LogIndex): void => {
 };
 
 /**
- * At the end of a leader's turn: takes the next step of a change, whichever leader began it. The leader leaves a joint
+ * At the end of a leader's iteration: takes the next step of a change, whichever leader began it. The leader leaves a joint
  * configuration, or seals a new one.
  */
 export const continueChange = (core: Core): void => {
@@ -122,7 +122,7 @@ const mostUpToDate = (peers: readonly Progress[]): Progress | undefined => {
   return best;
 };
 
-/** After the appends of a turn: a leader that is no longer a voter hands over as soon as it is not needed. */
+/** After the appends of an iteration: a leader that is no longer a voter hands over as soon as it is not needed. */
 export const handOverIfRemoved = (core: Core): void => {
   const { leadership, configuration } = core;
   if (leadership === undefined || core.isVoter || !isChangeSettled(core)) return;

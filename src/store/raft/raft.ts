@@ -207,7 +207,7 @@ export class Raft {
   #takePersist(): Persist | undefined {
     const { log, outbox, install, term, vote } = this.#core;
     const isInstalling = install !== undefined && install.sequence === undefined;
-    // Most turns of an idle member end here, without allocating anything.
+    // Most iterations of an idle member end here, without allocating anything.
     if (!isInstalling && !log.hasUnsaved && !outbox.hasToWrite(term, vote, log.commit)) return undefined;
     const hardState: HardState = this.#core.hardState;
     if (isInstalling) {

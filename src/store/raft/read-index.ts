@@ -1,7 +1,7 @@
 /**
  * Linearizable reads without a log entry (Raft §6.4).
  *
- * The leader gathers the reads of one turn, notes its commit index, and sends heartbeats with a new round number. Once a
+ * The leader gathers the reads of one iteration, notes its commit index, and sends heartbeats with a new round number. Once a
  * quorum has answered this round or a later one, the leader knows that it still led after the reads had arrived. So no newer
  * leader can have committed anything that these reads would miss. The leader numbers the rounds, so an answer cannot be
  * mistaken for the answer to a round that began later. A follower also gathers its reads, and asks the leader once for all.
@@ -34,7 +34,7 @@ export class LeaderReads {
   count = 0;
 }
 
-/** One request to the leader, for all reads of a turn. */
+/** One request to the leader, for all reads of an iteration. */
 interface Asked {
   readonly context: number;
   readonly tokens: readonly Token[];
@@ -147,7 +147,7 @@ const askLeader = (core: Core): void => {
   core.send(core.leader, { kind: 'read_request', context });
 };
 
-/** At the end of a turn: begins a round for the reads of the turn, or asks the leader. */
+/** At the end of an iteration: begins a round for the reads of the iteration, or asks the leader. */
 export const flushReads = (core: Core): void => {
   if (core.leadership !== undefined) beginRound(core);
   else askLeader(core);

@@ -1,7 +1,7 @@
 /**
  * The leader's side of replication (Raft §5.3): sending appends within each peer's window, and the rule for committing.
  *
- * Inputs only record what has changed. `replicate` then sends, once at the end of a turn. So the proposals of a turn share
+ * Inputs only record what has changed. `replicate` then sends, once at the end of an iteration. So the proposals of an iteration share
  * messages, and a new commit index travels with the next entries, or alone if there are none.
  */
 
@@ -94,7 +94,7 @@ const replicateAhead = (core: Core, peer: Progress): void => {
   if (lacksCommit || nudged) sendAppend(core, peer, false);
 };
 
-/** At the end of a turn: sends each peer the entries that it lacks, as far as its state and window allow. */
+/** At the end of an iteration: sends each peer the entries that it lacks, as far as its state and window allow. */
 export const replicate = (core: Core): void => {
   const { leadership } = core;
   if (leadership === undefined) return;

@@ -43,9 +43,9 @@ export interface Loop {
   /** A snapshot is staged, and raft has to decide whether it is used. */
   readonly staged: (message: Extract<Message, { kind: 'install_snapshot' }>) => void;
   readonly written: (written: Written) => void;
-  /** Asks for another turn. */
+  /** Asks for another iteration. */
   readonly schedule: () => void;
-  /** Runs work that does not come from a turn. An exception in it ends the server. */
+  /** Runs work that does not come from an iteration. An exception in it ends the server. */
   readonly guard: (work: () => void) => void;
   /** Stops the server without ending the process. */
   readonly halt: () => void;
@@ -97,7 +97,7 @@ export class Components {
     });
     this.commands = new Commands({
       member: options.self.id,
-      run: given.run,
+      incarnation: given.incarnation,
       entryTimeMs: () => this.clock.entryTimeMs(this.state.store.timeMs),
       forward: (commands) => this.outgoing.forward(commands),
       logger: options.logger,
@@ -146,7 +146,7 @@ export class Components {
     this.gateways = this.#gatewaysOf();
     this.rivals = new RivalSessions({
       member: options.self.id,
-      run: given.run,
+      incarnation: given.incarnation,
       store: () => this.state.store,
       gateways: () => this.gateways,
     });
@@ -193,7 +193,7 @@ export class Components {
     });
   }
 
-  /** Counts the entries that earlier runs have left. Otherwise the log of a server that is often restarted would never be cut. */
+  /** Counts the entries that earlier incarnations have left. Otherwise the log of a server that is often restarted would never be cut. */
   #takeRecovered(): void {
     const { entries, applied } = this.#given.storage.recovered;
     for (const entry of entries) {
@@ -291,10 +291,10 @@ export class Components {
 
   #outdatedDisk(): OutdatedDisk {
     const { self, logger, onFatal } = this.#options;
-    const { storage, transport, run, lineage } = this.#given;
+    const { storage, transport, incarnation, lineage } = this.#given;
     return new OutdatedDisk({
       self: self.id,
-      disk: { run, diskId: storage.recovered.diskId, lineage },
+      disk: { incarnation, diskId: storage.recovered.diskId, lineage },
       storage,
       transport,
       writer: this.writer,

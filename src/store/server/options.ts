@@ -57,8 +57,8 @@ export interface ServerParts {
   readonly storage: Storage;
   readonly transport: PeerTransport;
   readonly raft: Raft;
-  /** See `makeRun`. */
-  readonly run: number;
+  /** See `makeIncarnation`. */
+  readonly incarnation: number;
   readonly lineage: readonly number[];
   readonly store: Store;
   readonly storeOptions: StoreOptions;

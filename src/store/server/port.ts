@@ -153,7 +153,7 @@ export type ConnectionEvent =
 export interface Gateway {
   /** How many connections the gateway has. */
   readonly connections: number;
-  /** Called at most once in a turn. It must not call the server synchronously, except for `notify`. */
+  /** Called at most once in an iteration. It must not call the server synchronously, except for `notify`. */
   deliver(events: readonly GatewayEvent[]): void;
 }
 

@@ -17,8 +17,8 @@ import type { ServerOptions, ServerParts, ServerStatus } from './options.ts';
 import type { Gateway, GatewayPort } from './port.ts';
 import { Ticks, type Pace } from './ticks.ts';
 
-/** A turn ends after this time, and the next turn continues its work: applying a long log must not delay heartbeats. */
-const turnMsMax = 10;
+/** An iteration ends after this time, and the next iteration continues its work: applying a long log must not delay heartbeats. */
+const iterationMsMax = 10;
 
 /** How often a server tells its peers how it is doing. */
 const statusIntervalMs = 1000;
@@ -34,21 +34,21 @@ const isHeartbeat = ({ kind }: Message): boolean =>
   kind === 'heartbeat_request' || kind === 'heartbeat_response';
 
 /**
- * The loop of one server. Messages, requests and finished writes are taken in as they come, and worked off in turns. In one
- * turn, all commands become one log entry, all reads one question to the leader, and all messages one frame for each peer. A
- * turn is synchronous. Whenever I/O finishes, another turn follows.
+ * The loop of one server. Messages, requests and finished writes are taken in as they come, and worked off in iterations. In one
+ * iteration, all commands become one log entry, all reads one question to the leader, and all messages one frame for each peer. A
+ * iteration is synchronous. Whenever I/O finishes, another iteration follows.
  */
 export class Server {
   readonly #options: ServerOptions;
   readonly #storage: Storage;
   readonly #transport: PeerTransport;
   readonly #raft: Raft;
-  readonly #run: number;
+  readonly #incarnation: number;
   readonly #parts: Components;
 
   #soft: SoftState;
   #scheduled = false;
-  #inTurn = false;
+  #inIteration = false;
   #state: 'running' | 'stopping' | 'stopped' = 'running';
   readonly #ticks: Ticks;
   /** There was more to do than heartbeats since the last tick. */
@@ -59,7 +59,7 @@ export class Server {
   #statusSentMs = -Infinity;
   /** When a leader was last known. Only meant for times without one. */
   #ledAtMs: number;
-  /** What raft has asked for, but no turn has done yet. */
+  /** What raft has asked for, but no iteration has done yet. */
   #news: Ready | undefined;
   /** `onData` has been called. */
   #saidData = false;
@@ -73,7 +73,7 @@ export class Server {
     this.#storage = given.storage;
     this.#transport = given.transport;
     this.#raft = given.raft;
-    this.#run = given.run;
+    this.#incarnation = given.incarnation;
     this.#ledAtMs = options.environment.monotonicMs();
     const { role, term, leader } = this.#raft.status();
     this.#soft = { role, term, leader };
@@ -107,11 +107,11 @@ export class Server {
   async start(): Promise<void> {
     const { outdated, state, commands, membership } = this.#parts;
     const { diskId } = this.#storage.recovered;
-    const run = this.#run;
+    const incarnation = this.#incarnation;
     const member = this.#options.self.id;
     outdated.look(state.store.server(member));
     if (this.#state !== 'running') return;
-    commands.submit({ kind: 'server_started', member, run, diskId });
+    commands.submit({ kind: 'server_started', member, incarnation, diskId });
     await this.#transport.start(this.#peerEvents());
     // A single server need not wait for an election timeout.
     if (membership.isAlone) this.#raft.step({ kind: 'campaign' });
@@ -154,7 +154,7 @@ export class Server {
     readonly clusterMs: () => number;
     /** See `ClusterClock.isGuess`. */
     readonly isTimeGuessed: boolean;
-    /** The role that the server has acted on. Within a turn, raft may be ahead of it. */
+    /** The role that the server has acted on. Within an iteration, raft may be ahead of it. */
     readonly soft: SoftState;
   } {
     return {
@@ -217,13 +217,13 @@ export class Server {
   #schedule(): void {
     this.#hasWorked = true;
     this.#ticks.wake();
-    this.#scheduleTurn();
+    this.#scheduleIteration();
   }
 
-  #scheduleTurn(): void {
+  #scheduleIteration(): void {
     if (this.#scheduled || this.#state === 'stopped') return;
     this.#scheduled = true;
-    this.#options.environment.defer(this.#turn);
+    this.#options.environment.defer(this.#iterate);
   }
 
   /**
@@ -281,7 +281,7 @@ export class Server {
     // Before the ticks, because with some of them raft forgets which members have answered.
     if (this.#soft.role === 'leader' && !isHeartbeatOnly) membership.drive();
     this.#count(ticks);
-    if (isHeartbeatOnly) return this.#scheduleTurn();
+    if (isHeartbeatOnly) return this.#scheduleIteration();
     this.#lookedMs = nowMs;
     writer.addPeers(membership.takePeerWrites());
     if (state.store.hasDeferredWrites) writer.stateChanged(0);
@@ -313,13 +313,13 @@ export class Server {
       this.#catchingUp.tick(Math.max(this.#parts.peerStatuses.commitMax, commit) - applied);
       outgoing.tellStatus(membership.others, description.own());
     }
-    this.#scheduleTurn();
+    this.#scheduleIteration();
   }
 
   #peerEvents(): PeerEvents {
     const { membership, commands, snapshots, outgoing, description } = this.#parts;
     return {
-      received: (from, run, batch) => this.#guard(() => this.#received(from, run, batch)),
+      received: (from, incarnation, batch) => this.#guard(() => this.#received(from, incarnation, batch)),
       connected: (peer, version) =>
         this.#guard(() => {
           membership.connected(peer, version);
@@ -342,14 +342,14 @@ export class Server {
     };
   }
 
-  #received(from: MemberId, run: number, batch: PeerBatch): void {
+  #received(from: MemberId, incarnation: number, batch: PeerBatch): void {
     const { housekeeping, membership, peerStatuses, clock, commands, leadership, agents, waits } =
       this.#parts;
     if (this.#state === 'stopped') return;
     const nowMs = this.#options.environment.monotonicMs();
     this.#count(this.#ticks.take());
     housekeeping.heard(from, nowMs);
-    membership.heard(from, run, batch);
+    membership.heard(from, incarnation, batch);
     if (batch.status) {
       const wallMs = this.#options.environment.wallMs();
       peerStatuses.heard(from, batch.status, nowMs, this.#raft.status().commit, wallMs);
@@ -363,7 +363,7 @@ export class Server {
       commands.addForeign(from, batch.forward);
     }
     if (batch.transferTo !== undefined) leadership.requestedByPeer(batch.transferTo);
-    if (batch.agentsOrder !== undefined) agents.ordered(from, run, batch.agentsOrder);
+    if (batch.agentsOrder !== undefined) agents.ordered(from, incarnation, batch.agentsOrder);
     if (batch.agentsOutcome !== undefined) agents.heard(from, batch.agentsOutcome);
     if (batch.waitsQuestion !== undefined) waits.askedBy(from, batch.waitsQuestion);
     if (batch.waitsAnswer !== undefined) waits.heard(from, batch.waitsAnswer);
@@ -382,11 +382,11 @@ export class Server {
       membership.hasPeerWrites ||
       !batch.raft.every(isHeartbeat);
     if (isWork) this.#schedule();
-    else if (this.#hasNews()) this.#scheduleTurn();
+    else if (this.#hasNews()) this.#scheduleIteration();
     if (this.#heardLeaderMs === nowMs) this.#ticks.heardHeartbeat();
   }
 
-  // ---- the turn ----
+  // ---- the iteration ----
 
   /**
    * Whether commands may be proposed now. While this disk is busy and entries are under way, a new entry would only wait for the
@@ -400,22 +400,22 @@ export class Server {
     return commit === lastIndex;
   }
 
-  /** Whether raft asks for anything. What it asks for is kept for the next turn. */
+  /** Whether raft asks for anything. What it asks for is kept for the next iteration. */
   #hasNews(): boolean {
     this.#news ??= this.#raft.ready();
     return this.#news !== undefined;
   }
 
-  readonly #turn = (): void => {
+  readonly #iterate = (): void => {
     this.#scheduled = false;
     if (this.#state === 'stopped') return;
     this.#guard(() => {
-      assert(!this.#inTurn, 'two iterations of the loop overlap');
-      this.#inTurn = true;
+      assert(!this.#inIteration, 'two iterations of the loop overlap');
+      this.#inIteration = true;
       try {
         this.#work();
       } finally {
-        this.#inTurn = false;
+        this.#inIteration = false;
       }
     });
   };
@@ -433,7 +433,7 @@ export class Server {
     const drained = this.#drain(clusterMs);
     // An applied entry may have shown that this disk is outdated. Then nothing more may be sent.
     if (this.#state === 'stopped') return;
-    // Dropped proposals are complete even if the turn has ended early, since raft reports them first.
+    // Dropped proposals are complete even if the iteration has ended early, since raft reports them first.
     const failed = commands.settle();
     if (failed > 0) this.#options.metrics.proposalsFailed(failed);
     if (!drained) this.#schedule();
@@ -449,8 +449,8 @@ export class Server {
     this.#compact();
     outgoing.flush();
     writer.flush();
-    gateways.endTurn(state.applied.index, clusterMs);
-    // After entries were applied, since that makes room for new expiries. The next turn proposes them.
+    gateways.endIteration(state.applied.index, clusterMs);
+    // After entries were applied, since that makes room for new expiries. The next iteration proposes them.
     if (this.#soft.role === 'leader') housekeeping.expire(state.store, clusterMs);
     const commandsCanGo =
       commands.waiting &&
@@ -465,7 +465,7 @@ export class Server {
       const ready = this.#raft.ready();
       if (ready === undefined) return true;
       this.#carryOut(ready, clusterMs);
-      if (this.#options.environment.monotonicMs() - startedMs > turnMsMax) return false;
+      if (this.#options.environment.monotonicMs() - startedMs > iterationMsMax) return false;
     }
   }
 

@@ -11,7 +11,7 @@ import {
 import type { AcceptPeer, PeerStanding, PeerTransport } from '../peers/index.ts';
 import type { Storage } from '../disk/index.ts';
 import { Store, type StoreOptions } from '../state/index.ts';
-import { lineageOf, makeRun } from './members/runs.ts';
+import { lineageOf, makeIncarnation } from './members/incarnations.ts';
 import type { ServerOptions } from './options.ts';
 import { Server } from './server.ts';
 import { tickMsOf, ticksPerHeartbeatOf } from './ticks.ts';
@@ -25,7 +25,7 @@ export interface StartServerOptions extends ServerOptions {
    */
   readonly transport: (
     acceptPeer: AcceptPeer,
-    run: number,
+    incarnation: number,
     standing: Standing,
     lineage: readonly number[],
   ) => PeerTransport;
@@ -45,7 +45,7 @@ export interface StartServerOptions extends ServerOptions {
   };
 }
 
-/** The most bytes of entries that raft gives out at once. Small commands of this size are applied within a turn (10 ms). */
+/** The most bytes of entries that raft gives out at once. Small commands of this size are applied within an iteration (10 ms). */
 const applyBytesMax = 128 * 1024;
 
 /**
@@ -83,10 +83,10 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
     heartbeatTicks: ticksPerHeartbeatOf(options),
   });
   const started: { server?: Server } = {};
-  const run = makeRun(recovered.run, environment);
-  const lineage = lineageOf(recovered.lineage, store.server(options.self.id)?.run);
-  // Written before any peer hears of this run, because from then on the disk must have it.
-  await storage.write({ entries: [], stateWrites: [], lineage: [...lineage, run], sync: true });
+  const incarnation = makeIncarnation(recovered.starts, environment);
+  const lineage = lineageOf(recovered.lineage, store.server(options.self.id)?.incarnation);
+  // Written before any peer hears of this incarnation, because from then on the disk must have it.
+  await storage.write({ entries: [], stateWrites: [], lineage: [...lineage, incarnation], sync: true });
   const acceptPeer: AcceptPeer = (member, presence) =>
     started.server === undefined
       ? { reason: 'this server is still starting', removed: false }
@@ -97,8 +97,8 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
     lastIndex,
     ...(lastIndex === 0 && snapshot.configuration.voters.length > 0 && { founds: true }),
   };
-  const transport = options.transport(acceptPeer, run, () => standing, lineage);
-  const server = new Server(options, { storage, transport, raft, run, lineage, store, storeOptions });
+  const transport = options.transport(acceptPeer, incarnation, () => standing, lineage);
+  const server = new Server(options, { storage, transport, raft, incarnation, lineage, store, storeOptions });
   started.server = server;
   storage.forgetEntries();
   await server.start();

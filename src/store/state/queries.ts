@@ -1,6 +1,6 @@
 /** Reads over many keys, in pages. The work for each page is bounded. */
 import type { Change, Future } from '../../protocol/index.ts';
-import { isOneRun, matches, skipFrom, type Pattern } from '../../protocol/scopes/index.ts';
+import { isContiguous, matches, skipFrom, type Pattern } from '../../protocol/scopes/index.ts';
 import type { FutureTable } from './records/futures.ts';
 import type { KeyRecord } from './records/key-record.ts';
 import type { KeyOrder } from './indexes/key-order.ts';
@@ -31,7 +31,7 @@ const withoutValue = (future: Future): Future => {
 
 /** Which keys to walk for the pattern. 'making' means that their groups are not complete yet. */
 const keysFor = (order: KeyOrder, pattern: Pattern, within: Pattern | undefined): OrderedRows | 'making' => {
-  const grouped = within !== undefined && !isOneRun(within) && !isOneRun(pattern);
+  const grouped = within !== undefined && !isContiguous(within) && !isContiguous(pattern);
   return (grouped ? order.matching(within, groupedPerRead) : undefined) ?? order.all;
 };
 
@@ -39,7 +39,7 @@ const keysFor = (order: KeyOrder, pattern: Pattern, within: Pattern | undefined)
  * Whether the key can match the pattern, by the text before its first wildcard. The first key after that range ends a
  * walk.
  */
-const isInRun = ({ exact, text, literalPrefix }: Pattern, key: string): boolean =>
+const isInRange = ({ exact, text, literalPrefix }: Pattern, key: string): boolean =>
   exact ? key === text : key.startsWith(literalPrefix);
 
 export const list = (table: FutureTable, query: ListQuery): ListPage => {
@@ -53,7 +53,7 @@ export const list = (table: FutureTable, query: ListQuery): ListPage => {
   let last = '';
   let more = false;
   keys.scan(after > prefix ? after : prefix, (key, row) => {
-    if (!isInRun(pattern, key)) return undefined;
+    if (!isInRange(pattern, key)) return undefined;
     if (looked >= visitMax) {
       more = true;
       return undefined;
@@ -117,7 +117,7 @@ const changedInScope = (
       const walked = keys === 'making' ? order.all : keys;
       let full = false;
       walked.scan(pattern.literalPrefix, (key, row) => {
-        if (!isInRun(pattern, key)) return undefined;
+        if (!isInRange(pattern, key)) return undefined;
         if (looked >= scopeKeysMax) {
           full = true;
           return undefined;

@@ -300,9 +300,9 @@ export class Store {
   }
 
   /** Whether the session is attached to this connection. */
-  isAttachedTo(session: string, { member, run, connection }: Attachment): boolean {
+  isAttachedTo(session: string, { member, incarnation, connection }: Attachment): boolean {
     const found = this.#tables.sessions.find(session);
-    return found?.member === member && found.run === run && found.connection === connection;
+    return found?.member === member && found.incarnation === incarnation && found.connection === connection;
   }
 
   /**
@@ -323,35 +323,39 @@ export class Store {
    * times are estimated in the way that `newerElsewhere` needs: as late as possible for this server's own connections,
    * and as early as possible for others.
    */
-  remember(before: Store, index: number, self: { readonly member: number; readonly run: number }): void {
+  remember(
+    before: Store,
+    index: number,
+    self: { readonly member: number; readonly incarnation: number },
+  ): void {
     for (const session of this.#tables.sessions.all()) {
       const old = before.#tables.sessions.find(session.id);
       const isSame =
         session.member === 0 ||
         (old?.lastMember === session.member &&
-          old.lastRun === session.run &&
+          old.lastIncarnation === session.incarnation &&
           old.lastConnection === session.connection);
       if (isSame) {
         session.connectedAt = old?.connectedAt ?? 0;
         session.lastMember = old?.lastMember ?? 0;
-        session.lastRun = old?.lastRun ?? 0;
+        session.lastIncarnation = old?.lastIncarnation ?? 0;
         session.lastConnection = old?.lastConnection ?? 0;
       } else {
-        const isOwn = session.member === self.member && session.run === self.run;
+        const isOwn = session.member === self.member && session.incarnation === self.incarnation;
         session.connectedAt = isOwn ? index : before.#index + 1;
       }
     }
   }
 
   /** `undefined` if the server has not announced itself yet, or has left the cluster. */
-  server(member: number): { readonly run: number; readonly diskId: Uint8Array } | undefined {
+  server(member: number): { readonly incarnation: number; readonly diskId: Uint8Array } | undefined {
     const server = this.#tables.servers.get(member);
     return server === undefined || server.diskId.length === 0 ? undefined : server;
   }
 
   /**
    * The content of the next `expire` command: up to `limit` futures and sessions that are due at `nowMs`. Each is returned
-   * once until `resetDue`. There may be fewer than `limit` although more are due, so ask again in the next turn.
+   * once until `resetDue`. There may be fewer than `limit` although more are due, so ask again in the next iteration.
    */
   due(nowMs: number, limit: number): Due {
     const futures: DueFuture[] = [];

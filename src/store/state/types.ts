@@ -32,10 +32,10 @@ export interface Access {
   readonly revocations: readonly RevocationRecord[];
 }
 
-/** Who waits for a command's result: the server that proposed it, that server's run, and the number of its request. */
+/** Who waits for a command's result: the server that proposed it, that server's incarnation, and the number of its request. */
 export interface Origin {
   readonly member: number;
-  readonly run: number;
+  readonly incarnation: number;
   readonly request: number;
 }
 
@@ -53,7 +53,7 @@ export type CommandBody =
       readonly operations: readonly Operation[];
       readonly authorship?: Authorship;
     }
-  /** Attaches the session to (origin.member, origin.run, connection). */
+  /** Attaches the session to (origin.member, origin.incarnation, connection). */
   | {
       readonly kind: 'session_open';
       readonly session: SessionId;
@@ -76,10 +76,10 @@ export type CommandBody =
   | {
       readonly kind: 'server_started';
       readonly member: number;
-      readonly run: number;
+      readonly incarnation: number;
       readonly diskId: Uint8Array;
     }
-  | { readonly kind: 'server_lost'; readonly member: number; readonly run: number }
+  | { readonly kind: 'server_lost'; readonly member: number; readonly incarnation: number }
   /**
    * Adds a server as a learner, or as a voter if it replaces another member. The result has its id, which is at least
    * `least`. The same command again, before the server has become a member, gives the same id.

@@ -1,5 +1,5 @@
 /**
- * One end of the message channel between two threads. All items of one turn of the event loop leave as one message at its end. Node.js copies
+ * One end of the message channel between two threads. All items of one iteration of the event loop leave as one message at its end. Node.js copies
  * them: a format of our own would save 1 µs of the 67 that a read takes, and 1.5 of the 540 of a write.
  */
 import type { Item } from './items.ts';
@@ -27,7 +27,7 @@ export class Channel {
     });
   }
 
-  /** The item leaves at the end of this turn. */
+  /** The item leaves at the end of this iteration. */
   send(item: Item): void {
     this.#items.push(item);
     if (this.#scheduled) return;
@@ -38,7 +38,7 @@ export class Channel {
     });
   }
 
-  /** Sends everything at once, because nothing more comes in this turn. */
+  /** Sends everything at once, because nothing more comes in this iteration. */
   flush(): void {
     if (this.#closed || this.#items.length === 0) return;
     const items = this.#items;

@@ -25,7 +25,7 @@ export class RemoteGateway {
     this.#channel.flush();
   }
 
-  /** An item that is no event. It leaves at the end of this turn. */
+  /** An item that is no event. It leaves at the end of this iteration. */
   send(item: Item): void {
     this.#channel.send(item);
   }

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   groupOfPattern,
-  isOneRun,
+  isContiguous,
   KeyShape,
   matches,
   parsePattern,
@@ -87,7 +87,7 @@ test('the keys of a group are exactly the matches of one pattern', () => {
     fc.property(patternText, key, (text, each) => {
       const pattern = patternOf(text);
       expect(new KeyShape(pattern).groupOf(each) === groupOfPattern(pattern)).toBe(matches(pattern, each));
-      expect(isOneRun(pattern)).toBe(!text.split('/').includes('*'));
+      expect(isContiguous(pattern)).toBe(!text.split('/').includes('*'));
     }),
     { numRuns: 3000 },
   );

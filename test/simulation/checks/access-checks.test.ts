@@ -7,7 +7,10 @@ import type { Command, CommandBody, CommandResult } from '../../../src/store/sta
 const principal = { realm: 'agents', name: 'one' };
 const by = { principal, credential: principal };
 
-const command = (body: CommandBody): Command => ({ origin: { member: 1, run: 1, request: 1 }, ...body });
+const command = (body: CommandBody): Command => ({
+  origin: { member: 1, incarnation: 1, request: 1 },
+  ...body,
+});
 const changed = (revision: number): CommandResult => ({ kind: 'access', revision, unchanged: false });
 
 const document: PolicyDocument = {
@@ -57,7 +60,7 @@ const got = (key: string, revision: number): ReceivedServerFrame => ({
 });
 
 const write = (key: string): Extract<Command, { kind: 'write' }> => ({
-  origin: { member: 1, run: 1, request: 1 },
+  origin: { member: 1, incarnation: 1, request: 1 },
   kind: 'write',
   principal: 'agents:one',
   session: 'a'.repeat(32),

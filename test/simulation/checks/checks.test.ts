@@ -74,7 +74,7 @@ const recovered = (entries: readonly Entry[], term: number): Recovered => ({
   applied: { index: asLogIndex(0), term: asTerm(0) },
   lineage: [],
   peerRecords: new Map(),
-  run: 2,
+  incarnation: 2,
   diskId: new Uint8Array(16),
 });
 
@@ -421,7 +421,9 @@ const resolved = (revision: number, text: string, rest: Partial<Future> = {}): F
 
 /** An expiry changes futures, and its result does not say which. */
 const byTime = {
-  commands: [{ origin: { member: 1, run: 1, request: 1 }, kind: 'expire', futures: [], sessions: [] }],
+  commands: [
+    { origin: { member: 1, incarnation: 1, request: 1 }, kind: 'expire', futures: [], sessions: [] },
+  ],
   results: [{ kind: 'done' }],
 } as const;
 
@@ -489,7 +491,7 @@ describe('the checks of the state', () => {
 
   test('find a write that was executed twice', () => {
     const state = new StateChecks();
-    const origin = { member: 1, run: 1, request: 1 };
+    const origin = { member: 1, incarnation: 1, request: 1 };
     const write = { origin, session: 's', principal: 'p', sequence: 1, answeredBelow: 1, operations: [] };
     const commands = [{ kind: 'write', ...write }] as const;
     const result = (revision: number) => ({ kind: 'written', result: { revision, results: [] } }) as const;

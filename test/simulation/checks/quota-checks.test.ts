@@ -19,7 +19,7 @@ const limits = {
   connections: 9,
 };
 
-const origin = { member: 1, run: 1, request: 1 };
+const origin = { member: 1, incarnation: 1, request: 1 };
 
 const write = (principal: string, ...operations: Operation[]): Write => ({
   origin,

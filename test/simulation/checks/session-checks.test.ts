@@ -7,7 +7,7 @@ const session = 'a'.repeat(32);
 const done: CommandResult = { kind: 'done' };
 
 const by = (member: number, body: CommandBody): Command => ({
-  origin: { member, run: 1, request: 1 },
+  origin: { member, incarnation: 1, request: 1 },
   ...body,
 });
 
@@ -49,8 +49,8 @@ describe('the checks of a session', () => {
     const others: readonly Command[] = [
       open(2, 7),
       by(2, { kind: 'session_close', session, principal: 'p' }),
-      by(2, { kind: 'server_lost', member: 1, run: 1 }),
-      by(1, { kind: 'server_started', member: 1, run: 2, diskId: new Uint8Array(16) }),
+      by(2, { kind: 'server_lost', member: 1, incarnation: 1 }),
+      by(1, { kind: 'server_started', member: 1, incarnation: 2, diskId: new Uint8Array(16) }),
       by(2, { kind: 'member_remove', member: 1 }),
     ];
     for (const other of others) {
@@ -76,7 +76,7 @@ describe('the checks of a session', () => {
 describe('the checks of the order of writes', () => {
   const write = (sequence: number, member = 1) =>
     ({
-      origin: { member, run: 1, request: 1 },
+      origin: { member, incarnation: 1, request: 1 },
       kind: 'write',
       session,
       principal: 'agents:one',

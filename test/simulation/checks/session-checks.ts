@@ -14,7 +14,7 @@ interface Attached {
   readonly graceMs: number;
 }
 
-const serverOf = ({ member, run }: Write['origin']): string => `${member} ${run}`;
+const serverOf = ({ member, incarnation }: Write['origin']): string => `${member} ${incarnation}`;
 
 const outOfOrder = (session: string, sequence: number, last: number): never =>
   violated('order of writes', `write ${sequence} of session ${session} took effect after write ${last}`);

@@ -40,11 +40,11 @@ const openingContract = (disk: () => Disk): void => {
       applied: { index: 0, term: 0 },
       state: [],
     });
-    expect(first.recovered.run).toBe(1);
+    expect(first.recovered.starts).toBe(1);
     expect(first.recovered.diskId).toHaveLength(16);
     await first.close();
     const second = await disk().open();
-    expect(second.recovered.run).toBe(2);
+    expect(second.recovered.starts).toBe(2);
     expect(second.recovered.diskId).toEqual(first.recovered.diskId);
     await second.close();
   });
@@ -127,7 +127,7 @@ const openingContract = (disk: () => Disk): void => {
       await expect(refused).rejects.toThrow(`member ${other.member} of cluster ${other.clusterId}`);
     }
     const again = await disk().open();
-    expect(again.recovered.run).toBe(2);
+    expect(again.recovered.starts).toBe(2);
     await again.close();
   });
 

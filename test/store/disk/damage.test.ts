@@ -204,7 +204,7 @@ describe('damaged files', () => {
     // As if the process had been killed after its first batch and before it wrote this file.
     rmSync(join(directory, 'synced'));
     const again = await openStorage({ directory, identity });
-    expect(again.recovered.run).toBe(2);
+    expect(again.recovered.starts).toBe(2);
     await again.close();
   });
 
@@ -247,7 +247,7 @@ describe('damaged files', () => {
       await expect(openStorage({ directory, identity })).rejects.toThrow('killed');
       killed.mockRestore();
       const again = await openStorage({ directory, identity });
-      expect(again.recovered.run).toBe(3);
+      expect(again.recovered.starts).toBe(3);
       await again.close();
     },
   );

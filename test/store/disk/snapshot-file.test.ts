@@ -350,7 +350,7 @@ describe('a data directory that is created with content', () => {
       snapshot: { index: 2 },
       state: [['a', 'one']],
     });
-    expect(storage.recovered.run).toBe(2);
+    expect(storage.recovered.starts).toBe(2);
     await storage.close();
   });
 

@@ -13,7 +13,7 @@ describe('with the real store', () => {
     let index = 0;
     const apply = (timeMs: number, ...bodies: CommandBody[]): void => {
       index += 1;
-      const commands = bodies.map((body) => ({ origin: { member: 1, run: 1, request: 1 }, ...body }));
+      const commands = bodies.map((body) => ({ origin: { member: 1, incarnation: 1, request: 1 }, ...body }));
       feed.changed(store.apply({ timeMs, commands }, index).changes, timeMs);
     };
     const resolve = (sequence: number, ...keys: string[]): CommandBody => ({

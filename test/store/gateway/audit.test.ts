@@ -404,7 +404,7 @@ test('docs/guides/monitoring.md lists the lines with all their fields', async ()
     principal: { realm: 'puppet', name: 'admin' },
     credential: { realm: 'puppet', name: 'admin' },
   };
-  const origin = { member: 1, run: 1, request: 1 };
+  const origin = { member: 1, incarnation: 1, request: 1 };
   const member = { kind: 'member', member: 4 } as const;
   const access = { kind: 'access', revision: 8, unchanged: false } as const;
   const failed = { kind: 'failed', failure: { code: 'MEMBERSHIP_REFUSED', message: '' } } as const;

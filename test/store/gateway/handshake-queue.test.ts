@@ -20,10 +20,10 @@ const lineOf = (placesMax = 100): Bench => {
     late,
     line: new HandshakeQueue<number>({
       placesMax,
-      perTurnMax: 3,
+      perIterationMax: 3,
       waitMs: 1_000,
       nowMs: () => bench.nowMs,
-      nextTurn: (callback) => {
+      nextIteration: (callback) => {
         expect(due).toBeUndefined();
         due = callback;
       },

@@ -16,7 +16,12 @@ test('silent sockets make room for new ones, but sockets that wait for a handsha
   const connectionRefused: string[] = [];
   const handshakes = new PendingHandshakes({
     // No handshake may begin.
-    limits: { ...gatewayLimits, unauthenticatedMax: 2, handshakesPerTurnMax: 0, handshakesWaitingMax: 4 },
+    limits: {
+      ...gatewayLimits,
+      unauthenticatedMax: 2,
+      handshakesPerIterationMax: 0,
+      handshakesWaitingMax: 4,
+    },
     proxies: [],
     nowMs: () => 0,
     unidentifiedElsewhere: () => 0,

@@ -340,7 +340,11 @@ describe('a server with too many connections', () => {
   });
 
   test('pitfall 54: serves many handshakes one after the other, and refuses none', async () => {
-    const rig = await start({ handshakesPerTurnMax: 1, unauthenticatedMax: 20, handshakesWaitingMax: 100 });
+    const rig = await start({
+      handshakesPerIterationMax: 1,
+      unauthenticatedMax: 20,
+      handshakesWaitingMax: 100,
+    });
     const agents = await Promise.all(Array.from({ length: 40 }, () => rig.greeted()));
     expect(agents).toHaveLength(40);
     expect(rig.counts.all).toEqual([]);

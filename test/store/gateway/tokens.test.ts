@@ -87,7 +87,7 @@ describe('a token', () => {
       resume: false,
       connection: 1,
       subject: { principal, credential },
-      origin: { member: 1, run: 1, request: 1 },
+      origin: { member: 1, incarnation: 1, request: 1 },
     } as const;
     expect(decodeCommand(encodeCommand(opening))).toEqual(opening);
     expect(Number.isSafeInteger(expiresAtMs)).toBe(true);

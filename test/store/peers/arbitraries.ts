@@ -219,7 +219,7 @@ const hellos: fc.Arbitrary<PeerHello> = fc.record({
   clusterId: text,
   from: member,
   to: member,
-  run: whole,
+  incarnation: whole,
   diskId: fc.uint8Array({ minLength: 16, maxLength: 16 }),
   version: fc.integer({ min: 0, max: 0x7fff_ffff }),
   bulk: fc.boolean(),

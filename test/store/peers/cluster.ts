@@ -49,7 +49,7 @@ class Signal {
 
 export interface Heard {
   readonly from: MemberId;
-  readonly run: number;
+  readonly incarnation: number;
   readonly batch: PeerBatch;
 }
 
@@ -96,8 +96,8 @@ export class TestPeer implements PeerEvents {
     onTestFinished(() => this.transport.close());
   }
 
-  received(from: MemberId, run: number, batch: PeerBatch): void {
-    this.heard.push({ from, run, batch });
+  received(from: MemberId, incarnation: number, batch: PeerBatch): void {
+    this.heard.push({ from, incarnation, batch });
     this.onReceived();
     this.signal.raise();
   }
@@ -178,7 +178,7 @@ export const optionsFor = async (
   memberName: nameOf(id),
   address: '127.0.0.1:9',
   clusterId: 'test',
-  run: 1,
+  incarnation: 1,
   diskId: new Uint8Array(16).fill(id),
   members: membersAt(ports, 1, 2),
   standing: () => ({ term: 3, lastIndex: 9 }),

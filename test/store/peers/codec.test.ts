@@ -154,7 +154,7 @@ describe('codec', () => {
     'a hello with an invalid address': encode({ hello: { ...greeting, address: 'a b:1' } }),
     'a hello with an address without a port': encode({ hello: { ...greeting, address: 'a:0' } }),
     'a hello with too many runs': encode({
-      hello: { ...greeting, lineage: Array.from({ length: 4097 }, (_, run) => run) },
+      hello: { ...greeting, lineage: Array.from({ length: 4097 }, (_, incarnation) => incarnation) },
     }),
     'a transfer to an impossible member id': encode({ transferTo: 2 ** 53 }),
     'a hello with a transfer': encode({ hello: greeting, transferTo: 1 }),

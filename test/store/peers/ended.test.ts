@@ -41,15 +41,15 @@ describe('a peer whose port refuses connections', () => {
   test('is reported as ended once, if there was a link to it', async () => {
     const ports = new Ports();
     const { first, attempts } = await startOne(ports);
-    for (let run = 1; run <= 2; run += 1) {
-      const second = await startPeer(2, ports, { run });
+    for (let incarnation = 1; incarnation <= 2; incarnation += 1) {
+      const second = await startPeer(2, ports, { incarnation });
       await first.signal.until(() => first.up.has(two));
       await second.signal.until(() => second.up.has(one));
       await second.transport.close();
-      await first.signal.until(() => first.gone.length === run);
+      await first.signal.until(() => first.gone.length === incarnation);
       expect(first.up.has(two)).toBe(false);
       await attempts.fail(3);
-      expect(first.gone.length).toBe(run);
+      expect(first.gone.length).toBe(incarnation);
     }
   });
 

@@ -157,7 +157,7 @@ describe('changes of members', () => {
     const at = (port: number) => [{ id: two, name: nameOf(2), address: `127.0.0.1:${port}` }];
     const first = await startPeer(1, ports, { members: at(second.transport.port) });
     await first.signal.until(() => first.up.has(two));
-    const moved = await startPeer(2, new Ports(), { run: 2 });
+    const moved = await startPeer(2, new Ports(), { incarnation: 2 });
     first.transport.setMembers(at(moved.transport.port));
     first.transport.send(two, batchOf(heartbeat(one, two, 1)));
     await second.signal.until(() => second.heard.length === 1);

@@ -38,7 +38,7 @@ export const hello = (changes: Partial<PeerHello> = {}): PeerFrame => ({
     clusterId: 'test',
     from: two,
     to: one,
-    run: 1,
+    incarnation: 1,
     diskId: new Uint8Array(16),
     version: peerProtocolVersion,
     bulk: false,

@@ -107,7 +107,10 @@ describe('snapshots', () => {
   test('sending fails if the receiver refuses the connection or has stopped', async () => {
     const [first, second] = await startPair(
       {},
-      { acceptPeer: (_, { run }) => (run === 1 ? { reason: 'not now', removed: false } : undefined) },
+      {
+        acceptPeer: (_, { incarnation }) =>
+          incarnation === 1 ? { reason: 'not now', removed: false } : undefined,
+      },
     );
     await expect(first.transport.sendSnapshot(two, asTerm(5), new TestSource(2))).rejects.toThrow(/not now/);
     await second.transport.close();

@@ -27,7 +27,7 @@ import { closed, framesUntilClosed, hello, RawListener, rawClient } from './raw.
 
 describe('messages', () => {
   test('batches arrive in order, in both directions', async () => {
-    const [first, second] = await startPair({ run: 7 });
+    const [first, second] = await startPair({ incarnation: 7 });
     await first.signal.until(() => first.up.has(two));
     await second.signal.until(() => second.up.has(one));
     for (let round = 1; round <= 50; round += 1) {
@@ -48,7 +48,7 @@ describe('messages', () => {
       batch.raft.map((message) => (message.kind === 'heartbeat_request' ? message.readRound : 0)),
     );
     expect(rounds).toEqual(Array.from({ length: 50 }, (_, at) => at + 1));
-    expect(second.heard.every(({ from, run }) => from === one && run === 7)).toBe(true);
+    expect(second.heard.every(({ from, incarnation }) => from === one && incarnation === 7)).toBe(true);
     const [heard] = first.heard;
     expect(heard?.batch).toMatchObject({ forwardTerm: 3, clusterTimeMs: 99, transferTo: two, raft: [] });
     expect(Buffer.from(heard?.batch.forward[0] ?? []).toString()).toBe('command');
@@ -153,18 +153,18 @@ describe('messages', () => {
     const ports = new Ports();
     const first = await startPeer(1, ports);
     let second = await startPeer(2, ports);
-    for (let run = 2; run <= 3; run += 1) {
+    for (let incarnation = 2; incarnation <= 3; incarnation += 1) {
       await first.signal.until(() => first.up.has(two));
       await second.transport.close();
       await first.signal.until(() => !first.up.has(two));
       expect(first.transport.send(two, batchOf(heartbeat(one, two, 1)))).toBe(false);
-      second = await startPeer(2, ports, { run });
+      second = await startPeer(2, ports, { incarnation });
       await first.signal.until(() => first.up.has(two));
       await second.signal.until(() => second.up.has(one));
       first.heard.length = 0;
       second.transport.send(one, batchOf(heartbeat(two, one, 5)));
       await first.signal.until(() => first.heard.length === 1);
-      expect(first.heard[0]?.run).toBe(run);
+      expect(first.heard[0]?.incarnation).toBe(incarnation);
     }
     expect([first.connects, first.disconnects]).toEqual([3, 2]);
   });
@@ -245,14 +245,14 @@ describe('access to the peer port', () => {
     const asked: unknown[] = [];
     const ports = new Ports();
     await startPeer(1, ports, {
-      acceptPeer: (member, { run, diskId, standing }) => {
-        asked.push([member, run, [...diskId], standing]);
+      acceptPeer: (member, { incarnation, diskId, standing }) => {
+        asked.push([member, incarnation, [...diskId], standing]);
         return problem;
       },
     });
     let lastIndex = 7;
     const standing = (): { term: number; lastIndex: number } => ({ term: 5, lastIndex: (lastIndex += 1) });
-    const second = await startPeer(2, ports, { run: 4, standing });
+    const second = await startPeer(2, ports, { incarnation: 4, standing });
     await second.signal.until(() => second.refusals.length >= 2);
     expect(second.refusals[0]).toEqual({ by: one, reason: 'its disk was wiped', removed: false });
     const diskId = Array.from({ length: 16 }, () => 2);

@@ -84,10 +84,10 @@ describe('a server of the first release', () => {
 
   test('is accepted', async () => {
     const peer = await startPeer(1, new Ports());
-    const socket = await letIn(peer.transport.port, nameOf(2), hello({ version: 7, run: 6 }));
+    const socket = await letIn(peer.transport.port, nameOf(2), hello({ version: 7, incarnation: 6 }));
     socket.write(encodeFrame({ kind: 'batch', batch: batchOf(heartbeat(two, one, 3)) }));
     await peer.signal.until(() => peer.heard.length === 1);
-    expect(peer.heard[0]).toMatchObject({ from: two, run: 6 });
+    expect(peer.heard[0]).toMatchObject({ from: two, incarnation: 6 });
   });
 });
 

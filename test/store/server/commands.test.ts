@@ -4,8 +4,8 @@ import { silentLogger } from '../../../src/store/server/index.ts';
 import { Commands } from '../../../src/store/server/requests/commands.ts';
 import { decodeCommand, encodeCommand } from '../../../src/store/state/index.ts';
 
-const lost = { kind: 'server_lost', member: 2, run: 1 } as const;
-const ofPeer = encodeCommand({ ...lost, origin: { member: 2, run: 1, request: 1 } });
+const lost = { kind: 'server_lost', member: 2, incarnation: 1 } as const;
+const ofPeer = encodeCommand({ ...lost, origin: { member: 2, incarnation: 1, request: 1 } });
 
 const setup = () => {
   const forwarded: number[] = [];
@@ -17,7 +17,7 @@ const setup = () => {
   } as unknown as Raft;
   const commands = new Commands({
     member: 1,
-    run: 1,
+    incarnation: 1,
     entryTimeMs: () => 1,
     logger: silentLogger,
     forward: (encoded) => {

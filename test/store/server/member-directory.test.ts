@@ -156,7 +156,7 @@ describe('members that a server does not know yet', () => {
   describe('at one server', () => {
     const introduce = (cluster: ServerCluster, id: number, name = `server-${id}`) =>
       cluster.server(1).refusePeer(id, {
-        run: 2 ** 20,
+        incarnation: 2 ** 20,
         diskId: Buffer.alloc(16, id),
         standing: { term: 0, lastIndex: 0 },
         lineage: [],

@@ -316,9 +316,9 @@ describe('a disk that is restored from a copy of the last run', () => {
     const [back] = cluster.followers as [number];
     await write(cluster, leader, 5);
     await cluster.time.run(1500);
-    const starts = Math.floor(cluster.presence(back).run / 2 ** 20);
+    const starts = Math.floor(cluster.presence(back).incarnation / 2 ** 20);
     await putBack(cluster, back, () => write(cluster, leader, 5));
-    expect(Math.floor(cluster.presence(back).run / 2 ** 20)).toBe(starts + 1);
+    expect(Math.floor(cluster.presence(back).incarnation / 2 ** 20)).toBe(starts + 1);
     await cluster.time.run(500);
     expect(cluster.network.refusals.at(-1)).toMatch(/older copy of its data \(its log ends at \d+/);
     await cluster.time.run(5000);

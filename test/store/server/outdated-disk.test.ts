@@ -79,7 +79,7 @@ describe('an older copy of a disk', () => {
 
   test('from before the last start is refused, however often it was started while cut off', async () => {
     const { cluster, leader, back, copy } = await withCopy(restart);
-    const seen = Math.floor(cluster.presence(back).run / 2 ** 20);
+    const seen = Math.floor(cluster.presence(back).incarnation / 2 ** 20);
     putBack(cluster, back, copy);
     cluster.network.isolate(back, cluster.ids);
     for (let again = 0; again < 4; again += 1) {
@@ -88,7 +88,7 @@ describe('an older copy of a disk', () => {
       cluster.crash(back);
     }
     await cluster.start(back);
-    expect(Math.floor(cluster.presence(back).run / 2 ** 20)).toBeGreaterThan(seen + 1);
+    expect(Math.floor(cluster.presence(back).incarnation / 2 ** 20)).toBeGreaterThan(seen + 1);
     cluster.network.heal();
     await expectOutdated(cluster, back);
     expect(cluster.network.refusals.at(-1)).toMatch(
@@ -106,10 +106,10 @@ describe('an older copy of a disk', () => {
     const storage = await openMemoryStorage({ disk, identity });
     const last = storage.recovered.entries.at(-1);
     if (last === undefined) throw new Error('the log is empty');
-    const run = present.run + 2 ** 20;
-    const origin = { member: back, run, request: 1 };
+    const incarnation = present.incarnation + 2 ** 20;
+    const origin = { member: back, incarnation, request: 1 };
     const { diskId } = present;
-    const started: Command = { origin, kind: 'server_started', member: back, run, diskId };
+    const started: Command = { origin, kind: 'server_started', member: back, incarnation, diskId };
     const payload = encodeLogEntry({ timeMs: 0, commands: [started] });
     const entry = { term: last.term, index: asLogIndex(last.index + 1), kind: 'commands', payload } as const;
     await storage.write({ entries: [entry], stateWrites: [], sync: true });
@@ -119,7 +119,7 @@ describe('an older copy of a disk', () => {
       reason: expect.stringMatching(/older copy/),
     });
     const standing = { term: last.term, lastIndex: last.index };
-    const next = { ...present, run, lineage: [...present.lineage, present.run], standing };
+    const next = { ...present, incarnation, lineage: [...present.lineage, present.incarnation], standing };
     expect(cluster.server(leader).refusePeer(back, next)).toBeUndefined();
   });
 
@@ -216,7 +216,13 @@ describe('what a server remembers about a peer', () => {
     const cluster = await ServerCluster.start({ servers: 1 });
     const introduction = { name: 'server-9', address: 's9:7422' };
     const standing = { term: 0, lastIndex: 0 };
-    const presence = { run: 2 ** 20, diskId: Buffer.alloc(16, 9), standing, lineage: [], introduction };
+    const presence = {
+      incarnation: 2 ** 20,
+      diskId: Buffer.alloc(16, 9),
+      standing,
+      lineage: [],
+      introduction,
+    };
     expect(cluster.server(1).refusePeer(9, presence)).toBeUndefined();
     await cluster.stop(1);
     expect([...(await rememberedBy(cluster, 1)).keys()]).toEqual([9]);
@@ -265,11 +271,11 @@ describe('an intact disk', () => {
     const cluster = new ServerCluster({ servers: 1 });
     cluster.disks.set(1, disk);
     await cluster.start(1);
-    const { run } = cluster.presence(1);
+    const { incarnation } = cluster.presence(1);
     cluster.crash(1);
     const identity = { clusterId: 'c'.repeat(32), member: 1 };
     const storage = await openMemoryStorage({ disk, identity });
-    expect(storage.recovered.lineage).toEqual([run]);
+    expect(storage.recovered.lineage).toEqual([incarnation]);
     await storage.close();
   });
 });

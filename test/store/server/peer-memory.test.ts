@@ -1,12 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { asLogIndex, asMemberId, asTerm, type MessageBody } from '../../../src/store/raft/index.ts';
 import { decodePeerRecords } from '../../../src/store/server/members/peer-records.ts';
-import { lineageOf, PeerMemory } from '../../../src/store/server/members/runs.ts';
+import { lineageOf, PeerMemory } from '../../../src/store/server/members/incarnations.ts';
 
 const diskId = Buffer.alloc(16, 1);
 const [self, peer] = [asMemberId(1), asMemberId(2)];
-const runOf = (starts: number): number => starts * 2 ** 20 + 7;
-const runsBefore = (starts: number): number[] => Array.from({ length: starts - 1 }, (_, at) => runOf(at + 1));
+const incarnationOf = (starts: number): number => starts * 2 ** 20 + 7;
+const incarnationsBefore = (starts: number): number[] =>
+  Array.from({ length: starts - 1 }, (_, at) => incarnationOf(at + 1));
 const noEntries = { term: 0, lastIndex: 0 };
 
 const setup = () => {
@@ -14,10 +15,14 @@ const setup = () => {
   return {
     memory,
     come: (starts: number, standing = noEntries) =>
-      memory.refusalOf(peer, undefined, { run: runOf(starts), diskId, lineage: runsBefore(starts), standing })
-        ?.reason,
+      memory.refusalOf(peer, undefined, {
+        incarnation: incarnationOf(starts),
+        diskId,
+        lineage: incarnationsBefore(starts),
+        standing,
+      })?.reason,
     say: (starts: number, term: number, body: MessageBody) =>
-      memory.heard(peer, runOf(starts), { from: peer, to: self, term: asTerm(term), ...body }),
+      memory.heard(peer, incarnationOf(starts), { from: peer, to: self, term: asTerm(term), ...body }),
   };
 };
 
@@ -56,7 +61,7 @@ describe('what a peer has said before a restart', () => {
   test('about applied entries must still be true in any term', () => {
     const { memory, come } = setup();
     come(1, { term: 4, lastIndex: 30 });
-    memory.heardApplied(peer, runOf(1), 25);
+    memory.heardApplied(peer, incarnationOf(1), 25);
     expect(come(2, { term: 9, lastIndex: 24 })).toMatch(/acknowledged 25/);
     expect(come(2, { term: 9, lastIndex: 25 })).toBeUndefined();
   });
@@ -103,17 +108,17 @@ class Rememberer {
 }
 
 describe('the stored memory of a peer', () => {
-  const run = runOf(2);
-  const presence = { run, diskId, lineage: [runOf(1)], standing: { term: 3, lastIndex: 10 } };
-  const next = { ...presence, run: runOf(3), lineage: [runOf(1), run] };
+  const incarnation = incarnationOf(2);
+  const presence = { incarnation, diskId, lineage: [incarnationOf(1)], standing: { term: 3, lastIndex: 10 } };
+  const next = { ...presence, incarnation: incarnationOf(3), lineage: [incarnationOf(1), incarnation] };
   const acknowledge = (memory: PeerMemory, by: number, index: number): void =>
     memory.heard(peer, by, { from: peer, to: self, term: asTerm(4), ...accepted(index) });
 
   test("keeps out older copies of the peer's disk after a restart", () => {
     const server = new Rememberer();
     expect(server.memory.refusalOf(peer, undefined, presence)).toBeUndefined();
-    acknowledge(server.memory, run, 20);
-    server.memory.heardApplied(peer, run, 15);
+    acknowledge(server.memory, incarnation, 20);
+    server.memory.heardApplied(peer, incarnation, 15);
     expect(server.save()).toEqual(['2/disk', '2/told']);
     server.restart();
     const refused = (lastIndex: number, term = 4) =>
@@ -124,7 +129,11 @@ describe('the stored memory of a peer', () => {
     expect(refused(20)).toBeUndefined();
     server.save();
     server.restart();
-    const last = { ...next, run: runOf(4), lineage: [runOf(1), run, runOf(3)] };
+    const last = {
+      ...next,
+      incarnation: incarnationOf(4),
+      lineage: [incarnationOf(1), incarnation, incarnationOf(3)],
+    };
     expect(
       server.memory.refusalOf(peer, undefined, { ...last, standing: { term: 4, lastIndex: 19 } }),
     ).toMatchObject({ outdated: true });
@@ -135,14 +144,14 @@ describe('the stored memory of a peer', () => {
     server.memory.refusalOf(peer, undefined, presence);
     expect(server.save()).toEqual(['2/disk', '2/told']);
     expect(server.save()).toEqual([]);
-    acknowledge(server.memory, run, 20);
+    acknowledge(server.memory, incarnation, 20);
     expect(server.save()).toEqual(['2/told']);
-    acknowledge(server.memory, run, 20);
-    acknowledge(server.memory, run, 12);
+    acknowledge(server.memory, incarnation, 20);
+    acknowledge(server.memory, incarnation, 12);
     expect(server.save()).toEqual([]);
     server.memory.refusalOf(peer, undefined, { ...next, standing: { term: 4, lastIndex: 20 } });
     // A late message from the run before.
-    acknowledge(server.memory, run, 21);
+    acknowledge(server.memory, incarnation, 21);
     expect(server.save()).toEqual(['2/disk', '2/told']);
     server.restart();
     expect(server.save()).toEqual([]);
@@ -159,7 +168,7 @@ describe('the stored memory of a peer', () => {
     server.memory.refusalOf(peer, undefined, presence);
     server.save();
     server.restart();
-    const other = { ...presence, run: runOf(5), diskId: Buffer.alloc(16, 9) };
+    const other = { ...presence, incarnation: incarnationOf(5), diskId: Buffer.alloc(16, 9) };
     expect(server.memory.refusalOf(peer, other, other)).toBeUndefined();
     server.save();
     server.restart();
@@ -170,10 +179,10 @@ describe('the stored memory of a peer', () => {
   test('still counts if the log already has a later start of the peer', () => {
     const server = new Rememberer();
     server.memory.refusalOf(peer, undefined, presence);
-    acknowledge(server.memory, run, 20);
+    acknowledge(server.memory, incarnation, 20);
     server.save();
     server.restart();
-    server.memory.announced(peer, { run: runOf(3), diskId });
+    server.memory.announced(peer, { incarnation: incarnationOf(3), diskId });
     expect(server.memory.refusalOf(peer, undefined, presence)?.reason).toMatch(/start 3/);
     const behind = { ...next, standing: { term: 4, lastIndex: 19 } };
     expect(server.memory.refusalOf(peer, undefined, behind)).toMatchObject({ outdated: true });
@@ -187,9 +196,21 @@ describe('the stored memory of a peer', () => {
     server.memory.refusalOf(peer, undefined, presence);
     server.save();
     server.restart();
-    const much = { ...presence, run: runOf(9), lineage: [runOf(7), runOf(8)] };
+    const much = {
+      ...presence,
+      incarnation: incarnationOf(9),
+      lineage: [incarnationOf(7), incarnationOf(8)],
+    };
     expect(server.memory.refusalOf(peer, undefined, much)).toMatchObject({ outdated: false });
-    expect(server.memory.refusalOf(peer, { run: runOf(8), diskId }, much)).toBeUndefined();
+    expect(server.memory.refusalOf(peer, { incarnation: incarnationOf(8), diskId }, much)).toBeUndefined();
+  });
+
+  test('is stored with the field names that earlier releases read', () => {
+    const server = new Rememberer();
+    server.memory.refusalOf(peer, undefined, presence);
+    server.save();
+    const stored: unknown = JSON.parse(Buffer.from(server.records.get('2/disk') ?? []).toString());
+    expect(stored).toMatchObject({ run: incarnation, lineage: { since: 1, runs: presence.lineage } });
   });
 
   test('is refused if it is damaged, but records of later versions are ignored', () => {
@@ -208,52 +229,61 @@ describe('the stored memory of a peer', () => {
 });
 
 describe('the earlier runs of a disk', () => {
-  const run = (starts: number, chance = 7): number => starts * 2 ** 20 + chance;
+  const incarnation = (starts: number, chance = 7): number => starts * 2 ** 20 + chance;
   const disk = (now: number, lineage: readonly number[]) => ({
-    run: now,
+    incarnation: now,
     diskId,
     lineage,
     standing: noEntries,
   });
-  const known = (last: number) => ({ run: last, diskId });
+  const known = (last: number) => ({ incarnation: last, diskId });
   const refused = (last: number | undefined, now: ReturnType<typeof disk>) =>
     new PeerMemory().refusalOf(peer, last === undefined ? undefined : known(last), now);
 
   test('must include the run that the log knows', () => {
-    expect(refused(run(2), disk(run(4), [run(1), run(2), run(3)]))).toBeUndefined();
-    expect(refused(run(2), disk(run(9), [run(1), run(2, 8), run(3)]))).toMatchObject({
+    expect(
+      refused(incarnation(2), disk(incarnation(4), [incarnation(1), incarnation(2), incarnation(3)])),
+    ).toBeUndefined();
+    expect(
+      refused(incarnation(2), disk(incarnation(9), [incarnation(1), incarnation(2, 8), incarnation(3)])),
+    ).toMatchObject({
       outdated: true,
       reason: expect.stringMatching(/\(start 9, which does not follow from start 2/) as string,
     });
-    expect(refused(run(5), disk(run(4), [run(3)]))).toMatchObject({ outdated: true });
-    expect(refused(run(4, 8), disk(run(4), [run(3)]))).toMatchObject({ outdated: true });
-    expect(refused(run(4), disk(run(4), [run(3)]))).toBeUndefined();
+    expect(refused(incarnation(5), disk(incarnation(4), [incarnation(3)]))).toMatchObject({ outdated: true });
+    expect(refused(incarnation(4, 8), disk(incarnation(4), [incarnation(3)]))).toMatchObject({
+      outdated: true,
+    });
+    expect(refused(incarnation(4), disk(incarnation(4), [incarnation(3)]))).toBeUndefined();
   });
 
   test('do not make a disk outdated if the list may be too short to include the run', () => {
-    const found = refused(run(2), disk(run(9), [run(1), run(8)]));
+    const found = refused(incarnation(2), disk(incarnation(9), [incarnation(1), incarnation(8)]));
     expect(found?.outdated).toBe(false);
     expect(found?.reason).toMatch(/too short to include start 2,/);
   });
 
   test('prove that a disk lacks entries that one of these runs has confirmed', () => {
     const memory = new PeerMemory();
-    memory.refusalOf(peer, known(run(1)), { ...disk(run(1), []), standing: { term: 1, lastIndex: 1 } });
-    memory.heardApplied(peer, run(1), 25);
-    const later = { ...disk(run(2), [run(1)]), standing: { term: 1, lastIndex: 24 } };
-    expect(memory.refusalOf(peer, known(run(1)), later)).toMatchObject({ outdated: true });
+    memory.refusalOf(peer, known(incarnation(1)), {
+      ...disk(incarnation(1), []),
+      standing: { term: 1, lastIndex: 1 },
+    });
+    memory.heardApplied(peer, incarnation(1), 25);
+    const later = { ...disk(incarnation(2), [incarnation(1)]), standing: { term: 1, lastIndex: 24 } };
+    expect(memory.refusalOf(peer, known(incarnation(1)), later)).toMatchObject({ outdated: true });
   });
 
   test('distinguish two copies of a disk, and the first one is accepted until the log decides', () => {
     const memory = new PeerMemory();
-    const one = disk(run(3, 1), [run(1), run(2)]);
-    const other = disk(run(3, 2), [run(1), run(2)]);
-    const otherLater = disk(run(4, 2), [run(1), run(2), run(3, 2)]);
-    expect(memory.refusalOf(peer, known(run(2)), one)).toBeUndefined();
-    expect(memory.refusalOf(peer, known(run(2)), other)).toMatchObject({ outdated: false });
-    expect(memory.refusalOf(peer, known(run(2)), otherLater)).toMatchObject({ outdated: false });
-    expect(memory.refusalOf(peer, known(run(3, 2)), otherLater)).toBeUndefined();
-    expect(memory.refusalOf(peer, known(run(3, 2)), one)).toMatchObject({
+    const one = disk(incarnation(3, 1), [incarnation(1), incarnation(2)]);
+    const other = disk(incarnation(3, 2), [incarnation(1), incarnation(2)]);
+    const otherLater = disk(incarnation(4, 2), [incarnation(1), incarnation(2), incarnation(3, 2)]);
+    expect(memory.refusalOf(peer, known(incarnation(2)), one)).toBeUndefined();
+    expect(memory.refusalOf(peer, known(incarnation(2)), other)).toMatchObject({ outdated: false });
+    expect(memory.refusalOf(peer, known(incarnation(2)), otherLater)).toMatchObject({ outdated: false });
+    expect(memory.refusalOf(peer, known(incarnation(3, 2)), otherLater)).toBeUndefined();
+    expect(memory.refusalOf(peer, known(incarnation(3, 2)), one)).toMatchObject({
       outdated: true,
       reason: expect.stringContaining(
         '(start 3, but the cluster has seen a start 3 from another copy)',
@@ -263,28 +293,30 @@ describe('the earlier runs of a disk', () => {
 
   test('are compared with the log first, so a wrong copy that was accepted earlier does not matter', () => {
     const memory = new PeerMemory();
-    expect(memory.refusalOf(peer, undefined, disk(run(4, 9), [run(3)]))).toBeUndefined();
-    const genuine = disk(run(6), [run(3), run(4), run(5)]);
+    expect(memory.refusalOf(peer, undefined, disk(incarnation(4, 9), [incarnation(3)]))).toBeUndefined();
+    const genuine = disk(incarnation(6), [incarnation(3), incarnation(4), incarnation(5)]);
     expect(memory.refusalOf(peer, undefined, genuine)).toMatchObject({ outdated: false });
-    expect(memory.refusalOf(peer, known(run(5)), genuine)).toBeUndefined();
+    expect(memory.refusalOf(peer, known(incarnation(5)), genuine)).toBeUndefined();
   });
 
   test('must also include a run that is in the log but not applied yet', () => {
     const { memory, come } = setup();
-    memory.announced(peer, { run: runOf(3), diskId });
+    memory.announced(peer, { incarnation: incarnationOf(3), diskId });
     expect(come(3)).toBeUndefined();
     expect(come(2)).toMatch(/start 2, but the cluster has seen start 3/);
     const { memory: next } = setup();
-    next.announced(peer, { run: runOf(3), diskId });
-    const presence = { run: runOf(5), diskId, standing: { term: 0, lastIndex: 0 } };
-    const lineage = [runOf(1), runOf(2), 4 * 2 ** 20 + 1];
+    next.announced(peer, { incarnation: incarnationOf(3), diskId });
+    const presence = { incarnation: incarnationOf(5), diskId, standing: { term: 0, lastIndex: 0 } };
+    const lineage = [incarnationOf(1), incarnationOf(2), 4 * 2 ** 20 + 1];
     expect(next.refusalOf(peer, undefined, { ...presence, lineage })).toMatchObject({ outdated: false });
-    expect(next.refusalOf(peer, undefined, { ...presence, lineage: [runOf(3), runOf(4)] })).toBeUndefined();
+    expect(
+      next.refusalOf(peer, undefined, { ...presence, lineage: [incarnationOf(3), incarnationOf(4)] }),
+    ).toBeUndefined();
   });
 
   test('are limited in number when they are sent, but always include the confirmed run', () => {
-    const lineage = Array.from({ length: 5000 }, (_, at) => run(at + 1));
-    expect(lineageOf(lineage, run(3))).toEqual([run(3), ...lineage.slice(-4095)]);
-    expect(lineageOf(lineage, run(3000))).toEqual(lineage.slice(-4096));
+    const lineage = Array.from({ length: 5000 }, (_, at) => incarnation(at + 1));
+    expect(lineageOf(lineage, incarnation(3))).toEqual([incarnation(3), ...lineage.slice(-4095)]);
+    expect(lineageOf(lineage, incarnation(3000))).toEqual(lineage.slice(-4096));
   });
 });

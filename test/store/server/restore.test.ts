@@ -37,7 +37,10 @@ class Source {
   readonly #term = 4;
 
   apply(...bodies: CommandBody[]): readonly CommandResult[] {
-    const commands = bodies.map((body): Command => ({ origin: { member: 1, run: 7, request: 1 }, ...body }));
+    const commands = bodies.map((body): Command => ({
+      origin: { member: 1, incarnation: 7, request: 1 },
+      ...body,
+    }));
     this.#index += 1;
     return this.store.apply({ timeMs: this.nowMs, commands }, this.#index).results;
   }
@@ -93,7 +96,7 @@ beforeEach(() => {
   file = join(directory, 'backup.snapshot');
   source = new Source();
   source.apply(
-    { kind: 'server_started', member: 1, run: 7, diskId: new Uint8Array(16).fill(1) },
+    { kind: 'server_started', member: 1, incarnation: 7, diskId: new Uint8Array(16).fill(1) },
     { kind: 'session_open', session, principal, graceMs: 60_000, resume: false, connection: 1 },
     {
       kind: 'member_add',
@@ -235,7 +238,7 @@ describe('a restored data directory', () => {
     await restoreSnapshotFile(options(2));
     await opened(2, (_, store) => {
       const open = { kind: 'session_open', session, principal, graceMs: 60_000, resume: true } as const;
-      const origin = { member: 2, run: 1, request: 1 };
+      const origin = { member: 2, incarnation: 1, request: 1 };
       const commands = [
         { origin, ...open, connection: 1 },
         { origin, ...write },

@@ -336,8 +336,8 @@ test('forwarded bytes never reach the log if they are not a valid command of the
     () => cluster.ticketKeys(leader).length > 0,
   );
   const { term } = cluster.server(leader).status();
-  const origin = { member: other, run: 1, request: 1 };
-  const foreign = encodeCommand({ kind: 'server_lost', member: leader, run: 1, origin });
+  const origin = { member: other, incarnation: 1, request: 1 };
+  const foreign = encodeCommand({ kind: 'server_lost', member: leader, incarnation: 1, origin });
   const before = cluster.server(leader).status().appliedIndex;
   const forward = [Buffer.from('no command at all'), foreign];
   cluster.network.inject(peer, leader, { raft: [], forward, forwardTerm: term });
@@ -387,15 +387,15 @@ describe('a member that has lost data from its disk', () => {
     await cluster.converged();
     const server = cluster.server(cluster.leader as number);
     const now = cluster.presence(id);
-    const { run } = now;
+    const { incarnation } = now;
     const reasonFor = (other: number): string | undefined =>
-      server.refusePeer(id, { ...now, run: other })?.reason;
-    expect(run).toBeGreaterThan(before.run);
-    expect(reasonFor(run)).toBeUndefined();
-    expect(reasonFor(before.run)).toMatch(/an older copy of its data/);
+      server.refusePeer(id, { ...now, incarnation: other })?.reason;
+    expect(incarnation).toBeGreaterThan(before.incarnation);
+    expect(reasonFor(incarnation)).toBeUndefined();
+    expect(reasonFor(before.incarnation)).toMatch(/an older copy of its data/);
     // This older copy was started as often as the disk that the cluster knows, so only the random part of the run differs.
-    const started = Math.floor(run / 2 ** 20) * 2 ** 20;
-    expect(reasonFor(started + ((run - started + 1) % 2 ** 20))).toMatch(/an older copy/);
+    const started = Math.floor(incarnation / 2 ** 20) * 2 ** 20;
+    expect(reasonFor(started + ((incarnation - started + 1) % 2 ** 20))).toMatch(/an older copy/);
   });
 });
 

@@ -35,7 +35,7 @@ const operation: fc.Arbitrary<Operation> = fc
 const command: fc.Arbitrary<Extract<Command, { kind: 'write' }>> = fc.record(
   {
     kind: fc.constant('write' as const),
-    origin: fc.record({ member: whole, run: whole, request: whole }, { noNullPrototype: true }),
+    origin: fc.record({ member: whole, incarnation: whole, request: whole }, { noNullPrototype: true }),
     // Few ids, because consecutive writes in an entry are often of the same session.
     session: fc.oneof(
       fc.constantFrom('00'.repeat(16), '0f'.repeat(16)),
@@ -57,7 +57,7 @@ const generated = ({
 }: Extract<Command, { kind: 'write' }>): Uint8Array =>
   messages.log.Command.encode({
     originMember: origin.member,
-    originRun: origin.run,
+    originRun: origin.incarnation,
     originRequest: origin.request,
     write: {
       sessionId: Buffer.from(session, 'hex'),
@@ -85,8 +85,8 @@ test('an entry with writes and another command decodes to the same entry', () =>
       const other: Command = {
         kind: 'server_lost',
         member: 1,
-        run: 2,
-        origin: { member: 1, run: 2, request: 3 },
+        incarnation: 2,
+        origin: { member: 1, incarnation: 2, request: 3 },
       };
       const commands = [...writes, other];
       expect(decodeLogEntry(encodeLogEntry({ timeMs, commands }))).toStrictEqual({ timeMs, commands });
@@ -118,7 +118,7 @@ test('with one byte changed, both decoders return the same command or both refus
 });
 
 test('a command about members says who asked for it, and its unknown fields are ignored', () => {
-  const origin = { member: 1, run: 2, request: 3 };
+  const origin = { member: 1, incarnation: 2, request: 3 };
   const add = { least: 4, name: 'n', peersAddress: 'n:1', agentsUrl: 'wss://n:2', replaces: 0 };
   const by = {
     principal: { realm: 'agents', name: 'admin' },

@@ -57,7 +57,7 @@ describe.each(decoders)('the decoder of %s', (_name, decode) => {
 });
 
 const command = {
-  origin: { member: 1, run: 2, request: 3 },
+  origin: { member: 1, incarnation: 2, request: 3 },
   kind: 'write',
   session: '0'.repeat(32),
   principal: 'agents:web1',

@@ -24,7 +24,7 @@ const everyKind = (): ClusterOfOne => {
     const opened = { session: sessionId(session), principal, graceMs: 10_000, resume: true, connection: 5 };
     cluster.one({ kind: 'session_open', ...opened, subject: by });
   };
-  cluster.one({ kind: 'server_started', member: 1, run: 1, diskId: new Uint8Array(16).fill(7) });
+  cluster.one({ kind: 'server_started', member: 1, incarnation: 1, diskId: new Uint8Array(16).fill(7) });
   cluster.one({ kind: 'ticket_keys', number: 1, keys: new Uint8Array(48).fill(9) });
   cluster.store.applyConfiguration([1, 2, 3]);
   const addresses = { peersAddress: 's4:7422', agentsUrl: 'wss://s4:7421' };

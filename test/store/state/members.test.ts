@@ -143,7 +143,7 @@ describe('a member', () => {
   });
 
   test('that leaves loses the record of its server, and the grace period of its sessions begins', () => {
-    cluster.one({ kind: 'server_started', member: 4, run: 1, diskId: new Uint8Array(16) }, 4);
+    cluster.one({ kind: 'server_started', member: 4, incarnation: 1, diskId: new Uint8Array(16) }, 4);
     cluster.one(
       {
         kind: 'session_open',
@@ -169,7 +169,7 @@ describe('a member', () => {
   test('that has left without knowing it cannot attach sessions, since nobody would ever detach them', () => {
     remove(3);
     cluster.store.applyConfiguration([1, 2]);
-    cluster.one({ kind: 'server_started', member: 3, run: 7, diskId: new Uint8Array(16) }, 3, 7);
+    cluster.one({ kind: 'server_started', member: 3, incarnation: 7, diskId: new Uint8Array(16) }, 3, 7);
     expect(cluster.store.server(3)).toBeUndefined();
     const opened = { session: sessionId(9), principal: bob, graceMs: 50, resume: false, connection: 1 };
     expect(cluster.one({ kind: 'session_open', ...opened }, 3, 7)).toEqual({ kind: 'done' });
@@ -180,8 +180,8 @@ describe('a member', () => {
   test('that was just added can report its start before a configuration contains it', () => {
     cluster.store.applyConfiguration([1, 2, 3]);
     add('north');
-    cluster.one({ kind: 'server_started', member: 4, run: 1, diskId: new Uint8Array(16) }, 4);
-    expect(cluster.store.server(4)).toMatchObject({ run: 1 });
+    cluster.one({ kind: 'server_started', member: 4, incarnation: 1, diskId: new Uint8Array(16) }, 4);
+    expect(cluster.store.server(4)).toMatchObject({ incarnation: 1 });
   });
 });
 
@@ -198,17 +198,17 @@ describe('a command that is sent again', () => {
     body: CommandBody,
     request: number,
     from = 2,
-    run = 5,
+    incarnation = 5,
     store = cluster.store,
   ): CommandResult => {
-    const entry = { timeMs: cluster.nowMs, commands: [command(body, from, run, request)] };
+    const entry = { timeMs: cluster.nowMs, commands: [command(body, from, incarnation, request)] };
     cluster.index += 1;
     const result = store.apply(entry, cluster.index).results[0];
     if (result === undefined) throw new Error('a command has no result');
     return result;
   };
-  const start = (run: number): CommandResult =>
-    cluster.one({ kind: 'server_started', member: 2, run, diskId: new Uint8Array(16).fill(2) });
+  const start = (incarnation: number): CommandResult =>
+    cluster.one({ kind: 'server_started', member: 2, incarnation, diskId: new Uint8Array(16).fill(2) });
   const leave = (): void => {
     send({ kind: 'member_remove', member: 4 }, 1, 1, 1);
     cluster.store.applyConfiguration([1, 2, 3]);
@@ -249,7 +249,7 @@ describe('a command that is sent again', () => {
     expect(send(north, 7)).toEqual(member(4));
     expect(cluster.store.server(2)).toBeUndefined();
     start(5);
-    expect(cluster.store.server(2)).toMatchObject({ run: 5, diskId: new Uint8Array(16).fill(2) });
+    expect(cluster.store.server(2)).toMatchObject({ incarnation: 5, diskId: new Uint8Array(16).fill(2) });
     leave();
     const copy = cluster.copy();
     expect(copy.digest()).toBe(cluster.store.digest());
@@ -340,7 +340,7 @@ describe('the records about members', () => {
   });
 
   test('do not exist in a cluster whose members have never changed', () => {
-    cluster.one({ kind: 'server_started', member: 1, run: 1, diskId: new Uint8Array(16).fill(7) });
+    cluster.one({ kind: 'server_started', member: 1, incarnation: 1, diskId: new Uint8Array(16).fill(7) });
     cluster.write([op.declare('a', { tied: true }), op.resolve('b', 'v', { ttlMs: 50 })]);
     cluster.write(op.delete('b'));
     cluster.detach(2);
@@ -376,7 +376,7 @@ describe('a state that is restored', () => {
   });
 
   test('forgets all servers and members, also those that have left', () => {
-    cluster.one({ kind: 'server_started', member: 1, run: 1, diskId: new Uint8Array(16) });
+    cluster.one({ kind: 'server_started', member: 1, incarnation: 1, diskId: new Uint8Array(16) });
     add('north');
     remove(3);
     cluster.store.applyConfiguration([1, 2, 4]);
@@ -411,7 +411,7 @@ describe('a state that is restored', () => {
   });
 
   test('writes all its differences from the loaded records', () => {
-    cluster.one({ kind: 'server_started', member: 1, run: 1, diskId: new Uint8Array(16) });
+    cluster.one({ kind: 'server_started', member: 1, incarnation: 1, diskId: new Uint8Array(16) });
     cluster.write(op.declare('a', { tied: true }));
     add('north');
     cluster.detach(2);

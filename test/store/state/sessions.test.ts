@@ -283,8 +283,8 @@ describe('the sessions of a server', () => {
       2,
       9,
     );
-    cluster.one({ kind: 'server_started', member: 1, run: 2, diskId });
-    expect(cluster.store.server(1)).toEqual({ member: 1, run: 2, diskId });
+    cluster.one({ kind: 'server_started', member: 1, incarnation: 2, diskId });
+    expect(cluster.store.server(1)).toEqual({ member: 1, incarnation: 2, diskId });
     expect(cluster.store.server(2)).toBeUndefined();
     cluster.one(
       {
@@ -302,18 +302,18 @@ describe('the sessions of a server', () => {
     cluster.sweep();
     // Session 3 is attached to the restarted server, and session 4 to another server.
     expect(cluster.store.sessions).toBe(2);
-    cluster.one({ kind: 'server_started', member: 1, run: 1, diskId });
-    expect(cluster.store.server(1)?.run).toBe(2);
+    cluster.one({ kind: 'server_started', member: 1, incarnation: 1, diskId });
+    expect(cluster.store.server(1)?.incarnation).toBe(2);
   });
 
   test('are detached when it is reported lost, unless it has started again since', () => {
-    cluster.one({ kind: 'server_started', member: 1, run: 1, diskId });
-    cluster.one({ kind: 'server_lost', member: 1, run: 2 });
-    cluster.one({ kind: 'server_lost', member: 2, run: 1 });
+    cluster.one({ kind: 'server_started', member: 1, incarnation: 1, diskId });
+    cluster.one({ kind: 'server_lost', member: 1, incarnation: 2 });
+    cluster.one({ kind: 'server_lost', member: 2, incarnation: 1 });
     cluster.later(10_000);
     cluster.sweep();
     expect(cluster.store.sessions).toBe(2);
-    cluster.one({ kind: 'server_lost', member: 1, run: 1 });
+    cluster.one({ kind: 'server_lost', member: 1, incarnation: 1 });
     cluster.later(10_000);
     cluster.sweep();
     expect(cluster.store.sessions).toBe(0);

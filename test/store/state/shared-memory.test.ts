@@ -9,7 +9,7 @@ afterAll(() => takeMemoryFrom((bytes) => new ArrayBuffer(bytes)));
 test('futures in shared memory are read as they were written, also if they are not ASCII', () => {
   const session = '0'.repeat(32);
   const principal = 'puppet:wéb1';
-  const origin = { member: 1, run: 1, request: 1 };
+  const origin = { member: 1, incarnation: 1, request: 1 };
   const rejection = { code: 'NO', message: 'größer ✓' };
   const value = new Uint8Array([1, 2]);
   const commands: readonly Command[] = [

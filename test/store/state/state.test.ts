@@ -66,8 +66,8 @@ const commands: readonly Command[] = [
   }),
   command({ kind: 'session_close', session: sessionId(2), principal: alice }),
   command({ kind: 'session_detach', session: sessionId(2), connection: 4 }),
-  command({ kind: 'server_started', member: 2, run: 5, diskId: new Uint8Array(16).fill(3) }),
-  command({ kind: 'server_lost', member: 2, run: 5 }),
+  command({ kind: 'server_started', member: 2, incarnation: 5, diskId: new Uint8Array(16).fill(3) }),
+  command({ kind: 'server_lost', member: 2, incarnation: 5 }),
   command({ kind: 'ticket_keys', number: 2, keys: new Uint8Array(48).fill(9) }),
   command({
     kind: 'expire',
@@ -131,7 +131,7 @@ describe('log entries', () => {
   test('are refused with a FuturestoreError if their bytes are damaged', () => {
     expect(() => decodeLogEntry(Uint8Array.of(0x12, 0xff))).toThrow(FuturestoreError);
     expect(() => decodeCommand(new Uint8Array(0))).toThrow(/no body/);
-    const encoded = encodeCommand(commands[1] ?? command({ kind: 'server_lost', member: 1, run: 1 }));
+    const encoded = encodeCommand(commands[1] ?? command({ kind: 'server_lost', member: 1, incarnation: 1 }));
     for (let at = 0; at < encoded.length; at++) {
       const broken = encoded.slice();
       broken[at] = (broken[at] ?? 0) ^ 0x55;
@@ -144,7 +144,7 @@ describe('log entries', () => {
   });
 
   test('are refused if protobuf would silently change a number', () => {
-    expect(() => encodeCommand(command({ kind: 'server_lost', member: 1.5, run: 1 }))).toThrow();
+    expect(() => encodeCommand(command({ kind: 'server_lost', member: 1.5, incarnation: 1 }))).toThrow();
     expect(() => encodeLogEntryFromCommands(-1, [])).toThrow();
   });
 });
@@ -191,7 +191,7 @@ describe('state writes', () => {
   });
 
   test('contain everything that is needed to load the same state again', () => {
-    cluster.one({ kind: 'server_started', member: 1, run: 1, diskId: bytes('0123456789abcdef') });
+    cluster.one({ kind: 'server_started', member: 1, incarnation: 1, diskId: bytes('0123456789abcdef') });
     cluster.write([
       op.declare('tied', { tied: true }),
       op.resolve('v', 'value', { ttlMs: 50, sensitive: true }),

@@ -3,7 +3,7 @@
  * the sorted order. Between them may be thousands of keys that the agent must not know of, and the duration of a search
  * would reveal how many there are. So the server searches only within a pattern whose keys the agent may all see.
  */
-import { isOneRun, parsePattern, type KeyVerb, type Scope } from '../../../protocol/scopes/index.ts';
+import { isContiguous, parsePattern, type KeyVerb, type Scope } from '../../../protocol/scopes/index.ts';
 
 /**
  * Returns '' if the whole order of keys can be searched: the pattern is one run of keys, or everything in between is
@@ -11,11 +11,11 @@ import { isOneRun, parsePattern, type KeyVerb, type Scope } from '../../../proto
  */
 const withinOf = (verb: KeyVerb, text: string, scope: Scope): string => {
   const asked = parsePattern(text);
-  if (!asked.ok || isOneRun(asked.pattern)) return '';
+  if (!asked.ok || isContiguous(asked.pattern)) return '';
   const parsed = parsePattern(scope.allowanceOf(verb, asked.pattern) ?? '');
   // A deny may exclude some keys of the allowed pattern.
   if (!parsed.ok || !scope.allowsPattern(verb, parsed.pattern)) return text;
-  return isOneRun(parsed.pattern) ? '' : parsed.pattern.text;
+  return isContiguous(parsed.pattern) ? '' : parsed.pattern.text;
 };
 
 /** An additional field for a list, or for an await of a pattern. */

@@ -132,7 +132,7 @@ export class Realms {
    * milliseconds since 1970.
    */
   replace(documents: RealmDocuments, wallMs: number): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serially(async () => {
       const table = tableOf(documents);
       for (const realm of table.values()) {
         const before = this.#table.get(realm.name);
@@ -151,7 +151,7 @@ export class Realms {
    * into account.
    */
   look(wallMs: number): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serially(async () => {
       for (const realm of this.#table.values()) {
         const path = realm.document.tls?.crl;
         if (path === undefined) continue;
@@ -319,7 +319,7 @@ export class Realms {
     }
   }
 
-  #inTurn(step: () => Promise<void>): Promise<void> {
+  #serially(step: () => Promise<void>): Promise<void> {
     const done = this.#work.then(step);
     this.#work = done.catch(() => undefined);
     return done;

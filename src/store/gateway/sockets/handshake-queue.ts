@@ -1,17 +1,17 @@
 /**
  * The sockets that wait for their TLS handshake, oldest first. A handshake costs as much as a hundred requests, and
- * thousands may come at once, for example after another server has died. So only a few begin in each turn of the
+ * thousands may come at once, for example after another server has died. So only a few begin in each iteration of the
  * event loop, and everybody else is served in between. A socket is refused only if the queue is longer than can be
  * served before clients give up.
  */
 export interface HandshakeQueueOptions<Socket> {
   readonly placesMax: number;
-  /** Handshakes that may begin in one turn of the event loop. */
-  readonly perTurnMax: number;
+  /** Handshakes that may begin in one iteration of the event loop. */
+  readonly perIterationMax: number;
   readonly waitMs: number;
   readonly nowMs: () => number;
-  /** Calls back in the next turn of the event loop. */
-  readonly nextTurn: (callback: () => void) => void;
+  /** Calls back in the next iteration of the event loop. */
+  readonly nextIteration: (callback: () => void) => void;
   readonly begin: (socket: Socket) => void;
   /** The socket has waited for longer than `waitMs`. */
   readonly tooLate: (socket: Socket) => void;
@@ -21,8 +21,8 @@ export class HandshakeQueue<Socket> {
   readonly #options: HandshakeQueueOptions<Socket>;
   /** Each with the time at which it came. */
   readonly #waiting = new Map<Socket, number>();
-  #begunInTurn = 0;
-  #turnIsDue = false;
+  #begunInIteration = 0;
+  #iterationIsDue = false;
 
   constructor(options: HandshakeQueueOptions<Socket>) {
     this.#options = options;
@@ -47,22 +47,22 @@ export class HandshakeQueue<Socket> {
   }
 
   #advance(): void {
-    const { perTurnMax, waitMs, nowMs, begin, tooLate } = this.#options;
+    const { perIterationMax, waitMs, nowMs, begin, tooLate } = this.#options;
     for (const [socket, sinceMs] of this.#waiting) {
-      if (this.#begunInTurn >= perTurnMax) break;
+      if (this.#begunInIteration >= perIterationMax) break;
       this.#waiting.delete(socket);
       if (nowMs() - sinceMs > waitMs) {
         tooLate(socket);
         continue;
       }
-      this.#begunInTurn += 1;
+      this.#begunInIteration += 1;
       begin(socket);
     }
-    if (this.#turnIsDue || this.#begunInTurn === 0) return;
-    this.#turnIsDue = true;
-    this.#options.nextTurn(() => {
-      this.#turnIsDue = false;
-      this.#begunInTurn = 0;
+    if (this.#iterationIsDue || this.#begunInIteration === 0) return;
+    this.#iterationIsDue = true;
+    this.#options.nextIteration(() => {
+      this.#iterationIsDue = false;
+      this.#begunInIteration = 0;
       this.#advance();
     });
   }

@@ -53,10 +53,10 @@ export class PendingHandshakes {
     this.#unidentified = new UnidentifiedSockets(limits.unauthenticatedMax);
     this.#queue = new HandshakeQueue({
       placesMax: limits.handshakesWaitingMax,
-      perTurnMax: limits.handshakesPerTurnMax,
+      perIterationMax: limits.handshakesPerIterationMax,
       waitMs: limits.handshakeWaitMs,
       nowMs,
-      nextTurn: setImmediate,
+      nextIteration: setImmediate,
       begin: (socket) => this.#begin(socket),
       tooLate: (socket) =>
         this.#refuse(socket, 'capacity', 'the connection was queued too long for a TLS handshake'),

@@ -46,9 +46,9 @@ interface Asked {
 /** How many orders of a peer are remembered, to recognise repeated ones. A peer has one or two under way. */
 const takenMax = 16;
 
-/** The last orders of one run of a peer, by their growing numbers. An outcome is undefined while the order is carried out. */
+/** The last orders of one incarnation of a peer, by their growing numbers. An outcome is undefined while the order is carried out. */
 interface Taken {
-  readonly run: number;
+  readonly incarnation: number;
   readonly outcomes: Map<number, AgentsOutcome | undefined>;
 }
 
@@ -180,10 +180,10 @@ export class AgentsRequests {
     asked.done(this.#resultOf(from, outcome));
   }
 
-  /** A peer sends an order. `run` is the peer's run, in which the order's number is unique. */
-  ordered(from: number, run: number, { id, order }: NumberedOrder): void {
+  /** A peer sends an order. Its number is unique within the peer's incarnation. */
+  ordered(from: number, incarnation: number, { id, order }: NumberedOrder): void {
     const { drain, outgoing } = this.#options;
-    const { outcomes } = this.#takenOf(from, run);
+    const { outcomes } = this.#takenOf(from, incarnation);
     if (outcomes.has(id)) {
       const outcome = outcomes.get(id);
       if (outcome !== undefined) outgoing.tellOutcome(from, { id, outcome });
@@ -200,10 +200,10 @@ export class AgentsRequests {
     });
   }
 
-  #takenOf(from: number, run: number): Taken {
+  #takenOf(from: number, incarnation: number): Taken {
     const before = this.#taken.get(from);
-    if (before?.run === run) return before;
-    const taken: Taken = { run, outcomes: new Map() };
+    if (before?.incarnation === incarnation) return before;
+    const taken: Taken = { incarnation, outcomes: new Map() };
     this.#taken.set(from, taken);
     return taken;
   }

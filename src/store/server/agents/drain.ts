@@ -72,7 +72,7 @@ export interface DrainOptions {
   readonly electionTimeoutMs: number;
   /** Tells the peers at once whether this server is drained. */
   readonly announce: () => void;
-  /** Runs work that does not come from a turn. An exception in it ends the server. */
+  /** Runs work that does not come from an iteration. An exception in it ends the server. */
   readonly guard: (work: () => void) => void;
 }
 

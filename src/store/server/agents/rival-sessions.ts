@@ -11,7 +11,7 @@ import type { Gateways } from '../requests/gateways.ts';
 
 export interface RivalSessionsOptions {
   readonly member: number;
-  readonly run: number;
+  readonly incarnation: number;
   readonly store: () => Store;
   readonly gateways: () => Gateways;
 }
@@ -72,8 +72,8 @@ export class RivalSessions {
   }
 
   #look({ gateway, session, principal, connection }: SessionHere, nowMs: number): void {
-    const { member, run, store, gateways } = this.#options;
-    if (!store().isAttachedTo(session, { member, run, connection })) return;
+    const { member, incarnation, store, gateways } = this.#options;
+    if (!store().isAttachedTo(session, { member, incarnation, connection })) return;
     const newer = store().newerElsewhere(session);
     if (newer === undefined) return;
     const before = this.#before.get(session);

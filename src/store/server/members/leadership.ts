@@ -44,7 +44,7 @@ export interface LeadershipOptions {
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
   readonly answer: (inFlight: InFlight, body: AnswerBody) => void;
-  /** Asks for another turn, because raft was given something to do. */
+  /** Asks for another iteration, because raft was given something to do. */
   readonly schedule: () => void;
 }
 

@@ -21,7 +21,7 @@ import { decodeLogEntry, type MemberRecord, type Store } from '../../state/index
 import type { Environment, Logger } from '../environment.ts';
 import { MemberDirectory, type MemberDescription } from './member-directory.ts';
 import type { RememberedPeer } from './peer-records.ts';
-import { PeerMemory } from './runs.ts';
+import { PeerMemory } from './incarnations.ts';
 
 /** A learner may lack at most this many entries when it becomes a voter. Raft has the same limit. */
 export const promotionLagMax = 1000;
@@ -248,12 +248,12 @@ export class Membership {
     this.#heardMs.delete(peer);
   }
 
-  heard(peer: number, run: number, { raft, status }: PeerBatch): void {
+  heard(peer: number, incarnation: number, { raft, status }: PeerBatch): void {
     const nowMs = this.#options.environment.monotonicMs();
     this.#heardMs.set(peer, nowMs);
     if (this.#strangersMs.has(peer)) this.#strangersMs.set(peer, nowMs);
-    for (const message of raft) this.#memory.heard(peer, run, message);
-    if (status !== undefined) this.#memory.heardApplied(peer, run, status.appliedIndex);
+    for (const message of raft) this.#memory.heard(peer, incarnation, message);
+    if (status !== undefined) this.#memory.heardApplied(peer, incarnation, status.appliedIndex);
   }
 
   /** Whether `takePeerWrites` would return anything. */

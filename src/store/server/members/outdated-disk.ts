@@ -7,12 +7,12 @@ import { FuturestoreError } from '../../../protocol/index.ts';
 import type { Storage } from '../../disk/index.ts';
 import type { DiskWriter } from '../state/disk-writer.ts';
 import type { Logger } from '../environment.ts';
-import { outdatedByLog, type DiskOfRun, type KnownRun } from './runs.ts';
+import { outdatedByLog, type DiskOfIncarnation, type KnownIncarnation } from './incarnations.ts';
 import type { SnapshotViews } from '../state/snapshot-views.ts';
 
 interface OutdatedDiskOptions {
   readonly self: number;
-  readonly disk: DiskOfRun;
+  readonly disk: DiskOfIncarnation;
   readonly storage: Storage;
   readonly transport: PeerTransport;
   readonly writer: DiskWriter;
@@ -34,7 +34,7 @@ export class OutdatedDisk {
   }
 
   /** Compares the disk with `known`, what the applied log says about this server. */
-  look(known: KnownRun | undefined): void {
+  look(known: KnownIncarnation | undefined): void {
     const { self, disk } = this.#options;
     const reason = outdatedByLog(self, known, disk);
     if (reason !== undefined) this.found(reason);

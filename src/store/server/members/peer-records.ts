@@ -1,6 +1,6 @@
 /**
  * What this server's disk remembers about its peers. There are two records for each peer. `told` is small and changes with
- * nearly every message: it says what the peer's latest run has acknowledged. `disk` changes only when the peer is restarted,
+ * nearly every message: it says what the peer's latest incarnation has acknowledged. `disk` changes only when the peer is restarted,
  * and may be long, because it has the peer's lineage.
  */
 import * as v from 'valibot';
@@ -16,21 +16,22 @@ export interface Told {
   applied: number;
 }
 
-/** What is remembered about a peer: its disk, its run, and what it has acknowledged. */
+/** What is remembered about a peer: its disk, its incarnation, and what it has acknowledged. */
 export interface RememberedPeer {
-  readonly run: number;
+  readonly incarnation: number;
   readonly diskId: Uint8Array;
   readonly lineage: readonly number[];
-  /** What earlier runs have acknowledged. */
+  /** What earlier incarnations have acknowledged. */
   readonly before: Told;
-  /** What this run has acknowledged. */
+  /** What this incarnation has acknowledged. */
   readonly now: Told;
-  /** Whether the disk's lineage has every run whose acknowledgements are in `before`. If not, copies of the disk were started. */
+  /** Whether the disk's lineage has every incarnation whose acknowledgements are in `before`. If not, copies of the disk were started. */
   readonly isOneLine: boolean;
 }
 
 const number = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const toldForm = v.strictObject({ term: number, indexInTerm: number, applied: number });
+/** The stored format calls an incarnation `run`. */
 const diskForm = v.strictObject({
   run: number,
   diskId: v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/)),
@@ -44,7 +45,7 @@ const toldKey = (member: number): string => `${member}/told`;
 
 const asBytes = (content: unknown): Uint8Array => Buffer.from(JSON.stringify(content));
 
-/** The record about the peer's present run. The `disk` record must exist already, or be written together with this one. */
+/** The record about the peer's present incarnation. The `disk` record must exist already, or be written together with this one. */
 export const toldWrite = (member: number, { now }: RememberedPeer): PeerWrite => ({
   key: toldKey(member),
   value: asBytes(now),
@@ -52,11 +53,11 @@ export const toldWrite = (member: number, { now }: RememberedPeer): PeerWrite =>
 
 export const diskWrite = (
   member: number,
-  { run, diskId, lineage, before, isOneLine }: RememberedPeer,
+  { incarnation, diskId, lineage, before, isOneLine }: RememberedPeer,
 ): PeerWrite => ({
   key: diskKey(member),
   value: asBytes({
-    run,
+    run: incarnation,
     diskId: Buffer.from(diskId).toString('hex'),
     // Servers of the first release need `since`, the first start that the list covers.
     lineage: { since: 1, runs: lineage },
@@ -90,11 +91,17 @@ export const decodePeerRecords = (
   for (const [key, bytes] of records) {
     const member = Number(/^([1-9]\d*)\/disk$/.exec(key)?.[1]);
     if (!Number.isSafeInteger(member)) continue;
-    const { diskId, lineage, ...disk } = decoded(key, bytes, diskForm);
+    const { run: incarnation, diskId, lineage, ...disk } = decoded(key, bytes, diskForm);
     const told = toldKey(member);
     // The first `told` record is written together with the `disk` record, so it must be there.
     const now = decoded(told, records.get(told) ?? new Uint8Array(), toldForm);
-    peers.set(member, { ...disk, lineage: lineage.runs, diskId: Buffer.from(diskId, 'hex'), now });
+    peers.set(member, {
+      ...disk,
+      incarnation,
+      lineage: lineage.runs,
+      diskId: Buffer.from(diskId, 'hex'),
+      now,
+    });
   }
   return peers;
 };

@@ -42,7 +42,7 @@ const forwardBytesMax = 4 * 1024 * 1024;
 
 export interface CommandsOptions {
   readonly member: number;
-  readonly run: number;
+  readonly incarnation: number;
   readonly entryTimeMs: () => number;
   readonly logger: Logger;
   /** Sends commands to the leader. Returns false if that was not possible. */
@@ -84,7 +84,7 @@ export class Commands {
   #unsent: PendingCommand[] = [];
   /** Commands of other servers, which this leader proposes. Their servers send them again if it stops leading. */
   #foreign: EncodedCommand[] = [];
-  /** The commands in the proposals of this turn, until raft has accepted or dropped them. */
+  /** The commands in the proposals of this iteration, until raft has accepted or dropped them. */
   readonly #offered = new TransientMap<Token, { own: PendingCommand[]; foreign: EncodedCommand[] }>();
   /**
    * The content of this leader's own entries, so that they need not be decoded when they are applied. Only entries with
@@ -102,8 +102,8 @@ export class Commands {
   /** Throws INTERNAL, and sends nothing, if no server could decode the command. */
   submit(body: CommandBody, waiter?: InFlight): PendingCommand {
     const number = this.#lastNumber + 1;
-    const { member, run } = this.#options;
-    const command: Command = { origin: { member, run, request: number }, ...body };
+    const { member, incarnation } = this.#options;
+    const command: Command = { origin: { member, incarnation, request: number }, ...body };
     const pending = { number, command, encoded: this.#encode(command), waiter };
     this.#lastNumber = number;
     this.#pending.set(number, pending);
@@ -256,19 +256,19 @@ export class Commands {
     }
   }
 
-  /** Raft has dropped a proposal of this turn. */
+  /** Raft has dropped a proposal of this iteration. */
   dropped(dropped: Dropped): void {
     const offered = this.#offered.get(dropped.token);
     if (offered === undefined)
       throw new Error(`raft dropped proposal ${dropped.token}, which this iteration did not offer`);
     this.#offered.delete(dropped.token);
-    // Raft drops the entries of one turn in their order, so appending keeps the order.
+    // Raft drops the entries of one iteration in their order, so appending keeps the order.
     this.#returned.own.push(...offered.own);
     this.#returned.foreign.push(...offered.foreign);
   }
   #returned: { own: PendingCommand[]; foreign: EncodedCommand[] } = { own: [], foreign: [] };
 
-  /** Takes back the commands that raft has dropped in this turn, and returns their number. The others are in the log. */
+  /** Takes back the commands that raft has dropped in this iteration, and returns their number. The others are in the log. */
   settle(): number {
     this.#offered.clear();
     const { own, foreign } = this.#returned;
@@ -290,7 +290,7 @@ export class Commands {
     return this.#pending.size + this.#unsent.length + this.#foreign.length === 0;
   }
 
-  /** Whether the next turn would send any commands. */
+  /** Whether the next iteration would send any commands. */
   get waiting(): boolean {
     return !this.#held && (this.#unsent.length > 0 || this.#foreign.length > 0);
   }

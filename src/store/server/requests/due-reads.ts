@@ -1,15 +1,15 @@
-/** Answers reads, as many as one turn has time for, and gives each connection its share. */
+/** Answers reads, as many as one iteration has time for, and gives each connection its share. */
 import type { Environment } from '../environment.ts';
 import type { InFlight } from './in-flight.ts';
 
-/** The time that one turn spends on reads. */
+/** The time that one iteration spends on reads. */
 const readsMsMax = 5;
 const readsPerSlice = 64;
 
 export class DueReads {
   readonly #environment: Pick<Environment, 'monotonicMs'>;
   /**
-   * The reads of each connection. They are answered at the end of a turn, from the state at that time. If an answer were made
+   * The reads of each connection. They are answered at the end of an iteration, from the state at that time. If an answer were made
    * earlier, its request could be cancelled and the number used again, so that the wrong request would get the answer.
    */
   #queues = new Map<number, InFlight[]>();

@@ -1,6 +1,6 @@
 /**
  * The server's side of its gateways. It takes their requests, passes each to the part of the server that can answer it,
- * watches the timeouts, and delivers answers and changes at the end of a turn.
+ * watches the timeouts, and delivers answers and changes at the end of an iteration.
  */
 import assert from 'node:assert/strict';
 import type { Feed } from '../../feed/index.ts';
@@ -69,7 +69,7 @@ export interface GatewaysOptions {
   /** Whether a majority of the voters was heard since then. */
   readonly hasHeardMajoritySince: (sinceMs: number) => boolean;
   readonly electionTimeoutMs: number;
-  /** Another turn of the loop is needed. */
+  /** Another iteration of the loop is needed. */
   readonly schedule: () => void;
   /** Runs the work of a gateway or a timer. An exception in it ends the server. */
   readonly guard: (work: () => void) => void;
@@ -80,7 +80,7 @@ interface Attached {
   events: GatewayEvent[];
   /** The keys that the gateway was told last. */
   ticketKeys: TicketKeys | undefined;
-  /** The connections for which the gateway has asked for progress since the last turn. */
+  /** The connections for which the gateway has asked for progress since the last iteration. */
   progressWanted: ConnectionId[];
   /** The last `sessions_opened` event. Openings that directly follow each other share one event. */
   opened: { readonly event: GatewayEvent; readonly sessions: OpenedSession[] } | undefined;
@@ -154,12 +154,12 @@ export class Gateways {
     }
   }
 
-  /** Call it before the end of a turn. */
+  /** Call it before the end of an iteration. */
   tell(gateway: number, event: GatewayEvent): void {
     this.#emit(gateway, event);
   }
 
-  /** Answers at the end of this turn or of the next one. */
+  /** Answers at the end of this iteration or of the next one. */
   answerLater(inFlight: InFlight, body: AnswerBody): void {
     this.#late.push({ inFlight, body });
     this.#options.schedule();
@@ -263,8 +263,8 @@ export class Gateways {
     }
   }
 
-  /** Ends a turn: answers the reads that are ready, and delivers all events. */
-  endTurn(appliedIndex: LogIndex, clusterMs: number): void {
+  /** Ends an iteration: answers the reads that are ready, and delivers all events. */
+  endIteration(appliedIndex: LogIndex, clusterMs: number): void {
     for (const { inFlight, body } of this.#late) this.#answer(inFlight, body);
     this.#late = [];
     for (const inFlight of this.#options.reads.release(appliedIndex)) this.#readLater(inFlight);
@@ -320,7 +320,7 @@ export class Gateways {
     }
   }
 
-  /** Whether reads are left for the next turn. */
+  /** Whether reads are left for the next iteration. */
   get pending(): boolean {
     return this.#due.any || this.#options.ownAwaits.pending;
   }

@@ -1,6 +1,6 @@
 /**
  * Lists the open awaits of this server, for people. The feed knows what they wait for, and the gateways who waits. A page is
- * collected over several turns, so that a hundred thousand awaits do not hold up the others.
+ * collected over several iterations, so that a hundred thousand awaits do not hold up the others.
  */
 import type { Feed, WaitPlace, WaitSearch } from '../../feed/index.ts';
 import type { WaitsQuestion } from '../../peers/index.ts';
@@ -9,7 +9,7 @@ import { parsePattern } from '../../../protocol/scopes/index.ts';
 import type { AgentName, ConnectionId, GatewayEvent } from '../port.ts';
 
 /** About a millisecond. */
-const visitsPerTurn = 4096;
+const visitsPerIteration = 4096;
 
 /** A gateway that has not named its agents by then will never do it. */
 const namesMsMax = 10_000;
@@ -49,12 +49,12 @@ export class OwnAwaits {
     this.#options = options;
   }
 
-  /** Whether another turn would go on with a search. */
+  /** Whether another iteration would go on with a search. */
   get pending(): boolean {
     return this.#searches.length > 0;
   }
 
-  /** `done` is called in a later turn. Never, if a gateway does not answer. */
+  /** `done` is called in a later iteration. Never, if a gateway does not answer. */
   ask({ pattern, after, limit }: Omit<WaitsQuestion, 'id'>, done: Done): void {
     const parsed = parsePattern(pattern);
     if (!parsed.ok) throw new Error(`a waits request with the invalid pattern ${pattern} was not refused`);
@@ -68,11 +68,11 @@ export class OwnAwaits {
     this.#searches.push({ search, done });
   }
 
-  /** Goes on with one search. To be called once in a turn. */
+  /** Goes on with one search. To be called once in an iteration. */
   run(): void {
     const first = this.#searches.shift();
     if (first === undefined) return;
-    if (first.search.step(visitsPerTurn)) this.#askForNames(first.search, first.done);
+    if (first.search.step(visitsPerIteration)) this.#askForNames(first.search, first.done);
     else this.#searches.push(first);
   }
 

@@ -1,5 +1,5 @@
 /**
- * Linearizable reads by ReadIndex (Raft thesis §6.4). All reads of one turn share one question to the leader. They are
+ * Linearizable reads by ReadIndex (Raft thesis §6.4). All reads of one iteration share one question to the leader. They are
  * answered from the local state as soon as it has applied the index in the leader's reply.
  */
 import type { LogIndex, Raft, Token } from '../../raft/index.ts';

@@ -37,7 +37,7 @@ export interface StateFollowers {
 
 export class AppliedState {
   readonly #options: ServerOptions;
-  readonly #run: number;
+  readonly #incarnation: number;
   readonly #raft: Raft;
   readonly #soft: () => SoftState;
   readonly #tell: StateFollowers;
@@ -52,7 +52,7 @@ export class AppliedState {
 
   constructor(options: ServerOptions, given: ServerParts, soft: () => SoftState, followers: StateFollowers) {
     this.#options = options;
-    this.#run = given.run;
+    this.#incarnation = given.incarnation;
     this.#raft = given.raft;
     this.#soft = soft;
     this.#tell = followers;
@@ -94,7 +94,10 @@ export class AppliedState {
   activated(point: NonNullable<Written['activated']>): void {
     const before = this.#store;
     this.#store = this.#tell.snapshots.activated(point);
-    this.#store.remember(before, point.index, { member: this.#options.self.id, run: this.#run });
+    this.#store.remember(before, point.index, {
+      member: this.#options.self.id,
+      incarnation: this.#incarnation,
+    });
     this.#applied = { index: point.index, term: point.term };
     this.#tell.writer.stateIsOnDisk(point.index, this.#store.revision);
     this.#options.observer?.restored(point);
@@ -162,7 +165,8 @@ export class AppliedState {
         command !== undefined && result !== undefined,
         `a command of entry ${entry.index} has no result`,
       );
-      const isOwn = command.origin.member === this.#options.self.id && command.origin.run === this.#run;
+      const isOwn =
+        command.origin.member === this.#options.self.id && command.origin.incarnation === this.#incarnation;
       if (command.kind === 'session_open') {
         const agoMs = Math.max(0, clusterMs - (command.askedAtMs ?? log.timeMs));
         this.#sessionOpened(command, isOwn, connected.has(position), agoMs);
@@ -204,7 +208,11 @@ export class AppliedState {
 
   #serverChanged(command: Command): void {
     const { self } = this.#options;
-    if (command.kind === 'server_lost' && command.member === self.id && command.run === this.#run)
+    if (
+      command.kind === 'server_lost' &&
+      command.member === self.id &&
+      command.incarnation === this.#incarnation
+    )
       this.#sessionsToAttach = true;
     if (command.kind !== 'server_started') return;
     if (command.member === self.id) this.#tell.outdated.look(this.#store.server(self.id));

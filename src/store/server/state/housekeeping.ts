@@ -91,7 +91,7 @@ export class Housekeeping {
       const server = store.server(member);
       if (server === undefined) continue;
       this.#lost.add(member);
-      this.#options.commands.submit({ kind: 'server_lost', member, run: server.run });
+      this.#options.commands.submit({ kind: 'server_lost', member, incarnation: server.incarnation });
     }
   }
 }

@@ -108,7 +108,7 @@ export class Snapshots {
       incoming.log.goesOn(() => ({ peer: from, parts: part.number + 1 }));
       if (!incoming.staging.complete) return;
       const steps = incoming.store.finishLoadInSteps();
-      while (steps.next().done !== true) await this.#nextTurn();
+      while (steps.next().done !== true) await this.#nextIteration();
     } catch (error) {
       await this.#discard();
       this.#options.metrics.snapshotReceived(false);
@@ -141,7 +141,7 @@ export class Snapshots {
   }
 
   /** Lets heartbeats and agents be served between two steps. */
-  #nextTurn(): Promise<void> {
+  #nextIteration(): Promise<void> {
     return new Promise((resolve) => this.#options.environment.defer(resolve));
   }
 

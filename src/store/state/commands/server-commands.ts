@@ -12,19 +12,23 @@ const notAnnounced = new Uint8Array(0);
 
 export const startServer = (
   tables: Tables,
-  { member, run, diskId }: CommandOf<'server_started'>,
+  { member, incarnation, diskId }: CommandOf<'server_started'>,
 ): CommandResult => {
   const known = tables.servers.get(member);
-  // A late announcement of an earlier run.
-  if ((known !== undefined && known.run > run) || tables.members.isGone(member)) return done;
-  const change = known?.run === run ? known.change : undefined;
-  tables.servers.put({ member, run, diskId, change });
-  for (const session of tables.sessions.attachedTo(member)) if (session.run < run) detach(tables, session);
+  // A late announcement of an earlier incarnation.
+  if ((known !== undefined && known.incarnation > incarnation) || tables.members.isGone(member)) return done;
+  const change = known?.incarnation === incarnation ? known.change : undefined;
+  tables.servers.put({ member, incarnation, diskId, change });
+  for (const session of tables.sessions.attachedTo(member))
+    if (session.incarnation < incarnation) detach(tables, session);
   return done;
 };
 
-export const loseServer = (tables: Tables, { member, run }: CommandOf<'server_lost'>): CommandResult => {
-  if (tables.servers.get(member)?.run !== run) return done;
+export const loseServer = (
+  tables: Tables,
+  { member, incarnation }: CommandOf<'server_lost'>,
+): CommandResult => {
+  if (tables.servers.get(member)?.incarnation !== incarnation) return done;
   for (const session of tables.sessions.attachedTo(member)) detach(tables, session);
   return done;
 };
@@ -44,23 +48,23 @@ type NotBegun = { readonly why: string } | { readonly decided: NonNullable<Serve
  */
 const changeOnce = (
   tables: Tables,
-  { member, run, request }: Origin,
+  { member, incarnation, request }: Origin,
   refuse: (notBegun: NotBegun) => CommandResult,
   decide: () => CommandResult,
 ): CommandResult => {
   const known = tables.servers.get(member);
-  if (tables.members.isGone(member) || (known !== undefined && known.run > run))
+  if (tables.members.isGone(member) || (known !== undefined && known.incarnation > incarnation))
     return refuse({
       why: `member ${member}, which received the request, has left or restarted: retry the request`,
     });
-  const last = known?.run === run ? known.change : undefined;
+  const last = known?.incarnation === incarnation ? known.change : undefined;
   if (last !== undefined && request <= last.request) return refuse({ decided: last });
   const result = decide();
   // Numbers begin at 1.
   assert(request > 0, 'a command of an operator has no number');
-  // The announcement of this run may be missing: it can get lost on its way.
+  // The announcement of this incarnation may be missing: it can get lost on its way.
   const change = { request, member: result.kind === 'member' ? result.member : 0 };
-  tables.servers.put({ member, run, diskId: known?.diskId ?? notAnnounced, change });
+  tables.servers.put({ member, incarnation, diskId: known?.diskId ?? notAnnounced, change });
   return result;
 };
 

@@ -45,15 +45,17 @@ export const openSession = (
   if (session === undefined || session.principal !== principal) {
     return failed('SESSION_EXPIRED', 'the session does not exist: open a new one, with a new id');
   }
-  const { member, run } = origin;
+  const { member, incarnation } = origin;
   // The connection may be known: a command can be applied twice, and servers attach their sessions again.
   const isOther =
     isNew ||
     (session.lastMember !== 0 &&
-      (session.lastMember !== member || session.lastRun !== run || session.lastConnection !== connection));
+      (session.lastMember !== member ||
+        session.lastIncarnation !== incarnation ||
+        session.lastConnection !== connection));
   if (isOther) tables.connected.push(tables.position);
   const connectedAt = isOther ? placeOf(tables.index, tables.position) : undefined;
-  tables.sessions.attach(session, { member, run, connection }, graceMs, connectedAt);
+  tables.sessions.attach(session, { member, incarnation, connection }, graceMs, connectedAt);
   describeSubject(tables, session, command.subject);
   // The leader will never report the loss of a server that has left the cluster.
   if (tables.members.isGone(origin.member)) detach(tables, session);
@@ -78,7 +80,7 @@ export const detachSession = (
   const attachedThere =
     session !== undefined &&
     session.member === origin.member &&
-    session.run === origin.run &&
+    session.incarnation === origin.incarnation &&
     session.connection === command.connection;
   if (attachedThere && session.member !== 0) detach(tables, session);
   return done;

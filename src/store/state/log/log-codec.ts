@@ -119,7 +119,7 @@ const writeCommand = (writer: PlainWriter, command: Command): void => {
   }
   const { origin, session, principal, sequence, answeredBelow, operations } = command;
   writeNumber(writer, 1, origin.member);
-  writeNumber(writer, 2, origin.run);
+  writeNumber(writer, 2, origin.incarnation);
   writeNumber(writer, 3, origin.request);
   writer.uint32(writeTag).fork();
   checkSessionId(session);
@@ -153,18 +153,18 @@ const readCommand = (reader: StrictReader, length: number): Command => {
 /** Returns `undefined` for other commands, and for bytes that the generated code has to look at. */
 const readWriteCommand = (reader: StrictReader, end: number): Command | undefined => {
   if (end > reader.len) return undefined;
-  const origin = { member: 0, run: 0, request: 0 };
+  const origin = { member: 0, incarnation: 0, request: 0 };
   let before = 0;
   while (reader.pos < end) {
     const tag = reader.tag();
     if (tag <= before) return undefined;
     before = tag;
     if (tag === 1 << 3) origin.member = reader.uint64();
-    else if (tag === 2 << 3) origin.run = reader.uint64();
+    else if (tag === 2 << 3) origin.incarnation = reader.uint64();
     else if (tag === 3 << 3) origin.request = reader.uint64();
     else if (tag === writeTag) {
       const isWhole = reader.size() === end - reader.pos;
-      const isSafe = origin.member + origin.run + origin.request < Number.POSITIVE_INFINITY;
+      const isSafe = origin.member + origin.incarnation + origin.request < Number.POSITIVE_INFINITY;
       return isWhole && isSafe ? readSessionWrite(reader, end, origin) : undefined;
     } else return undefined;
   }
@@ -204,7 +204,7 @@ const readSessionWrite = (reader: StrictReader, end: number, origin: Origin): Co
 
 const commandToMessage = (command: Command): CommandMessage => ({
   originMember: outgoing(command.origin.member),
-  originRun: outgoing(command.origin.run),
+  originRun: outgoing(command.origin.incarnation),
   originRequest: outgoing(command.origin.request),
   ...bodyToMessage(command),
 });
@@ -249,12 +249,12 @@ const bodyToMessage = (command: CommandBody): CommandBodyMessage => {
       return {
         serverStarted: {
           member: outgoing(command.member),
-          run: outgoing(command.run),
+          run: outgoing(command.incarnation),
           diskId: command.diskId,
         },
       };
     case 'server_lost':
-      return { serverLost: { member: outgoing(command.member), run: outgoing(command.run) } };
+      return { serverLost: { member: outgoing(command.member), run: outgoing(command.incarnation) } };
     case 'member_add':
       return {
         memberAdd: {
@@ -298,7 +298,7 @@ const bodyToMessage = (command: CommandBody): CommandBodyMessage => {
 const commandFromMessage = (message: CommandMessage): Command => ({
   origin: {
     member: incoming(message.originMember, 'origin_member'),
-    run: incoming(message.originRun, 'origin_run'),
+    incarnation: incoming(message.originRun, 'origin_run'),
     request: incoming(message.originRequest, 'origin_request'),
   },
   ...bodyFromMessage(message),
@@ -350,13 +350,13 @@ const bodyFromMessage = (message: CommandBodyMessage): CommandBody => {
     return {
       kind: 'server_started',
       member: incoming(serverStarted.member, 'server_started.member'),
-      run: incoming(serverStarted.run, 'server_started.run'),
+      incarnation: incoming(serverStarted.run, 'server_started.run'),
       diskId: new Uint8Array(serverStarted.diskId ?? noBytes),
     };
   }
   if (isGiven(serverLost)) {
     const member = incoming(serverLost.member, 'server_lost.member');
-    return { kind: 'server_lost', member, run: incoming(serverLost.run, 'server_lost.run') };
+    return { kind: 'server_lost', member, incarnation: incoming(serverLost.run, 'server_lost.run') };
   }
   if (isGiven(expire)) {
     return {

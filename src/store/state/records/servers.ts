@@ -5,10 +5,10 @@ import { check } from './state-table.ts';
 
 export interface ServerState {
   readonly member: number;
-  readonly run: number;
-  /** Empty if this run has not been announced yet. */
+  readonly incarnation: number;
+  /** Empty if this incarnation has not been announced yet. */
   readonly diskId: Uint8Array;
-  /** The last change of members or access that this run asked for. */
+  /** The last change of members or access that this incarnation asked for. */
   readonly change: RequestedChange | undefined;
 }
 
@@ -23,10 +23,10 @@ export class ServerTable extends KeyedRecords<number, ServerState> {
     super({
       prefix: 'm/',
       idOf: ({ member }) => member,
-      encode: ({ member, run, diskId, change }) =>
+      encode: ({ member, incarnation, diskId, change }) =>
         encodeMessage(messages.log.ServerRecord, {
           member: outgoing(member),
-          run: outgoing(run),
+          run: outgoing(incarnation),
           diskId,
           ...(change && { changeRequest: outgoing(change.request), changedMember: outgoing(change.member) }),
         }),
@@ -39,7 +39,7 @@ export class ServerTable extends KeyedRecords<number, ServerState> {
         check(recordKey, request > 0 || changed === 0, 'has a changed member but no request');
         return {
           member,
-          run: incoming(message.run, 'run'),
+          incarnation: incoming(message.run, 'run'),
           diskId: new Uint8Array(message.diskId),
           change: request === 0 ? undefined : { request, member: changed },
         };

@@ -40,7 +40,7 @@ export interface LoadedSession {
   readonly principal: string;
   readonly graceMs: number;
   readonly member: number;
-  readonly run: number;
+  readonly incarnation: number;
   readonly connection: number;
   readonly expiresAtMs: number;
   readonly answeredBelow: number;
@@ -57,7 +57,7 @@ const writeSession = (writer: PlainWriter, session: Session): void => {
       principal: session.principal,
       graceMs: outgoing(session.graceMs),
       member: outgoing(session.member),
-      run: outgoing(session.run),
+      run: outgoing(session.incarnation),
       connection: outgoing(session.connection),
       expiresAtMs: outgoing(session.expiresAtMs),
       answeredBelow: outgoing(session.answeredBelow),
@@ -106,7 +106,7 @@ export const decodeSession = (recordKey: string, value: Uint8Array): LoadedSessi
       principal: message.principal,
       graceMs: incoming(message.graceMs, 'grace_ms'),
       member: incoming(message.member, 'member'),
-      run: incoming(message.run, 'run'),
+      incarnation: incoming(message.run, 'run'),
       connection: incoming(message.connection, 'connection'),
       expiresAtMs: incoming(message.expiresAtMs, 'expires_at_ms'),
       answeredBelow: incoming(message.answeredBelow, 'answered_below'),

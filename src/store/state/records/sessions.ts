@@ -18,10 +18,10 @@ import type { SessionId, Subject } from '../types.ts';
 /** A principal with more attached sessions than this is certainly allowed to have several connections. */
 const rivalsMax = 64;
 
-/** The number of a connection is unique within one run of the member. */
+/** The number of a connection is unique within one incarnation of the member. */
 export interface Attachment {
   readonly member: number;
-  readonly run: number;
+  readonly incarnation: number;
   readonly connection: number;
 }
 
@@ -34,8 +34,8 @@ export class Session {
   graceMs: number;
   /** The server to which it is attached. 0 if it is detached. */
   member = 0;
-  /** The run of that server. */
-  run = 0;
+  /** The incarnation of that server. */
+  incarnation = 0;
   connection = 0;
   /**
    * The place in the log at which its last connection was made. 0 if this server does not know. This and the next three
@@ -44,7 +44,7 @@ export class Session {
   connectedAt = 0;
   /** The session's last attachment, 0 if unknown. Shows whether a server attaches the same connection again, or a new one. */
   lastMember = 0;
-  lastRun = 0;
+  lastIncarnation = 0;
   lastConnection = 0;
   /** Detached only. */
   expiresAtMs = 0;
@@ -155,7 +155,7 @@ export class SessionTable implements StateTable {
   /** `connectedAt` is the place in the log, if the session has another connection than before. */
   attach(
     session: Session,
-    { member, run, connection }: Attachment,
+    { member, incarnation, connection }: Attachment,
     graceMs: number,
     connectedAt?: number,
   ): void {
@@ -163,12 +163,12 @@ export class SessionTable implements StateTable {
     this.#leave(session);
     if (connectedAt !== undefined) session.connectedAt = connectedAt;
     session.lastMember = member;
-    session.lastRun = run;
+    session.lastIncarnation = incarnation;
     session.lastConnection = connection;
     this.#enter(session);
     session.graceMs = graceMs;
     session.member = member;
-    session.run = run;
+    session.incarnation = incarnation;
     session.connection = connection;
     let attached = this.#attached.get(member);
     if (attached === undefined) this.#attached.set(member, (attached = new Set()));
@@ -241,7 +241,7 @@ export class SessionTable implements StateTable {
       else this.#attachedOf.delete(session.principal);
       this.#attached.get(session.member)?.delete(session);
       session.member = 0;
-      session.run = 0;
+      session.incarnation = 0;
       session.connection = 0;
     }
     if (this.timers.has(session.row)) {

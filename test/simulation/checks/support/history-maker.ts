@@ -92,7 +92,7 @@ export class HistoryMaker {
 
   #apply(body: CommandBody): CommandResult {
     this.#index += 1;
-    const commands = [{ ...body, origin: { member: 1, run: 1, request: this.#index } }];
+    const commands = [{ ...body, origin: { member: 1, incarnation: 1, request: this.#index } }];
     const [result] = this.#store.apply({ timeMs: this.#nowMs, commands }, this.#index).results;
     if (result === undefined) throw new Error('a command without a result');
     return result;

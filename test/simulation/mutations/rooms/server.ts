@@ -58,7 +58,7 @@ export const serverMutations: readonly Mutation[] = [
   },
   {
     name: 'answer-of-an-earlier-run',
-    rule: 'A result only goes to the run of the server that asked for it.',
+    rule: 'A result only goes to the incarnation of the server that asked for it.',
     file: 'store/server/state/applied-state.ts',
     find: 'if (isOwn) this.#answer(command, result, position);',
     replace: 'if (command.origin.member === this.#options.self.id) this.#answer(command, result, position);',
@@ -66,14 +66,14 @@ export const serverMutations: readonly Mutation[] = [
   {
     name: 'older-disk-welcome',
     rule: 'A member that comes back with an older copy of its disk is refused.',
-    file: 'store/server/members/runs.ts',
-    find: "if (starts >= startsOf(run)) return 'not had';",
+    file: 'store/server/members/incarnations.ts',
+    find: "if (starts >= startsOf(incarnation)) return 'not had';",
     replace: "return 'had';",
   },
   {
     name: 'lineage-ignored',
     rule: 'An older copy of a disk is refused even if it was started more often than the original.',
-    file: 'store/server/members/runs.ts',
+    file: 'store/server/members/incarnations.ts',
     find: "if (lineage.includes(known)) return 'had';",
     replace: "if (starts > 0) return 'had';",
   },
@@ -101,7 +101,7 @@ export const serverMutations: readonly Mutation[] = [
   },
   {
     name: 'dropped-writes-overtake',
-    rule: 'That also holds for a leader that is deposed in the turn in which it proposes them.',
+    rule: 'That also holds for a leader that is deposed in the iteration in which it proposes them.',
     file: 'store/server/requests/commands.ts',
     find: 'own.filter(({ number }) => number < next).concat(this.#unsent);',
     replace: 'own.concat(this.#unsent);',
@@ -133,14 +133,14 @@ export const serverMutations: readonly Mutation[] = [
   {
     name: 'copy-of-the-same-start-welcome',
     rule: 'A member that comes back without data that it had reported to its peers is refused.',
-    file: 'store/server/members/runs.ts',
+    file: 'store/server/members/incarnations.ts',
     find: 'const missing = missingFrom(presence.standing, before);',
     replace: 'const missing = undefined;',
   },
   {
     name: 'peer-memory-not-kept',
     rule: 'A restarted server still knows what its peers had told it.',
-    file: 'store/server/members/runs.ts',
+    file: 'store/server/members/incarnations.ts',
     find: 'this.#peers = new Map(told);',
     replace: 'this.#peers = new Map();',
   },

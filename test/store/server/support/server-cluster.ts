@@ -262,8 +262,8 @@ export class ServerCluster {
       onRemoved: () => this.removed.add(id),
       agentsDoor: door,
       storage,
-      transport: (acceptPeer, run, standing, lineage) => {
-        presence = { run, diskId, standing: standing(), lineage, introduction: { name, address } };
+      transport: (acceptPeer, incarnation, standing, lineage) => {
+        presence = { incarnation, diskId, standing: standing(), lineage, introduction: { name, address } };
         const takesUp = (work: () => void): void => this.time.takeUp(clock, work);
         return this.network.transport(id, { presence, acceptPeer, takesUp });
       },

@@ -142,8 +142,8 @@ export class VirtualNetwork {
 
   /** Delivers a batch as if `from` had sent it. */
   inject(from: number, to: number, batch: PeerBatch): void {
-    const run = this.#sides.get(from)?.endpoint.presence.run ?? 0;
-    this.#sides.get(to)?.events?.received(from as MemberId, run, batch);
+    const incarnation = this.#sides.get(from)?.endpoint.presence.incarnation ?? 0;
+    this.#sides.get(to)?.events?.received(from as MemberId, incarnation, batch);
   }
 
   /** Ends the process, or its whole machine. */
@@ -207,7 +207,7 @@ export class VirtualNetwork {
           receiver?.endpoint.takesUp(() => {
             // A batch under way is lost with its link or receiver.
             if (this.#isOpen(self, to) && this.#sides.get(to) === receiver)
-              receiver.events?.received(self as MemberId, endpoint.presence.run, batch);
+              receiver.events?.received(self as MemberId, endpoint.presence.incarnation, batch);
           });
         });
         return true;

@@ -70,8 +70,8 @@ export const pattern = (text: string): Pattern => {
   return parsed.pattern;
 };
 
-export const command = (body: CommandBody, member = 1, run = 1, request = 1): Command => ({
-  origin: { member, run, request },
+export const command = (body: CommandBody, member = 1, incarnation = 1, request = 1): Command => ({
+  origin: { member, incarnation, request },
   ...body,
 });
 
@@ -98,8 +98,8 @@ export class ClusterOfOne {
     return this.store.apply(decodeLogEntry(entry), ++this.index);
   }
 
-  one(body: CommandBody, member = 1, run = 1): CommandResult {
-    const result = this.apply(command(body, member, run, ++this.#lastRequest)).results[0];
+  one(body: CommandBody, member = 1, incarnation = 1): CommandResult {
+    const result = this.apply(command(body, member, incarnation, ++this.#lastRequest)).results[0];
     if (result === undefined) throw new Error('a command has no result');
     return result;
   }
@@ -120,8 +120,8 @@ export class ClusterOfOne {
     });
   }
 
-  detach(session: number, connection = session, member = 1, run = 1): CommandResult {
-    return this.one({ kind: 'session_detach', session: sessionId(session), connection }, member, run);
+  detach(session: number, connection = session, member = 1, incarnation = 1): CommandResult {
+    return this.one({ kind: 'session_detach', session: sessionId(session), connection }, member, incarnation);
   }
 
   /** The next write of a session. Session 1 is alice's, and session 2 is bob's. */

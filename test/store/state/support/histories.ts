@@ -132,16 +132,16 @@ const sessions = fc.oneof(
   { weight: 3, arbitrary: detach },
   { weight: 1, arbitrary: close },
 );
-const run = fc.integer({ min: 1, max: 3 });
+const incarnation = fc.integer({ min: 1, max: 3 });
 const member = fc.integer({ min: 1, max: 2 });
 const servers = fc.oneof(
   fc.record({
     kind: fc.constant('server_started' as const),
     member,
-    run,
+    incarnation,
     diskId: fc.constant(new Uint8Array(16)),
   }),
-  fc.record({ kind: fc.constant('server_lost' as const), member, run }),
+  fc.record({ kind: fc.constant('server_lost' as const), member, incarnation }),
   fc.record({
     kind: fc.constant('ticket_keys' as const),
     number: fc.integer({ min: 1, max: 4 }),
@@ -177,13 +177,13 @@ const configuration = fc
   .map(([first, added]) => [...first, ...added]);
 
 const from = (body: fc.Arbitrary<CommandBody>, asked: fc.Arbitrary<number>, its: fc.Arbitrary<number>) =>
-  fc.tuple(body, asked, its).map(([what, by, inRun]): Step => ({
+  fc.tuple(body, asked, its).map(([what, by, inIncarnation]): Step => ({
     kind: 'command',
-    command: { origin: { member: by, run: inRun, request: 1 }, ...what },
+    command: { origin: { member: by, incarnation: inIncarnation, request: 1 }, ...what },
   }));
 const other = fc.oneof(
-  { weight: 9, arbitrary: from(sessions, member, run) },
-  { weight: 1, arbitrary: from(servers, member, run) },
+  { weight: 9, arbitrary: from(sessions, member, incarnation) },
+  { weight: 1, arbitrary: from(servers, member, incarnation) },
   // Commands about members are refused if they come from an earlier run, so most have run 3.
   { weight: 3, arbitrary: from(members, anyMember, fc.constantFrom(2, 3, 3, 3)) },
 );
@@ -250,7 +250,7 @@ export class Leader {
       const stale = this.#lastDue;
       if (one.kind === 'expire') this.#lastDue = { kind: 'expire', ...store.due(this.#nowMs, one.limit) };
       return {
-        origin: { member: 1, run: 1, request: 1 },
+        origin: { member: 1, incarnation: 1, request: 1 },
         ...(one.kind === 'expire' && one.stale ? stale : this.#lastDue),
       };
     });
@@ -275,7 +275,7 @@ export class Leader {
     const sequence = Math.max(1, next - back);
     if (sequence === next) this.#sequences.set(id, next);
     const answeredBelow = Math.max(0, sequence - unanswered);
-    const origin = { member: 1, run: 1, request: 1 };
+    const origin = { member: 1, incarnation: 1, request: 1 };
     return { origin, kind: 'write', session: id, principal, sequence, answeredBelow, operations };
   }
 }

@@ -20,7 +20,7 @@ interface ModelFuture {
 interface ModelSession {
   principal: string;
   graceMs: number;
-  at?: { member: number; run: number; connection: number };
+  at?: { member: number; incarnation: number; connection: number };
   detachedAtMs: number;
   below: number;
   answers: Record<number, { request: string; answer: unknown }>;
@@ -40,9 +40,9 @@ interface State {
   futures: Record<string, ModelFuture>;
   deleted: Record<string, { generation: number; revision: number; atMs: number }>;
   sessions: Record<string, ModelSession>;
-  runs: Record<number, number>;
+  incarnations: Record<number, number>;
   /** The current run of each server, with the answers to its requests about members. */
-  changes: Record<number, { run: number; answers: Record<number, unknown> }>;
+  changes: Record<number, { incarnation: number; answers: Record<number, unknown> }>;
   members: Record<number, ModelMember>;
   lastMember: number;
   /** The number of the current ticket keys. 0 if there are none. */
@@ -70,7 +70,7 @@ export class Model {
     futures: {},
     deleted: {},
     sessions: {},
-    runs: {},
+    incarnations: {},
     changes: {},
     members: {},
     lastMember: 0,
@@ -109,7 +109,7 @@ export class Model {
       const member = Number(id);
       if (wanted !== 'removed' || members.includes(member)) continue;
       delete s.members[member];
-      delete s.runs[member];
+      delete s.incarnations[member];
       delete s.changes[member];
       for (const session of Object.values(s.sessions))
         if (session.at?.member === member) this.#detach(session);
@@ -171,7 +171,7 @@ export class Model {
           principal: command.principal,
           graceMs: command.graceMs,
           detachedAtMs: 0,
-          at: { member: origin.member, run: origin.run, connection: command.connection },
+          at: { member: origin.member, incarnation: origin.incarnation, connection: command.connection },
         };
         const opened = s.sessions[command.session];
         if (opened !== undefined && this.#hasLeft(origin.member)) this.#detach(opened);
@@ -186,19 +186,21 @@ export class Model {
       }
       case 'session_detach': {
         const session = s.sessions[command.session];
-        const at = { member: origin.member, run: origin.run, connection: command.connection };
+        const at = { member: origin.member, incarnation: origin.incarnation, connection: command.connection };
         if (session !== undefined && JSON.stringify(session.at) === JSON.stringify(at)) this.#detach(session);
         return 'done';
       }
       case 'server_started':
-        if (this.#runOf(command.member) > command.run || this.#hasLeft(command.member)) return 'done';
-        s.runs[command.member] = command.run;
+        if (this.#incarnationOf(command.member) > command.incarnation || this.#hasLeft(command.member))
+          return 'done';
+        s.incarnations[command.member] = command.incarnation;
         for (const session of Object.values(s.sessions)) {
-          if (session.at?.member === command.member && session.at.run < command.run) this.#detach(session);
+          if (session.at?.member === command.member && session.at.incarnation < command.incarnation)
+            this.#detach(session);
         }
         return 'done';
       case 'server_lost':
-        if (this.#runOf(command.member) !== command.run) return 'done';
+        if (this.#incarnationOf(command.member) !== command.incarnation) return 'done';
         for (const session of Object.values(s.sessions))
           if (session.at?.member === command.member) this.#detach(session);
         return 'done';
@@ -237,19 +239,19 @@ export class Model {
 
   #changeMembersOnce(command: MemberCommand): unknown {
     const { s } = this;
-    const { member, run, request } = command.origin;
+    const { member, incarnation, request } = command.origin;
     const earlier = s.changes[member];
-    if (this.#hasLeft(member) || this.#runOf(member) > run) return 'MEMBERSHIP_REFUSED';
-    const answers = earlier?.run === run ? earlier.answers : {};
+    if (this.#hasLeft(member) || this.#incarnationOf(member) > incarnation) return 'MEMBERSHIP_REFUSED';
+    const answers = earlier?.incarnation === incarnation ? earlier.answers : {};
     const last = Math.max(0, ...Object.keys(answers).map(Number));
     if (request < last) return 'MEMBERSHIP_REFUSED';
-    s.changes[member] = { run, answers };
+    s.changes[member] = { incarnation, answers };
     return (answers[request] ??= this.#changeMembers(command));
   }
 
   /** The latest known run of a server. */
-  #runOf(member: number): number {
-    return Math.max(this.s.runs[member] ?? 0, this.s.changes[member]?.run ?? 0);
+  #incarnationOf(member: number): number {
+    return Math.max(this.s.incarnations[member] ?? 0, this.s.changes[member]?.incarnation ?? 0);
   }
 
   #changeMembers(command: MemberCommand): unknown {

@@ -1,9 +1,9 @@
 /**
  * Recognises a server whose disk is an older copy, or another disk.
  *
- * A **run** is one life of a server's process. Its number grows with each start from the same disk. It also has a random
- * part, so that two processes which were started from copies of one disk have different runs. Each disk keeps its **lineage**,
- * the list of its earlier runs. A disk whose lineage lacks the run that the cluster knows is an older copy, however often
+ * An **incarnation** is one life of a server's process. Its number grows with each start from the same disk. It also has a random
+ * part, so that two processes which were started from copies of one disk have different incarnations. Each disk keeps its **lineage**,
+ * the list of its earlier incarnations. A disk whose lineage lacks the incarnation that the cluster knows is an older copy, however often
  * it has been started since.
  */
 import { lineageMax, type PeerPresence } from '../../peers/index.ts';
@@ -13,48 +13,51 @@ import type { PeerWrite } from '../../disk/index.ts';
 import type { Environment } from '../environment.ts';
 import { diskWrite, removals, toldWrite, type RememberedPeer, type Told } from './peer-records.ts';
 
-/** The size of a run's random part. Two copies of a disk get the same run in one of a million cases. */
+/** The size of an incarnation's random part. Two copies of a disk get the same incarnation in one of a million cases. */
 const chances = 2 ** 20;
 
 /** `starts` is how often the disk has been opened, including this time. */
-export const makeRun = (starts: number, environment: Environment): number =>
+export const makeIncarnation = (starts: number, environment: Environment): number =>
   starts * chances + Math.floor(environment.random() * chances);
 
-const startsOf = (run: number): number => Math.floor(run / chances);
+const startsOf = (incarnation: number): number => Math.floor(incarnation / chances);
 
 /**
- * The part of its lineage that a server sends to its peers: the latest runs, at most `lineageMax`. `confirmed`, the run that
+ * The part of its lineage that a server sends to its peers: the latest incarnations, at most `lineageMax`. `confirmed`, the incarnation that
  * the cluster knows, is always included. Otherwise peers would not recognise a server that was restarted very often while it
- * was cut off from them. Leaving out runs is safe: at worst a good disk is refused.
+ * was cut off from them. Leaving out incarnations is safe: at worst a good disk is refused.
  */
-export const lineageOf = (runs: readonly number[], confirmed: number | undefined): readonly number[] => {
-  if (runs.length <= lineageMax) return runs;
-  const kept = runs.slice(-lineageMax);
-  const isLost = confirmed !== undefined && runs.includes(confirmed) && !kept.includes(confirmed);
+export const lineageOf = (
+  incarnations: readonly number[],
+  confirmed: number | undefined,
+): readonly number[] => {
+  if (incarnations.length <= lineageMax) return incarnations;
+  const kept = incarnations.slice(-lineageMax);
+  const isLost = confirmed !== undefined && incarnations.includes(confirmed) && !kept.includes(confirmed);
   return isLost ? [confirmed, ...kept.slice(1)] : kept;
 };
 
-/** A run and its disk, as the log names them. */
-export interface KnownRun {
-  readonly run: number;
+/** An incarnation and its disk, as the log names them. */
+export interface KnownIncarnation {
+  readonly incarnation: number;
   readonly diskId: Uint8Array;
 }
 
 /** A running server's disk. */
-export interface DiskOfRun extends KnownRun {
+export interface DiskOfIncarnation extends KnownIncarnation {
   readonly lineage: readonly number[];
 }
 
 /** A server's disk as the server describes it when it opens a link. */
 type DiskPresence = Pick<PeerPresence, 'run' | 'diskId' | 'lineage' | 'standing'>;
 
-/** Whether a run belongs to a disk's history. 'left out': unknown, because the run may be missing from the shortened lineage. */
+/** Whether an incarnation belongs to a disk's history. 'left out': unknown, because the incarnation may be missing from the shortened lineage. */
 type Finding = 'had' | 'left out' | 'not had';
 
-const findingOf = (known: number, { run, lineage }: DiskOfRun): Finding => {
+const findingOf = (known: number, { incarnation, lineage }: DiskOfIncarnation): Finding => {
   const starts = startsOf(known);
-  if (known === run) return 'had';
-  if (starts >= startsOf(run)) return 'not had';
+  if (known === incarnation) return 'had';
+  if (starts >= startsOf(incarnation)) return 'not had';
   if (lineage.includes(known)) return 'had';
   return lineage.some((each) => startsOf(each) === starts) ? 'not had' : 'left out';
 };
@@ -67,14 +70,18 @@ interface Refusal {
   readonly forGood: boolean;
 }
 
-const refusalBy = (member: number, known: KnownRun | undefined, now: DiskOfRun): Refusal | undefined => {
+const refusalBy = (
+  member: number,
+  known: KnownIncarnation | undefined,
+  now: DiskOfIncarnation,
+): Refusal | undefined => {
   if (known === undefined) return undefined;
   if (!Buffer.from(known.diskId).equals(now.diskId)) {
     const reason = `member ${member} has come back with a different data directory: ${advice}`;
     return { reason, forGood: true };
   }
-  const finding = findingOf(known.run, now);
-  const [starts, knownStarts] = [startsOf(now.run), startsOf(known.run)];
+  const finding = findingOf(known.incarnation, now);
+  const [starts, knownStarts] = [startsOf(now.incarnation), startsOf(known.incarnation)];
   switch (finding) {
     case 'had':
       return undefined;
@@ -107,8 +114,8 @@ const refusalBy = (member: number, known: KnownRun | undefined, now: DiskOfRun):
  */
 export const outdatedByLog = (
   member: number,
-  known: KnownRun | undefined,
-  now: DiskOfRun,
+  known: KnownIncarnation | undefined,
+  now: DiskOfIncarnation,
 ): string | undefined => {
   const refusal = refusalBy(member, known, now);
   return refusal?.forGood === true ? refusal.reason : undefined;
@@ -139,16 +146,16 @@ const nothingToWrite: readonly PeerWrite[] = [];
 /**
  * Remembers what each peer has acknowledged: terms, log entries and applied entries.
  *
- * Lineages alone do not recognise a copy of a disk that was made while its server ran. Such a copy has the run that the
+ * Lineages alone do not recognise a copy of a disk that was made while its server ran. Such a copy has the incarnation that the
  * cluster knows, but lacks the votes and entries that the server acknowledged later. A server sends a message only when its
- * content is durable, so a new run must begin with everything that earlier runs have acknowledged.
+ * content is durable, so a new incarnation must begin with everything that earlier incarnations have acknowledged.
  *
  * `takeWrites` returns the changes of this memory, which are written to disk so that it survives a restart.
  */
 export class PeerMemory {
   readonly #peers: Map<number, RememberedPeer>;
   /** The starts that are in the log but not yet applied. */
-  readonly #announced = new Map<number, DiskOfRun>();
+  readonly #announced = new Map<number, DiskOfIncarnation>();
   readonly #unwritten = new TransientMap<number, Unwritten>();
 
   /** `told` is what the disk remembers. The memory changes it. */
@@ -157,22 +164,26 @@ export class PeerMemory {
   }
 
   /**
-   * Call this for each log entry that says that the member began this run, even before the entry is committed: only the
-   * member's true disk can have caused the entry. Once the entry is applied, the run is in the replicated state. Until then it is
+   * Call this for each log entry that says that the member began this incarnation, even before the entry is committed: only the
+   * member's true disk can have caused the entry. Once the entry is applied, the incarnation is in the replicated state. Until then it is
    * remembered here.
    */
-  announced(member: number, { run, diskId }: KnownRun): void {
-    this.#announced.set(member, { run, diskId, lineage: [] });
+  announced(member: number, { incarnation, diskId }: KnownIncarnation): void {
+    this.#announced.set(member, { incarnation, diskId, lineage: [] });
   }
 
   /**
-   * Returns why a member with this disk must be refused. If the member may take part, returns undefined and remembers its run.
-   * `known` is the member's run and disk in the replicated state.
+   * Returns why a member with this disk must be refused. If the member may take part, returns undefined and remembers its incarnation.
+   * `known` is the member's incarnation and disk in the replicated state.
    *
    * `outdated` is true only if the log or the disk's own lineage proves the refusal. Without such a proof the refused disk may
    * be the good one: if two copies of a disk are started, the first one to connect keeps the other one out.
    */
-  refusalOf(member: number, known: KnownRun | undefined, presence: DiskPresence): DiskRefusal | undefined {
+  refusalOf(
+    member: number,
+    known: KnownIncarnation | undefined,
+    presence: DiskPresence,
+  ): DiskRefusal | undefined {
     const byLog = refusalBy(member, known, presence);
     if (byLog !== undefined) return { reason: byLog.reason, outdated: byLog.forGood };
     this.#unlearn(member, known, presence);
@@ -183,21 +194,22 @@ export class PeerMemory {
     const byMemory = refusalBy(member, remembered, presence);
     if (byMemory !== undefined && (byMemory.forGood || !isLater(known ?? announced, remembered)))
       return { reason: byMemory.reason, outdated: false };
-    if (remembered?.run === presence.run) return undefined;
+    if (remembered?.incarnation === presence.incarnation) return undefined;
     const before = nothing();
     if (remembered !== undefined) {
       raise(before, remembered.before);
       raise(before, remembered.now);
     }
     const isOneLine =
-      remembered === undefined || (remembered.isOneLine && findingOf(remembered.run, presence) === 'had');
+      remembered === undefined ||
+      (remembered.isOneLine && findingOf(remembered.incarnation, presence) === 'had');
     const missing = missingFrom(presence.standing, before);
     if (missing !== undefined) {
       const reason = `member ${member} has come back with an older copy of its data (${missing}): ${advice}`;
       return { reason, outdated: isOneLine };
     }
-    const { run, diskId, lineage } = presence;
-    this.#peers.set(member, { run, diskId, lineage, before, now: nothing(), isOneLine });
+    const { incarnation, diskId, lineage } = presence;
+    this.#peers.set(member, { incarnation, diskId, lineage, before, now: nothing(), isOneLine });
     this.#announced.delete(member);
     this.#unwritten.set(member, 'all');
     return undefined;
@@ -205,9 +217,9 @@ export class PeerMemory {
 
   /**
    * Forgets what was remembered about the member if it came from a disk other than the one named in the log, or from a copy that
-   * lacks the run named in the log. An applied entry (`known`) overrules one that is not applied yet.
+   * lacks the incarnation named in the log. An applied entry (`known`) overrules one that is not applied yet.
    */
-  #unlearn(member: number, known: KnownRun | undefined, presence: DiskPresence): void {
+  #unlearn(member: number, known: KnownIncarnation | undefined, presence: DiskPresence): void {
     if (isAnother(this.#announced.get(member), known, presence)) this.#announced.delete(member);
     const remembered = this.#peers.get(member);
     if (
@@ -218,10 +230,10 @@ export class PeerMemory {
   }
 
   /** Remembers the message's term and what it acknowledges: both were on the sender's disk before the message left. */
-  heard(member: number, run: number, message: Message): void {
+  heard(member: number, incarnation: number, message: Message): void {
     const remembered = this.#peers.get(member);
     if (remembered === undefined) return;
-    const told = toldBy(run, remembered);
+    const told = toldBy(incarnation, remembered);
     const { term } = message;
     if (term < told.term) return;
     const accepted =
@@ -229,20 +241,20 @@ export class PeerMemory {
     if (term === told.term && accepted <= told.indexInTerm) return;
     told.term = term;
     told.indexInTerm = accepted;
-    this.#changed(member, run, remembered);
+    this.#changed(member, incarnation, remembered);
   }
 
-  heardApplied(member: number, run: number, index: number): void {
+  heardApplied(member: number, incarnation: number, index: number): void {
     const remembered = this.#peers.get(member);
     if (remembered === undefined) return;
-    const told = toldBy(run, remembered);
+    const told = toldBy(incarnation, remembered);
     if (index <= told.applied) return;
     told.applied = index;
-    this.#changed(member, run, remembered);
+    this.#changed(member, incarnation, remembered);
   }
 
-  #changed(member: number, run: number, remembered: RememberedPeer): void {
-    if (run !== remembered.run) this.#unwritten.set(member, 'all');
+  #changed(member: number, incarnation: number, remembered: RememberedPeer): void {
+    if (incarnation !== remembered.incarnation) this.#unwritten.set(member, 'all');
     else if (!this.#unwritten.has(member)) this.#unwritten.set(member, 'told');
   }
 
@@ -281,24 +293,27 @@ export class PeerMemory {
   }
 }
 
-/** A late message from an earlier run counts too: what that run acknowledged must still be on the disk. */
-const toldBy = (run: number, remembered: RememberedPeer): Told =>
-  remembered.run === run ? remembered.now : remembered.before;
+/** A late message from an earlier incarnation counts too: what that incarnation acknowledged must still be on the disk. */
+const toldBy = (incarnation: number, remembered: RememberedPeer): Told =>
+  remembered.incarnation === incarnation ? remembered.now : remembered.before;
 
-const isLater = (known: KnownRun | undefined, remembered: KnownRun | undefined): boolean =>
-  known !== undefined && remembered !== undefined && startsOf(known.run) > startsOf(remembered.run);
+const isLater = (known: KnownIncarnation | undefined, remembered: KnownIncarnation | undefined): boolean =>
+  known !== undefined &&
+  remembered !== undefined &&
+  startsOf(known.incarnation) > startsOf(remembered.incarnation);
 
 /** Whether the remembered disk is not the one that the log names (`known`), as far as `presence` can tell. */
 const isAnother = (
-  remembered: DiskOfRun | undefined,
-  known: KnownRun | undefined,
-  presence: DiskOfRun,
+  remembered: DiskOfIncarnation | undefined,
+  known: KnownIncarnation | undefined,
+  presence: DiskOfIncarnation,
 ): boolean => {
   if (remembered === undefined || known === undefined) return false;
   if (!Buffer.from(known.diskId).equals(remembered.diskId)) return true;
-  return startsOf(remembered.run) >= startsOf(known.run)
-    ? findingOf(known.run, remembered) === 'not had'
-    : findingOf(known.run, presence) === 'had' && findingOf(remembered.run, presence) === 'not had';
+  return startsOf(remembered.incarnation) >= startsOf(known.incarnation)
+    ? findingOf(known.incarnation, remembered) === 'not had'
+    : findingOf(known.incarnation, presence) === 'had' &&
+        findingOf(remembered.incarnation, presence) === 'not had';
 };
 
 /** What a disk lacks of what its server has acknowledged; undefined if nothing is missing. */
