@@ -1,6 +1,6 @@
 /**
- * A waiting record in the store: it tells the cluster what this client waits for, and which futures come only afterwards. So the
- * cluster finds those who wait for each other, and tells one of them, by a verdict, that its wait can never end.
+ * Publishes a waiting record: what this client waits for, and which futures it produces afterwards. The cluster uses these
+ * records to detect deadlocks, and fails one of the waits with a verdict.
  */
 import { verdictKey, waitingRecordKey } from '../protocol/keys/index.ts';
 import { waitingRecordContentType, writeWaitingRecord } from '../protocol/waiting/index.ts';

@@ -1,4 +1,4 @@
-/** The error of a request whose timeout has passed. It says why there was no answer, and whether a write may still happen. */
+/** The error for a request that timed out. It explains why, and whether a write may still take effect. */
 import { FuturestoreError } from '../protocol/index.ts';
 import type { ConnectionState } from './connection-state.ts';
 import { TimedOutError, UnansweredError } from './errors.ts';

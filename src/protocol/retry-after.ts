@@ -1,7 +1,7 @@
 /**
- * When a client may come back to a server that had no room for it. Before the WebSocket is open, the server answers
- * `503` with `Retry-After: SECONDS`. Afterwards the reason of the close begins with `retry-after=SECONDS`, and a text
- * for people may follow after '; '. A frame could not carry it, because older clients refuse unknown fields.
+ * When a client may retry a server that was at capacity. Before the WebSocket is open, the server responds `503` with
+ * `Retry-After: SECONDS`. Afterwards, the close reason starts with `retry-after=SECONDS`, optionally followed by '; ' and a
+ * message. A frame cannot carry it, because older clients refuse unknown fields.
  */
 
 /** A client never waits longer than this, whatever the server says. */

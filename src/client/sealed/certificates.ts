@@ -1,4 +1,4 @@
-/** Decides whether a certificate says who a reader is. It may come from a server that lies, so only the producer's own files count. */
+/** Validates a reader's certificate. The server that supplied it is untrusted, so only the producer's own files are used. */
 import type { X509Certificate } from 'node:crypto';
 import {
   authorityOf,

@@ -1,6 +1,6 @@
 /**
- * The form of sealed values: general JWE (RFC 7516), with a recipient for each reader. Its protected header says for which key and
- * generation it was made, so nobody can show it elsewhere or again.
+ * The format of sealed values: general JWE (RFC 7516), with one recipient per reader. The protected header binds the value
+ * to its key and generation, so it cannot be moved or replayed.
  */
 import { createHash, webcrypto } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';

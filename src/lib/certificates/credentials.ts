@@ -1,4 +1,4 @@
-/** Describes the certificates and revocation lists in a text, for listings, warnings and metrics. */
+/** Describes the certificates and revocation lists in PEM text, for listings, warnings and metrics. */
 import { X509Certificate } from 'node:crypto';
 import { commonNamesOf } from './certificates.ts';
 import { RevocationList } from './revocation-list.ts';

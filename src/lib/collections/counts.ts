@@ -1,4 +1,4 @@
-/** How many there are of each thing. A thing of which there are none takes no memory. */
+/** A count per item. An item whose count is zero uses no memory. */
 export class Counts<T> {
   readonly #counts = new Map<T, number>();
 

@@ -1,6 +1,6 @@
 /**
- * Deadlines, the earliest first. A binary min-heap in two arrays, which takes 16 bytes for each deadline. A deadline that no
- * longer counts stays in the heap until it has passed, or until `tidy` removes it.
+ * Deadlines, earliest first. A binary min-heap in two arrays, which uses 16 bytes per deadline. An obsolete deadline stays
+ * in the heap until it has passed, or until `tidy` removes it.
  */
 export class Deadlines<Item> {
   /** Whether the item still has this deadline. */

@@ -1,4 +1,4 @@
-/** The keys of what a node says about itself. */
+/** The keys under which a node publishes its own status. */
 
 /** Matches all keys of a node: its records, its orders and its values. */
 export const nodeKeysPattern = (node: string): string => `nodes/${node}/**`;

@@ -1,4 +1,4 @@
-/** The keys of turns. `protocol/waiting/turns.ts` says what each one means. */
+/** The keys of turns. `protocol/waiting/turns.ts` explains each one. */
 
 /** `node` is the principal's name, without the realm. `turn` is one segment. */
 export const turnKey = (node: string, turn: string): string => `nodes/${node}/turns/${turn}`;

@@ -1,4 +1,4 @@
-/** From bytes to a record, or to a sentence that says what is wrong with them. */
+/** Decodes bytes into a record, or into a message that explains what is wrong. */
 import * as v from 'valibot';
 import { parseJson } from '../index.ts';
 import { printable } from './builders.ts';

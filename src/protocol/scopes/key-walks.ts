@@ -1,6 +1,6 @@
 /**
  * Finds the keys of a pattern without visiting all others: which keys a walk in sorted order can skip, and how keys are
- * grouped so that the matches of a pattern with `*` stand next to each other.
+ * grouped so that the matches of a pattern with `*` are adjacent.
  */
 import { segmentAt, type Pattern } from './patterns.ts';
 

@@ -1,7 +1,6 @@
 /**
- * Adds to policies what newer versions need. The policies that `init` writes let a node publish the outcome of its runs. The
- * first release's do not let it tell that a run is under way, what it waits for, how it has carried out an order, or which
- * certificate it has.
+ * Adds the rules that newer versions need to existing policies. Those of the first release let a node publish the outcome of
+ * its Puppet runs, but not that one is in progress, its waits, the results of its orders, or its certificate.
  */
 import type { PolicyDocument, RuleDocument } from './document.ts';
 

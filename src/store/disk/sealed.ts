@@ -1,7 +1,4 @@
-/**
- * Records that begin with a checksum: a CRC-32 over the record's name and its content. So a record cannot take another
- * one's place.
- */
+/** Records that start with a checksum: a CRC-32 over the record's name and content, so a misplaced record is detected. */
 import { crc32 } from 'node:zlib';
 
 export const sealedHeaderBytes = 4;

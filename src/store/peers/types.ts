@@ -1,4 +1,4 @@
-/** What servers tell each other, and the interface through which a server does it. */
+/** The messages between servers, and the transport interface that carries them. */
 import type { MemberId, Message, SnapshotPoint, Term } from '../raft/index.ts';
 import type { OpenAwait } from '../../protocol/index.ts';
 import type { SnapshotPart } from '../disk/index.ts';

@@ -1,4 +1,4 @@
-/** Says in the log, now and then, how far long work has come. */
+/** Periodically logs the progress of long-running work. */
 import type { Environment, Logger } from './environment.ts';
 
 /** Also before the first line, so short work says nothing. */

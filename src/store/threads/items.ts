@@ -1,4 +1,4 @@
-/** What two threads say to each other. An item is an array that begins with its tag. */
+/** The messages between two threads. An item is an array that starts with its tag. */
 
 export const toServer = {
   requests: 0,

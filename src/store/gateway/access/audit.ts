@@ -1,6 +1,6 @@
 /**
- * Writes the audit: who was refused what, and who changed the cluster. No line has a value in it, and their number is
- * limited, so that nobody can flood the log. docs/guides/monitoring.md lists all lines.
+ * Writes the audit log: refused requests, and changes to the cluster. Lines never contain values, and are rate-limited so
+ * that a client cannot flood the log. docs/guides/monitoring.md lists all lines.
  */
 import type { AnswerBody, Failure } from '../../../protocol/index.ts';
 import { LogBudget } from '../../../lib/admission/index.ts';

@@ -1,7 +1,4 @@
-/**
- * Counts the memory that one connection takes up: its requests in flight, its subscriptions, and what its socket has
- * not taken yet.
- */
+/** Tracks the memory that one connection uses: its requests in flight, its subscriptions, and its unsent data. */
 import { getHeapStatistics } from 'node:v8';
 import type { Failure, RequestBody } from '../../../protocol/index.ts';
 import type { PrincipalMemory } from './principal-memory.ts';

@@ -1,6 +1,6 @@
 /**
- * How much memory each principal takes up on one server, summed over all of its connections. Gateway threads share the
- * counters, because a request must be judged at once, without asking the main thread.
+ * How much memory each principal uses on one server, summed over all of its connections. Gateway threads share the counters,
+ * because a request must be checked immediately, without asking the main thread.
  */
 
 /** The counter of one principal. In KiB, so that 32 bits are enough. */

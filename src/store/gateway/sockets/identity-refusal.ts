@@ -1,4 +1,4 @@
-/** Logs that a connection is refused or closed because of its identity, or for lack of room for its principal. */
+/** Logs that a connection was refused or closed because of its identity, or its principal's connection limit. */
 import { closeCodes } from '../../../protocol/index.ts';
 import type { ConnectionId } from '../../server/index.ts';
 import type { GatewaySetup, RefusalStage } from '../settings.ts';

@@ -1,10 +1,11 @@
 /**
- * Draining: a drained server takes no agents, sends the present ones away, and does not lead. It stays a member that votes.
- * The drain is a state of the process. It is neither in the log nor on disk, and a restart ends it.
+ * Draining: a drained server accepts no agents, moves its current ones to other servers, and does not lead. It stays a
+ * voter. The drain is a state of the process. It is neither in the log nor on disk, and a restart ends it.
  *
- * A drain must never leave the cluster without a leader. So a drained leader goes on leading until it can hand over to a server
- * that is not drained, is reachable and lacks few entries. If the other servers have not elected a leader within two election
- * timeouts, the drained server stands for election after all (raft's `reluctance`), and hands over again as soon as possible.
+ * A drain must never leave the cluster without a leader. So a drained leader keeps leading until it can hand over to a
+ * server that is not drained, is reachable and lacks few entries. If the other servers have not elected a leader within two
+ * election timeouts, the drained server stands for election after all (raft's `reluctance`), and hands over again as soon as
+ * possible.
  */
 import type { AgentsOrder, AgentsOutcome } from '../../peers/index.ts';
 import type { Raft, SoftState } from '../../raft/index.ts';

@@ -1,6 +1,6 @@
 /**
- * The members' names and addresses. The configuration file counts first, then the log. A server that neither of them names is
- * known by what it says about itself.
+ * The members' names and addresses. The configuration file takes precedence over the log. A server that neither of them
+ * names is known by the name and address in its hello.
  */
 import type { PeerAddress } from '../../peers/index.ts';
 import { asMemberId, membersOf, type Configuration } from '../../raft/index.ts';

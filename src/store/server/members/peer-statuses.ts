@@ -1,4 +1,4 @@
-/** What the servers have told about themselves, for operators and for their requests. Raft never relies on it. */
+/** The status that each peer has reported, for operators and their requests. Raft never relies on it. */
 import type { PeerStatus } from '../../peers/index.ts';
 import type { ClusterStatus, MemberStatus } from '../../../protocol/index.ts';
 import type { RaftStatus, Role } from '../../raft/index.ts';

@@ -1,4 +1,4 @@
-/** What a server tells its gateways, its peers and operators about itself. */
+/** The status that a server reports to its gateways, its peers and operators. */
 import type { Feed } from '../../feed/index.ts';
 import type { PeerStatus } from '../../peers/index.ts';
 import type { ClusterStatus } from '../../../protocol/index.ts';

@@ -1,4 +1,4 @@
-/** Tells the gateways where their server stands, whenever that has changed. */
+/** Notifies the gateways whenever their server's status changes. */
 import type { Store } from '../../state/index.ts';
 import type { Environment } from '../environment.ts';
 import type { ServerIdentity, ServerStanding } from '../port.ts';

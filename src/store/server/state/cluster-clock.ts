@@ -2,13 +2,13 @@
  * Cluster time: the one clock by which TTLs and deadlines are measured.
  *
  * The leader keeps it, and the others follow. It never goes backwards, and no jump of a server's wall clock moves it: it is
- * carried on by monotonic clocks, also from one leader to the next. Every server tells its peers what time it is, so a
+ * carried on by monotonic clocks, also from one leader to the next. Every server reports cluster time to its peers, so a
  * server that was restarted knows cluster time again before it can be elected.
  *
- * Wall clocks count only when no server that can be reached knows cluster time, because all were restarted. One of them may
- * be wrong, so the new leader goes by the median. If the clocks disagreed, that is a guess, which may lack the time of the outage.
- * The leader moves cluster time forward once if a majority of the clocks soon shows that the guess was too early. It does so with
- * the time of a log entry, so either all servers make the step or none does.
+ * Wall clocks are used only when no server that can be reached knows cluster time, because all were restarted. One of them
+ * may be wrong, so the new leader goes by the median. If the clocks disagreed, that is a guess, which may lack the time of
+ * the outage. The leader moves cluster time forward once if a majority of the clocks soon shows that the guess was too
+ * early. It does so with the time of a log entry, so either all servers make the step or none does.
  *
  * Otherwise a leader's time drifts towards its wall clock by at most one part in a thousand. So it stays near the time of
  * day, and no TTL is shortened by more than that.
