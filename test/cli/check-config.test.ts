@@ -94,7 +94,7 @@ describe('check-config', () => {
     [
       'profile',
       'endpoints:\n  - ws://a:1\nca: none.pem\n',
-      /line 2, endpoints\[0\]: .*line 3, ca: there is no/,
+      /line 2, endpoints\[0\]: .*line 3, ca: no such file/,
     ],
     ['policies', 'realms: {}\npolicies: {}\nbindings:\n  - { policies: [x] }\n', /line 4, bindings\[0\]/],
     ['a profile that is no YAML', 'endpoints: [a\nca: x\n', /not valid YAML: .* line 2/],

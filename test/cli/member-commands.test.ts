@@ -360,7 +360,7 @@ describe('member promote', () => {
   test('fails at once if waiting would not help', async () => {
     const client = clientWith([three], { promoteMember: refused('member 2 is already a voter') });
     const outcome = await runCommand(['member', 'promote', '2'], { client });
-    expect(outcome).toMatchObject({ code: 7, stderr: 'futurestore: member 2 votes already\n' });
+    expect(outcome).toMatchObject({ code: 7, stderr: 'futurestore: member 2 is already a voter\n' });
     expect(outcome.calls.filter(([method]) => method === 'promoteMember')).toHaveLength(1);
   });
 

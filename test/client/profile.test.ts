@@ -104,11 +104,11 @@ describe('a profile', () => {
       { ...good, endpoint: [] },
       'unknown setting "endpoint": did you mean "endpoints"?',
     ],
-    ['a far one', { ...good, password: 'x' }, 'unknown setting "password": known are'],
+    ['a far one', { ...good, password: 'x' }, 'unknown setting "password": valid settings are'],
     ['no endpoints', { ...good, endpoints: [] }, 'endpoints must be a list'],
     ['a plain endpoint', { ...good, endpoints: ['ws://a:1'] }, 'endpoints[0]: "ws:" is not supported'],
     ['an invalid endpoint', { ...good, endpoints: ['nowhere'] }, 'endpoints[0]: "nowhere" is not an address'],
-    ['a missing file', { ...good, key: 'nokey.pem' }, 'key: there is no such file'],
+    ['a missing file', { ...good, key: 'nokey.pem' }, 'key: no such file'],
     ['a file that is no PEM', { ...good, ca: 'profile.yaml' }, 'ca: profile.yaml is not a PEM file'],
     ['a list instead of settings', [1], 'the file has no settings'],
   ])('with %s is refused', (_, document, text) => {

@@ -122,7 +122,7 @@ describe('a producer seals for nodes with certificates', () => {
     expect(await sealsFor(file, puppet)).toBe(true);
     expect(await sealsFor(file, agents)).toBe(false);
     expect(await sealsFor(profile('db1.yaml', 'ca.pem', 'db1', 'readers_ca: none.pem\n'), agents)).toContain(
-      'readers_ca must name a file',
+      'readers_ca must name a PEM file',
     );
   });
 });
@@ -158,7 +158,7 @@ test('readers_ca may be UTF-16, and is refused if it has no certificate as PEM',
   expect(await sealsFor(file, puppet)).toBe(true);
   for (const wrong of [own.key, new X509Certificate(puppet.cert).raw]) {
     writeFileSync(readers, wrong);
-    expect(await sealsFor(file, puppet)).toEqual(expect.stringContaining('readers_ca must name a file'));
+    expect(await sealsFor(file, puppet)).toEqual(expect.stringContaining('readers_ca must name a PEM file'));
   }
 });
 

@@ -413,7 +413,7 @@ describe('a reader counts only by a certificate', () => {
     await db1.resolve(certificateKey('gone1'), expired.cert);
     await db1.resolve(certificateKey('gone2'), foreign.cert);
     await expect(db1.resolve(newKey(), secret, { sealedFor: ['role=gone'] })).rejects.toThrow(
-      /that of gone1 has expired.*; that of gone2 was not signed by a CA/,
+      /the certificate of gone1 has expired.*; the certificate of gone2 was not signed by a CA/,
     );
   });
 

@@ -80,8 +80,8 @@ describe('a waiting record', () => {
       { waits: [{ ...wait, least_generation: 1.5 }] },
       'waits[0].least_generation must be a whole number of at least 0',
     ],
-    [{ waits: [{ ...wait, what: 1 }] }, 'waits[0].what must be a text'],
-    [{ waits: [wait], owes: [{}] }, 'owes[0].key must be a text'],
+    [{ waits: [{ ...wait, what: 1 }] }, 'waits[0].what must be a string'],
+    [{ waits: [wait], owes: [{}] }, 'owes[0].key must be a string'],
     [
       { waits: [wait], owes: [{ key: 'k', after: [1] }] },
       'owes[0].after[0] must be a whole number from 0 to 0',

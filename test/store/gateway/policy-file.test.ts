@@ -83,7 +83,7 @@ bindings:
 
   test.each([
     ['nothing', '', /is empty/],
-    ['a list', '- 1', /no mapping/],
+    ['a list', '- 1', /not a mapping/],
     ['no YAML', 'a: b: c', /line 1/],
     [
       'an unknown setting',
@@ -99,7 +99,7 @@ bindings:
     [
       'a number for a text',
       good.replace('realm: puppet', 'realm: 5'),
-      /bindings\[0\]\.realm: must be a text, not 5/,
+      /bindings\[0\]\.realm: must be a string, not 5/,
     ],
     ['a setting twice', `${good}bindings: []\n`, /unique/],
     ['an alias', 'a: &x 1\nb: *x', /alias/],

@@ -75,7 +75,7 @@ describe('the listener for agents', () => {
     const rig = await start();
     expect(await ask(rig, '/', {})).toMatchObject({
       status: 426,
-      text: expect.stringContaining('WebSocket only'),
+      text: expect.stringContaining('only WebSocket'),
     });
     expect(await ask(rig, '/anything', {}, 'POST')).toMatchObject({ status: 426 });
     await stillServes(rig);

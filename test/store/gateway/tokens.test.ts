@@ -109,7 +109,7 @@ describe('a token', () => {
       .encode();
     expect(await problem(plain)).toMatch(/algorithm is not allowed|cannot be verified as a JWT/);
     const [header, payload] = (await token({ key: k1.key })).split('.');
-    expect(await problem(`${header}.${payload}.`)).toMatch(/signature|no JWT/);
+    expect(await problem(`${header}.${payload}.`)).toMatch(/not signed|not a JWT/);
   });
 
   test("signed with the realm's public key as a shared secret is refused", async () => {
@@ -143,7 +143,7 @@ describe('a token', () => {
   });
 
   test('with an unknown key is refused, whatever key it names', async () => {
-    expect(await problem(token({ key: k2.key }))).toMatch(/signature/);
+    expect(await problem(token({ key: k2.key }))).toMatch(/not signed by a key/);
     expect(await problem(token({ key: k2.key, header: { kid: 'k2' } }))).toMatch(/key \(kid\)/);
     const own = { ...k2.jwk };
     expect(await problem(token({ key: k2.key, header: { kid: 'k2', jwk: own } }))).toMatch(/key \(kid\)/);
@@ -180,7 +180,7 @@ describe('a token', () => {
   });
 
   test('that is no JWT is refused', async () => {
-    for (const text of ['a.b.c', 'e30.e30.', 'e30.e30.e30']) expect(await problem(text)).toMatch(/no JWT/);
+    for (const text of ['a.b.c', 'e30.e30.', 'e30.e30.e30']) expect(await problem(text)).toMatch(/not a JWT/);
   });
 
   test('is no longer valid on any connection once its key was removed from the realm', async () => {
@@ -205,7 +205,7 @@ describe('a realm with tokens', () => {
   test('needs a valid key set', () => {
     expect(refusal(tokenRealm([], {}))).toThrow(/1 to 64 keys/);
     expect(refusal(tokenRealm([k1.jwk], { keys: 'keys.json' }))).toThrow(/not valid JSON/);
-    expect(refusal(tokenRealm([k1.jwk], { keys: '{"keys":[{}]}' }))).toThrow(/no key/);
+    expect(refusal(tokenRealm([k1.jwk], { keys: '{"keys":[{}]}' }))).toThrow(/is not a key/);
   });
 
   test('cannot share both issuer and audience with another one', () => {

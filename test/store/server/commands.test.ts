@@ -78,16 +78,16 @@ describe("a server's commands", () => {
     expect(() => commands.submit({ kind: 'acl_apply', by: nobody, document })).toThrow(
       expect.objectContaining({
         code: 'INTERNAL',
-        message: expect.stringContaining('acl_apply.by is nobody'),
+        message: expect.stringContaining('acl_apply.by has no principal'),
       }),
     );
     const open = { kind: 'session_open', session: '0f'.repeat(16), principal: 'a:b' } as const;
     const rest = { graceMs: 1000, resume: false, connection: 1 };
     expect(() => commands.submit({ ...open, ...rest, subject: nobody })).toThrow(
-      /session_open.subject is nobody/,
+      /session_open.subject has no principal/,
     );
     expect(() => commands.submit({ ...open, ...rest, graceMs: -1 })).toThrow(
-      /session_open could not be read/,
+      /session_open command could not be decoded/,
     );
     expect(commands.pending).toBe(0);
     expect(commands.submit({ ...open, ...rest }).number).toBe(1);

@@ -57,7 +57,7 @@ describe('a new member', () => {
 
   test('with the name of an existing member but other addresses is refused', () => {
     add('north');
-    expect(add('north', { host: 'elsewhere' })).toEqual(refused(/member 4 has the name north/));
+    expect(add('north', { host: 'elsewhere' })).toEqual(refused(/member 4 already has the name north/));
     expect(wishes()).toEqual(['4 north learner']);
   });
 
@@ -324,8 +324,8 @@ describe('the records about members', () => {
     if (wish === undefined) throw new Error('no record of the member');
     const before = recordsOf(new ClusterOfOne());
     expect(load([...before, wish])).toThrow(/state record "w\/4" has an id above the last one assigned, 0/);
-    expect(load([...records, wish])).toThrow(/"w\/4" of the state is there twice/);
-    expect(load([wish])).toThrow(/"state" of the state is missing/);
+    expect(load([...records, wish])).toThrow(/"w\/4" is there twice/);
+    expect(load([wish])).toThrow(/"state" is missing/);
     expect(load([...records, { key: 'w/5', value: wish.value }])).toThrow(/holds the content of "w\/4"/);
   });
 

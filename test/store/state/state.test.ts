@@ -248,7 +248,7 @@ describe('a damaged state is refused, and the error names the record', () => {
 
   test.each([
     ['the session of a tied future is missing', (key: string) => !key.startsWith('s/'), /f\/a/],
-    ['the counters are missing', (key: string) => key !== 'state', /"state" of the state is missing/],
+    ['the counters are missing', (key: string) => key !== 'state', /"state" is missing/],
   ])('%s', (_, keep, error) => {
     expect(loadAll(recordsOf(cluster).filter(({ key }) => keep(key)))).toThrow(refused(error));
   });

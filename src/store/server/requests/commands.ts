@@ -132,7 +132,7 @@ export class Commands {
       );
       throw new FuturestoreError(
         'INTERNAL',
-        `internal error: a ${command.kind} command could not be decoded (${why})`,
+        `internal error: the ${command.kind} command could not be decoded (${why})`,
         {
           cause,
         },
