@@ -28,7 +28,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The certificate {{ $labels.subject }} on {{ $labels.instance }} expires within 21 days
-          description: Renew it. futurestore status says how.
+          description: Renew it. futurestore status shows how.
       - alert: FuturestoreRevocationListExpires
         expr: futurestore_revocation_list_expiration_timestamp_seconds - time() < 86400
         labels: { severity: critical }
@@ -48,15 +48,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The data disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free
-          description: Make room. A server exits when it cannot write.
+          description: Free some space. A server exits when it cannot write.
       - alert: FuturestorePolicyDrift
         expr: futurestore_policy_drift == 1
         # Longer than Puppet's default run interval, in which one server has a change and the others do not.
         for: 45m
         labels: { severity: critical }
         annotations:
-          summary: The managed policy file of {{ $labels.instance }} is not in force
-          description: An administrator who is removed there keeps all rights. futurestore status says what to do.
+          summary: The managed policy file of {{ $labels.instance }} is not in effect
+          description: An administrator who is removed from that file keeps all permissions. futurestore status shows how to apply it.
       - alert: FuturestoreBackupStale
         expr: time() - futurestore_backup_last_success_timestamp_seconds > futurestore_backup_interval_seconds + 1800
         for: 30m
@@ -94,10 +94,10 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $value }} nodes are offline'
-          description: futurestore nodes lists them. Remove a node that is gone for good with futurestore nodes --forget NODE.
+          description: futurestore nodes lists them. Remove a decommissioned node with futurestore nodes --forget NODE.
       - alert: FuturestoreNodeRunsFailed
         expr: max by (job) (last_over_time(futurestore_failed_nodes[3m])) > 0
-        # Puppet's next run gets its chance.
+        # Allows time for the next Puppet run to succeed.
         for: 45m
         labels: { severity: warning }
         annotations:
@@ -126,4 +126,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A wait has been stuck for {{ $value | humanizeDuration }}
-          description: Nobody is working on the value. futurestore waits says what to do.
+          description: No producer is working on the value. futurestore waits shows the next step.

@@ -71,7 +71,8 @@ function generateJsonFields() {
     /** @type {Record<string, object>} */
     const ofType = (fields[type.name] = {});
     for (const field of type.fieldsArray) {
-      if (field.map) throw new Error(`${type.name}.${field.name} is a map: json-mapping.ts knows none`);
+      if (field.map)
+        throw new Error(`${type.name}.${field.name} is a map, which json-mapping.ts does not support`);
       const isMessage = messageNames.includes(field.type);
       if (!isMessage && !enumNames.includes(field.type)) scalars.add(field.type);
       const explicit = isMessage || field.partOf !== null;

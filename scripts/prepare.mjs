@@ -36,6 +36,6 @@ if (!isPackage && !onlyRuns && canBuild()) {
 } else if (!isBuilt) {
   // Without development dependencies, on purpose perhaps: what was to be installed is there.
   console.error(
-    'futurestore is not built: run npm install --include=dev, which brings the compiler and builds it',
+    'futurestore is not built: run npm install --include=dev, which installs the compiler and builds it',
   );
 }

@@ -1,4 +1,4 @@
-/** What a package installs: the program, its own Node.js if it has one, the command, and the units of systemd. */
+/** The contents of a package: the program, its bundled Node.js if any, the command, and the systemd units. */
 import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { ownFiles } from '../../src/cli/daemons/relay-update/own-package.ts';
@@ -36,9 +36,9 @@ getent passwd futurestore >/dev/null ||
   useradd --system --gid futurestore --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin futurestore
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
-  # A run of Puppet that waits goes on with the new relay. A server is ready again when this ends.
+  # A waiting Puppet run continues with the new relay. This returns once the server is ready again.
   systemctl try-restart futurestore-relay.service futurestore-server.service ||
-    echo 'futurestore: a service did not start again: see systemctl status futurestore-relay futurestore-server' >&2
+    echo 'futurestore: a service failed to restart: see systemctl status futurestore-relay futurestore-server' >&2
 fi
 `,
   beforeRemoval: `if [ -d /run/systemd/system ]; then
@@ -59,9 +59,9 @@ fi
 `,
 };
 
-const defaults = `# What the services of Futurestore are started with. After a change: systemctl restart futurestore-relay futurestore-server
+const defaults = `# Options for the Futurestore services. After a change, run: systemctl restart futurestore-relay futurestore-server
 
-# More options of \`futurestore relay\`, for example --group puppet
+# Extra options for \`futurestore relay\`, for example --group puppet
 RELAY_OPTIONS=
 
 SERVER_CONFIG=/etc/futurestore/server.yaml
@@ -72,7 +72,7 @@ const unit = (root: string, name: string, changes: Readonly<Record<string, strin
   const text = readFileSync(join(root, 'systemd', name), 'utf8');
   const changed = Object.entries({ '/usr/local/bin/futurestore': command, ...changes }).reduce(
     (before, [from, to]) => {
-      if (!before.includes(from)) throw new Error(`systemd/${name} has no ${from} any more`);
+      if (!before.includes(from)) throw new Error(`systemd/${name} no longer contains ${from}`);
       return before.replace(from, to);
     },
     // The comment at its start is for people who copy the file.
@@ -121,7 +121,7 @@ export const packageParts = (root: string, node?: NodeBinary): PackageParts => {
   const nodePath = node === undefined ? '/usr/bin/node' : `/${home}/node`;
   const start = `#!/bin/sh\nexec ${nodePath} /${home}/dist/cli/futurestore.js "$@"\n`;
   const options = {
-    ', which takes orders': '',
+    ' that accepts orders': '',
     ' --profile /etc/futurestore/relay.yaml': ' --profile /etc/futurestore/relay.yaml $RELAY_OPTIONS',
   };
   const configuration = { '/etc/futurestore/server-1/server.yaml': '${SERVER_CONFIG}' };
@@ -130,7 +130,9 @@ export const packageParts = (root: string, node?: NodeBinary): PackageParts => {
     version,
     license,
     summary: 'Replicated store of futures for configuration management',
-    description: `${description}.\nIt has the relay that runs on each node, the server, and the command.`,
+    description:
+      `${description}.\n` +
+      'It contains the relay that runs on each node, the server, and the command-line tool.',
     ...(node === undefined && { systemNode: engines.node.replace('>=', '') }),
     files: withDirectories([
       file(command.slice(1), start, 0o755),

@@ -1,4 +1,4 @@
-/** Makes a package for Debian and Ubuntu: an `ar` archive of two compressed tar archives. `man 5 deb` describes it. */
+/** Builds a package for Debian and Ubuntu: an `ar` archive of two compressed tar archives. See `man 5 deb`. */
 import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';

@@ -1,7 +1,4 @@
-/**
- * `npm run package` makes packages for the machines of a site, and the archive of the Puppet module. It needs no other tools than npm
- * and tar.
- */
+/** `npm run package` builds the deb and rpm packages and the Puppet module's archive. It needs only npm and tar. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
@@ -38,9 +35,9 @@ const { values } = parseArgs({
 });
 
 const usage = `npm run package -- [options]
-  --key ID               sign the packages with this key of gpg
-  --architecture NAME    ${architectures.map(({ deb }) => deb).join(' or ')}, may be given again (default: both)
-  --without-node         the packages use the Node.js of the system, and bring none
+  --key ID               sign the packages with this gpg key
+  --architecture NAME    ${architectures.map(({ deb }) => deb).join(' or ')}; can be repeated (default: both)
+  --without-node         depend on the system's Node.js instead of bundling one
   --output DIR           (default: dist/packages)
 `;
 
@@ -58,7 +55,7 @@ const sign =
         ];
         const { status, stdout, stderr, error } = spawnSync('gpg', options, { input: content });
         if (status !== 0)
-          throw new Error(`gpg has not signed: ${error?.message ?? stderr.toString().trim()}`);
+          throw new Error(`gpg failed to sign: ${error?.message ?? stderr.toString().trim()}`);
         return stdout;
       };
 
@@ -107,7 +104,7 @@ const main = async (): Promise<void> => {
   }
   const wanted = values.architecture ?? architectures.map(({ deb }) => deb);
   const unknown = wanted.find((name) => !architectures.some(({ deb }) => deb === name));
-  if (unknown !== undefined) throw new Error(`there is no Node.js for ${unknown} here\n${usage}`);
+  if (unknown !== undefined) throw new Error(`unsupported architecture ${unknown}\n${usage}`);
   const output = resolve(values.output);
   mkdirSync(output, { recursive: true });
   const write = ([name, content]: readonly [string, Uint8Array]): void => {

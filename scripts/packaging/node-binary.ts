@@ -1,4 +1,4 @@
-/** Gets Node.js from the npm registry, for any architecture. Only the program itself is kept. */
+/** Downloads the Node.js binary for any architecture from the npm registry. */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';

@@ -1,6 +1,6 @@
 /**
- * Makes a package for Red Hat's systems: a lead, a header with checksums, a header with all that rpm knows of the package, and a
- * compressed cpio archive. https://rpm-software-management.github.io/rpm/manual/format_v4.html describes it.
+ * Builds an RPM package: a lead, a header with checksums, a header with the package's metadata, and a compressed cpio archive.
+ * See https://rpm-software-management.github.io/rpm/manual/format_v4.html.
  */
 import { createHash } from 'node:crypto';
 import { posix } from 'node:path';

@@ -1,4 +1,4 @@
-/** The CycloneDX SBOM of a package: the one that the build has made of the program, with the package's Node.js. */
+/** The CycloneDX SBOM of a package: the program's SBOM from the build, plus the bundled Node.js. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { sha256Of, type NodeBinary } from './node-binary.ts';

@@ -1,4 +1,4 @@
-/** Tar archives (ustar), in which everything belongs to root. Both Debian's packages and modules of Puppet are made of them. */
+/** Writes tar archives (ustar) in which root owns every file, for Debian packages and Puppet modules. */
 export interface PackagedFile {
   /** Without a slash at the start. A directory has none at the end either. */
   readonly path: string;

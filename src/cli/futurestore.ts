@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The entry point of the process: connects the command line with Node.js. */
+/** The entry point of the process: connects the command line to Node.js. */
 import { existsSync, readFileSync } from 'node:fs';
 import process from 'node:process';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -48,7 +48,9 @@ const workingDirectory = (): string => {
     return process.cwd();
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;
-    process.stderr.write(`futurestore: the working directory is gone (${code}): change to another one\n`);
+    process.stderr.write(
+      `futurestore: the working directory no longer exists (${code}): change to another one\n`,
+    );
     return process.exit(2);
   }
 };

@@ -1,4 +1,4 @@
-/** Puts all commands together, runs one, and turns every failure into an exit code and one line of text. */
+/** Assembles all commands, runs one, and converts every failure into an exit code and one line of text. */
 import { Command, CommanderError } from 'commander';
 import type { CommandEnvironment } from './command/environment.ts';
 import { describeError, EndedWith, exitCodes, UsageError } from './command/exit-codes.ts';

@@ -1,4 +1,4 @@
-/** Tells listeners that something has changed, so that they look again. */
+/** Notifies listeners that something has changed, so that they check again. */
 export class Bell {
   readonly #listeners = new Set<() => void>();
 

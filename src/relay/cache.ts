@@ -1,9 +1,9 @@
 /**
- * The latest settled future of each key that the relay has seen, limited by number and bytes. The least recently used
- * goes first. Resolved values that are not sensitive are on disk too; everything else is only in memory.
+ * The latest settled future of each key that the relay has seen, limited by count and size. The least recently used is evicted
+ * first. Resolved values that are not sensitive are also on disk; everything else is only in memory.
  *
- * The cache gives out only what is certainly fresh. It cannot know whether a newer value exists: the follower knows for
- * which keys the cache is up to date.
+ * The cache returns only values that are certainly fresh. It cannot know whether a newer value exists: the follower tracks
+ * which keys are up to date.
  */
 import type { Future, Operation, OperationResult } from '../protocol/index.ts';
 import { Bell } from './bell.ts';

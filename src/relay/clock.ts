@@ -1,11 +1,10 @@
 /**
- * Estimates cluster time, by which a value is fresh or not. The relay asks a server for it now and then, and adds the
- * time that has passed since. The estimate may be late, but never early, so no value is given out after its time.
+ * Estimates cluster time, which determines whether a value is fresh. The relay periodically asks a server for it, and adds the
+ * time elapsed since. The estimate may be ahead but is never behind, so no value is returned after it expires.
  *
- * The time that has passed is measured twice: since boot (this goes on while the machine sleeps, and is the same for
- * all processes), and by the wall clock. The greater counts. So a wall clock that is set back makes nothing fresh
- * again, and one that is set forward makes the cache useless until a server is asked again. After a reboot, only a
- * server can tell.
+ * Elapsed time is measured twice: since boot (this clock runs during suspend, and is the same for all processes), and by the
+ * wall clock. The larger value applies. Setting the wall clock back therefore makes nothing fresh again, and setting it forward
+ * disables the cache until a server is asked again. After a reboot, the time must come from a server.
  */
 import { readFileSync } from 'node:fs';
 import { ownBootId } from '../orchestration/processes/index.ts';

@@ -1,4 +1,4 @@
-/** The files below the relay's state directory. The simulation replaces them with a disk that can fail. */
+/** The files in the relay's state directory. The simulation replaces them with a disk that can fail. */
 import {
   closeSync,
   fstatSync,

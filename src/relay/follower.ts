@@ -1,9 +1,9 @@
 /**
- * Follows keys by subscriptions, so that the cache learns each change of them. Keys that were asked for together form a
- * group with one subscription. Beyond the limits, the groups that were asked for longest ago are ended.
+ * Follows keys through subscriptions, so that the cache sees every change. Keys that were requested together form a group with
+ * one subscription. At the limit, the least recently requested groups are dropped.
  *
- * A key that may be awaited but not subscribed to is awaited instead. That tells when it gets a value, but no later change. So it
- * is awaited anew whenever a program asks for it.
+ * A key that the policies allow awaiting but not subscribing to is awaited instead. That reports its first value but no later
+ * change, so it is awaited again whenever a program requests it.
  */
 import { FutureRejectedError, TimedOutError } from '../client/index.ts';
 import type { Subscription } from '../client/index.ts';
@@ -187,7 +187,7 @@ export class Follower {
         group.caughtUp = false;
         group.subscription = undefined;
         if (this.#denied(group, error)) return;
-        this.#logger.debug({ err: error, keys: group.keys.size }, 'following keys has failed');
+        this.#logger.debug({ err: error, keys: group.keys.size }, 'failed to follow keys');
       }
       this.changed.ring();
       if (!group.over) await this.#pause();
@@ -271,7 +271,7 @@ export class Follower {
     else if (error instanceof FutureRejectedError) group.rejected = error;
     else {
       group.isOver = error instanceof TimedOutError;
-      this.#logger.debug({ err: error }, 'awaiting a key has failed');
+      this.#logger.debug({ err: error }, 'failed to await a key');
       return;
     }
     group.looked = true;
@@ -292,7 +292,7 @@ export class Follower {
     try {
       await this.#uplink.client.clock({ signal: attempt.signal });
     } catch (error) {
-      this.#logger.debug({ err: error }, 'the servers could not be asked whether a key is settled');
+      this.#logger.debug({ err: error }, 'failed to ask the servers whether a key is settled');
       return;
     }
     // The await has an answer, or was for an earlier question.

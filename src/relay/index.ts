@@ -1,23 +1,23 @@
 /**
- * The relay: a daemon on each machine with agents. It holds the machine's one connection to the servers, and serves
- * local programs over a Unix socket with HTTP and JSON.
+ * The relay: the daemon on each node. It holds the node's only connection to the servers, and serves local programs over a Unix
+ * socket with HTTP and JSON.
  *
- * Owns its sockets and its state directory: queued writes, their outcomes, cached values. May call client (the
- * connection) and protocol (errors, checks, limits). The caller passes in how a future looks as JSON.
+ * Owns its sockets and its state directory: queued writes, their outcomes, cached values. May call client (the connection),
+ * protocol (errors, checks, limits) and the orchestration modules that define orders and turns. The caller supplies the JSON
+ * format of a future.
  *
- * Promises:
- * - An accepted write is on disk before the program is told. Writes are sent in the order of acceptance, and each
- *   happens once, even if this process is killed. A full queue refuses new writes, and never drops old ones.
- * - A value is given out only if it is certainly fresh: also after a restart or a reboot, and if the wall clock is
- *   wrong.
- * - While a server is connected, only awaits of followed keys are answered from the cache, which has their latest
- *   state. Other answers from the cache are marked, and are given only while no server can be reached. A relay that the
- *   servers have refused gives none.
- * - On disk, sensitive values are only in queued writes. They are never in a listing, a watch or a log.
+ * Guarantees:
+ * - An accepted write is on disk before it is acknowledged. Writes are sent in the order of acceptance, and each is applied
+ *   once, even if this process is killed. A full queue refuses new writes, and never drops old ones.
+ * - A value is returned only if it is certainly fresh, even after a restart or a reboot, or if the wall clock is wrong.
+ * - While a server is connected, only awaits of followed keys are served from the cache, which has their latest state. Other
+ *   cached responses are marked, and are returned only while no server is reachable. A relay that the servers have refused
+ *   returns none.
+ * - On disk, sensitive values appear only in queued writes. They never appear in a listing, a watch or a log.
  * - Every request, body, watch, queue and cache has a limit.
- * - A turn that a program has taken through the relay lasts as long as the program's processes, and ends as the program has asked,
- *   also across a restart of the relay.
- * - No order is carried out unless the profile allows it, and none twice, even if this process is killed.
+ * - A turn acquired through the relay lasts as long as the program's processes, and ends as the program requested, even across
+ *   a relay restart.
+ * - No order is executed unless the profile allows it, and none twice, even if this process is killed.
  */
 export { startRelay } from './relay.ts';
 export type { Relay, RelayOptions } from './relay.ts';

@@ -1,6 +1,6 @@
 /**
- * Programs that hold a connection to the relay open for as long as they live. If one dies, nobody waits in vain for what it has
- * promised: its pending futures are rejected, and the cluster forgets what it waits for.
+ * Leases: connections that programs keep open to the relay for as long as they run. If a program dies, its pending futures are
+ * rejected and its wait records are removed, so that no client is stuck waiting for it.
  */
 import type { Client } from '../client/index.ts';
 import { declareOperation, deleteOperation, rejectOperation, resolveOperation } from '../client/index.ts';
@@ -51,7 +51,7 @@ const removalOf = (record: string): readonly Operation[] => [
 const lostOperation = (key: string, conditions: Preconditions = {}): Operation =>
   rejectOperation(key, {
     code: 'PRODUCER_LOST',
-    message: 'The program that had announced it has ended.',
+    message: 'The program that declared this future has exited.',
     ...conditions,
   });
 
@@ -296,7 +296,7 @@ export class Lifelines {
     if (lifeline !== undefined) return lifeline;
     throw new FuturestoreError(
       'NOT_FOUND',
-      `there is no lifeline ${id.slice(0, 20)}: its connection is closed`,
+      `there is no lease (lifeline) ${id.slice(0, 20)}: its connection is closed`,
     );
   }
 }

@@ -1,4 +1,4 @@
-/** The relay's metrics for Prometheus. They name no key and no value. */
+/** The relay's Prometheus metrics. They contain no keys or values. */
 import type { Registry } from 'prom-client';
 
 interface Gauges {

@@ -1,6 +1,6 @@
 /**
- * Which programs have promised which values, on disk. A relay that was killed can't see who has died meanwhile, and nobody would ever settle
- * what these had promised. So the next process looks whether they are still there, and goes on watching those that are.
+ * Records on disk which programs declared which futures. A program can die while the relay is down, and its futures would never
+ * be settled. The next relay process therefore checks which programs are still running, and resumes monitoring them.
  */
 import type { ProcessId } from '../orchestration/processes/index.ts';
 import type { Host } from './host.ts';

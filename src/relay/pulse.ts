@@ -1,8 +1,8 @@
 /**
- * Notices within seconds that the cluster does not answer. The client itself gives up a silent connection only after
- * 45 s, because on an idle line it hears no more than a ping every 15 s.
+ * Detects within seconds that the cluster is not responding. The client itself closes a silent connection only after 45 s,
+ * because an idle connection carries only a ping every 15 s.
  *
- * The cluster is asked only when a local program wants something, so an idle machine costs it nothing.
+ * The cluster is probed only when a local program makes a request, so an idle machine causes no load.
  */
 import { systemTimers } from './timers.ts';
 import type { Timers } from './timers.ts';

@@ -1,6 +1,6 @@
 /**
- * Answers reads of local programs. An await of a followed key is answered from the cache, which has its latest state.
- * All else is asked of the servers. While no server can be reached, fresh values come from the cache.
+ * Serves the reads of local programs. An await of a followed key is served from the cache, which has its latest state. All
+ * other reads go to the servers. While no server is reachable, fresh values come from the cache.
  */
 import { FutureRejectedError, TimedOutError } from '../client/index.ts';
 import type { Alternatives, AwaitManyOptions, AwaitedAlternative } from '../client/index.ts';

@@ -1,4 +1,4 @@
-/** Puts the parts of the relay together, starts them, and stops them in the reverse order. */
+/** Assembles the parts of the relay, starts them, and stops them in reverse order. */
 import { setMaxListeners } from 'node:events';
 import type { Client } from '../client/index.ts';
 import type { Operation } from '../protocol/index.ts';
@@ -150,7 +150,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
   running.lifelines = lifelines;
   lifelines.forgetOldRecords(uplink.client).catch((error: unknown) => {
     // Without the right to write such records there are none.
-    logger.debug({ err: error }, 'old waiting records were not looked for');
+    logger.debug({ err: error }, 'failed to list old wait records');
   });
   void lifelines.watchEarlier(uplink, queue, running.stopping.signal);
   const stopping = running.stopping.signal;

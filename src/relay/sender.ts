@@ -1,15 +1,15 @@
 /**
- * Sends the queued writes, one after the other, in the order in which they were accepted.
+ * Sends the queued writes one at a time, in the order in which they were accepted.
  *
- * Each happens once. A write goes out under a name: the id of the relay's session at the servers, and the write's
- * number in the queue. The name is on disk (`mark`) before the write is sent, so it has the same name when it is sent
- * again, also by the next process, and the cluster answers as it did before.
+ * Each is applied once. A write is identified by the id of the relay's session and its number in the queue. This identifier is
+ * on disk (`mark`) before the write is sent, so a retry uses the same one, even from the next process, and the cluster returns
+ * the same response.
  *
- * Two things can make the name useless, and then the key is read to find out what happened (`write-evidence.ts`):
+ * In two cases the identifier is useless, and the key is read to find out what happened (`write-evidence.ts`):
  *
- * - The session has ended, because the relay was away for longer than its grace. One write at most may have been sent.
- * - Another process has used the same names: this state directory is an older copy, from a snapshot of the machine or a
- *   second relay. Then each write that is in the queue may have been sent by the other process.
+ * - The session expired, because the relay was offline for longer than its grace period. At most one write may have been sent.
+ * - Another process used the same identifiers: this state directory is an older copy, from a machine snapshot or a second
+ *   relay. The other process may have sent any write in the queue.
  */
 import { strict as assert } from 'node:assert';
 import { FuturestoreError } from '../protocol/index.ts';
@@ -29,7 +29,7 @@ const retryMs = 1_000;
 /** A TTL is not shortened by a wait of up to this: every write takes some time. */
 const agedFromMs = 1_000;
 
-const sessionEnded = 'its session had ended before the servers answered';
+const sessionEnded = 'its session expired before the servers responded';
 const directoryCopied = "another process has used this relay's state directory, or a copy of it";
 
 /** The session under which the first write of the queue was sent, or may have been. */
@@ -92,7 +92,7 @@ export class Sender {
       } catch (error) {
         if (signal.aborted) return;
         // A bug must not end the sending of accepted writes.
-        this.#logger.error({ err: error }, 'sending failed');
+        this.#logger.error({ err: error }, 'failed to send a queued write');
         await this.#pause();
       }
     }
@@ -133,7 +133,7 @@ export class Sender {
       });
       const [result] = results;
       if (result === undefined)
-        throw new FuturestoreError('PROTOCOL_ERROR', 'the server answered a write without its result');
+        throw new FuturestoreError('PROTOCOL_ERROR', "the server's response to a write has no result");
       this.#end(entry, { state: 'committed', result });
     } catch (error) {
       if (!(error instanceof FuturestoreError)) throw error;
@@ -172,7 +172,11 @@ export class Sender {
       case 'VALUE_TOO_LARGE':
         // The servers check policies before they look for the write's name. So an earlier sending may have succeeded.
         if (wasUnsent) this.#end(entry, { state: 'failed', error });
-        else await this.#endSent(entry, `it is refused now (${error.message}), but was sent before`);
+        else
+          await this.#endSent(
+            entry,
+            `an earlier attempt was sent, and the retry was refused (${error.message})`,
+          );
         return;
       default:
         this.#end(entry, { state: 'failed', error });
@@ -183,7 +187,7 @@ export class Sender {
   #foundCopied(): void {
     this.#logger.error(
       { queued: this.#queue.size },
-      `${directoryCopied}: it now writes in a new session, and checks each queued write first; give each relay a directory of its own`,
+      `${directoryCopied}: the relay now uses a new session, and checks each queued write first; give each relay its own directory`,
     );
     this.#doubtfulBelow = this.#queue.next;
     this.#state.put(doubtfulName, this.#doubtfulBelow);
@@ -234,7 +238,7 @@ export class Sender {
       this.#end(entry, { state: 'committed', result: { state, generation, revision, unchanged: true } });
       return true;
     }
-    const text = `whether ${operation.kind} ${operation.key} happened cannot be known: ${why}; read the key, then write again`;
+    const text = `the outcome of ${operation.kind} ${operation.key} is unknown: ${why}; read the key, then write again`;
     this.#end(entry, { state: 'failed', error: new FuturestoreError('OUTCOME_UNKNOWN', text) });
     return true;
   }
@@ -243,7 +247,7 @@ export class Sender {
     const { id, operation } = entry;
     if (how.state === 'failed' && entry.volatile === undefined) {
       const { kind, key } = operation;
-      this.#logger.warn({ id, kind, key, code: how.error.code }, 'a write has failed');
+      this.#logger.warn({ id, kind, key, code: how.error.code }, 'a write failed');
     }
     this.#clearMark();
     this.#queue.end(entry, how);

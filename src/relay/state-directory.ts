@@ -1,6 +1,6 @@
 /**
- * The relay's data on disk: one LevelDB, written in batches. A change that was synced survives a crash of the process
- * and of the machine. Records are JSON. The first part of a record's name tells its kind.
+ * The relay's data on disk: one LevelDB database, written in batches. A synced change survives a crash of the process or the
+ * machine. Records are JSON, and the prefix of a record's name identifies its kind.
  */
 import { mkdir } from 'node:fs/promises';
 import { Level } from 'level';
@@ -27,11 +27,11 @@ const openError = (directory: string, error: unknown): FuturestoreError => {
   const code = codeOf(cause) ?? codeOf(error);
   const why = cause instanceof Error ? cause.message : String(error);
   if (code === 'LEVEL_LOCKED') {
-    const text = `The relay's directory ${directory} is in use by another process. Stop that one, or name another with --state.`;
+    const text = `The relay's directory ${directory} is in use by another process. Stop that process, or choose another directory with --state.`;
     return new FuturestoreError('DATA_IN_USE', text, { cause: error });
   }
   if (code === 'LEVEL_IO_ERROR') {
-    const text = `The relay's directory ${directory} cannot be opened: ${why}. Look at the disk and at the directory's owner, then start it again.`;
+    const text = `The relay's directory ${directory} cannot be opened: ${why}. Check the disk and the directory's owner, then start the relay again.`;
     return new FuturestoreError('UNAVAILABLE', text, { cause: error });
   }
   return damagedState(directory, why, error);
@@ -50,7 +50,7 @@ export const openLevel = async (directory: string): Promise<Database> => {
     await mkdir(directory, { recursive: true, mode: 0o700 });
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    const text = `The relay's directory ${directory} cannot be made (${why}). Name another with --state.`;
+    const text = `The relay's directory ${directory} cannot be created (${why}). Choose another with --state.`;
     throw new FuturestoreError('CONFIGURATION_INVALID', text, { cause: error });
   }
   const database = new Level(directory, databaseMemory);
@@ -131,9 +131,7 @@ export class StateDirectory {
   /** Done when all changes so far are synced. If it rejects, the process is about to end. */
   synced(): Promise<void> {
     if (this.#isClosed)
-      return Promise.reject(
-        new FuturestoreError('UNAVAILABLE', 'the relay is being stopped: try again later'),
-      );
+      return Promise.reject(new FuturestoreError('UNAVAILABLE', 'the relay is stopping: try again later'));
     return new Promise((resolve, reject) => {
       this.#waiters.push({ resolve, reject });
       this.#begin();

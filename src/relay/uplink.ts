@@ -1,8 +1,8 @@
 /**
- * The relay's one connection to the servers, and how the relay stands to them: connected, unreachable, or refused.
+ * The relay's only connection to the servers, and its status: connected, unreachable, or refused.
  *
- * A client that was closed for good is replaced after a while, because a daemon should outlive an expired certificate
- * and a wrong policy.
+ * A permanently closed client is replaced after a delay, because a daemon should survive an expired certificate or a wrong
+ * policy.
  */
 import { IdentityRefusedError } from '../client/index.ts';
 import type { Client, ClientOptions, ClientState, WriteName } from '../client/index.ts';
@@ -159,7 +159,7 @@ export class Uplink {
 
   #current(): Client {
     if (this.#client === undefined || this.#stopped)
-      throw new FuturestoreError('CONNECTION_CLOSED', 'the relay is stopping: ask again when it runs');
+      throw new FuturestoreError('CONNECTION_CLOSED', 'the relay is stopping: try again when it is running');
     return this.#client;
   }
 
@@ -266,7 +266,7 @@ export class Uplink {
   #pulseChanged(): void {
     if (this.#server === undefined) return;
     this.#sinceWallMs = this.#clock.moment().wallMs;
-    const text = `${this.#server.serverName} is connected, but has not answered for ${silenceMs / 1000} s`;
+    const text = `${this.#server.serverName} is connected, but has not responded for ${silenceMs / 1000} s`;
     this.#lastError = this.#pulse.silent ? new FuturestoreError('UNAVAILABLE', text) : undefined;
     this.changed.ring();
   }
@@ -316,7 +316,7 @@ export class Uplink {
     }
     const waitMs = Math.min(renewMsMax, renewMsMin * 2 ** Math.min(this.#renewals, 10));
     this.#renewals += 1;
-    this.#logger.warn({ problem: error.message, retryInMs: waitMs }, 'the servers turn this relay away');
+    this.#logger.warn({ problem: error.message, retryInMs: waitMs }, 'the servers refused this relay');
     this.#cancelRenewal = this.#timers.after(waitMs, () => this.#renew());
   }
 
@@ -326,7 +326,7 @@ export class Uplink {
     if (this.#returns >= returnsMax) {
       this.#logger.error(
         { problem: error.message },
-        'another process has taken the place of this relay again and again: it stays away until it is restarted',
+        "another process has repeatedly taken over this relay's session: the relay stays disconnected until it is restarted",
       );
       return;
     }
@@ -334,7 +334,7 @@ export class Uplink {
     this.#returns += 1;
     this.#logger.error(
       { problem: error.message, retryInMs: waitMs },
-      'another process has taken the place of this relay',
+      "another process has taken over this relay's session",
     );
     this.#cancelRenewal = this.#timers.after(waitMs, () => this.#renew());
   }

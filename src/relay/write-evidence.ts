@@ -1,4 +1,4 @@
-/** What a key's present state tells about a write whose answer is lost. */
+/** Infers from a key's current state whether a write was applied, when its response was lost. */
 import type { Future, Operation } from '../protocol/index.ts';
 
 /** Whether the key looks exactly as it does after this operation by this principal. */

@@ -1,6 +1,6 @@
 /**
- * Writes that local programs have handed over: those that wait for the servers, and what became of the last ones. Both
- * are on disk. A write is accepted when it is synced there, and leaves the queue only with an outcome.
+ * Writes from local programs: those waiting to be sent, and the outcomes of recent ones. Both are on disk. A write is accepted
+ * once it is synced, and leaves the queue only with an outcome.
  */
 import { strict as assert } from 'node:assert';
 import { createHash, createHmac } from 'node:crypto';
@@ -284,7 +284,10 @@ export class WriteQueue {
     const count = this.#entries.size + this.#accepting;
     const bytes = operations.reduce((sum, operation) => sum + bytesOf(operation), this.#bytes);
     if (count + operations.length <= queueEntriesMax && bytes <= queueBytesMax) return;
-    const text = `the relay holds ${count} writes (${this.#bytes} bytes) that the servers have not taken, and may hold ${queueEntriesMax} (${queueBytesMax} bytes): try again when it reaches them`;
+    const text =
+      `the relay's queue is full with ${count} unsent writes (${this.#bytes} bytes), ` +
+      `and the limit is ${queueEntriesMax} (${queueBytesMax} bytes): ` +
+      'try again when the relay has reconnected to the servers';
     throw new FuturestoreError('QUEUE_FULL', text);
   }
 

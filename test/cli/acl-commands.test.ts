@@ -275,7 +275,7 @@ describe('acl revoke and restore', () => {
     expect(await runCommand(['acl', 'revoke', 'agents:web1'], { client })).toMatchObject({
       code: 0,
       stderr:
-        'futurestore: the node web1 is known as puppet:web1, which this does not revoke: if you mean that node, name its realm\n',
+        'futurestore: the node web1 is known as puppet:web1, which this does not revoke: to revoke that node, specify its realm\n',
     });
   });
 
@@ -296,7 +296,7 @@ describe('acl revoke and restore', () => {
       [
         'REVOKED                                               REVISION  UNTIL',
         'certificate ab12 of agents                            13        -',
-        'all of agents issued before 2026-01-02T03:04:05.000Z  14        2026-01-02T03:04:06.000Z',
+        'every credential of agents issued before 2026-01-02T03:04:05.000Z  14        2026-01-02T03:04:06.000Z',
         '',
       ].join('\n'),
     );
@@ -337,7 +337,7 @@ describe('acl upgrade', () => {
     const again = { ...state, document: Buffer.from(canonicalJson(after ?? old)) };
     expect(await runCommand(['acl', 'upgrade'], { client: access(again) })).toMatchObject({
       code: 0,
-      stdout: 'the policies have everything that this version needs\n',
+      stdout: 'the policies already have all rules that this version needs\n',
     });
   });
 

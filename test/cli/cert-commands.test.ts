@@ -186,7 +186,7 @@ describe('cert renew', () => {
     expect(renewed.renewed.map(({ file }) => file).sort()).toEqual(
       [...files, 'server-1/peer.pem', 'server-1/server.pem'].map((file) => at(file)).sort(),
     );
-    expect((await cert('renew')).stdout).toBe('nothing had to be renewed\n');
+    expect((await cert('renew')).stdout).toBe('nothing needs renewal\n');
   });
 
   test('--new-key replaces the key, for its owner only', async () => {
@@ -205,7 +205,7 @@ describe('cert renew', () => {
     await cert('web1');
     expect(daysOf(certificate('agents', 'web1.pem'))).toBe(13);
     const { stdout } = await cert('renew', 'ca/servers.pem', 'ca/agents.pem', 'web1');
-    expect(stdout).toContain('Servers and agents need the new authority before the old one ends');
+    expect(stdout).toContain('Servers and agents need the renewed CA before the old one expires');
     const authority = certificate('ca', 'servers.pem');
     expect(daysOf(authority)).toBe(3653);
     const leaf = certificate('server-1', 'server.pem');
@@ -260,7 +260,7 @@ describe('cert renew', () => {
     expect(await cert('renew', 'server-1')).toMatchObject({ code: 0, stderr: '' });
     const all = await cert('renew');
     expect(all).toMatchObject({ code: 0, stderr: '' });
-    expect(all.stdout).toContain(`an outside authority signed it: ${at('ca', 'puppet-crl.pem')}`);
+    expect(all.stdout).toContain(`an external CA signed it: ${at('ca', 'puppet-crl.pem')}`);
     expect(daysOf(certificate('server-2', 'peer.pem'))).toBe(811);
   });
 
@@ -280,7 +280,7 @@ describe('cert renew', () => {
     await cert('web1');
     await cert('renew');
     expect(text('agents', 'web1.pem')).toContain(text('ca', 'agents.pem'));
-    expect((await cert('renew')).stdout).toBe('nothing had to be renewed\n');
+    expect((await cert('renew')).stdout).toBe('nothing needs renewal\n');
   });
 
   test('what cannot be renewed here is refused before anything changes', async () => {
@@ -291,13 +291,15 @@ describe('cert renew', () => {
       expect(outcome).toMatchObject({ code: 2, stdout: '' });
       return outcome.stderr;
     };
-    expect(await problem('server-1', 'nobody')).toContain('has no certificate of a server or agent "nobody"');
+    expect(await problem('server-1', 'nobody')).toContain(
+      'has no certificate for a server or agent named "nobody"',
+    );
     expect(await problem('server-1', 'ca/none.pem')).toContain('there is no file ca/none.pem');
-    expect(await problem('ca/servers.pem', '--san', 'x')).toContain('can have no further names');
+    expect(await problem('ca/servers.pem', '--san', 'x')).toContain('names cannot be added to it');
     expect(await problem('server-1', '--san', 'https://x:1')).toContain('is not a host name or IP address');
-    expect(await problem('--san', 'x')).toContain('name the servers or agents');
+    expect(await problem('--san', 'x')).toContain('require the names of the servers or agents');
     rmSync(at('ca', 'agents.key'));
-    expect(await problem('server-1', 'admin')).toContain("the authority's private key is not here");
+    expect(await problem('server-1', 'admin')).toMatch(/the CA's private key .* is missing/);
     expect(text('server-1', 'peer.pem')).toBe(before);
   });
 });

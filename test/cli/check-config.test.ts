@@ -68,7 +68,7 @@ describe('check-config', () => {
   ])('recognises %s as %s, and prints what counts', async (file, what, line) => {
     const { code, stdout, stderr } = await check(file);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
-    expect(stdout).toContain(` is right: ${what}`);
+    expect(stdout).toContain(` is valid: ${what}`);
     expect(stdout).toMatch(line);
   });
 
@@ -104,7 +104,7 @@ describe('check-config', () => {
     ['a snapshot', 'futurestore snapshot', /damaged|no snapshot/],
     ['a plan', 'steps:\n  - command: uptime\n', /is a plan: check it with futurestore plan check/],
     ['nothing', '', /is empty/],
-    ['something else', 'hello', /name its kind with --kind \(server, profile, /],
+    ['something else', 'hello', /specify it with --kind \(server, profile, /],
   ])('says what is wrong with %s, and where', async (_what, content, problem) => {
     writeFileSync(at('wrong'), content);
     const { code, stdout, stderr } = await check('wrong');
@@ -172,7 +172,7 @@ describe('check-config', () => {
   });
 
   test.each([
-    ['orders: { take: [comand] }', 'orders.take must be a list of kinds of orders'],
+    ['orders: { take: [comand] }', 'orders.take must be a list of order kinds'],
     ['facts: os.family', 'facts must be a list'],
   ])('refuses a profile with %s, as the relay would', async (line, problem) => {
     writeFileSync(at('relay.yaml'), `${readFileSync(at('admin.yaml'), 'utf8')}${line}\n`);
@@ -220,14 +220,14 @@ describe('check-config', () => {
   test('warns of what is right, but was perhaps not meant', async () => {
     writeFileSync(at('open.key'), readFileSync(at('admin.key')), { mode: 0o644 });
     expect((await check('open.key')).stdout).toMatch(
-      /warning: every user of this machine can read .*chmod o-r/,
+      /warning: every user on this machine can read .*chmod o-r/,
     );
     const policies = readFileSync(at('policy.yaml'), 'utf8').replace(
       'policies: [agent]',
       'policies: [admin]',
     );
     writeFileSync(at('unbound.yaml'), policies);
-    expect((await check('unbound.yaml')).stdout).toContain('warning: the policy agent is for nobody');
+    expect((await check('unbound.yaml')).stdout).toContain('warning: the policy agent is unused');
   });
 
   test.each(['net', 'token'])('says that a %s does not exist', async (kind) => {

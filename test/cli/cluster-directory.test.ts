@@ -308,7 +308,7 @@ describe('cert', () => {
     const outcome = await runCommand(['cert', 'web1', '--dir', join(directory.path, 'nowhere')]);
     expect(outcome.code).toBe(2);
     expect(outcome.stderr).toMatch(
-      /cannot read .*agents\.pem: give the directory that futurestore init made/,
+      /cannot read .*agents\.pem: specify the directory that futurestore init created/,
     );
   });
 

@@ -130,7 +130,7 @@ describe('server.yaml', () => {
       `${file}: line 31, log: unknown setting "levl" (did you mean level?)`,
     );
     expect(changed({ admin: { listen: '127.0.0.1:1', zebra: 1 } })).toContain(
-      'admin: unknown setting "zebra" (known are listen)',
+      'admin: unknown setting "zebra" (valid settings: listen)',
     );
     const [first, ...others] = validSettings().cluster.members;
     const cluster = { id: validSettings().cluster.id, members: [{ ...first, nam: 'x' }, ...others] };
@@ -156,10 +156,10 @@ describe('server.yaml', () => {
       expect.stringMatching(/^line 28: unknown setting "colour"/),
       'line 16, member: must be a whole number from 1 to 2147483648, got "1"',
       'data: is missing',
-      'line 18, agents.listen: must be an address to listen on, written host:port, got "nowhere"',
+      'line 18, agents.listen: must be an address to listen on, as host:port, got "nowhere"',
       'line 17, agents.key: is missing',
       'line 30, log.level: must be one of trace, debug, info, warn, error, got "loud"',
-      'line 31, log_retain: must be a size from 1MiB to 16GiB, written like 512KiB, 64MiB or 1GiB, got "64MB"',
+      'line 31, log_retain: must be a size from 1MiB to 16GiB, such as 512KiB, 64MiB or 1GiB, got "64MB"',
     ]);
   });
 
@@ -176,7 +176,7 @@ describe('server.yaml', () => {
 
   test('at most 64 origins are accepted', () => {
     const origins = Array.from({ length: 65 }, () => 'https://a');
-    expect(changed({ agents: { origins } })).toContain('agents.origins: may name at most 64 origins');
+    expect(changed({ agents: { origins } })).toContain('agents.origins: can list at most 64 origins');
   });
 
   test('invalid YAML is refused, and so are YAML features that no setting needs', () => {

@@ -54,7 +54,9 @@ describe('a server with an empty data directory', () => {
     leaveMarks(server());
     expect(starting).not.toThrow();
     rmSync(at('disk'), { recursive: true });
-    expect(starting).toThrow(outdated(/disk\/data is empty, but server-1 has had data.*Mount its disk/));
+    expect(starting).toThrow(
+      outdated(/disk\/data is empty, but server-1 previously had data.*Mount its disk/),
+    );
     rmSync(at('server-1', markName(clusterId, 1)));
     expect(starting).not.toThrow();
   });
@@ -71,7 +73,7 @@ describe('a server with an empty data directory', () => {
   test('does not start if its data are beside server.yaml, where init and restore put them', () => {
     haveData(at('server-1', 'data'));
     expect(starting).toThrow(
-      outdated(/Move that directory to .*disk\/data, or correct data in .*server.yaml/),
+      outdated(/Move that directory to .*disk\/data, or correct the data setting in .*server.yaml/),
     );
     renameSync(at('server-1', 'data'), at('disk', 'data'));
     expect(starting).not.toThrow();
@@ -93,7 +95,7 @@ describe('a server with an empty data directory', () => {
     leaveMark(at('server-1'), clusterId, 7);
     expect(() => refuseIfDataIsMissing({ ...server(), join: true })).not.toThrow();
     leaveMarks(server());
-    expect(() => refuseIfDataIsMissing({ ...server(), join: true })).toThrow(outdated(/has had data/));
+    expect(() => refuseIfDataIsMissing({ ...server(), join: true })).toThrow(outdated(/previously had data/));
   });
 
   test('starts if another server, or one of another cluster, has had data', () => {

@@ -37,7 +37,7 @@ class FakeMachine implements Machine {
       ended,
       signal: (name: 'SIGTERM' | 'SIGKILL') => {
         signals.push(name);
-        if (!this.hanging || name === 'SIGKILL') end('exit code 0');
+        if (!this.hanging || name === 'SIGKILL') end('code 0');
       },
     };
   }
@@ -219,16 +219,16 @@ describe('dev', () => {
 
   test('if one server does not start, all are stopped, and the error has the last line of its log', async () => {
     machine.log = 'futurestore: cannot listen\ton 127.0.0.1:7421';
-    machine.onPause = () => machine.launched[1]?.end('exit code 1');
+    machine.onPause = () => machine.launched[1]?.end('code 1');
     await expect(dev()).rejects.toThrow(
-      /the cluster did not start: server-2 ended with exit code 1: futurestore: cannot listen on 127\.0\.0\.1:7421/,
+      /the cluster did not start: server-2 exited with code 1: futurestore: cannot listen on 127\.0\.0\.1:7421/,
     );
     expect(machine.launched.map(({ signals }) => signals)).toEqual([['SIGTERM'], ['SIGTERM'], ['SIGTERM']]);
   });
 
   test('a removed server does not prevent the others from running', async () => {
     machine.log = `{"level":"info","msg":"${removedText}"}`;
-    machine.onPause = () => machine.launched[1]?.end('exit code 0');
+    machine.onPause = () => machine.launched[1]?.end('code 0');
     const stages = [unavailable, unavailable];
     status = () => (stages.pop() ?? (() => Promise.resolve(clusterStatus(['leader']))))();
     const running = dev();
@@ -274,14 +274,11 @@ describe('dev', () => {
   });
 
   test('reports a server that ends, does not restart it, and ends with the last one', async () => {
-    const ended = devUntilReady(() =>
-      machine.launched.forEach(({ end }, index) => end(`exit code ${index}`)),
-    );
-    await expect(ended).rejects.toThrow(/all servers have ended/);
+    const ended = devUntilReady(() => machine.launched.forEach(({ end }, index) => end(`code ${index}`)));
+    await expect(ended).rejects.toThrow(/all servers have exited/);
     expect(errors.split('\n').slice(0, 3)).toEqual(
       [0, 1, 2].map(
-        (index) =>
-          expect.stringContaining(`server-${index + 1} ended with exit code ${index}: see `) as unknown,
+        (index) => expect.stringContaining(`server-${index + 1} exited with code ${index}: see `) as unknown,
       ),
     );
     expect(machine.launched).toHaveLength(3);

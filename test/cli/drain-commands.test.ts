@@ -27,7 +27,7 @@ describe('drain', () => {
     const outcome = await runCommand(['drain', 'server-2', '--grace', '10s'], { client: drained() });
     expect(outcome).toMatchObject({ code: 0, stderr: '' });
     expect(outcome.stdout).toBe(
-      'server 2 (server-2) takes no agents: its 12 agents leave within 5.1 s; server 1 (server-1) leads\n',
+      'server 2 (server-2) no longer accepts agents: 12 agents will move within 5.1 s; the leader is server 1 (server-1)\n',
     );
     expect(outcome.calls.find(([method]) => method === 'drainServer')).toEqual([
       'drainServer',
@@ -39,17 +39,17 @@ describe('drain', () => {
   test('says so if no other server can lead, and if the server has no agents', async () => {
     const client = drained({ agents: 0, leader: 2 });
     expect((await runCommand(['drain', '2'], { client })).stdout).toBe(
-      'server 2 (server-2) takes no agents: it has none; it still leads, because no other server can now, and hands over as soon as one can\n',
+      'server 2 (server-2) no longer accepts agents: none are connected; it remains the leader until another server can take over\n',
     );
     const alone = await runCommand(['drain', '2'], { client: drained({ agents: 1, leader: undefined }) });
-    expect(alone.stdout).toContain('its 1 agent leaves within 5.1 s; it knows no leader');
+    expect(alone.stdout).toContain('1 agent will move within 5.1 s; no leader is known');
   });
 
   test('a grace of more than an hour is refused before a server is asked', async () => {
     expect(await runCommand(['drain', '2', '--grace', '2h'], { client: drained() })).toMatchObject({
       code: 2,
       calls: [],
-      stderr: expect.stringContaining('--grace is 2h: give at most 1h') as string,
+      stderr: expect.stringContaining('--grace is 2h: the maximum is 1h') as string,
     });
   });
 
@@ -57,7 +57,7 @@ describe('drain', () => {
     const client = drained({ draining: false, agents: 0, graceMs: 0 });
     const outcome = await runCommand(['drain', '2', '--end'], { client });
     expect(outcome.stdout).toBe(
-      'server 2 (server-2) takes agents: it has none now, see futurestore rebalance\n',
+      'server 2 (server-2) accepts agents again (none connected): see futurestore rebalance\n',
     );
     for (const extra of [['--grace', '5s'], ['--wait']])
       expect(await runCommand(['drain', '2', '--end', ...extra], { client })).toMatchObject({ code: 2 });
@@ -90,20 +90,20 @@ describe('drain', () => {
       });
     const done = await runCommand(['drain', '2', '--wait'], { client: drained({}, { status }) });
     expect(done).toMatchObject({ code: 0, stderr: '' });
-    expect(done.stdout).toMatch(/leads\nall have left\n$/);
+    expect(done.stdout).toMatch(/the leader is .*\nall agents have left\n$/);
     expect(done.calls.filter(([method]) => method === 'status')).toHaveLength(3);
 
     counts.splice(0, counts.length, 1);
     const late = await runCommand(['drain', '2', '--wait'], { client: drained({}, { status }) });
     expect(late).toMatchObject({ code: 4 });
     expect(late.stderr).toContain(
-      'server 2 is drained, but not empty within 35120 ms: 1 agent is still there',
+      'server 2 did not finish draining within 35120 ms: 1 agent is still connected',
     );
     const watched = await runCommand(['drain', '2', '--wait'], {
       client: drained({}, { status }),
       stderrIsTTY: true,
     });
-    expect(watched.stderr).toContain('\r\u001b[K1 agent is still there\r');
+    expect(watched.stderr).toContain('\r\u001b[K1 agent is still connected\r');
   });
 
   test('--json prints all fields; a refusal has exit code 7, an unknown server 2', async () => {
@@ -152,7 +152,7 @@ describe('rebalance', () => {
     const client = {
       rebalance: () => Promise.resolve({ servers: second === undefined ? [] : [second], graceMs: 5000 }),
     };
-    expect((await runCommand(['rebalance'], { client })).stdout).toMatch(/no agent has to move\n$/);
+    expect((await runCommand(['rebalance'], { client })).stdout).toMatch(/no agents need to move\n$/);
   });
 });
 

@@ -74,7 +74,8 @@ describe('exit codes', () => {
 
   test('advice for client commands is not printed by others', async () => {
     const unavailable = new FuturestoreError('UNAVAILABLE', 'nobody answers');
-    const advised = "nobody answers (check that the servers run and that the profile's endpoints are theirs)";
+    const advised =
+      "nobody answers (check that the servers are running and that the profile's endpoints are correct)";
     expect(describeError(unavailable)).toEqual({ line: advised, exit: exitCodes.unavailable });
     expect(describeError(unavailable, false)).toEqual({
       line: 'nobody answers',
@@ -96,7 +97,7 @@ describe('exit codes', () => {
       .get('a/b', {})
       .catch((thrown: unknown) => thrown);
     expect(describeError(error)).toEqual({
-      line: 'the relay at /nowhere/relay.sock cannot be reached (ENOENT): check that it runs, or give --profile to connect without it',
+      line: 'the relay at /nowhere/relay.sock cannot be reached (ENOENT): check that it is running, or use --profile to connect without it',
       exit: exitCodes.unavailable,
     });
   });

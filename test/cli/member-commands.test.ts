@@ -48,11 +48,11 @@ describe('member list', () => {
     const outcome = await runCommand(['member', 'list'], { client });
     expect(outcome.stdout).toBe(
       [
-        'leader server-1  answered by server-1  a change is under way',
+        'leader server-1  answered by server-1  a change is in progress',
         'ID  NAME      STANDING  WANTED   REACHABLE  LAG  PEERS           AGENTS',
         '1   server-1  voter     voter    yes        0    127.0.0.1:7431  wss://127.0.0.1:7421',
         '2   server-2  leaving   removed  no         12   127.0.0.1:7432  wss://127.0.0.1:7422',
-        'server-1 does not hear server-2; other servers may',
+        'server-1 is not receiving messages from server-2; other servers may be',
         '',
       ].join('\n'),
     );
@@ -91,7 +91,7 @@ describe('on a site that the Puppet module has set up', () => {
     const { stdout, calls } = await onSite(['replace', '3', '--no-wait']);
     const added = { name: 'fs3', peersAddress: 'fs3:7431', agentsUrl: 'wss://fs3:7421', replaces: 3 };
     expect(calls).toContainEqual(['addMember', added, expect.anything()]);
-    expect(stdout).toContain(`Puppet manages this cluster. Write in Hiera:
+    expect(stdout).toContain(`Puppet manages this cluster. Set this in Hiera:
   futurestore::servers: { fs1: 1, fs2: 2, fs3: 4 }
 then, on fs3:
   systemctl stop futurestore-server
@@ -217,7 +217,7 @@ describe('member add', () => {
     const client = clientWith([spread], adding(5), clusterId);
     const unnamed = await runCommand(['member', 'add', 'z'], { ...here, client });
     expect(unnamed).toMatchObject({ code: 2, stdout: '' });
-    expect(unnamed.stderr).toMatch(/--host is missing: the servers are on fs1\.example\.com/);
+    expect(unnamed.stderr).toMatch(/--host is required: the servers are on fs1\.example\.com/);
     const named = await runCommand(['member', 'add', 'z', '--host', 'fs5.example.com'], { ...here, client });
     expect(named.stdout).toContain('to fs5.example.com, into one directory');
     const configuration = readServerConfiguration(join(cluster, 'server-5', 'server.yaml'));
@@ -296,11 +296,11 @@ describe('member add', () => {
       ),
     });
     const foreign = await runCommand(['member', 'add', 'a'], { ...here, client: clientWith([three]) });
-    expect(foreign).toMatchObject({ code: 2, stderr: expect.stringContaining('belongs to the cluster') });
+    expect(foreign).toMatchObject({ code: 2, stderr: expect.stringContaining('belongs to cluster') });
     const badName = await runCommand(['member', 'add', 'a/b'], { ...here, client: clientWith([three]) });
     expect(badName).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining('"a/b" is not a name for a server'),
+      stderr: expect.stringContaining('"a/b" is not a valid server name'),
     });
     const nine = listOf(Array.from({ length: 9 }, (_, index) => member(index + 1)));
     const full = await runCommand(['member', 'add', 'a'], { ...here, client: clientWith([nine]) });
@@ -328,7 +328,7 @@ describe('member promote', () => {
   test('waits until the server is a voter', async () => {
     const client = clientWith([four, four, listOf([...three.members, member(4)])], { promoteMember: done });
     const outcome = await runCommand(['member', 'promote', 'server-4'], { client });
-    expect(outcome).toMatchObject({ code: 0, stdout: 'server 4 (server-4) is a voter now\n' });
+    expect(outcome).toMatchObject({ code: 0, stdout: 'server 4 (server-4) is now a voter\n' });
     expect(outcome.calls.map(([method]) => method)).toEqual([
       'members',
       'promoteMember',
@@ -349,7 +349,7 @@ describe('member promote', () => {
       },
     });
     const outcome = await runCommand(['member', 'promote', '4'], { client });
-    expect(outcome).toMatchObject({ code: 0, stdout: 'server 4 (server-4) is a voter now\n' });
+    expect(outcome).toMatchObject({ code: 0, stdout: 'server 4 (server-4) is now a voter\n' });
     const never = clientWith([behind], { promoteMember: refused('server 4 is 5000 entries behind') });
     expect(await runCommand(['member', 'promote', '4', '--timeout', '2s'], { client: never })).toMatchObject({
       code: 7,
@@ -380,7 +380,7 @@ describe('member promote', () => {
     const outcome = await runCommand(['member', 'promote', '4', '--timeout', '5s'], { client });
     expect(outcome.code).toBe(4);
     expect(outcome.stderr).toMatch(
-      /in the log, but was not carried out within 5000 ms: server 4 \(server-4\) is learner/,
+      /in the log, but did not complete within 5000 ms: server 4 \(server-4\) is learner/,
     );
   });
 });
@@ -392,7 +392,7 @@ describe('member remove', () => {
     const outcome = await runCommand(['member', 'remove', '3'], { client });
     expect(outcome.code).toBe(0);
     expect(outcome.stdout).toBe(
-      'server 3 (server-3) is no longer a member, and its process ends by itself\nnever start it again\n',
+      'server 3 (server-3) is no longer a member, and its process exits automatically\nnever start it again\n',
     );
     expect(outcome.calls[1]).toEqual(['removeMember', 3, { timeoutMs: 30_000 }]);
   });
@@ -445,8 +445,8 @@ describe('member remove', () => {
   });
 
   test.each([
-    ['9', /no server is called 9: there are 1 \(server-1\), 2 \(server-2\), 3 \(server-3\)/],
-    ['twin', /2 servers are called twin: say which by its id, 4 or 5/],
+    ['9', /no server is named 9: the members are 1 \(server-1\), 2 \(server-2\), 3 \(server-3\)/],
+    ['twin', /2 servers are named twin: specify one by its id, 4 or 5/],
   ])('%s is refused if it matches no server or several', async (who, message) => {
     const twins = [member(4, { name: 'twin' }), member(5, { name: 'twin' })];
     const client = clientWith([who === 'twin' ? listOf(twins) : three]);
@@ -490,7 +490,7 @@ describe('member replace', () => {
     expect(outcome.stdout).toContain('server 6 (server-3) replaces server 3 (server-3)');
     expect(outcome.stdout).toContain(`${join(cluster, 'server-3')} is no longer used, remove it`);
     expect(outcome.stdout).toMatch(
-      /server 6 \(server-3\) is a voter now, and server 3 .* is no longer a member\n$/,
+      /server 6 \(server-3\) is now a voter, and server 3 .* is no longer a member\n$/,
     );
   });
 
@@ -552,7 +552,7 @@ describe('member replace', () => {
     const client = clientWith([listOf([member(1), member(2)])], adding(9), clusterId);
     const outcome = await runCommand(['member', 'replace', '3', '--no-wait'], { ...here, client });
     expect(outcome).toMatchObject({ code: 2, stdout: '' });
-    expect(outcome.stderr).toContain('no server is called 3');
+    expect(outcome.stderr).toContain('no server is named 3');
   });
 
   test('takes other ports if the old server still runs on this machine', async () => {
@@ -587,7 +587,7 @@ describe('transfer-leader', () => {
   test('says who leads now', async () => {
     const client = clientWith([three], { transferLeader: () => Promise.resolve(2) });
     const outcome = await runCommand(['transfer-leader'], { client });
-    expect(outcome.stdout).toBe('server 2 (server-2) leads now\n');
+    expect(outcome.stdout).toBe('server 2 (server-2) is now the leader\n');
     expect(outcome.calls[1]).toEqual(['transferLeader', { timeoutMs: 30_000 }]);
     const named = await runCommand(['transfer-leader', 'server-2', '--json'], { client });
     expect(named.calls[1]).toEqual(['transferLeader', { timeoutMs: 30_000, to: 2 }]);
@@ -596,6 +596,6 @@ describe('transfer-leader', () => {
 
   test('does nothing if the server already leads', async () => {
     const outcome = await runCommand(['transfer-leader', '1'], { client: clientWith([three]) });
-    expect(outcome).toMatchObject({ code: 0, stdout: 'server 1 (server-1) leads already\n' });
+    expect(outcome).toMatchObject({ code: 0, stdout: 'server 1 (server-1) is already the leader\n' });
   });
 });

@@ -40,7 +40,7 @@ describe('the profile', () => {
     expect(named.stderr).toMatch(/nowhere\.yaml \(from --profile\) does not exist/);
     const none = await runCommand(['get', 'a'], { client, variables: {} });
     expect(none.code).toBe(2);
-    expect(none.stderr).toMatch(/no profile: name one with --profile FILE or FUTURESTORE_PROFILE/);
+    expect(none.stderr).toMatch(/no profile found: specify one with --profile FILE or FUTURESTORE_PROFILE/);
   });
 });
 

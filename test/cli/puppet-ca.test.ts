@@ -27,7 +27,7 @@ beforeAll(async () => {
 test("--puppet-ca makes rules that work, and takes the CA's own revocation list", async () => {
   const made = await runCommand(['init', at('cluster'), '--puppet-ca', at('ca_crt.pem')]);
   expect(made).toMatchObject({ code: 0, stderr: '' });
-  expect(made.stdout).toContain('replace it every hour');
+  expect(made.stdout).toContain('refresh it every hour');
   const policy = at('cluster', 'policy.yaml');
   expect(readPolicyDocument(policy).realms['puppet']?.tls).toMatchObject({
     issuer: readFileSync(at('ca_crt.pem'), 'utf8'),
@@ -90,13 +90,13 @@ test('without a list, the command says what that means', async () => {
   mkdirSync(alone);
   copyFileSync(at('ca_crt.pem'), join(alone, 'ca.pem'));
   const made = await runCommand(['init', at('without'), '--puppet-ca', join(alone, 'ca.pem')]);
-  expect(made.stdout).toContain('give it with --puppet-crl FILE');
+  expect(made.stdout).toContain('specify the list with --puppet-crl FILE');
   expect(readPolicyDocument(at('without', 'policy.yaml')).realms['puppet']?.tls?.crl).toBeUndefined();
 });
 
 test.each([
   [['--puppet-ca', 'nothing.pem'], "cannot read the certificate of Puppet's CA"],
-  [['--puppet-crl', 'ca_crl.pem'], 'name the CA, too, with --puppet-ca FILE'],
+  [['--puppet-crl', 'ca_crl.pem'], '--puppet-crl requires --puppet-ca FILE'],
 ])('%j is refused before anything is made', async (options, problem) => {
   const refused = await runCommand(['init', at('refused'), ...options]);
   expect(refused).toMatchObject({ code: 2, stdout: '' });

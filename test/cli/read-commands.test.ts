@@ -230,7 +230,7 @@ describe('await', () => {
   test.each([
     [['n/*'], 'needs --at-least'],
     [['n/*', 'a', '--at-least', '1'], 'one pattern or several keys'],
-    [['a', 'b', '--any', '--at-least', '1'], 'exclude each other'],
+    [['a', 'b', '--any', '--at-least', '1'], 'cannot be combined'],
     [['a', '--at-least', '0'], '--at-least'],
   ])('%j is a usage error', async (args, reason) => {
     const outcome = await runCommand(['await', ...args], { client: {} });
@@ -243,7 +243,9 @@ describe('await', () => {
       Promise.reject(new FuturestoreError('TIMED_OUT', lastError.message));
     const client = { state: { kind: 'waiting', lastError }, clock: timedOut } as unknown as VerbClient;
     const error = await missingMajority(client, new FuturestoreError('TIMED_OUT', lastError.message));
-    expect(error?.message).toMatch(/^the list cannot be used; put a valid list on the servers.*acl recover/);
+    expect(error?.message).toMatch(
+      /^the list cannot be used; install a valid revocation list on the servers.*acl recover/,
+    );
   });
 
   test('after the time limit, says whether a value is missing or a majority of the servers', async () => {
@@ -254,7 +256,7 @@ describe('await', () => {
     const cutOff = { ...waiting, clock: () => Promise.reject(late) };
     expect(await runCommand(['await', 'a'], { client: cutOff })).toMatchObject({
       code: 6,
-      stderr: expect.stringContaining('no majority of the servers answers') as string,
+      stderr: expect.stringContaining('no majority of the servers is responding') as string,
     });
   });
 
@@ -267,7 +269,7 @@ describe('await', () => {
     const client = { get: late, list: late, batch: late, clock: late };
     expect(await runCommand(args, { client })).toMatchObject({
       code: 6,
-      stderr: expect.stringContaining('no majority of the servers answers') as string,
+      stderr: expect.stringContaining('no majority of the servers is responding') as string,
     });
     expect(await runCommand(args, { client: { ...client, clock: () => Promise.resolve(1) } })).toMatchObject({
       code: 4,
@@ -448,7 +450,7 @@ describe('watch', () => {
     lastError: new FuturestoreError('UNAVAILABLE', 'connect ECONNREFUSED'),
   };
   test.each([
-    ['nothing is heard', reachable, 4, 'no server answered within 3s'],
+    ['nothing is heard', reachable, 4, 'no server responded within 3s'],
     ['no server is reached', unreachable, 6, 'connect ECONNREFUSED'],
   ])('--timeout limits the wait for the first answer: %s', async (_what, state, code, message) => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });

@@ -58,7 +58,7 @@ describe.each([
     const said = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
     expect(await runChosenVersion(state)).toBe(false);
     expect(said).toHaveBeenCalledWith(
-      expect.stringContaining(`other users can write to ${place()}, so the version`),
+      expect.stringContaining(`other users can write to ${place()}, so the updated version is ignored`),
     );
   });
 

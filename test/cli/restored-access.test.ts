@@ -132,7 +132,7 @@ describe('a restore of a snapshot with policies', () => {
     expect(whoIs(access, file('new', 'agents', 'web2.pem'))).toBe('agents:web2');
     // The policies were changed, so they have a new revision.
     expect(access.revision).toBe(before.revision + 1);
-    expect(said).toContain(`stay in force (as revision ${access.revision})`);
+    expect(said).toContain(`remain in effect (as revision ${access.revision})`);
     expect(said).toContain('changed: the realm agents now also accepts certificates from the new CA');
     expect(said).toContain(`${at('new', 'ca', 'servers.pem')} as their ca`);
     expect({ ...access.policies?.document, realms: {} }).toEqual({ ...policies, realms: {} });
@@ -163,7 +163,7 @@ describe('a restore of a snapshot with policies', () => {
     expect(may(access, admin.replace('admin', 'web1'), 'cluster.status')).toBe(false);
     const agent = await issue(puppet, { subject: 'CN=web1', notBefore: -24 * 365 * 10 });
     expect(whoIs(access, agent.cert)).toBe('puppet:web1');
-    expect(said).toContain('for which there are no policies yet');
+    expect(said).toContain('which has no policies yet');
   });
 
   test('adds a policy for the administrator if it has no rights', async () => {
@@ -209,7 +209,7 @@ describe('a restore of a snapshot with policies', () => {
       expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining('--file-policies') });
       const without = await run('snapshot', 'restore', 'backup', 'new', '--servers', '1', '--file-policies');
       expect(without.code).toBe(0);
-      expect(without.stdout).toContain('policy.yaml is the default one');
+      expect(without.stdout).toContain('policy.yaml is the default:');
     },
   );
 
@@ -231,7 +231,7 @@ describe('a restore that keeps the authorities', () => {
     const { code, stdout } = await restoredWith();
     expect(code).toBe(0);
     expect(stdout).toContain('agents keep their certificates and their ca');
-    expect(stdout).toContain('agents keep their profiles, too');
+    expect(stdout).toContain('agents also keep their profiles');
     expect(stdout).not.toContain('changed:');
     const access = await accessOf('new');
     expect(access.policies?.document).toEqual(policies);
@@ -244,7 +244,7 @@ describe('a restore that keeps the authorities', () => {
     const { clusterId } = readServerConfiguration(at('new', 'server-1', 'server.yaml'));
     expect(clusterId).not.toBe(oldId);
     await expect(readServersAuthority(at('new'), clusterId)).resolves.toBeDefined();
-    await expect(readServersAuthority(at('old'), clusterId)).rejects.toThrow(/belongs to the cluster/);
+    await expect(readServersAuthority(at('old'), clusterId)).rejects.toThrow(/belongs to cluster/);
   });
 
   test("keeps the names in the servers' certificates, and says that their settings are not kept", async () => {
@@ -261,8 +261,8 @@ describe('a restore that keeps the authorities', () => {
     await save({});
     writeFileSync(at('old', 'policy.yaml'), `# ours\n${file('old', 'policy.yaml')}`);
     const { stdout } = await restoredWith('--port', '9000');
-    expect(stdout).toContain("its policy.yaml is the old cluster's");
-    expect(stdout).toContain("change the endpoints in agents' profiles");
+    expect(stdout).toContain('policy.yaml is copied from the old cluster');
+    expect(stdout).toContain('update the endpoints in agent profiles');
     expect(file('new', 'policy.yaml')).toMatch(/^# ours/);
   });
 

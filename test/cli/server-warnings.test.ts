@@ -57,7 +57,7 @@ describe('the certificates of a server', () => {
     expect(texts).toHaveLength(2);
     expect(texts[0]).toBe(
       `the certificate for agents (${at('server-1', 'server.pem')}) ends at ${new Date(nowMs + 825 * dayMs).toISOString()}: ` +
-        "run futurestore cert renew server-1 where the authorities' keys are kept, and copy the renewed file here",
+        'run futurestore cert renew server-1 on the machine with the CA keys, and copy the renewed file here',
     );
     expect(logged.map(({ message, fields }) => [message, fields['use'], fields['file']])).toEqual([
       ['a certificate needs attention', 'agents', at('server-1', 'server.pem')],
@@ -117,19 +117,17 @@ describe('the certificates of a server', () => {
     };
     expect(textsAfter(6, 'crl.pem')).toBe('');
     expect(textsAfter(8, 'crl.pem')).toMatch(
-      /^a revocation list of the realm puppet \(.*crl\.pem\) is the copy of a Puppet agent, and was written 8 days ago/,
+      /^a revocation list of the realm puppet \(.*crl\.pem\) is a Puppet agent's copy, and was last updated 8 days ago/,
     );
     utimesSync(at('ssl', 'crl.pem'), new Date(), new Date(nowMs - 8 * dayMs));
     const { stdout } = await runCommand(['check-config', at('policy.yaml')]);
-    expect(stdout).toMatch(
-      /warning: the revocation list of the realm puppet .* is the copy of a Puppet agent/,
-    );
+    expect(stdout).toMatch(/warning: the revocation list of the realm puppet .* is a Puppet agent's copy/);
     writeFileSync(
       at('policy.yaml'),
       readFileSync(at('policy.yaml'), 'utf8').replace('crl.pem', 'fetched.pem'),
     );
     expect(textsAfter(89, 'fetched.pem')).toBe('');
-    expect(textsAfter(91, 'fetched.pem')).toMatch(/was written 91 days ago, so who was revoked/);
+    expect(textsAfter(91, 'fetched.pem')).toMatch(/was last updated 91 days ago, so certificates revoked/);
   });
 
   test('count by the policies that were applied to the whole cluster, not by the file', () => {
@@ -190,7 +188,7 @@ test("cluster time that is far from the servers' clocks is logged once, and show
 describe('a server that is started', () => {
   test('with an expired certificate says what to run, and names the clock', () => {
     expect(() => readServerFiles(configuration(), nowMs + 826 * dayMs)).toThrow(
-      /peer\.pem expired at .*, and this machine's clock says .*: if the clock is right, run futurestore cert renew server-1 where/,
+      /peer\.pem expired at .*, and this machine's time is .*: if the clock is right, run futurestore cert renew server-1 on the machine/,
     );
   });
 
@@ -198,7 +196,7 @@ describe('a server that is started', () => {
     atMs = nowMs - dayMs;
     expect(() => readServerFiles(configuration(), atMs)).not.toThrow();
     expect(open().texts[0]).toMatch(
-      /is not valid before .*, but this machine's clock says .*: check the clock$/,
+      /is not valid before .*, but this machine's time is .*: check the clock$/,
     );
   });
 });

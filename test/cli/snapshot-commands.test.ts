@@ -92,7 +92,7 @@ describe('snapshot save', () => {
     expect(outcome.calls[0]).toEqual(['readSnapshot', expect.objectContaining({ timeoutMs: 30_000 })]);
     expect(outcome.stdout).toMatch(
       new RegExp(
-        `^${at('backup')} is written: revision 1 of cluster ${clusterId} \\(epoch 1\\), saved at 2026-01-02T03:04:05\\.000Z, \\d records, \\d+ B\\n$`,
+        `^${at('backup')} is saved: revision 1 of cluster ${clusterId} \\(epoch 1\\), saved at 2026-01-02T03:04:05\\.000Z, \\d records, \\d+ B\\n$`,
       ),
     );
     expect(statSync(at('backup')).mode & 0o777).toBe(0o600);
@@ -206,9 +206,9 @@ describe('snapshot restore', () => {
   test('says what to do next', async () => {
     await saved();
     const { stdout } = await run(['snapshot', 'restore', 'backup', 'new', '--servers', '1']);
-    expect(stdout).toContain(`was made from revision 1 of cluster ${clusterId}, with 1 key`);
+    expect(stdout).toContain(`from revision 1 of cluster ${clusterId}, with 1 key`);
     expect(stdout).toContain(`futurestore server --config ${at('new', 'server-1', 'server.yaml')}\n`);
-    expect(stdout).toMatch(/policy\.yaml is the default one: copy your own there/);
+    expect(stdout).toMatch(/policy\.yaml is the default: replace it with your own/);
     expect(stdout).toContain('agents need new certificates');
     expect(stdout).not.toMatch(/cancelled|paused/);
   });
@@ -238,7 +238,7 @@ describe('snapshot restore', () => {
     const used = await run(['snapshot', 'restore', 'backup', 'used']);
     expect(used).toMatchObject({ code: 2, stderr: expect.stringContaining('is not empty') });
     const swapped = await run(['snapshot', 'restore', 'new', 'backup']);
-    expect(swapped).toMatchObject({ code: 2, stderr: expect.stringContaining('name the snapshot first') });
+    expect(swapped).toMatchObject({ code: 2, stderr: expect.stringContaining('specify the snapshot first') });
     writeFileSync(at('backup'), readFileSync(at('backup')).subarray(0, -1));
     expect((await run(['snapshot', 'restore', 'backup', 'new'])).code).toBe(9);
     expect(readdirSync(directory.path).toSorted()).toEqual(['backup', 'used']);
@@ -263,7 +263,7 @@ describe('an encrypted snapshot', () => {
     expect(await savedFor(publicKey)).toMatchObject({
       code: 0,
       stdout: expect.stringContaining(
-        `is written, encrypted for ${publicKey}: revision 1 of cluster ${clusterId}`,
+        `is saved, encrypted for ${publicKey}: revision 1 of cluster ${clusterId}`,
       ),
     });
     expect(readFileSync(at('backup')).includes('hunter2')).toBe(false);
@@ -271,7 +271,7 @@ describe('an encrypted snapshot', () => {
       const { code, stdout } = await run(['snapshot', 'verify', 'backup', ...key]);
       expect([code, stdout]).toEqual([
         0,
-        expect.stringContaining(`is whole, encrypted for ${publicKey}: revision 1`),
+        expect.stringContaining(`is intact, encrypted for ${publicKey}: revision 1`),
       ]);
     }
     expect((await run(['check-config', 'backup'])).stdout).toContain('a snapshot');
@@ -312,8 +312,8 @@ describe('an encrypted snapshot', () => {
     const secretKey = /^AGE-SECRET-KEY-.*$/m.exec(readFileSync(at('backup.key'), 'utf8'))?.[0] ?? '';
     for (const [key, said] of [
       ['backup.key', `use --to-key ${publicKey}`],
-      [secretKey, 'takes the public key'],
-      [`${publicKey}x`, 'is cut off or mistyped'],
+      [secretKey, 'needs the public key'],
+      [`${publicKey}x`, 'is truncated or mistyped'],
       ['nothing', 'cannot read the keys'],
     ] as const) {
       const refused = await run(['snapshot', 'save', 'more', '--to-key', key]);
@@ -347,7 +347,7 @@ test('an interrupted save or restore leaves no part of the values behind', async
     ['restore', 'backup', 'new'],
   ]) {
     const outcome = await runCommand(['snapshot', ...words], options);
-    expect(outcome).toMatchObject({ code: 1, stderr: 'futurestore: interrupted: nothing was made\n' });
+    expect(outcome).toMatchObject({ code: 1, stderr: 'futurestore: interrupted: nothing was created\n' });
     expect(readdirSync(directory.path)).toEqual(['backup']);
   }
 });
@@ -355,9 +355,9 @@ test('an interrupted save or restore leaves no part of the values behind', async
 test('long work with a snapshot says on a terminal how far it is, and leaves nothing there', async () => {
   const parts = await snapshotParts();
   const steps = [
-    [['snapshot', 'save', 'backup'], /\d+ B are saved/],
-    [['snapshot', 'verify', 'backup'], /100 % of the file are checked/],
-    [['snapshot', 'restore', 'backup', 'new'], /33 % of the servers' data are made.*100 %/s],
+    [['snapshot', 'save', 'backup'], /\d+ B saved/],
+    [['snapshot', 'verify', 'backup'], /100 % of the file verified/],
+    [['snapshot', 'restore', 'backup', 'new'], /33 % of the servers' data restored.*100 %/s],
   ] as const;
   for (const [command, said] of steps) {
     const { code, stderr } = await runSlowly([...command], true, serving(parts));

@@ -68,7 +68,7 @@ describe('a new server has the settings of the others', () => {
     });
     for (const name of ['fs4.example.com', 'lb.example.com', 'agents.example.com'])
       expect(certificate.checkHost(name)).toBe(name);
-    expect(outcome.stdout).toContain(`its other settings are those of ${join(cluster, 'server-1')}`);
+    expect(outcome.stdout).toContain(`its other settings are copied from ${join(cluster, 'server-1')}`);
   });
 
   test('a replacement: also the place of the old one', async () => {
@@ -83,7 +83,7 @@ describe('a new server has the settings of the others', () => {
     expect(configuration.members.map(({ id }) => id)).toEqual([1, 2, 5]);
     expect(certificate.checkHost('lb.example.com')).toBe('lb.example.com');
     expect(outcome.stdout).toContain(
-      `copy the files in ${join(cluster, 'server-5')} to fs3.example.com, over those of server 3, and start it as you`,
+      `copy the files in ${join(cluster, 'server-5')} to fs3.example.com, overwriting those of server 3, and start it the same way`,
     );
   });
 });

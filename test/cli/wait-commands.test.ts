@@ -72,15 +72,15 @@ app1 publishes nodes/app1/out/url at Exec[url] after File[/etc/a] (site.pp:3), w
     expect(stdout).toContain('lb1 has waited');
     expect(stdout).not.toContain('nodes/db1/out/port');
     const none = await runCommand(['waits', '--stuck'], { client: clusterOf(futures, awaits) });
-    expect([none.code, none.stdout]).toEqual([0, 'No such waits.\n']);
+    expect([none.code, none.stdout]).toEqual([0, 'No matching waits.\n']);
   });
 
   test('names servers whose awaits are missing, on standard error', async () => {
     const silent = [{ member: 3, name: 'server-3', reason: 'it runs an old version' }];
     const { stdout, stderr, code } = await runCommand(['waits'], { client: clusterOf([], [], silent) });
-    expect([stdout, code]).toEqual(['No such waits.\n', 0]);
+    expect([stdout, code]).toEqual(['No matching waits.\n', 0]);
     expect(stderr).toBe(
-      'futurestore: server-3 (member 3) is missing in this answer: it runs an old version\n',
+      'futurestore: waits on server-3 (member 3) are not included: it runs an old version\n',
     );
   });
 

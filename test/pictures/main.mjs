@@ -88,7 +88,7 @@ const checked = (node) => {
   const text = isActive ? 'active\n' : 'failed\n';
   return {
     outcome: isActive ? 'changed' : 'failed',
-    ...(!isActive && { cause: 'it ended with exit code 3: failed' }),
+    ...(!isActive && { cause: 'exited with code 3: failed' }),
     runs: [],
     output: { text, bytes: text.length },
     exitCode: isActive ? 0 : 3,

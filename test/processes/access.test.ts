@@ -67,7 +67,7 @@ describe('access to a cluster', () => {
     expect((await as('admin', 'acl', 'diff', 'policy.yaml')).stdout).toBe('no differences\n');
 
     expect(await as('admin', 'user', 'remove', 'alice')).toMatchObject({ code: 0 });
-    expect(readFileSync(cluster.path('policy.yaml'), 'utf8')).toMatch(/^# Who may do what(?![^]*alice)/);
+    expect(readFileSync(cluster.path('policy.yaml'), 'utf8')).toMatch(/^# Access policies(?![^]*alice)/);
     // A new laptop: the certificate on the old one stays revoked.
     expect(await as('admin', 'user', 'add', 'alice', '--role', 'admin', '--out', 'new.yaml')).toMatchObject({
       code: 0,

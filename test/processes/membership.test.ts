@@ -161,8 +161,8 @@ describe('the members of a cluster change while agents write', () => {
     expect(added).toContain(`futurestore server --config ${cluster.path('server-4', 'server.yaml')} --join`);
     expect(added).toContain('futurestore member promote 4');
     fourth = serve(cluster.path('server-4'), '--join');
-    expect(await done('member', 'promote', 'server-4')).toBe('server 4 (server-4) is a voter now\n');
-    expect(await done('transfer-leader', '4')).toBe('server 4 (server-4) leads now\n');
+    expect(await done('member', 'promote', 'server-4')).toBe('server 4 (server-4) is now a voter\n');
+    expect(await done('transfer-leader', '4')).toBe('server 4 (server-4) is now the leader\n');
     await load.goesOn();
 
     // Its file and its disk know nothing of the one that leads.
@@ -197,7 +197,7 @@ describe('the members of a cluster change while agents write', () => {
     const { code, stdout, stderr } = await replacing;
     expect(`${code} ${stderr}`).toBe('0 ');
     expect(stdout).toContain('server 5 (server-2) replaces server 2 (server-2)\n');
-    expect(stdout).toContain('server 5 (server-2) is a voter now, and server 2 (server-2) is no longer');
+    expect(stdout).toContain('server 5 (server-2) is now a voter, and server 2 (server-2) is no longer');
     await eventually('it serves', () => isReady(port + 20));
     expect(await voters()).toEqual([1, 3, 4, 5]);
     await load.goesOn();
@@ -221,7 +221,7 @@ describe('the members of a cluster change while agents write', () => {
   test('the leader is removed: it says so and ends with 0, each time it is started', async () => {
     if ((await list()).leader !== 4) await done('transfer-leader', '4');
     expect(await done('member', 'remove', '4')).toContain(
-      'server 4 (server-4) is no longer a member, and its process ends by itself\nnever start it again',
+      'server 4 (server-4) is no longer a member, and its process exits automatically\nnever start it again',
     );
     expect(await fourth.ended).toBe(0);
     const times = (log: string): number => log.split(removedLine).length - 1;
@@ -287,7 +287,7 @@ describe('a snapshot of a running cluster', () => {
 
   test('is saved, and verified to the last byte', async () => {
     ({ position } = await caughtUp(connectTo(cluster.path('admin.yaml'))));
-    expect(await done('snapshot', 'save', file())).toContain('is written: revision');
+    expect(await done('snapshot', 'save', file())).toContain('is saved: revision');
     expect(await run(['snapshot', 'verify', file()])).toMatchObject({ code: 0, stderr: '' });
     const damaged = `${file()}.damaged`;
     const bytes = readFileSync(file());

@@ -30,7 +30,10 @@ test('a restored cluster does not start empty if data in server.yaml names anoth
   expect(forgotten).toMatchObject({ code: 9, stderr: expect.stringContaining('Move that directory to') });
   // Copied to its host without the data.
   renameSync(`${restored}/server-1/data`, `${restored}/left-behind`);
-  expect(await start(file)).toMatchObject({ code: 9, stderr: expect.stringContaining('has had data') });
+  expect(await start(file)).toMatchObject({
+    code: 9,
+    stderr: expect.stringContaining('previously had data'),
+  });
 });
 
 // Promise: no-second-bootstrap

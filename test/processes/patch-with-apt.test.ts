@@ -171,7 +171,7 @@ describe.skipIf(!isPossible)('with apt, the task patch', () => {
     await ended;
     expect(JSON.parse(readFileSync(at('order/ended'), 'utf8'))).toMatchObject({
       outcome: 'cancelled',
-      cause: expect.stringMatching(/^it was cancelled, and was left to finish changing packages/) as string,
+      cause: expect.stringMatching(/^cancelled, but was allowed to finish changing packages/) as string,
       output: { text: expect.stringContaining(printed) as string },
     });
     expect(dpkg('--list').match(/^ii +\w+ +2 /gm)).toHaveLength(2);

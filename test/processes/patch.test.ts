@@ -129,7 +129,7 @@ describe.skipIf(missing !== undefined)('the plan patch', { timeout: patienceMs }
     all.set('db2', await machines.bootAgain('db2'));
     const { code, stdout, stderr } = await ended;
     expect([code, stderr], stdout).toEqual([0, '']);
-    expect(stdout).toMatch(/^update: db1: restarted, and back after \d+s$/m);
+    expect(stdout).toMatch(/^update: db1: rebooted, and back online after \d+s$/m);
     expect(stdout).toMatch(/^update +changed +2 of 2$/m);
     expect(stdout).toMatch(/^update: db1, db2: demo 1.0 -> 2.0$/m);
     expect(await turns()).not.toContain('db1');

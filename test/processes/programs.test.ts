@@ -119,7 +119,7 @@ test('a script from Windows runs, and one whose interpreter is missing says so',
   );
   writeFileSync(cluster.path('typo.py'), '#!/usr/bin/pyhton\n');
   expect((await futurestore('script', 'run', 'typo.py', '--nodes', 'web1')).stdout).toContain(
-    'the first line of typo.py names /usr/bin/pyhton, which this node does not have',
+    'the first line of typo.py specifies the interpreter /usr/bin/pyhton, which is not installed on this node',
   );
 });
 
@@ -130,7 +130,7 @@ test('a command that is killed with its process is lost, and not run again', asy
   await expect.poll(() => existsSync(begun) && readFileSync(begun, 'utf8')).toMatch(/^\d+\n$/);
   process.kill(Number(readFileSync(begun, 'utf8')), 'SIGKILL');
   const { code, stdout } = await ended;
-  expect([code, stdout]).toEqual([3, expect.stringMatching(/^web1 lost: the process .* has died/)]);
+  expect([code, stdout]).toEqual([3, expect.stringMatching(/^web1 lost: the process .* died/)]);
   expect(readFileSync(begun, 'utf8').trim().split('\n')).toHaveLength(1);
 });
 

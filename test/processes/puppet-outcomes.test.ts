@@ -164,7 +164,7 @@ describe.skipIf(!puppetVersion)(`orders at sites with Puppet ${puppetVersion}`, 
     configure('report = false', '[agent]', 'noop = true');
     const reported = server.reports.get('web1');
     server.setCatalog('web1', fileOf('newer'));
-    const onNode = 'Puppet is set to noop on this node, so this was not done';
+    const onNode = 'Puppet is set to noop on this node, so these changes were not applied';
     expect(await ended(agentRun())).toMatchObject({
       outcome: 'failed',
       cause: expect.stringContaining(`${onNode}: File[${work('served')}]/content: `) as string,
@@ -180,7 +180,7 @@ describe.skipIf(!puppetVersion)(`orders at sites with Puppet ${puppetVersion}`, 
     expect(await ended(mixedIn('resource'))).toMatchObject({
       outcome: 'failed',
       cause: expect.stringContaining(
-        `a resource is set to noop, so this was not done: File[${work('resource/never')}]/ensure: `,
+        `a resource is set to noop, so these changes were not applied: File[${work('resource/never')}]/ensure: `,
       ) as string,
     });
     expect(existsSync(work('resource/always'))).toBe(true);
@@ -205,7 +205,7 @@ describe.skipIf(!puppetVersion)(`orders at sites with Puppet ${puppetVersion}`, 
     expect(await ended(agentRun())).toMatchObject({
       outcome: 'failed',
       cause: expect.stringMatching(
-        /^the agent got no new catalog, and has applied its old one: .*Evaluation Error; Exec\[\/bin\/false\]\/returns: .*returned 1/,
+        /^the Puppet agent got no new catalog, and applied its cached one: .*Evaluation Error; Exec\[\/bin\/false\]\/returns: .*returned 1/,
       ) as string,
     });
     expect(readFileSync(work('puppet.log'), 'utf8')).toContain('returned 1');

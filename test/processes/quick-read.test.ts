@@ -230,6 +230,6 @@ test('a working directory that was deleted is told in one line', async () => {
   const child = spawn('sh', ['-c', script, 'sh', process.execPath, command, 'list'], { cwd: cluster.path() });
   expect(await Promise.all([once(child, 'exit'), text(child.stderr)])).toEqual([
     [2, null],
-    'futurestore: the working directory is gone (ENOENT): change to another one\n',
+    'futurestore: the working directory no longer exists (ENOENT): change to another one\n',
   ]);
 });

@@ -92,7 +92,7 @@ test('the relay runs the version of the command, and stays with it if the next o
       writeFileSync(join(parts, part), text.replace('await write(operation);', '$& process.exit(1);'));
   }
   const { code, stdout } = await update(broken);
-  expect(stdout).toContain('98.0.0 did not come up or did not last, so 97.0.0 runs again');
+  expect(stdout).toContain('98.0.0 failed to start or to stay connected, so the relay rolled back to 97.0.0');
   expect(code).toBe(3);
   await expect.poll(runningVersion).toBe('97.0.0');
 });

@@ -83,8 +83,8 @@ const restore = async (name: string, ...options: readonly string[]): Promise<str
 // Promise: safe-restores
 test('a restore cancels the run and pauses the schedule, and a person lets both go on', async () => {
   const said = await restore('halted');
-  expect(said).toMatch(/runs are cancelled.*\n {2}secret 1\n {2}shop \S+\n.*schedules are paused/);
-  expect(said).toMatch(/schedules are paused.*\n {2}later\n {2}secret\nstart its/);
+  expect(said).toMatch(/runs were cancelled.*\n {2}secret 1\n {2}shop \S+\n.*schedules were paused/);
+  expect(said).toMatch(/schedules were paused.*\n {2}later\n {2}secret\nstart its/);
   expect((await asAdmin('plan', 'status', 'shop')).stdout).toContain('cancelled by a restore');
   expect(await done('schedule', 'list')).toMatch(/^later .* paused/m);
   // The node does one order after the other, so it has had its chance to do those of the run.

@@ -59,7 +59,7 @@ describe('scheduled snapshots', () => {
   test.each([
     [{ keep: 3 }, 'needs to_keys'],
     [{ to_keys: [key.text.trim().split('\n').at(-1)] }, 'must be a public key'],
-    [{ to_keys: [`${key.publicKey}q`] }, 'key 1 of backup.to_keys is cut off or mistyped'],
+    [{ to_keys: [`${key.publicKey}q`] }, 'key 1 of backup.to_keys is truncated or mistyped'],
     [{ ...backup, directory: 'data/backups' }, 'is in the data directory'],
   ])('check-config refuses wrong settings: %#', async (wrong, problem) => {
     setBackup(1, wrong);
@@ -130,7 +130,7 @@ describe('scheduled snapshots', () => {
 
   test.runIf(canMount).each([
     ['its own disk', 'backups', '1m', 'ENOSPC'],
-    ["the server's disk", '', '200m', "the server's data need a reserve"],
+    ["the server's disk", '', '200m', "the server's data needs a reserve"],
   ])(
     'with too little room on %s, it fails loudly and keeps the last good one',
     async (_, below, size, problem) => {

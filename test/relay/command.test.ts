@@ -249,7 +249,7 @@ describe('through the relay', () => {
     await relay.close();
     expect(await watched).toMatchObject({
       code: 6,
-      stderr: expect.stringContaining('has ended the watch') as unknown,
+      stderr: expect.stringContaining('closed the watch') as unknown,
     });
   });
 

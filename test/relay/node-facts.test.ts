@@ -34,7 +34,7 @@ describe('the profile says which facts a relay tells', () => {
 
   test.each([
     ['facts: datacenter', /line 1, facts must be a list of names/],
-    ['facts: [os.family, --debug]', /facts\[1\] must be the name of a fact/],
+    ['facts: [os.family, --debug]', /facts\[1\] must be the name of a Facter fact/],
     [`facts: [${Array.from({ length: 33 }, (_, index) => `f${index}`).join(', ')}]`, /at most 32 are told/],
   ])('%s is refused', (text, problem) => {
     expect(() => read(text)).toThrow(problem);

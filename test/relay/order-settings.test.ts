@@ -34,15 +34,11 @@ test('a relay takes the orders that its profile names, and none without a sectio
 });
 
 test.each([
-  ['no kind', 'services: [nginx]', /must say which orders to take/],
-  [
-    'an unknown kind',
-    'take: [aply]',
-    /must be a list of kinds of orders: apply, agent, restart, reboot, update/,
-  ],
+  ['no kind', 'services: [nginx]', /must specify which orders to accept/],
+  ['an unknown kind', 'take: [aply]', /must be a list of order kinds: apply, agent, restart, reboot, update/],
   ['an unknown setting', 'take: [apply], keyes: {}', /orders.keyes is unknown/],
   ['an unknown place for classes', 'take: [apply], classes: there', /orders.classes must be node or server/],
-  ['updates that nobody could sign', 'take: [update]', /must name the operators whose updates to take/],
+  ['updates that nobody could sign', 'take: [update]', /must list the operators who may sign updates/],
   ['a key that is not there', 'take: [update], keys: { ops: none.pub }', /orders.keys.ops cannot be used/],
 ])('refuses %s', (_what, settings, problem) => {
   expect(() => read(`orders: { ${settings} }`)).toThrow(problem);

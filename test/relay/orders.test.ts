@@ -92,8 +92,8 @@ describe('a node', () => {
 
   test.each([
     ['/bin/true', { outcome: 'changed', runs: [] }],
-    ['/bin/false', { outcome: 'failed', cause: 'it ended with exit code 1', runs: [] }],
-    ['/bin/none', { outcome: 'failed', cause: 'there is no program /bin/none', runs: [] }],
+    ['/bin/false', { outcome: 'failed', cause: 'exited with code 1', runs: [] }],
+    ['/bin/none', { outcome: 'failed', cause: 'program not found: /bin/none', runs: [] }],
   ])(
     'restarts a service with systemctl, whose exit code tells how it went: %s',
     async (systemctl, result) => {
@@ -105,7 +105,7 @@ describe('a node', () => {
 
   test.each([
     ['cat', { outcome: 'changed', cause: 'would restart nginx', runs: [] }],
-    ['none', { outcome: 'failed', cause: 'it ended with exit code 1: no cat', runs: [] }],
+    ['none', { outcome: 'failed', cause: 'exited with code 1: no cat', runs: [] }],
   ])('only asks with noop whether there is such a service: %s', async (known, result) => {
     const systemctl = join(site.directory, 'systemctl');
     writeFileSync(systemctl, `#!/bin/sh\n[ "$*" = "${known} -- nginx" ] || { echo "no $1"; exit 1; }\n`, {
@@ -221,7 +221,7 @@ describe('a node', () => {
     await site.relay(node.options);
     expect(await node.result(await node.give(classOf('waits'), { timeoutMs: 1 }))).toEqual({
       outcome: 'timed_out',
-      cause: 'it was ended after 0.001 s',
+      cause: 'timed out after 0.001 s',
       runs: [],
     });
   });
@@ -238,7 +238,7 @@ describe('a node', () => {
     other.kill();
     expect(late).toMatchObject({
       outcome: 'timed_out',
-      cause: 'it was ended after 0.5 s: another run of Puppet was under way',
+      cause: 'timed out after 0.5 s: another Puppet run was in progress',
     });
     expect(await node.result(order)).toMatchObject({ outcome: 'changed' });
     expect(node.runs).toHaveLength(1);
@@ -249,7 +249,7 @@ describe('a node', () => {
     await site.relay(node.options);
     expect(await node.result(order)).toMatchObject({
       outcome: 'timed_out',
-      cause: 'web1 was to begin by 1970-01-01T00:00:00.001Z, and has learned of it later',
+      cause: 'web1 did not receive the order until after its start deadline, 1970-01-01T00:00:00.001Z',
     });
     expect(node.runs).toEqual([]);
   });
@@ -301,7 +301,7 @@ describe('a relay that is replaced', () => {
     await site.relay(node.options);
     expect(await node.result(order)).toMatchObject({
       outcome: 'lost',
-      cause: 'the machine was restarted while the order was being carried out',
+      cause: 'the machine rebooted while the order was running',
     });
     expect(node.runs).toHaveLength(1);
   });
@@ -408,7 +408,8 @@ describe('a relay that updates itself', () => {
     await next();
     expect(await node.result(order)).toMatchObject({
       outcome: 'failed',
-      cause: '2.0.0 did not come up or did not last, so test runs again: the log of the relay says why',
+      cause:
+        "2.0.0 failed to start or to stay connected, so the relay rolled back to test: see the relay's log",
     });
   });
 
@@ -440,7 +441,13 @@ describe('a relay that updates itself', () => {
 
   test.each([
     ['a part is missing', ['the new '], {}, 'update', /^2.0.0 is no longer in the store/],
-    ['it is not what was signed', ['the new ', 'virus'], {}, 'update', /for 2.0.0 is not what was signed$/],
+    [
+      'it is not what was signed',
+      ['the new ', 'virus'],
+      {},
+      'update',
+      /for 2.0.0 does not match what was signed$/,
+    ],
     [
       'only a catalog was signed',
       [],
@@ -517,7 +524,7 @@ describe('a node refuses', () => {
 
   test('everything, if its profile does not mention orders, and its card says so', async () => {
     expect(await refused(undefined, classOf('changes'))).toBe(
-      'web1 takes no orders: the profile of its relay has no section "orders"',
+      'web1 does not accept orders: its relay profile has no "orders" section',
     );
     const { value = new Uint8Array() } = await site.connect().await('nodes/web1/relay');
     expect(readNodeCard(value)).toMatchObject({ ok: true, value: { takes: [], version: 'test' } });
@@ -530,25 +537,25 @@ describe('a node refuses', () => {
     await relay.close();
     const strangers = (): string => 'other users can write to /state';
     await site.relay(node.with({ strangers }));
-    const cause = 'the state directory of its relay is not its own (other users can write to /state)';
+    const cause = "the relay's state directory is insecure (other users can write to /state)";
     expect(await node.result(begun)).toMatchObject({ outcome: 'lost', cause });
     expect(await node.result(await node.give(classOf('changes')))).toMatchObject({
       outcome: 'failed',
-      cause: `web1 takes no orders: ${cause}`,
+      cause: `web1 does not accept orders: ${cause}`,
     });
     expect(node.runs).toHaveLength(1);
   });
 
   test('kinds that its profile does not name', async () => {
     expect(await refused({ take: ['apply'] }, { kind: 'agent', tags: [] })).toBe(
-      'web1 does not take orders of the kind agent: the profile of its relay names apply',
+      'web1 does not accept agent orders: its relay profile allows only apply',
     );
   });
 
   test('to restart a service that its profile does not name', async () => {
     expect(
       await refused({ take: ['restart'], services: ['nginx'] }, { kind: 'restart', service: 'sshd' }),
-    ).toBe('web1 does not restart sshd: it is not among the services in the profile of its relay');
+    ).toBe('web1 refused to restart sshd: it is not listed in orders.services in the relay profile');
   });
 });
 
@@ -573,7 +580,7 @@ test('a signed catalog is applied once', async () => {
   expect(node.manifests).toBe(content);
   expect(await node.result(await node.give(work))).toMatchObject({
     cause:
-      'web1 does not apply the catalog: the signature was already used: it is valid for one order per node',
+      'web1 refused to apply the catalog: the signature was already used: it is valid for one order per node',
   });
 });
 
@@ -637,7 +644,7 @@ describe('a catalog that only its nodes can read', () => {
       'was changed',
       (catalog: Buffer) => catalog.fill('x', 150, 151),
       ['web1'],
-      /for the catalog is not what was signed$/,
+      /for the catalog does not match what was signed$/,
     ],
     ['is gone', () => undefined, ['web1'], /^the catalog is no longer in the store/],
     ['is for others', (catalog: Buffer) => catalog, ['db1'], /^the catalog is encrypted for another relay/],

@@ -63,7 +63,7 @@ describe('env_vars and run_as', () => {
     const resultWith = async (envVars: Record<string, string>) =>
       node.result(await node.give({ kind: 'command', command: 'true', envVars }));
     expect(await resultWith({ V: '1' })).toMatchObject({ outcome: 'changed' });
-    expect((await resultWith({ V: '1', PATH: '/tmp' })).cause).toMatch(/does not set the variable PATH/);
+    expect((await resultWith({ V: '1', PATH: '/tmp' })).cause).toMatch(/refused to set the variable PATH/);
   });
 
   test('nothing runs for a user that the node does not have', async () => {
@@ -84,7 +84,7 @@ describe('env_vars and run_as', () => {
     expect(result.output?.text ?? result.cause).toBe(
       process.getuid?.() === 0
         ? `nobody ${groups} nobody ${home} .\n`
-        : "the relay can't run anything as nobody, because it does not run as root",
+        : 'the relay cannot run programs as nobody, because it does not run as root',
     );
   });
 });
@@ -101,7 +101,7 @@ describe('a command', () => {
     });
     expect(await node.result(await node.give(command('echo no; exit 3')))).toEqual({
       outcome: 'failed',
-      cause: 'it ended with exit code 3: no',
+      cause: 'exited with code 3: no',
       runs: [],
       output: { text: 'no\n', bytes: 3 },
       exitCode: 3,
@@ -149,7 +149,7 @@ describe('a command', () => {
     await relay({ commands: ['uptime'] });
     expect(await node.result(await node.give(command('uptime; id')))).toMatchObject({
       outcome: 'failed',
-      cause: 'web1 does not run "uptime; id": it is not among the commands in the profile of its relay',
+      cause: 'web1 refused to run "uptime; id": it is not listed in orders.commands in the relay profile',
     });
     expect(await node.result(await node.give(command('uptime')))).toMatchObject({ outcome: 'changed' });
   });
@@ -159,7 +159,7 @@ describe('a command', () => {
     const long = await node.give(command('"'.repeat(400_000)));
     expect(await node.result(await node.give(command('true')))).toMatchObject({ outcome: 'changed' });
     expect((await node.result(long)).cause).toMatch(
-      /^web1 does not run .* … .* it is not among the commands/,
+      /^web1 refused to run .* … .* it is not listed in orders\.commands/,
     );
   });
 
@@ -307,7 +307,7 @@ test('a script comes through the store, encrypted for the node, with its argumen
   });
   expect(await node.result(await node.give(await send('echo bad', 'echo good')))).toMatchObject({
     outcome: 'failed',
-    cause: 'check.sh is not the file that the order names',
+    cause: 'check.sh does not match the checksum in the order',
   });
 });
 
@@ -327,7 +327,7 @@ describe('a node that wants signatures', () => {
     [
       'nothing else',
       { ...signedFor(id), command: 'echo other' },
-      { cause: /the signature is for another one$/ },
+      { cause: /the signature is for a different one$/ },
     ],
     [
       'nothing for others',

@@ -67,7 +67,7 @@ test('the report tells more than the exit code', () => {
   expect(of({ status: 'unchanged' })).toEqual({ outcome: 'unchanged' });
   expect(of({ status: 'unchanged', cached_catalog_status: 'explicitly_requested' })).toEqual({
     outcome: 'failed',
-    cause: 'the agent got no new catalog, and has applied its old one',
+    cause: 'the Puppet agent got no new catalog, and applied its cached one',
   });
   expect(of({ status: 'failed', transaction_completed: false }, 'Error: no catalog')).toEqual({
     outcome: 'failed',
@@ -75,7 +75,7 @@ test('the report tells more than the exit code', () => {
   });
   expect(of({ status: 'failed', transaction_completed: false }, 'Error: ended', [circle])).toEqual({
     outcome: 'stuck',
-    cause: 'the run did not come to its end: File[/0]/ensure: these wait for each other: a, b',
+    cause: 'the Puppet run did not complete: File[/0]/ensure: these wait for each other: a, b',
   });
   expect(of({ status: 'failed' }, '', [circle, { status: 'failure', message: 'b' }])).toMatchObject({
     cause: 'File[/0]/ensure: these wait for each other: a, b (and 1 more)',
@@ -87,7 +87,7 @@ test('a site can have its reports in JSON', () => {
   expect(outcomeOf({ report })).toEqual({
     outcome: 'failed',
     cause:
-      "a resource is set to noop, so this was not done: File[/0]/ensure: current_value 'absent', should be 'file' (and 1 more)",
+      "a resource is set to noop, so these changes were not applied: File[/0]/ensure: current_value 'absent', should be 'file' (and 1 more)",
   });
   expect(outcomeOf({ report }, { noop: true })).toEqual({
     outcome: 'changed',
@@ -100,7 +100,7 @@ test('a run in another environment than the ordered one has failed', () => {
   expect(outcomeOf({ report }, { environment: 'production' })).toEqual({ outcome: 'changed' });
   expect(outcomeOf({ report }, { environment: 'test' })).toEqual({
     outcome: 'failed',
-    cause: 'the run was in the environment production, and not in test',
+    cause: 'the Puppet run used the environment production instead of test',
   });
 });
 
@@ -124,9 +124,9 @@ test('without a report, the exit code and the output tell', () => {
   for (const ordered of [{ exitCodeTells: false }, { noop: true }])
     expect(of(0, '', ordered)).toEqual({
       outcome: 'failed',
-      cause: 'Puppet ended with exit code 0, without a report',
+      cause: 'Puppet exited with code 0 and wrote no report',
     });
-  expect(of(null)).toEqual({ outcome: 'failed', cause: 'Puppet was killed, without a report' });
+  expect(of(null)).toEqual({ outcome: 'failed', cause: 'Puppet was killed and wrote no report' });
   expect(of(1, 'Error: Facter: Permission denied\nError: Evaluation Error: x\n')).toEqual({
     outcome: 'failed',
     cause: 'Evaluation Error: x',
@@ -146,7 +146,7 @@ test('where the server refuses to compile, what the agent adds is left out', () 
   expect(outcomeOf({ exitCode: 1, output: output.map((line) => `Error: ${line}\n`).join('') })).toMatchObject(
     {
       outcome: 'failed',
-      cause: 'the Puppet server does not compile the catalog: there is no class a',
+      cause: 'the Puppet server failed to compile the catalog: there is no class a',
     },
   );
 });
@@ -154,7 +154,7 @@ test('where the server refuses to compile, what the agent adds is left out', () 
 test('an agent that never got the lock has not begun, whatever the report of the other run says', () => {
   const output = 'Info: Another puppet instance is already running; --waitforlock flag used, waiting\n';
   const report = yamlOf({ status: 'changed' });
-  const skipped = { outcome: 'skipped', cause: 'another run of Puppet was under way' };
+  const skipped = { outcome: 'skipped', cause: 'another Puppet run was in progress' };
   expect(outcomeOf({ exitCode: null, output, report })).toEqual(skipped);
   const begun = `${output}Info: Using environment 'production'\nError: ended\n`;
   expect(outcomeOf({ exitCode: 1, output: begun })).toMatchObject({ outcome: 'failed', cause: 'ended' });

@@ -84,7 +84,7 @@ test('an answer that breaks off is an error', async () => {
     response.writeHead(200, { 'content-length': 1000 });
     response.write('{"meta', () => response.socket?.end());
   });
-  await expect(serverWith({ serverport }).task('shop', signal)).rejects.toThrow('its answer has broken off');
+  await expect(serverWith({ serverport }).task('shop', signal)).rejects.toThrow('its response was cut off');
 });
 
 describe('the server', () => {
@@ -105,7 +105,9 @@ describe('the server', () => {
     await expect(
       asked({ server_list: listOf(...ports), serverport: await puppetServer('other') }),
     ).rejects.toThrow(
-      new RegExp(`^no Puppet server can be asked for tasks: .*:${ports[0]} .*:${ports[1]} \\(status 503\\)`),
+      new RegExp(
+        `^cannot fetch tasks from any Puppet server: .*:${ports[0]} .*:${ports[1]} \\(status 503\\)`,
+      ),
     );
   });
 

@@ -71,7 +71,7 @@ describe('a task', () => {
     ['#!\t/bin/cat\n', { outcome: 'changed', output: { text: '#!\t/bin/cat\n' } }],
     [
       '#!/bin/sh\r\n',
-      { cause: 'the first line of shop/tasks/init.sh ends with CR LF: save the file with LF' },
+      { cause: 'the first line of shop/tasks/init.sh ends with CR LF: save the file with LF line endings' },
     ],
   ])('has the first line %j', async (script, result) => {
     expect(await ran({ 'shop/tasks/init.sh': script })).toMatchObject(result);
@@ -156,14 +156,14 @@ describe('a task', () => {
     const files = { 'shop/tasks/init.json': JSON.stringify({ implementations }), 'shop/tasks/w.ps1': '' };
     expect(await ran(files)).toMatchObject({
       outcome: 'failed',
-      cause: 'the task shop does not run here: it needs powershell',
+      cause: 'the task shop cannot run on this node: it needs powershell',
     });
   });
 
   test.each([
     ['an _error', `echo '{"_error":{"msg":"no room","kind":"a/b"}}'`, 'no room'],
-    ['its stderr, if stdout is empty', 'echo a >&2; echo b >&2; exit 7', 'it ended with exit code 7: a; b'],
-    ['its exit code', 'echo half; echo warning >&2; exit 7', 'it ended with exit code 7: half'],
+    ['its stderr, if stdout is empty', 'echo a >&2; echo b >&2; exit 7', 'exited with code 7: a; b'],
+    ['its exit code', 'echo half; echo warning >&2; exit 7', 'exited with code 7: half'],
   ])('has failed because of %s', async (_why, script, cause) => {
     expect(await ran({ 'shop/tasks/init.sh': script })).toMatchObject({ outcome: 'failed', cause });
   });
@@ -204,7 +204,7 @@ describe('a task', () => {
     const files = { 'shop/tasks/init.sh': 'echo old' };
     expect(await ran(files, {}, { settings: { tasks: ['package'] } })).toMatchObject({
       outcome: 'failed',
-      cause: 'web1 does not run the task shop: it is not among the tasks in the profile of its relay',
+      cause: 'web1 refused to run the task shop: it is not listed in orders.tasks in the relay profile',
     });
     const found = new TaskLibrary([write(files)]).find('shop');
     if (typeof found === 'string') throw new Error(found);
@@ -214,7 +214,7 @@ describe('a task', () => {
     await site.replaceRelay(node.with({ settings }));
     expect(await node.result(await node.give(work))).toMatchObject({
       outcome: 'failed',
-      cause: expect.stringMatching(/^the order names another version of the task shop/) as string,
+      cause: expect.stringMatching(/^this node has a different version of the task shop/) as string,
     });
   });
 
@@ -232,7 +232,7 @@ describe('a task', () => {
       expect((await node.result(await node.give(work))).output?.text).toBe('own\n');
       const programs = work.programs.map((program) => ({ ...program, file: 'futurestore/tasks/other.sh' }));
       const other = { ...work, programs, sums: { 'futurestore/tasks/other.sh': sumOf(Buffer.from('')) } };
-      expect((await node.result(await node.give(other))).cause).toMatch(/^the order names another version/);
+      expect((await node.result(await node.give(other))).cause).toMatch(/^this node has a different version/);
     },
   );
 
@@ -251,7 +251,7 @@ describe('a task', () => {
     );
     const causeOf = async (work: TaskWork) => (await node.result(await node.give(work))).cause;
     expect(await causeOf({ ...taskWorkOf(other, {}), name: 'shop' })).toMatch(
-      /^the order names another version/,
+      /^this node has a different version/,
     );
     expect(await causeOf(taskWorkOf(shop, { mode: 'c; id' }))).toBe(
       'the parameter mode of shop must be one of a, b',
@@ -291,7 +291,7 @@ describe('a task that brings its files', () => {
     const wanted = { take: ['script', 'task'], signed: ['script'], keys: { ops: publicKey } } as const;
     await site.relay(node.with({ settings: { ...node.settings, ...wanted, modulepath } }));
     const work = await bringing('echo new');
-    expect((await node.result(await node.give(work))).cause).toMatch(/^the order names another version/);
+    expect((await node.result(await node.give(work))).cause).toMatch(/^this node has a different version/);
     const text = { kind: 'program', nodes: ['web1'], untilMs: Date.now() + 3_600_000, id: 's1' } as const;
     const signed = signWork({ ...text, content: programText(work) }, 'ops', privateKey);
     expect((await node.result(await node.give({ ...work, signed }))).output?.text).toBe('new\n');

@@ -68,7 +68,7 @@ describe('a node that is to restart', () => {
     await site.relay(options());
     expect(await node.result(order)).toEqual({
       outcome: 'changed',
-      cause: expect.stringMatching(/^restarted, and back after \d+[sm]$/) as string,
+      cause: expect.stringMatching(/^rebooted, and back online after \d+[sm]$/) as string,
       runs: [],
     });
     expect(asked()).toBe('reboot --message=a new kernel\n');
@@ -95,7 +95,7 @@ describe('a node that is to restart', () => {
     await node.reboot(30_000);
     await site.relay(node.options);
     const [restarted, other] = await Promise.all(orders.map((order) => node.result(order)));
-    expect(restarted?.cause).toMatch(/^restarted, and back after 3\ds$/);
+    expect(restarted?.cause).toMatch(/^rebooted, and back online after 3\ds$/);
     expect(other).toMatchObject({ outcome: 'changed' });
   });
 
@@ -107,7 +107,7 @@ describe('a node that is to restart', () => {
     await site.connect().resolve(orderResultKey(order), { json: { outcome: 'cancelled', runs: [] } });
     expect(await node.result(late)).toMatchObject({
       outcome: 'timed_out',
-      cause: 'web1 was not restarted: another run of Puppet was under way',
+      cause: 'web1 was not restarted: another Puppet run was in progress',
     });
     const last = await node.give({ ...reboot, message: 'last' });
     expect(asked()).toBe('');
@@ -162,7 +162,7 @@ describe('a node that is to restart', () => {
     await site.relay(options(1));
     expect(await node.result(await node.give(reboot))).toMatchObject({
       outcome: 'failed',
-      cause: 'it ended with exit code 1: no',
+      cause: 'exited with code 1: no',
     });
     await site.replaceRelay(options());
     const hasAgreed = (): boolean =>
@@ -170,7 +170,7 @@ describe('a node that is to restart', () => {
       !existsSync(`/proc/${readFileSync(join(site.directory, 'pid'), 'utf8').trim()}`);
     expect(await node.resultWhenLate({ ...reboot, message: 'again' }, hasAgreed)).toMatchObject({
       outcome: 'timed_out',
-      cause: 'it was ended after 77 s: the machine has not gone down',
+      cause: 'timed out after 77 s: the machine did not shut down',
     });
   });
 
@@ -178,7 +178,7 @@ describe('a node that is to restart', () => {
     await site.relay(options());
     expect(await node.result(await node.give(reboot, { noop: true }))).toMatchObject({
       outcome: 'changed',
-      cause: 'would restart the machine',
+      cause: 'would reboot the machine',
     });
     expect(asked()).toBe('');
   });
@@ -197,7 +197,7 @@ describe('with if_required, a machine restarts', () => {
     const env = { PATH: `${join(root, 'bin')}:/usr/bin:/bin` };
     const { status, stdout } = spawnSync(command.program, command.arguments, { env, encoding: 'utf8' });
     if (status === 1) return stdout;
-    if (status !== 0) expect([status, stdout]).toEqual([99, 'no update needs a restart\n']);
+    if (status !== 0) expect([status, stdout]).toEqual([99, 'no update requires a reboot\n']);
     return status === 0;
   };
   const needed = `echo 'Core libraries or services have been updated since boot-up:'
@@ -218,7 +218,7 @@ exit 1`;
     const missing = "echo 'No such command: needs-restarting' >&2; exit 1";
     expect(restarts([], missing, 'echo 1000 glibc')).toBe(false);
     expect(restarts([], missing, 'echo 1000 dbus; echo "$(date +%s) glibc"')).toBe(true);
-    expect(restarts([], missing, 'exit 1')).toMatch(/^can't tell whether a restart is needed/);
+    expect(restarts([], missing, 'exit 1')).toMatch(/^cannot determine whether a reboot is required/);
   });
 
   test.each([

@@ -465,7 +465,7 @@ describe('a wrong request is refused with a reason', () => {
 test('a field that is missing is called so', async () => {
   expect(await relay.post('/v1/resolve', { value: 'v' })).toMatchObject({
     status: 400,
-    body: { error: { message: 'key: it must be given' } },
+    body: { error: { message: 'key: is required' } },
   });
 });
 
@@ -536,7 +536,7 @@ describe('the sockets', () => {
     await relay.close();
     const longest = join(site.directory, 'a').padEnd(108, 'a');
     await expect(site.relay({ socket: `${longest.slice(0, -1)}é` })).rejects.toThrow(
-      'has 109 bytes, and that of a socket can have 108: choose a shorter one',
+      'has 109 bytes, but a socket path can have at most 108: choose a shorter one',
     );
     await site.relay({ socket: longest });
     expect(statSync(longest).isSocket()).toBe(true);

@@ -109,9 +109,9 @@ describe('a relay', () => {
   });
 
   test.each([
-    [{ sealed_for: [] }, 'it must name at least one reader'],
+    [{ sealed_for: [] }, 'must list at least one reader'],
     [{ sealed_for: 'db2' }, 'sealed_for'],
-    [{ sealed_for: ['db2'], request_id: 'a' }, 'a sealed value needs none'],
+    [{ sealed_for: ['db2'], request_id: 'a' }, 'must be omitted for a sealed value'],
   ])('refuses %j, and writes nothing', async (more, message) => {
     expect(await relay.post('/v1/resolve', { key, value: secret, ...more })).toMatchObject({
       status: 400,

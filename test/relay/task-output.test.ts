@@ -22,7 +22,7 @@ test.each([
   ['that is too deep', `{"id":7,"a":${'['.repeat(100)}${']'.repeat(100)},${sensitive}}`],
 ])('of an object %s, nothing is kept from its sensitive part on', (_, printed) => {
   for (const partLength of [1, 2, 5, 11, 1000]) {
-    const [before, note] = kept(printed, partLength).split('\n(the rest is not kept');
+    const [before, note] = kept(printed, partLength).split('\n(the remaining output is withheld');
     expect(before).toBe(printed.slice(0, printed.indexOf(sensitive)));
     expect(note).not.toContain('only-for-me');
   }

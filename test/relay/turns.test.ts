@@ -177,8 +177,8 @@ test('a waiter learns that an operator has removed its request', async () => {
 });
 
 test.each([
-  [{ pids: [] }, 'give a lifeline, or pids'],
-  [{ pid_namespace: 'pid:[1]' }, 'give a lifeline, or pids'],
+  [{ pids: [] }, 'pass a lifeline, or pids'],
+  [{ pid_namespace: 'pid:[1]' }, 'pass a lifeline, or pids'],
   [{ turn: 'a/b' }, 'one segment of a key'],
   [{ at_most: 0 }, 'at least 1'],
   [{ action: 'grab' }, 'action'],

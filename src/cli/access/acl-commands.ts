@@ -95,7 +95,7 @@ const readFileToApply = (file: string): PolicyDocument => {
     if (tls?.crl === undefined || isAbsolute(tls.crl)) continue;
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
-      `${file}: realms.${name}.tls.crl is ${tls.crl}: write its absolute path, which must be the same on all servers`,
+      `${file}: realms.${name}.tls.crl is ${tls.crl}: use an absolute path, which must be the same on all servers`,
     );
   }
   return document;
@@ -109,7 +109,7 @@ const policiesFor = async (environment: CommandEnvironment, options: PolicySourc
   await withClient(environment, options, async (client) => {
     state = await client.access({ timeoutMs });
   });
-  if (state === undefined) throw new Error('the server gave no answer');
+  if (state === undefined) throw new Error('the server did not respond');
   return compiled(await documentOf(state), 'the policies of the cluster');
 };
 
@@ -236,7 +236,7 @@ const upgrade = async (environment: CommandEnvironment, options: PolicySource): 
     }
     writeChanges(environment, changes);
     environment.stdout.write(
-      `${unchanged ? 'the policies have everything that this version needs' : done}\n`,
+      `${unchanged ? 'the policies already have all rules that this version needs' : done}\n`,
     );
   };
   const { policy: file } = options;
@@ -247,7 +247,7 @@ const upgrade = async (environment: CommandEnvironment, options: PolicySource): 
     await report(
       { file },
       changes,
-      `${visible(file)} is changed: restart the servers, or use futurestore acl apply`,
+      `updated ${visible(file)}: restart the servers, or run futurestore acl apply`,
     );
     return;
   }
@@ -290,7 +290,7 @@ const variablesOf = (texts: readonly string[]): Readonly<Record<string, string>>
   Object.fromEntries(
     texts.map((text) => {
       const at = text.indexOf('=');
-      if (at < 1) throw new UsageError(`--var ${JSON.stringify(text)} is not a variable: write name=value`);
+      if (at < 1) throw new UsageError(`--var ${JSON.stringify(text)} is not a variable: use name=value`);
       return [text.slice(0, at), text.slice(at + 1)];
     }),
   );
@@ -371,7 +371,9 @@ const instantPattern = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d
 const instantOf = (name: string, text: string): number => {
   const instant = instantPattern.test(text) ? Date.parse(text) : Number.NaN;
   if (Number.isSafeInteger(instant) && instant > 0) return instant;
-  throw new UsageError(`${name} ${JSON.stringify(text)} is not a time: write it like 2026-11-22T18:00:00Z`);
+  throw new UsageError(
+    `${name} ${JSON.stringify(text)} is not a time: use a format like 2026-11-22T18:00:00Z`,
+  );
 };
 
 /** Certificates and tokens name whole seconds. So 'now' does not revoke what was issued in this second. */
@@ -383,7 +385,7 @@ const issuedBeforeOf = (text: string, nowMs: number): number =>
 const revocationOf = async (who: string, options: RevocationOptions, nowMs: number): Promise<Revocation> => {
   const { serial, token, issuedBefore } = options;
   if ([serial, token, issuedBefore].filter((option) => option !== undefined).length > 1)
-    throw new UsageError('give one of --serial, --token and --issued-before');
+    throw new UsageError('use only one of --serial, --token and --issued-before');
   const principal: Principal | undefined = parsePrincipal(who);
   if (issuedBefore !== undefined) {
     const atMs = issuedBeforeOf(issuedBefore, nowMs);
@@ -393,17 +395,15 @@ const revocationOf = async (who: string, options: RevocationOptions, nowMs: numb
   if (serial === undefined && token === undefined) {
     if (principal !== undefined) return { kind: 'principal', ...principal };
     throw new UsageError(
-      `${who} is not a principal: write realm:name, or give --serial, --token or --issued-before`,
+      `${who} is not a principal: use realm:name, or add --serial, --token or --issued-before`,
     );
   }
   if (principal !== undefined)
-    throw new UsageError(`${who} is a principal: with --serial and --token, give only the realm`);
+    throw new UsageError(`${who} is a principal: with --serial or --token, specify only the realm`);
   if (token !== undefined) return { kind: 'token', realm: who, tokenId: token };
   const parsed = parseSerial(serial ?? '');
   if (parsed === undefined)
-    throw new UsageError(
-      `--serial ${JSON.stringify(serial)} is not a serial number: write it in hexadecimal`,
-    );
+    throw new UsageError(`--serial ${JSON.stringify(serial)} is not a serial number: use hexadecimal digits`);
   return { kind: 'certificate', realm: who, serial: parsed };
 };
 
@@ -418,7 +418,7 @@ const textOf = (revocation: Revocation): string => {
       return `token ${revocation.tokenId} of ${realm}`;
     case 'issued_before': {
       const whose = revocation.name === undefined ? realm : `${realm}:${revocation.name}`;
-      return `all of ${whose} issued before ${new Date(revocation.atMs).toISOString()}`;
+      return `every credential of ${whose} issued before ${new Date(revocation.atMs).toISOString()}`;
     }
     default:
       return revocation satisfies never;
@@ -448,7 +448,8 @@ const warnOfComing = (environment: CommandEnvironment, revocation: Revocation): 
   if (revocation.kind !== 'issued_before' || revocation.atMs <= secondOf(environment.now())) return;
   const instant = new Date(revocation.atMs).toISOString();
   environment.stderr.write(
-    `futurestore: ${instant} is in the future: certificates that are issued until then are revoked from the start, also those that futurestore cert makes now\n`,
+    `futurestore: ${instant} is in the future: every certificate issued before then is revoked from the start, ` +
+      'including those that futurestore cert issues now\n',
   );
 };
 
@@ -462,7 +463,8 @@ const warnOfOtherRealm = (
   if (node === undefined || isOfWholeRealm) return;
   const name = visible(node.name);
   environment.stderr.write(
-    `futurestore: the node ${name} is known as ${visible(node.realm)}:${name}, which this does not revoke: if you mean that node, name its realm\n`,
+    `futurestore: the node ${name} is known as ${visible(node.realm)}:${name}, which this does not revoke: ` +
+      'to revoke that node, specify its realm\n',
   );
 };
 

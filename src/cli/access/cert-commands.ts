@@ -1,4 +1,4 @@
-/** The commands cert, cert list and cert renew. They work on files, and need no running server. */
+/** The commands cert, cert list and cert renew. They operate on files and need no running server. */
 import { isIP } from 'node:net';
 import { relative, resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -32,7 +32,8 @@ const issue = async (environment: CommandEnvironment, name: string, options: Iss
   if (options.json === true) await writeJson(environment, issued);
   else {
     environment.stdout.write(
-      `${name} has a certificate, valid for ${leafDays(name)} days. Copy these to where it runs, and give its profile with --profile:\n` +
+      `Issued a certificate for ${name}, valid for ${leafDays(name)} days. Copy these files to its machine, ` +
+        'and pass the profile with --profile:\n' +
         issued.files.map((file) => `  ${file}\n`).join(''),
     );
   }
@@ -42,7 +43,7 @@ const issue = async (environment: CommandEnvironment, name: string, options: Iss
 export const checkedAlternativeName = (name: string): string => {
   if (/^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_.-]{0,248}[A-Za-z0-9])?$/.test(name) || isIP(name) !== 0) return name;
   throw new UsageError(
-    `--san ${JSON.stringify(name)} is not a host name or IP address: write it without port or brackets, such as agents.example.com`,
+    `--san ${JSON.stringify(name)} is not a host name or IP address: use a name such as agents.example.com, without port or brackets`,
   );
 };
 
@@ -68,7 +69,7 @@ const stateCell = (state: ValidityState, { fromMs, untilMs }: FoundCredential, n
     case 'expired':
       return `${roughly(nowMs - untilMs)} ago: renew it`;
     case 'not valid yet':
-      return `begins in ${roughly(fromMs - nowMs)}: check the clock`;
+      return `not valid for another ${roughly(fromMs - nowMs)}: check the clock`;
     default:
       return state satisfies never;
   }
@@ -126,11 +127,11 @@ interface RenewOptions extends DirectoryOptions {
 const nextSteps = (renewed: readonly RenewedFile[]): string => {
   const has = (kind: RenewedFile['kind']): boolean => renewed.some((one) => one.kind === kind);
   const steps = [
-    'Copy these files to where they are used. Running servers and relays take them up by themselves.',
+    'Copy these files to the machines that use them. Running servers and relays reload them automatically.',
     ...(has('authority')
       ? [
-          'Servers and agents need the new authority before the old one ends; what it has signed stays valid. Where policies',
-          'were applied to the whole cluster, apply them again with it (futurestore acl apply).',
+          'Servers and agents need the renewed CA before the old one expires; issued certificates stay valid. If policies',
+          'were applied to the whole cluster, apply them again with the renewed CA (futurestore acl apply).',
         ]
       : []),
   ];
@@ -144,7 +145,7 @@ const renew = async (
 ): Promise<void> => {
   const hosts = (options.san ?? []).map(checkedAlternativeName);
   if (subjects.length === 0 && (hosts.length > 0 || options.newKey === true))
-    throw new UsageError('name the servers or agents whose certificates are to change');
+    throw new UsageError('--san and --new-key require the names of the servers or agents to renew');
   const { renewed, outside } = await renewCredentials({
     directory: resolve(environment.workingDirectory, options.dir),
     workingDirectory: environment.workingDirectory,
@@ -168,13 +169,10 @@ const renew = async (
     `  ${file}  until ${instant(untilMs).slice(0, 10)}${key === undefined ? '' : ', with a new key:'}\n`,
     ...(key === undefined ? [] : [`  ${key}\n`]),
   ]);
-  const foreign = outside
-    .map((file) => `not renewed, since an outside authority signed it: ${file}\n`)
-    .join('');
+  const foreign = outside.map((file) => `not renewed, because an external CA signed it: ${file}\n`).join('');
   environment.stdout.write(
-    (renewed.length === 0
-      ? 'nothing had to be renewed\n'
-      : `renewed:\n${lines.join('')}${nextSteps(renewed)}`) + foreign,
+    (renewed.length === 0 ? 'nothing needs renewal\n' : `renewed:\n${lines.join('')}${nextSteps(renewed)}`) +
+      foreign,
   );
 };
 
@@ -200,7 +198,7 @@ export const addCertCommands = (program: Command, environment: CommandEnvironmen
     .action((name: string, _: unknown, command: Command) => issue(environment, name, optionsOf(command)));
   withDirectory(cert.command('list'))
     .description('list certificates and revocation lists, earliest expiry first')
-    .argument('[path...]', 'folders, certificates or server.yaml files (default: the cluster directory)')
+    .argument('[path...]', 'directories, certificates or server.yaml files (default: the cluster directory)')
     .action((paths: string[], _: unknown, command: Command) => list(environment, paths, optionsOf(command)));
   withDirectory(cert.command('renew'))
     .description('renew server and agent certificates, CAs and revocation lists')

@@ -1,4 +1,4 @@
-/** Finds the certificates and revocation lists in folders and files, for `cert list`. */
+/** Finds the certificates and revocation lists in directories and files, for `cert list`. */
 import type { Dirent } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, extname, join, resolve } from 'node:path';
@@ -95,7 +95,7 @@ const unreadable = (path: string, error: unknown): FuturestoreError => {
   const why = error instanceof Error && 'code' in error ? String(error.code) : String(error);
   return new FuturestoreError(
     'CONFIGURATION_INVALID',
-    `cannot read ${path} (${why}): name a folder or a file with certificates`,
+    `cannot read ${path} (${why}): specify a directory or a file that contains certificates`,
     { cause: error },
   );
 };

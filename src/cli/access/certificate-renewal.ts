@@ -1,6 +1,6 @@
 /**
- * Renews certificates, authorities and revocation lists in the directory that `init` made, for `cert renew`. What is
- * renewed keeps its file, its names and, unless told otherwise, its key.
+ * Renews certificates, CAs and revocation lists in the cluster directory, for `cert renew`. A renewed certificate keeps its
+ * file, its names and, by default, its key.
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -66,7 +66,9 @@ const ownAuthorities = async (directory: string): Promise<OwnAuthority[]> => {
 const credentialsOf = async ({ file, keyFile }: OwnAuthority): Promise<Credentials> => {
   if (existsSync(keyFile))
     return { certificate: await readClusterFile(file), privateKey: await readFile(keyFile, 'utf8') };
-  throw refuse(`the authority's private key is not here (${keyFile}): run this where the key is kept`);
+  throw refuse(
+    `the CA's private key (${keyFile}) is missing: run this command on the machine that has the key`,
+  );
 };
 
 /** The certificates in a server's directory: `init` names them server.pem and peer.pem. */
@@ -113,14 +115,14 @@ const commonNameIn = async (file: string): Promise<string | undefined> => {
 };
 
 const listingAll = (directory: string): string =>
-  `futurestore cert list --dir ${shellWord(directory)} names them all`;
+  `list the certificates with futurestore cert list --dir ${shellWord(directory)}`;
 
 const filesOf = async (request: RenewalRequest, subject: string): Promise<readonly string[]> => {
   const { directory, workingDirectory } = request;
   if (subject.includes('/')) {
     const candidates = [resolve(workingDirectory, subject), resolve(directory, subject)];
     const file = candidates.find((candidate) => existsSync(candidate));
-    if (file === undefined) throw refuse(`there is no file ${subject}: ${listingAll(directory)}`);
+    if (file === undefined) throw refuse(`${subject} does not exist: ${listingAll(directory)}`);
     return [file];
   }
   if (subject === administratorName) return [join(directory, `${administratorName}.pem`)];
@@ -128,11 +130,11 @@ const filesOf = async (request: RenewalRequest, subject: string): Promise<readon
   const server = await filesOfServer(directory, subject);
   if (existsSync(agent)) {
     if (server.length === 0) return [agent];
-    throw refuse(`${subject} is a server and an agent: name the file, such as ${agent}`);
+    throw refuse(`${subject} is both a server and an agent: specify the file, such as ${agent}`);
   }
   if (server.length > 0) return server;
   throw refuse(
-    `${directory} has no certificate of a server or agent ${JSON.stringify(subject)}: ${listingAll(directory)}`,
+    `${directory} has no certificate for a server or agent named ${JSON.stringify(subject)}: ${listingAll(directory)}`,
   );
 };
 
@@ -257,12 +259,12 @@ export const renewCredentials = async (request: RenewalRequest): Promise<Renewal
     .sort((a, b) => Number(b.kind === 'authority') - Number(a.kind === 'authority'));
   if (subjects.length > 0 && parts.length === 0) {
     throw refuse(
-      `no authority of ${directory} has signed ${outside.join(', ')}: have it renewed by the authority that did`,
+      `no CA in ${directory} signed ${outside.join(', ')}: have it renewed by the CA that issued it`,
     );
   }
   const nameless = parts.find(({ kind }) => kind !== 'certificate');
   if (hosts.length > 0 && nameless !== undefined)
-    throw refuse(`${nameless.file} is no certificate of a server or agent, so it can have no further names`);
+    throw refuse(`${nameless.file} is not a server or agent certificate, so names cannot be added to it`);
   for (const { authority } of parts) await credentialsOf(authority);
   const renewed: RenewedFile[] = [];
   for (const part of parts) renewed.push(await renewPart(part, request));

@@ -1,2 +1,2 @@
-/** How a server's warning starts if its managed policy file differs from the policies that were applied to the cluster. */
+/** The start of the warning that a server's managed policy file differs from the applied policies. `acl apply` matches on it. */
 export const driftWarningStart = 'the applied policies differ from the managed file';

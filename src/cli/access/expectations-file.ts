@@ -1,4 +1,4 @@
-/** Reads the file of `acl test`: a list of what principals should be allowed or denied. */
+/** Reads the input of `acl test`: a list of operations that principals should be allowed or denied. */
 import * as v from 'valibot';
 import type { YamlFile } from '../../lib/text/index.ts';
 import { parseYaml, placeOfPath, YamlError } from '../../lib/text/index.ts';

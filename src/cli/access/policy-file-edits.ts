@@ -1,4 +1,4 @@
-/** Makes the changes of `acl upgrade` and `user` in the text of a policy file. Comments stay. */
+/** Edits the text of a policy file for `acl upgrade` and `user`, preserving comments. */
 import { isScalar, isSeq, parseDocument } from 'yaml';
 import { isBindingOf, missingPatterns, roleRules, withRole } from '../../protocol/scopes/index.ts';
 import type { PolicyDocument, Principal, Role } from '../../protocol/scopes/index.ts';

@@ -1,6 +1,4 @@
-/**
- * Compares a running server's policy file with the policies of its cluster, and applies the file when the server's own shell asks for it.
- */
+/** Compares a running server's policy file with the cluster's policies, and applies the file for `acl recover`. */
 import {
   policyChanges,
   canonicalJson,
@@ -76,13 +74,14 @@ export class PolicyFileKeeper {
         : [];
       if (changes.length > 0)
         warnings.push(
-          `${driftWarningStart} ${policyFile}, so that file is ignored, and an administrator who is removed there keeps all rights: ` +
-            `to apply the file, run futurestore acl recover --config ${file} on this server`,
+          `${driftWarningStart} ${policyFile}, so that file is ignored, ` +
+            'and an administrator who is removed from it keeps all permissions: to apply the file, ' +
+            `run futurestore acl recover --config ${file} on this server`,
         );
     } catch (error) {
       warnings.push(error instanceof Error ? error.message : String(error));
     }
-    for (const problem of warnings) this.#logger.warn({ problem }, 'the policy file is not in force');
+    for (const problem of warnings) this.#logger.warn({ problem }, 'the policy file is not in effect');
     this.#compared = { version, applied, atMs, warnings };
     return warnings;
   }
@@ -117,7 +116,7 @@ export class PolicyFileKeeper {
     this.#waiting.delete(request);
     if (answer.kind === 'access_changed') return { changes, revision: answer.revision };
     if (answer.kind === 'failed') throw new FuturestoreError(answer.failure.code, answer.failure.message);
-    throw new Error(`the policies were answered with ${answer.kind}`);
+    throw new Error(`unexpected response to applying the policies: ${answer.kind}`);
   }
 
   #started(): Port {

@@ -1,4 +1,4 @@
-/** Gets a person's certificate from the Puppet CA on this machine. */
+/** Gets a user's certificate from the Puppet CA on this machine. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';

@@ -1,6 +1,7 @@
 /**
- * How `acl recover` talks to its server: over the admin port, since policies may have closed every other way. Any local user can reach
- * that port, so a request is signed with the server's peer key. Anyone who can read that key can act as a server anyway.
+ * Requests from `acl recover` to its server. They use the admin port, because the policies may have locked everyone out. Any
+ * local user can reach that port, so each request is signed with the server's peer key. Anyone who can read that key can
+ * already act as a server.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { request } from 'node:http';
@@ -43,7 +44,7 @@ export const recoveryActions = (
       async (authorization) => {
         if (!isSigned(configuration, pathOf(action), authorization)) {
           const message =
-            "the request is not signed with this server's key: use the server.yaml of the server that listens there";
+            "the request is not signed with this server's key: use the server.yaml of the server that listens on this address";
           return { status: 403, body: { failure: { code: 'ACCESS_REFUSED', message } } };
         }
         try {
@@ -76,14 +77,14 @@ export const askServer = async (
       response.resume();
       reject(
         unavailable(
-          `answered with HTTP ${String(response.statusCode)}: see its log, and restart it if it runs an older version`,
+          `returned HTTP ${String(response.statusCode)}: see its log, and restart it if it runs an older version`,
         ),
       );
     })
       .on('error', (error) =>
         reject(
           unavailable(
-            `does not answer (${error.message}): run this on the server's machine, while the server is running`,
+            `does not respond (${error.message}): run this command on the server's machine, while the server is running`,
           ),
         ),
       )

@@ -1,4 +1,4 @@
-/** Takes revoked certificates out of the store, so that nobody seals values for them any more. */
+/** Removes revoked certificates from the store, so that values are no longer sealed for them. */
 import { isRevokedBy, publisherOf } from '../../client/sealed/index.ts';
 import { listAll } from '../../orchestration/operations/index.ts';
 import { hasErrorCode } from '../../protocol/index.ts';

@@ -1,4 +1,4 @@
-/** Adds and removes people: a certificate in a profile of one file, and a role in the policies. */
+/** Adds and removes users. Each has a single-file profile with a certificate, and a role in the policies. */
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -51,12 +51,14 @@ const siteOf = (environment: CommandEnvironment, name: string, options: UserOpti
   if (own === undefined) {
     if (profile === machineProfile) return { kind: 'puppet', profile };
     throw new UsageError(
-      `${directory} is not a directory that futurestore init made: name it with --dir, or run this as root on the Puppet server`,
+      `${directory} is not a cluster directory created by futurestore init: specify one with --dir, ` +
+        'or run this command as root on the Puppet server',
     );
   }
   if (name === administratorName || existsSync(join(own, 'agents', `${name}.yaml`)))
     throw new UsageError(
-      `${name} is the name of ${name === administratorName ? 'the first administrator' : 'an agent'}: choose another one, or change its binding with futurestore acl apply`,
+      `${name} is the name of ${name === administratorName ? 'the first administrator' : 'an agent'}: ` +
+        'choose another name, or change its binding with futurestore acl apply',
     );
   return { kind: 'own', profile, directory: own };
 };
@@ -68,7 +70,7 @@ const realmOf = ({ realms }: PolicyDocument, authority: string): string => {
   if (found !== undefined) return found[0];
   throw new FuturestoreError(
     'CONFIGURATION_INVALID',
-    "no realm names people by the CN of certificates from ca/agents.pem: give this cluster's directory with --dir",
+    "no realm identifies users by the CN of certificates from ca/agents.pem: specify this cluster's directory with --dir",
   );
 };
 
@@ -180,8 +182,9 @@ export const addUser = async (
   environment.stdout.write(
     (hiera === undefined
       ? `${name} is now ${what}.\n`
-      : `${name} is ${what} once you list that name in ${hiera} in Hiera, and the servers' agents have run.\n`) +
-      `Give ${name} this file, which contains a private key, to be named with --profile or ${profileVariable}:\n  ${visible(file)}\n`,
+      : `${name} becomes ${what} once you add the name to ${hiera} in Hiera and Puppet has run on the servers.\n`) +
+      `Give ${name} this profile, for use with --profile or ${profileVariable}. It contains a private key:\n` +
+      `  ${visible(file)}\n`,
   );
 };
 
@@ -194,7 +197,10 @@ export const removeUser = async (
   const site = siteOf(environment, name, options);
   if (site.kind === 'puppet')
     throw new UsageError(
-      `Puppet manages the users here: remove ${name} from ${hieraKeyOf('admin')} or ${hieraKeyOf('viewer')} in Hiera, and run puppetserver ca clean --certname ${name}. To cut the access at once, run futurestore acl revoke puppet:${name}`,
+      "Puppet manages this cluster's users: " +
+        `remove ${name} from ${hieraKeyOf('admin')} or ${hieraKeyOf('viewer')} in Hiera, ` +
+        `and run puppetserver ca clean --certname ${name}. To revoke access immediately, ` +
+        `run futurestore acl revoke puppet:${name}`,
     );
   await withClient(environment, { ...options, profile: site.profile }, async (client) => {
     const user = await changeRole(environment, {
@@ -208,8 +214,6 @@ export const removeUser = async (
     const { revision } = await client.revoke({ kind: 'principal', ...user }, { timeoutMs });
     if (options.json === true) await writeJson(environment, { name, revision });
     else
-      environment.stdout.write(
-        `${name} is removed, and ${user.realm}:${name} is revoked (revision ${revision})\n`,
-      );
+      environment.stdout.write(`removed ${name} and revoked ${user.realm}:${name} (revision ${revision})\n`);
   });
 };

@@ -28,7 +28,7 @@ export const plannedCluster = (environment: CommandEnvironment, directory: strin
   // A single server may have several names.
   if (servers > 1 && hosts.length > 1 && hosts.length !== servers)
     throw new UsageError(
-      `--host names ${hosts.length} hosts for ${servers} servers: name one for each server, or one for all`,
+      `--host lists ${hosts.length} hosts for ${servers} servers: specify one for each server, or one for all`,
     );
   return {
     directory: resolve(environment.workingDirectory, directory),
@@ -43,7 +43,7 @@ export const plannedCluster = (environment: CommandEnvironment, directory: strin
 export const checkedHost = (host: string): string => {
   if (/^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$/.test(host) || isIP(host) !== 0) return host;
   throw new UsageError(
-    `--host ${JSON.stringify(host)} is not a host name or IP address: write it without port or brackets`,
+    `--host ${JSON.stringify(host)} is not a host name or IP address: omit any port or brackets`,
   );
 };
 
@@ -60,7 +60,7 @@ const init = async (
 ): Promise<void> => {
   const absolute = (file: string): string => resolve(environment.workingDirectory, file);
   if (options.puppetCrl !== undefined && options.puppetCa === undefined)
-    throw new UsageError('--puppet-crl is the list of a CA: name the CA, too, with --puppet-ca FILE');
+    throw new UsageError('--puppet-crl requires --puppet-ca FILE');
   const puppetCa =
     options.puppetCa &&
     readPuppetCa(absolute(options.puppetCa), options.puppetCrl && absolute(options.puppetCrl));
@@ -72,15 +72,17 @@ const init = async (
   }
   const servers = made.serverConfigurations.map((file) => `  futurestore server --config ${file}\n`).join('');
   environment.stdout.write(
-    `made cluster ${made.clusterId}: its certificates are valid for ${leafDaysMin} to ${leafDaysMax} days, its authorities for ${authorityDays}\n` +
-      `start its servers:\n${servers}` +
-      `then, with the administrator's profile:\n  futurestore status --profile ${made.adminProfile}\n`,
+    `created cluster ${made.clusterId}: its certificates are valid for ${leafDaysMin} to ${leafDaysMax} days, ` +
+      `its CAs for ${authorityDays} days\n` +
+      'start its servers:\n' +
+      `${servers}then, with the administrator's profile:\n` +
+      `  futurestore status --profile ${made.adminProfile}\n`,
   );
   if (puppetCa === undefined || puppetCa === '') return;
   environment.stdout.write(
     puppetCa.list === undefined
-      ? `nodes that Puppet's CA revokes are still let in, because there is no list of them: give it with --puppet-crl FILE\n`
-      : `ca/puppet-crl.pem is a copy of the list of revoked nodes: replace it every hour on each server (docs/guides/identity.md)\n`,
+      ? "no revocation list was found, so nodes that Puppet's CA revokes can still connect: specify the list with --puppet-crl FILE\n"
+      : "ca/puppet-crl.pem is a copy of Puppet's revocation list: refresh it every hour on each server (docs/guides/identity.md)\n",
   );
 };
 

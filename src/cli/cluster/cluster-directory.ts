@@ -1,4 +1,4 @@
-/** Makes the directory of a new cluster (`init`), and adds certificates of agents to it (`cert`). */
+/** Creates the directory of a new cluster (`init`), and issues agent certificates in it (`cert`). */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
@@ -204,7 +204,7 @@ export const checkName = (name: string): void => {
   if (name.length > commonNameLengthMax) {
     throw new FuturestoreError(
       'INVALID_ARGUMENT',
-      `the name has ${name.length} characters: a certificate's common name has at most ${commonNameLengthMax}`,
+      `the name has ${name.length} characters, but a certificate's common name can have at most ${commonNameLengthMax}`,
     );
   }
 };
@@ -274,7 +274,8 @@ const reissueAdmin = async (
   if (!request.reissue) {
     throw new FuturestoreError(
       'INVALID_ARGUMENT',
-      `the name ${administratorName} is reserved, since policy.yaml gives it all rights. Choose another name, or renew the administrator's own certificate with --force-reissue`,
+      `the name ${administratorName} is reserved, because policy.yaml gives it all permissions. Choose another name, ` +
+        "or reissue the administrator's certificate with --force-reissue",
     );
   }
   await writeAdmin(request.directory, endpoints, authority, request.nowMs);

@@ -36,7 +36,7 @@ export const readClusterFile = async (path: string): Promise<string> => {
   } catch (error) {
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
-      `cannot read ${path}: give the directory that futurestore init made (with --dir, or with --authorities for a restore)`,
+      `cannot read ${path}: specify the directory that futurestore init created (with --dir, or with --authorities for a restore)`,
       { cause: error },
     );
   }

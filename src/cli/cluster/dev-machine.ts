@@ -1,4 +1,4 @@
-/** What `dev` needs of this machine: processes, ports and time. Tests replace it. */
+/** The processes, ports and timers that `dev` uses. Tests replace them. */
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -10,7 +10,7 @@ import type { HostAndPort } from '../configuration/scalars.ts';
 
 export interface DaemonProcess {
   readonly pid: number;
-  /** Resolves when the process has ended, with 'exit code 1' or 'signal SIGKILL'. */
+  /** Resolves when the process has ended, with 'code 1' or 'signal SIGKILL'. */
   readonly ended: Promise<string>;
   signal(name: 'SIGTERM' | 'SIGKILL'): void;
 }
@@ -54,7 +54,7 @@ const launch: Machine['launch'] = (args, variables, logFile) => {
   const ended = new Promise<string>((resolve) => {
     child.once('error', (error) => resolve(error.message));
     child.once('exit', (code, signal) =>
-      resolve(signal === null ? `exit code ${code ?? 'unknown'}` : `signal ${signal}`),
+      resolve(signal === null ? `code ${code ?? 'unknown'}` : `signal ${signal}`),
     );
   });
   return { pid: child.pid ?? 0, ended, signal: (name) => void child.kill(name) };

@@ -112,8 +112,9 @@ const refuseIfTaken = async (
     );
   }
   throw new Error(
-    `cannot listen on ${taken.join(', ')}: stop what uses it (perhaps this very cluster, started before), ` +
-      `or make a cluster on other ports with futurestore dev --dir OTHER --port N`,
+    `cannot listen on ${taken.join(', ')}: ` +
+      'stop the process that uses the port (possibly an earlier futurestore dev), ' +
+      'or create a cluster on other ports with futurestore dev --dir OTHER --port N',
   );
 };
 
@@ -133,7 +134,7 @@ const whenReady = async (
       const last = machine.lastLine(logFile);
       if (endsRemoved(last)) return;
       deaths.push(
-        `${configuration.self.name} ended with ${how}${last === undefined ? '' : `: ${oneLine(last)}`} (the whole log: ${logFile})`,
+        `${configuration.self.name} exited with ${how}${last === undefined ? '' : `: ${oneLine(last)}`} (full log: ${logFile})`,
       );
     });
   }
@@ -180,11 +181,10 @@ const describe = (
     ]),
   );
   const profile = profileOption(workingDirectory, directory);
-  if (dashboard !== undefined)
-    stdout.write(`\nWhat is wrong now, and what to do about it:\n  ${dashboard.newLink()}\n`);
+  if (dashboard !== undefined) stdout.write(`\nDashboard:\n  ${dashboard.newLink()}\n`);
   if (demo !== undefined) return describeDemo(environment, demo, profile);
   stdout.write(
-    `\nIn another terminal, wait for a value, give it, and look at the cluster:\n` +
+    `\nIn another terminal, wait for a value, publish it, and check the cluster:\n` +
       `  npx futurestore await nodes/web1/out/url${profile}\n` +
       `  npx futurestore resolve nodes/web1/out/url http://web1:8080${profile}\n` +
       `  npx futurestore status${profile}\n\nCtrl-C stops all servers.\n`,
@@ -207,7 +207,7 @@ const stopAll = async (
   giveUp.abort();
   if (stopped) return;
   environment.stderr.write(
-    `futurestore: some processes did not stop within ${stopTimeoutMs / 1000} s and are killed\n`,
+    `futurestore: killing the processes that did not stop within ${stopTimeoutMs / 1000} s\n`,
   );
   for (const { process } of running) process.signal('SIGKILL');
   await all;
@@ -226,7 +226,9 @@ const whileRunning = async (
     if (stopping) return;
     if (endsRemoved(machine.lastLine(logFile))) tellRemoved(environment, configuration);
     else
-      environment.stderr.write(`futurestore: ${configuration.self.name} ended with ${how}: see ${logFile}\n`);
+      environment.stderr.write(
+        `futurestore: ${configuration.self.name} exited with ${how}: see ${logFile}\n`,
+      );
   });
   const interrupted = new Promise<'interrupted'>((resolve) => {
     if (interruption.aborted) resolve('interrupted');
@@ -235,7 +237,7 @@ const whileRunning = async (
   const end = await Promise.race([interrupted, Promise.all(deaths)]);
   stopping = true;
   if (end !== 'interrupted')
-    throw new Error('all servers have ended: see their log files, then run dev again');
+    throw new Error('all servers have exited: see their log files, then run dev again');
 };
 
 /** The cluster is useful without a dashboard, too. */
@@ -251,7 +253,7 @@ const openDashboard = async (
     );
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    environment.stderr.write(`futurestore: there is no dashboard: ${oneLine(why)}\n`);
+    environment.stderr.write(`futurestore: cannot start the dashboard: ${oneLine(why)}\n`);
     return undefined;
   }
 };
@@ -274,7 +276,7 @@ export const runDevelopmentCluster = async (
   const interruption = environment.interruption();
   if (!isInitialized(directory)) {
     const made = await initCluster(plan);
-    environment.stdout.write(`Made cluster ${made.clusterId} in ${directory}.\n`);
+    environment.stdout.write(`Created cluster ${made.clusterId} in ${directory}.\n`);
   }
   const servers = withoutReplaced(environment, readServers(directory));
   if (countChosen && servers.length !== plan.servers) {

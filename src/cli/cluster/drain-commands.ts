@@ -35,7 +35,7 @@ const graceOf = async ({ grace }: GraceOptions): Promise<{ readonly graceMs?: nu
   const given = await optionalDuration('graceMs', '--grace', grace);
   if ((given.graceMs ?? 0) <= limits.departureGraceMsMax) return given;
   throw new UsageError(
-    `--grace is ${grace ?? ''}: give at most ${formatDuration(limits.departureGraceMsMax)}`,
+    `--grace is ${grace ?? ''}: the maximum is ${formatDuration(limits.departureGraceMsMax)}`,
   );
 };
 
@@ -44,20 +44,20 @@ const seconds = (ms: number): string => (ms < 1000 ? `${ms} ms` : `${Math.round(
 const agentsText = (count: number): string => (count === 1 ? '1 agent' : `${count} agents`);
 
 const leaderText = ({ leader, member }: DrainStanding, { members }: MemberList): string => {
-  if (leader === undefined) return 'it knows no leader';
+  if (leader === undefined) return 'no leader is known';
   const name = members.find(({ id }) => id === leader)?.name ?? '';
   return leader === member
-    ? 'it still leads, because no other server can now, and hands over as soon as one can'
-    : `${titleOf({ id: leader, name })} leads`;
+    ? 'it remains the leader until another server can take over'
+    : `the leader is ${titleOf({ id: leader, name })}`;
 };
 
 const departureText = ({ agents, graceMs }: DrainStanding): string => {
-  if (agents === 0) return 'it has none';
-  return `its ${agentsText(agents)} ${agents === 1 ? 'leaves' : 'leave'} within ${seconds(graceMs)}`;
+  if (agents === 0) return 'none are connected';
+  return `${agentsText(agents)} will move within ${seconds(graceMs)}`;
 };
 
 const stillThere = (count: number): string =>
-  `${agentsText(count)} ${count === 1 ? 'is' : 'are'} still there`;
+  `${agentsText(count)} ${count === 1 ? 'is' : 'are'} still connected`;
 
 /** TIMED_OUT if the server still has agents after `waitMs`. */
 const waitUntilEmpty = async (
@@ -85,7 +85,7 @@ const waitUntilEmpty = async (
     await deadline.pause();
   }
   const now = left === undefined ? '' : `: ${stillThere(left)}`;
-  throw await failure('TIMED_OUT', `server ${member} is drained, but not empty within ${waitMs} ms${now}`);
+  throw await failure('TIMED_OUT', `server ${member} did not finish draining within ${waitMs} ms${now}`);
 };
 
 const drain = async (environment: CommandEnvironment, who: string, options: DrainOptions): Promise<void> => {
@@ -93,7 +93,7 @@ const drain = async (environment: CommandEnvironment, who: string, options: Drai
   const grace = await graceOf(options);
   const end = options.end === true;
   if (end && (options.grace ?? options.wait) !== undefined)
-    throw new UsageError('--end takes effect at once: leave out --grace and --wait');
+    throw new UsageError('--end takes effect immediately: omit --grace and --wait');
   await withClient(environment, options, async (client) => {
     const list = await client.members(deadline.left);
     const target = memberCalled(list, who);
@@ -114,9 +114,9 @@ const drain = async (environment: CommandEnvironment, who: string, options: Drai
     }
     const title = titleOf(target);
     const text = end
-      ? `${title} takes agents: it has ${standing.agents === 0 ? 'none' : standing.agents} now, see futurestore rebalance`
-      : `${title} takes no agents: ${departureText(standing)}; ${leaderText(standing, list)}`;
-    environment.stdout.write(options.wait === true ? `${text}\nall have left\n` : `${text}\n`);
+      ? `${title} accepts agents again (${standing.agents === 0 ? 'none' : standing.agents} connected): see futurestore rebalance`
+      : `${title} no longer accepts agents: ${departureText(standing)}; ${leaderText(standing, list)}`;
+    environment.stdout.write(options.wait === true ? `${text}\nall agents have left\n` : `${text}\n`);
   });
 };
 
@@ -137,8 +137,8 @@ const rebalance = async (environment: CommandEnvironment, options: GraceOptions)
     const moving = servers.reduce((sum, share) => sum + share.moving, 0);
     environment.stdout.write(
       moving === 0
-        ? 'no agent has to move\n'
-        : `${agentsText(moving)} ${moving === 1 ? 'moves' : 'move'} within ${seconds(graceMs)}\n`,
+        ? 'no agents need to move\n'
+        : `${agentsText(moving)} will move within ${seconds(graceMs)}\n`,
     );
   });
 };

@@ -1,6 +1,6 @@
 /**
- * Finds what an interrupted `member replace` has left: the cluster has the new server in the place of the old one, but the
- * command did not get the answer, and has made no files. Repeated, it must go on, although the old server is no member any more.
+ * Detects an interrupted `member replace`: the cluster has replaced the old server, but the command missed the response and
+ * created no files. Repeating the command must resume the work, although the old server is no longer a member.
  */
 import { existsSync } from 'node:fs';
 import type { Member, MemberList } from '../../protocol/index.ts';

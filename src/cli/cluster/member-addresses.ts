@@ -1,7 +1,4 @@
-/**
- * Chooses the addresses of a new server: those that the user gives, else those of the server it replaces, else free
- * ones.
- */
+/** Chooses a new server's addresses: those that the user specifies, else those of the replaced server, else free ones. */
 import type { Member } from '../../protocol/index.ts';
 import { formatHostAndPort, parseHostAndPort } from '../../protocol/index.ts';
 import { portStride } from './cluster-directory.ts';
@@ -47,7 +44,7 @@ const hostBeside = (members: readonly Member[]): string => {
   const [first] = hosts;
   if (first !== undefined && hosts.every(isLoopback)) return first;
   throw new UsageError(
-    `--host is missing: the servers are on ${[...new Set(hosts)].join(', ')}; name the host of the new one`,
+    `--host is required: the servers are on ${[...new Set(hosts)].join(', ')}; specify the host of the new server`,
   );
 };
 
@@ -63,7 +60,8 @@ const freePort = (members: readonly Member[]): number => {
   const isFree = (port: number): boolean =>
     [0, 1, 2].every((offset) => !taken.has(port + offset * portStride));
   let port = Math.min(...members.map((member) => agentsOf(member)?.port ?? Infinity));
-  if (port === Infinity) throw new UsageError('--port is missing, and no server has told its own port');
+  if (port === Infinity)
+    throw new UsageError('--port is required, because no server has reported its own port');
   while (!isFree(port)) port += 1;
   return port;
 };

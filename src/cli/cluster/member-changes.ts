@@ -1,4 +1,4 @@
-/** What the commands about members share: finding the member that is meant, and waiting for a change. */
+/** Shared by the member commands: finds a member by id or name, and waits for a membership change. */
 import { hasErrorCode } from '../../protocol/index.ts';
 import type { Member, MemberList } from '../../protocol/index.ts';
 import { failure } from '../command/command-options.ts';
@@ -22,11 +22,11 @@ export const memberCalled = ({ members }: MemberList, who: string): Member => {
   if (first !== undefined && named.length === 1) return first;
   if (first !== undefined) {
     throw new UsageError(
-      `${named.length} servers are called ${visible(who)}: say which by its id, ${named.map(({ id }) => id).join(' or ')}`,
+      `${named.length} servers are named ${visible(who)}: specify one by its id, ${named.map(({ id }) => id).join(' or ')}`,
     );
   }
   throw new UsageError(
-    `no server is called ${visible(who)}: there are ${members.map((member) => `${member.id} (${visible(member.name)})`).join(', ')}`,
+    `no server is named ${visible(who)}: the members are ${members.map((member) => `${member.id} (${visible(member.name)})`).join(', ')}`,
   );
 };
 
@@ -91,6 +91,7 @@ const pollMembers = async (
   const now = list === undefined ? '' : `: ${describe(list)}`;
   throw await failure(
     'TIMED_OUT',
-    `the change is in the log, but was not carried out within ${deadline.timeoutMs} ms${now}; this happens as soon as a majority agrees, see futurestore member list`,
+    `the change is in the log, but did not complete within ${deadline.timeoutMs} ms${now}; ` +
+      'it completes as soon as a majority agrees: see futurestore member list',
   );
 };

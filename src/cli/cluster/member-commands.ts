@@ -69,7 +69,7 @@ const placeOf = (environment: CommandEnvironment, options: PlaceOptions): Place 
   }
   if (peers === undefined || agents === undefined || (dir ?? host ?? port) !== undefined) {
     throw new UsageError(
-      'give --dir (with --host and --port) to have the files of the server made, or --peers and --agents if you make them yourself',
+      "use --dir (with --host and --port) to generate the server's files, or --peers and --agents if you create them yourself",
     );
   }
   return { kind: 'elsewhere', peersAddress: peers, agentsUrl: agents };
@@ -132,11 +132,11 @@ const add = async (environment: CommandEnvironment, name: string, options: Place
       return;
     }
     environment.stdout.write(
-      `${titleOf({ id: joined.member, name })} was added as a learner: it gets all data, and does not vote\n`,
+      `${titleOf({ id: joined.member, name })} was added as a learner: it replicates all data, but does not vote\n`,
     );
     writeInstructions(environment, joined);
     environment.stdout.write(
-      `when it runs, make it a voter:\n  futurestore member promote ${joined.member}\n`,
+      `once it is running, promote it to a voter:\n  futurestore member promote ${joined.member}\n`,
     );
   });
 };
@@ -211,7 +211,7 @@ const promote = async (
       );
     }
     const text = options.wait
-      ? `${titleOf(target)} is a voter now`
+      ? `${titleOf(target)} is now a voter`
       : `${titleOf(target)} will become a voter`;
     await writeDone(environment, options, { member: target.id, name: target.name, done: options.wait }, text);
   });
@@ -253,9 +253,12 @@ const remove = async (
     const unused = uselessPart(dirname(profile), target.id);
     const left = options.wait ? await leaveEndpoint(profile, target, present) : '';
     const others = present.members.filter(({ id, wanted }) => id !== target.id && wanted !== 'removed');
-    const hiera = isSite ? `\nPuppet manages this cluster. Write in Hiera:\n${serversInHiera(others)}` : '';
+    const hiera = isSite
+      ? `\nPuppet manages this cluster. Set this in Hiera:\n${serversInHiera(others)}`
+      : '';
     const text = options.wait
-      ? `${titleOf(target)} is no longer a member, and its process ends by itself\nnever start it again${unused}${left}${hiera}`
+      ? `${titleOf(target)} is no longer a member, and its process exits automatically\n` +
+        `never start it again${unused}${left}${hiera}`
       : `${titleOf(target)} will be removed${hiera}`;
     await writeDone(environment, options, { member: target.id, name: target.name, done: options.wait }, text);
   });
@@ -277,7 +280,7 @@ const leaveEndpoint = async (
     return '';
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    return `\ntake ${agentsUrl} out of the endpoints of ${profile}, which could not be changed: ${why}`;
+    return `\nremove ${agentsUrl} from the endpoints in ${profile}, which could not be updated: ${why}`;
   }
 };
 
@@ -345,7 +348,7 @@ const replace = async (
       await writeJson(environment, { ...joinedAsJson(joined), replaces: target.id, done: options.wait });
     } else if (options.wait) {
       environment.stdout.write(
-        `${titleOf({ id: joined.member, name: joined.name })} is a voter now, and ${titleOf(target)} is no longer a member\n`,
+        `${titleOf({ id: joined.member, name: joined.name })} is now a voter, and ${titleOf(target)} is no longer a member\n`,
       );
     }
   });
@@ -370,7 +373,9 @@ const transferLeader = async (
     const name = present.members.find(({ id }) => id === leader)?.name ?? '';
     if (options.json === true) await writeJson(environment, { leader, name });
     else
-      environment.stdout.write(`${titleOf({ id: leader, name })} leads ${isLeading ? 'already' : 'now'}\n`);
+      environment.stdout.write(
+        `${titleOf({ id: leader, name })} is ${isLeading ? 'already' : 'now'} the leader\n`,
+      );
   });
 };
 
@@ -400,7 +405,7 @@ export const addMemberCommands = (program: Command, environment: CommandEnvironm
     .action((options: ClientOptions) => list(environment, options));
   withPlace(clientCommand(member, 'add'))
     .description('add a server as a learner, and create its directory')
-    .argument('<name>', 'the name of the new server, which is the CN of its certificate for other servers')
+    .argument('<name>', 'the name of the new server, which is the CN of its peer certificate')
     .action((name: string, options: PlaceOptions) => add(environment, name, options));
   withWait(clientCommand(member, 'promote'))
     .description('promote a learner to a voter once it has caught up')

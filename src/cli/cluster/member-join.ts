@@ -1,4 +1,4 @@
-/** Adds a new server to a running cluster: gets its id from the cluster, and makes its directory beside the others. */
+/** Adds a server to a running cluster: gets its id from the cluster, and creates its directory next to the others. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Member, MemberList } from '../../protocol/index.ts';
@@ -57,7 +57,7 @@ export interface Joined {
 const checkedName = (name: string): string => {
   if (isMemberName(name)) return name;
   throw new UsageError(
-    `${JSON.stringify(name)} is not a name for a server: write 1 to 64 letters, digits, '.', '_' or '-', beginning with a letter or digit`,
+    `${JSON.stringify(name)} is not a valid server name: use 1 to 64 letters, digits, '.', '_' or '-', starting with a letter or digit`,
   );
 };
 
@@ -110,9 +110,9 @@ const joinFromElsewhere = async (
 ): Promise<Joined> => {
   const { peersAddress, agentsUrl } = place;
   if (!isPeersAddress(peersAddress))
-    throw new UsageError(`--peers ${JSON.stringify(peersAddress)} is not an address: write host:port`);
+    throw new UsageError(`--peers ${JSON.stringify(peersAddress)} is not an address: use host:port`);
   if (!isAgentsUrl(agentsUrl))
-    throw new UsageError(`--agents ${JSON.stringify(agentsUrl)} is not an address: write wss://host:port`);
+    throw new UsageError(`--agents ${JSON.stringify(agentsUrl)} is not an address: use wss://host:port`);
   const { name } = request;
   const member = await ask(client, request, place);
   const members = [
@@ -132,7 +132,7 @@ const joinFromElsewhere = async (
       place.kind === 'puppet'
         ? puppetSteps(members, name, request.replaced)
         : [
-            `make its certificates (the one for other servers has the CN ${name}) and a server.yaml like that of the others, with`,
+            `create its certificates (the peer certificate needs the CN ${name}) and a server.yaml like those of the other servers, with`,
             'cluster:',
             '  members:',
             ...lines,
@@ -202,7 +202,7 @@ const joinFromDirectory = async (
       agentsUrl: addresses.agentsUrl,
       directory: path,
       instructions: [
-        ...(settings === undefined ? [] : [`its other settings are those of ${settings.file}`]),
+        ...(settings === undefined ? [] : [`its other settings are copied from ${settings.file}`]),
         ...startInstructions(directory, path, addresses.host, member, samePlace ? replaced?.id : undefined),
       ],
     };
@@ -211,7 +211,7 @@ const joinFromDirectory = async (
     const again =
       replaced === undefined ? 'run the command again' : `replace it: futurestore member replace ${member}`;
     throw new Error(
-      `${titleOf({ id: member, name })} was added, but its directory could not be made (${why}): solve this, then ${again}`,
+      `${titleOf({ id: member, name })} was added, but its directory could not be created (${why}): fix the problem, then ${again}`,
       { cause: error },
     );
   }
@@ -273,8 +273,8 @@ const startInstructions = (
     return ['start it:', `  futurestore server --config ${join(path, 'server.yaml')} --join`];
   if (inPlaceOf !== undefined) {
     return [
-      `copy the files in ${path} to ${host}, over those of server ${inPlaceOf}, and start it as you started that one`,
-      'a new machine also needs, in the directory above:',
+      `copy the files in ${path} to ${host}, overwriting those of server ${inPlaceOf}, and start it the same way as that server`,
+      'a new machine also needs these files in the parent directory:',
       `  ${sharedFiles(directory)}`,
     ];
   }

@@ -1,4 +1,4 @@
-/** Reads the authority of a Puppet server, so that its nodes get in with the certificates that they have. */
+/** Reads a Puppet CA, so that nodes can connect with their existing Puppet certificates. */
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -23,7 +23,7 @@ export const readPuppetCa = (file: string, listFile?: string): PuppetCa => {
   if (list?.includes('-----BEGIN X509 CRL-----') === false)
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
-      `${found} is no revocation list: give the ca_crl.pem of Puppet's CA`,
+      `${found} is not a revocation list: specify the ca_crl.pem of Puppet's CA`,
     );
   const server = /^CN=Puppet CA: ([a-z0-9._-]+)$/m.exec(new X509Certificate(authorities).subject)?.[1];
   return { authorities, list, server };

@@ -45,7 +45,7 @@ export const puppetSteps = (
   name: string,
   replaced: Member | undefined,
 ): readonly string[] => [
-  'Puppet manages this cluster. Write in Hiera:',
+  'Puppet manages this cluster. Set this in Hiera:',
   serversInHiera(servers),
   `then, on ${name}:`,
   ...(replaced?.name === name

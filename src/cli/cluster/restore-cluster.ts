@@ -1,4 +1,4 @@
-/** Makes a new cluster whose servers start with the data of a snapshot. */
+/** Creates a cluster whose servers start with the data of a snapshot. */
 import { existsSync, statSync } from 'node:fs';
 import { cp, mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -46,12 +46,12 @@ const refuseIfThere = async (directory: string): Promise<void> => {
   if (!statSync(directory).isDirectory())
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
-      `${directory} is a file: name the snapshot first, and then a new directory for the cluster`,
+      `${directory} is a file: specify the snapshot first, then a new directory for the cluster`,
     );
   if ((await readdir(directory)).length === 0) return;
   throw new FuturestoreError(
     'CONFIGURATION_INVALID',
-    `${directory} is not empty: name a new directory for the cluster`,
+    `${directory} is not empty: specify a new directory for the cluster`,
   );
 };
 

@@ -1,4 +1,4 @@
-/** Makes the directory of one server, with its certificates and its server.yaml. */
+/** Creates the directory of one server, with its certificates and its server.yaml. */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -86,7 +86,8 @@ export const readServersAuthority = async (directory: string, clusterId: string)
   if (!existsSync(file))
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
-      `cannot read ${file}: give the directory that futurestore init made with --dir, or give --peers and --agents if Puppet makes the server's files`,
+      `cannot read ${file}: use --dir to specify the directory that futurestore init created, ` +
+        "or use --peers and --agents if Puppet creates the server's files",
     );
   const certificate = await readClusterFile(file);
   const privateKey = await readClusterFile(join(directory, 'ca', 'servers.key'));
@@ -94,7 +95,7 @@ export const readServersAuthority = async (directory: string, clusterId: string)
   if (made !== undefined && !clusterId.startsWith(made) && !(await isDirectoryOf(directory, clusterId))) {
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',
-      `${file} belongs to the cluster ${made}…, but this one is ${clusterId}: give the directory of this cluster with --dir`,
+      `${file} belongs to cluster ${made}…, but this cluster is ${clusterId}: specify this cluster's directory with --dir`,
     );
   }
   return { certificate, privateKey };

@@ -53,7 +53,7 @@ const untilInterrupted = async <T>(
   try {
     return await work(signal);
   } catch (error) {
-    throw signal.aborted ? new Error('interrupted: nothing was made', { cause: error }) : error;
+    throw signal.aborted ? new Error('interrupted: nothing was created', { cause: error }) : error;
   }
 };
 
@@ -108,7 +108,7 @@ const trySaving = async (
       const { records, checksum, last, recordsTotal } = part;
       await writer.add({ number: part.part, records, checksum, last, recordsTotal });
       bytes += records.length;
-      progress.show(() => `${amountOfBytes(bytes)} are saved`);
+      progress.show(() => `${amountOfBytes(bytes)} saved`);
     }
     if (writer === undefined) throw new Error('the server sent no snapshot');
     return { kind: 'saved', summary: await writer.finish() };
@@ -129,7 +129,7 @@ const save = async (environment: CommandEnvironment, name: string, options: Save
     const summary = await untilInterrupted(environment, (signal) =>
       saveTo(environment, client, file, publicKeys, { timeoutMs, signal }),
     );
-    await writeSummary(environment, file, summary, options.json === true, 'is written');
+    await writeSummary(environment, file, summary, options.json === true, 'is saved');
   });
 };
 
@@ -152,10 +152,10 @@ const verify = async (
   const file = resolve(environment.workingDirectory, name);
   const secretKeys = await secretKeysOf(environment, options);
   const summary = await withProgress(environment, (progress) => {
-    const onRead = (share: number) => progress.show(() => `${percent(share)} of the file are checked`);
+    const onRead = (share: number) => progress.show(() => `${percent(share)} of the file verified`);
     return verifySnapshotFile(file, onRead, secretKeys);
   });
-  await writeSummary(environment, file, summary, options.json === true, 'is whole');
+  await writeSummary(environment, file, summary, options.json === true, 'is intact');
 };
 
 interface RestoreOptions extends PlanOptions, OfflineOptions {
@@ -167,22 +167,23 @@ interface RestoreOptions extends PlanOptions, OfflineOptions {
 /** Tells which policies the new cluster has, and which certificates agents need. `directory`: of the new cluster. */
 const accessLines = ({ policiesRevision, admitted }: RestoredCluster, directory: string): string => {
   const newOnes = `futurestore cert NAME --dir ${directory}`;
-  const profiles = `agents' profiles need its endpoints, and ${join(directory, 'ca', 'servers.pem')} as their ca`;
+  const profiles = `agent profiles need the new cluster's endpoints, and ${join(directory, 'ca', 'servers.pem')} as their ca`;
   if (policiesRevision === 0 || admitted === undefined) {
     return (
-      `it has new authorities, so agents need new certificates (${newOnes})\n` +
-      'its policy.yaml is the default one: copy your own there before you start its servers\n' +
-      (admitted === undefined ? '' : 'the revocations of the snapshot stay in force\n')
+      `the cluster has new CAs, so agents need new certificates (${newOnes})\n` +
+      'its policy.yaml is the default: replace it with your own before you start the servers\n' +
+      (admitted === undefined ? '' : "the snapshot's revocations remain in effect\n")
     );
   }
   const { changes, realm, forAgents } = admitted;
   return (
-    `the policies of the snapshot stay in force (as revision ${policiesRevision}), and policy.yaml is not used: with --file-policies it would be\n` +
+    `the snapshot's policies remain in effect (as revision ${policiesRevision}), and policy.yaml is ignored: ` +
+    'restore with --file-policies to use it\n' +
     changes.map((change) => `  changed: ${change}\n`).join('') +
     `agents can keep the certificates that these policies accept; ${profiles}\n` +
     (forAgents
-      ? `for new certificates of the realm ${realm}, with such profiles: ${newOnes}\n`
-      : `certificates from ${newOnes} are of the realm ${realm}, for which there are no policies yet: see futurestore acl get\n`)
+      ? `to issue new certificates and profiles in the realm ${realm}: ${newOnes}\n`
+      : `certificates from ${newOnes} belong to the realm ${realm}, which has no policies yet: see futurestore acl get\n`)
   );
 };
 
@@ -190,16 +191,16 @@ const accessLines = ({ policiesRevision, admitted }: RestoredCluster, directory:
 const keptLines = ({ policiesRevision, admitted, agentsStay }: RestoredCluster): string => {
   const inForce =
     policiesRevision === 0 || admitted === undefined
-      ? "its policy.yaml is the old cluster's\n"
-      : `the policies of the snapshot stay in force (as revision ${policiesRevision}), and policy.yaml is not used\n`;
+      ? 'policy.yaml is copied from the old cluster\n'
+      : `the snapshot's policies remain in effect (as revision ${policiesRevision}), and policy.yaml is ignored\n`;
   return (
     inForce +
     (admitted?.changes ?? []).map((change) => `  changed: ${change}\n`).join('') +
-    "it has the old cluster's authorities, so agents keep their certificates and their ca\n" +
+    "the cluster uses the old cluster's CAs, so agents keep their certificates and their ca\n" +
     (agentsStay
-      ? 'it has the same addresses, so agents keep their profiles, too\n'
-      : "it has other addresses: change the endpoints in agents' profiles\n") +
-    "each server.yaml has the default settings: write your own there again, such as a load balancer's\n"
+      ? 'the addresses are unchanged, so agents also keep their profiles\n'
+      : 'the addresses have changed: update the endpoints in agent profiles\n') +
+    'each server.yaml has the default settings: add your own again, such as those for a load balancer\n'
   );
 };
 
@@ -208,11 +209,13 @@ const haltedLines = ({ cancelledRuns, pausedSchedules }: RestoredCluster): strin
     items.length === 0 ? '' : `${title}:\n${items.map((item) => `  ${visible(item)}\n`).join('')}`;
   return (
     section(
-      'these runs are cancelled, because their nodes may have done more since: look at the nodes before futurestore plan resume RUN',
+      'these runs were cancelled, because their nodes may have progressed since the snapshot: ' +
+        'check the nodes before you run futurestore plan resume RUN',
       cancelledRuns.map(({ plan, run }) => `${plan} ${run}`),
     ) +
     section(
-      'these schedules are paused, because they may have run or been changed since: go on with futurestore schedule resume NAME',
+      'these schedules were paused, because they may have run or changed since the snapshot: ' +
+        'resume each with futurestore schedule resume NAME',
       pausedSchedules,
     )
   );
@@ -240,7 +243,7 @@ const restore = async (
         secretKeys,
         onProgress: (share) => {
           signal.throwIfAborted();
-          progress.show(() => `${percent(share)} of the servers' data are made`);
+          progress.show(() => `${percent(share)} of the servers' data restored`);
         },
       }),
     ),
@@ -253,7 +256,7 @@ const restore = async (
   const { clusterId, keys, epoch, snapshot, serverConfigurations, adminProfile } = restored;
   const servers = serverConfigurations.map((path) => `  futurestore server --config ${path}\n`).join('');
   environment.stdout.write(
-    `cluster ${clusterId} (epoch ${epoch}) was made from revision ${snapshot.revision} of cluster ${snapshot.clusterId}, with ${keys === 1 ? '1 key' : `${keys} keys`}\n` +
+    `restored cluster ${clusterId} (epoch ${epoch}) from revision ${snapshot.revision} of cluster ${snapshot.clusterId}, with ${keys === 1 ? '1 key' : `${keys} keys`}\n` +
       (options.authorities === undefined ? accessLines(restored, plan.directory) : keptLines(restored)) +
       haltedLines(restored) +
       `start its servers:\n${servers}` +
@@ -280,8 +283,9 @@ const newKey = async (
     return;
   }
   environment.stdout.write(
-    `${file} has the secret key. Keep it in two places where the snapshots are not: without it nobody can read them.\n` +
-      `Save snapshots with its public key:\n  futurestore snapshot save --to-key ${publicKey} FILE\n`,
+    `${file} contains the secret key. Keep two copies, apart from the snapshots: they cannot be read without it.\n` +
+      'Save snapshots with its public key:\n' +
+      `  futurestore snapshot save --to-key ${publicKey} FILE\n`,
   );
 };
 
@@ -334,7 +338,7 @@ export const addSnapshotCommands = (program: Command, environment: CommandEnviro
   snapshot
     .command('new-key')
     .description('generate a key for encrypted snapshots')
-    .argument('<file>', 'for the secret key')
+    .argument('<file>', 'where to write the secret key')
     .option('--json', 'print JSON')
     .action((file: string, options: OfflineOptions) => newKey(environment, file, options));
 };

@@ -1,4 +1,4 @@
-/** The keys of encrypted snapshots, in the files of `age-keygen`: a key in each line, and comments after #. */
+/** The keys of encrypted snapshots, in the file format of `age-keygen`: one key per line, and comments after #. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { Decrypter, Encrypter, generateX25519Identity, identityToRecipient } from 'age-encryption';
@@ -22,7 +22,7 @@ const readKeys = async (environment: CommandEnvironment, name: string): Promise<
   const text = decodeTextFile(bytes) ?? bytes.toString();
   if (text.startsWith('age-encryption.org/') || text.startsWith('-----BEGIN AGE'))
     throw new UsageError(
-      `${file} is encrypted itself: decrypt it with age -d ${file}, and give /dev/stdin in its place`,
+      `${file} is itself encrypted: decrypt it with age -d ${file}, and pass /dev/stdin instead`,
     );
   return text
     .split('\n')
@@ -42,14 +42,14 @@ export const publicKeysOf = async (
   const keys: string[] = [];
   for (const one of given) {
     if (one.startsWith(secretKeyStart))
-      throw new UsageError(
-        '--to-key takes the public key, which begins with age1, and a secret key was given',
-      );
+      throw new UsageError('--to-key needs the public key, which starts with age1, but got a secret key');
     const found = one.startsWith('age1') ? [one] : await readKeys(environment, one);
     const secret = found.find((key) => key.startsWith(secretKeyStart));
     if (secret !== undefined) {
       const publicKey = (await publicKeyOf(secret)) ?? 'age1…';
-      throw new UsageError(`${one} has a secret key, which saving does not need: use --to-key ${publicKey}`);
+      throw new UsageError(
+        `${one} contains a secret key, but saving needs only the public key: use --to-key ${publicKey}`,
+      );
     }
     if (found.length === 0) throw new UsageError(`there is no key in ${one}`);
     keys.push(...found);
@@ -70,8 +70,8 @@ export const publicKeysProblem = async (
       encrypter.addRecipient(key);
     } catch {
       return key.startsWith('age1')
-        ? `key ${at + 1} of ${source} is cut off or mistyped: copy it again`
-        : `key ${at + 1} of ${source} is no public key of age, which begins with age1: make one with futurestore snapshot new-key`;
+        ? `key ${at + 1} of ${source} is truncated or mistyped: copy it again`
+        : `key ${at + 1} of ${source} is not an age public key, which starts with age1: generate one with futurestore snapshot new-key`;
     }
   }
   return undefined;
@@ -88,7 +88,7 @@ export const secretKeysIn = async (
       decrypter.addIdentity(key);
     } catch {
       throw new UsageError(
-        `key ${at + 1} in ${name} is no secret key of age, which begins with ${secretKeyStart}`,
+        `key ${at + 1} in ${name} is not an age secret key, which starts with ${secretKeyStart}`,
       );
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Gives a new server the settings that the cluster's other servers have: a load balancer's address, limits, paths. A server
- * without them would tell agents the wrong address, or refuse the balancer's connections.
+ * Copies the settings of the cluster's other servers to a new server: a load balancer's address, limits and paths. Without
+ * them, the server would advertise the wrong address, or refuse the load balancer's connections.
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';

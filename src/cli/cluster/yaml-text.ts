@@ -1,4 +1,4 @@
-/** The text of the files that `init` and `cert` write, with comments for the people who edit them. */
+/** The text of the files that `init` and `cert` write, with comments for administrators who edit them. */
 
 /** A YAML scalar, quoted if YAML could read it as something other than this text. */
 const scalar = (text: string): string =>
@@ -41,7 +41,7 @@ export interface PlannedServer extends PlannedMember {
 export const memberLine = ({ id, name, peers, agentsUrl }: PlannedMember): string =>
   `    - { id: ${id}, name: ${scalar(name)}, peers: ${scalar(peers)}, agents: ${scalar(agentsUrl)} }\n`;
 
-const joinLines = `# The server was added to a running cluster: while its data directory is empty, it gets the data from the others.
+const joinLines = `# The server was added to a running cluster: while its data directory is empty, it fetches the data from the other servers.
 join: true
 `;
 
@@ -60,11 +60,11 @@ export const serverText = (
 ): string => `# One server of the cluster. Paths are relative to this file.
 # All settings and their meaning: futurestore server --print-settings
 cluster:
-  # The same in the server.yaml of all servers.
+  # This section is the same on all servers.
   id: ${JSON.stringify(clusterId)}
   members:
 ${members.map(memberLine).join('')}
-# Which of the members this server is.
+# The id of this server in cluster.members.
 member: ${self.id}
 data: data
 ${join ? joinLines : ''}
@@ -91,13 +91,13 @@ export interface PuppetRealm {
 
 const puppetRealmLines = ({
   hasList,
-}: PuppetRealm): string => `  # Nodes, with the certificates that they have from Puppet.
+}: PuppetRealm): string => `  # Nodes, identified by their Puppet certificates.
   puppet:
     tls: { issuer: ca/puppet.pem, identity: cn${hasList ? ', crl: ca/puppet-crl.pem' : ''} }
     vars: { node: cn, role: "extension:pp_role" }
 `;
 
-const puppetServerLines = `  # It reads the orders for which it compiles catalogs, and values for Hiera.
+const puppetServerLines = `  # The Puppet server reads the orders for which it compiles catalogs, and values for Hiera.
   puppet-server:
     - allow: [get, await, list, subscribe]
       on: ["nodes/*/orders/**", "nodes/*/out/**"]
@@ -110,10 +110,10 @@ ${server === undefined ? '' : `  - { realm: puppet, principal: ${scalar(server)}
 /** The policies of a new cluster. */
 export const policyText = (
   puppet?: PuppetRealm,
-): string => `# Who may do what. Everything is forbidden unless a policy allows it; deny beats allow.
-# In a pattern, * stands for one segment, and ** at the end for one or more. \${node} is the agent's own name.
+): string => `# Access policies. Everything is denied unless a policy allows it; deny overrides allow.
+# In a pattern, * matches one segment, and a final ** matches one or more. \${node} is the agent's own name.
 realms:
-  # Agents with a certificate of ca/agents.pem. Their name is its CN.
+  # Agents with a certificate issued by ca/agents.pem. The CN is the agent's name.
   agents:
     tls: { issuer: ca/agents.pem, identity: cn }
     vars: { node: cn }
@@ -125,7 +125,7 @@ policies:
     - allow: [declare, resolve, reject, touch, delete]
       on:
         - "nodes/\${node}/out/**"
-        # Its runs, what they wait for, and what it has done of its orders.
+        # The node's Puppet runs, waits, turns, node record and order results.
         - "nodes/\${node}/run"
         - "nodes/\${node}/runs/*"
         - "nodes/\${node}/waiting/**"

@@ -1,4 +1,4 @@
-/** What all client commands share: their options, how these are read, and the connection. */
+/** Shared by all client commands: the common options, their parsing, and the connection. */
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { CommandClient, CommandEnvironment, VerbClient } from './environment.ts';
@@ -40,7 +40,7 @@ export const defaultTimeout = '30s';
 export const timeoutHelp = {
   bounded: `the time limit, such as 500ms, 30s or 5m (default: ${defaultTimeout})`,
   endless: 'how long to wait, such as 500ms, 30s or 5m (default: no limit)',
-  start: `the time limit for the first answer (default: ${defaultTimeout})`,
+  start: `the time limit for the first response (default: ${defaultTimeout})`,
   request: `the time limit for each request; the plan has its own (default: ${defaultTimeout})`,
   work: 'how long the work may take on each node, such as 30s or 5m (default: 1h; 2m for a restart of relays)',
   part: `the time limit for each part of about 256 KiB (default: ${defaultTimeout})`,
@@ -70,7 +70,7 @@ export const clientCommand = (
 export const durationOption = async (name: string, text: string): Promise<number> => {
   const parsed = parseDuration(text);
   if (parsed !== undefined && parsed > 0) return parsed;
-  const problem = 'not a duration: write a whole number above 0 with its unit, such as 500ms, 30s, 5m or 24h';
+  const problem = 'not a duration: use a positive whole number with a unit, such as 500ms, 30s, 5m or 24h';
   throw badOption(name, text, problem);
 };
 
@@ -145,7 +145,7 @@ export const withVerbs = async (
   const socket = await relaySocket(environment, options);
   if (socket !== undefined) {
     if (options.tokenFile !== undefined)
-      warningTo(environment)('--token-file has no effect through a relay: name a profile with --profile');
+      warningTo(environment)('--token-file has no effect through a relay: specify a profile with --profile');
     return use(await environment.connectToRelay(socket));
   }
   await withClient(environment, options, async (client) => {
@@ -169,14 +169,14 @@ export const missingMajority = async (client: VerbClient, error: unknown): Promi
   // By name, since the error's class would load the client.
   if (client.state.lastError?.name === 'IdentityUnavailableError') {
     const advice =
-      "put a valid list on the servers, or correct a server's policy file and run futurestore acl recover there";
+      "install a valid revocation list on the servers, or correct a server's policy file and run futurestore acl recover there";
     return failure('UNAVAILABLE', `${error.message}; ${advice}`);
   }
   try {
     await client.clock?.({ timeoutMs: majorityTimeoutMs });
     return undefined;
   } catch {
-    const text = `${error.message}, because no majority of the servers answers: see futurestore status`;
+    const text = `${error.message}, because no majority of the servers is responding: see futurestore status`;
     return failure('UNAVAILABLE', text);
   }
 };

@@ -1,4 +1,4 @@
-/** From version 22 on, Node.js can keep compiled code. That takes a tenth off the processor time of a short command. */
+/** Enables the compile cache of Node.js 22 and later, which saves a tenth of a short command's CPU time. */
 import { statSync } from 'node:fs';
 import * as module from 'node:module';
 import { homedir } from 'node:os';

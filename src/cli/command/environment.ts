@@ -1,4 +1,4 @@
-/** What a command uses besides files and the network. The process provides it, or a test. */
+/** Everything that a command uses besides files and the network. Provided by the process, or by a test. */
 import type {
   AccessState,
   Change,

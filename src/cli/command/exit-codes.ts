@@ -1,4 +1,4 @@
-/** The table from error codes to exit codes, with advice for users of the command. */
+/** Maps error codes to exit codes, and to advice for users of the command. */
 import type { ErrorCode, Rejection } from '../../protocol/index.ts';
 
 /** Public interface: scripts act on these. */
@@ -38,11 +38,11 @@ export const endings: Readonly<Record<ErrorCode, Ending>> = {
   PROTOCOL_ERROR: end(exitCodes.other),
   UNAUTHENTICATED: end(
     exitCodes.notPermitted,
-    'check ca, cert and key of the profile, or choose another with --profile',
+    'check ca, cert and key in the profile, or choose another profile with --profile',
   ),
   PERMISSION_DENIED: end(
     exitCodes.notPermitted,
-    'choose a profile that may with --profile, or change the policy',
+    'use --profile to choose a profile that has this permission, or change the policy',
   ),
   NOT_FOUND: end(exitCodes.noValue),
   NO_VALUE: end(exitCodes.noValue),
@@ -50,20 +50,20 @@ export const endings: Readonly<Record<ErrorCode, Ending>> = {
   ALREADY_SETTLED: end(exitCodes.conflict, 'replace the value with --supersede'),
   PRECONDITION_FAILED: end(exitCodes.conflict),
   FUTURE_REJECTED: end(exitCodes.rejected),
-  CIRCULAR_WAIT: end(exitCodes.rejected, 'change what one of them needs, or correct the key'),
+  CIRCULAR_WAIT: end(exitCodes.rejected, 'change one of the dependencies, or correct the key'),
   SESSION_EXPIRED: end(exitCodes.other, 'run the command again'),
   STALE_REQUEST: end(exitCodes.other, 'run the command again'),
-  OUTCOME_UNKNOWN: end(exitCodes.other, 'see with get whether it happened'),
-  TIMED_OUT: end(exitCodes.timedOut, 'give it longer with --timeout'),
+  OUTCOME_UNKNOWN: end(exitCodes.other, 'check with futurestore get whether the write was applied'),
+  TIMED_OUT: end(exitCodes.timedOut, 'allow more time with --timeout'),
   CANCELLED: end(exitCodes.other),
   UNAVAILABLE: end(
     exitCodes.unavailable,
-    "check that the servers run and that the profile's endpoints are theirs",
+    "check that the servers are running and that the profile's endpoints are correct",
   ),
   TOO_MANY_REQUESTS: end(exitCodes.unavailable, 'try again later'),
-  QUEUE_FULL: end(exitCodes.unavailable, 'try again when the relay reaches the servers'),
+  QUEUE_FULL: end(exitCodes.unavailable, 'try again when the relay has reconnected to the servers'),
   LIMIT_EXCEEDED: end(exitCodes.other),
-  QUOTA_EXCEEDED: end(exitCodes.other, 'delete or settle something, or raise the limit in the policy'),
+  QUOTA_EXCEEDED: end(exitCodes.other, 'delete or settle some futures, or raise the limit in the policy'),
   RATE_LIMITED: end(exitCodes.unavailable, 'try again later'),
   VERSION_NOT_SUPPORTED: end(exitCodes.other, 'use the same version of futurestore here and on the servers'),
   CONNECTION_CLOSED: end(exitCodes.other),
@@ -97,7 +97,7 @@ export class EndedWith extends Error {
 
   /** One of `exitCodes`, or that of a program that the command has run. */
   constructor(exit: number) {
-    super(`ended with exit code ${exit}`);
+    super(`exited with code ${exit}`);
     this.name = 'EndedWith';
     this.exit = exit;
   }
@@ -105,7 +105,7 @@ export class EndedWith extends Error {
 
 /** The error for an option with an invalid text. `problem` completes the sentence "--option is …". */
 export const badOption = (name: string, text: string, problem: string): UsageError =>
-  new UsageError(`${name} ${JSON.stringify(text)} is ${problem}`, `what was given for ${name} is ${problem}`);
+  new UsageError(`${name} ${JSON.stringify(text)} is ${problem}`, `the value of ${name} is ${problem}`);
 
 /** Looks at the shape, not the class, because importing the registry would slow down every `--help`. */
 const hasCode = (error: Error): error is Error & { readonly code: ErrorCode } =>

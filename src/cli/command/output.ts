@@ -246,7 +246,7 @@ export const writeMembers = (
   answeredBy: string | undefined,
 ): void => {
   const leading = members.find(({ id }) => id === leader)?.name;
-  const change = changePending ? '  a change is under way' : '';
+  const change = changePending ? '  a change is in progress' : '';
   const answering = answeredBy === undefined ? '' : `  answered by ${visible(answeredBy)}`;
   output.write(`leader ${leading === undefined ? 'none' : visible(leading)}${answering}${change}\n`);
   const headings = ['ID', 'NAME', 'STANDING', 'WANTED', 'REACHABLE', 'LAG', 'PEERS', 'AGENTS'];
@@ -264,5 +264,7 @@ export const writeMembers = (
   );
   const silent = members.filter(({ reachable }) => !reachable).map(({ name }) => visible(name));
   if (silent.length > 0 && answeredBy !== undefined)
-    output.write(`${visible(answeredBy)} does not hear ${silent.join(', ')}; other servers may\n`);
+    output.write(
+      `${visible(answeredBy)} is not receiving messages from ${silent.join(', ')}; other servers may be\n`,
+    );
 };

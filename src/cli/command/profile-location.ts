@@ -1,4 +1,4 @@
-/** Finds the profile that a client command uses, or says why there is none. */
+/** Finds the profile that a client command uses, or explains why there is none. */
 import { existsSync } from 'node:fs';
 import type { CommandEnvironment } from './environment.ts';
 import { UsageError } from './exit-codes.ts';
@@ -33,13 +33,14 @@ export const locateProfile = (
     if (existsSync(named)) return named;
     const by = chosen === undefined ? profileVariable : '--profile';
     throw new UsageError(
-      `the profile ${named} (from ${by}) does not exist: give the path of a profile that init or cert has made`,
+      `the profile ${named} (from ${by}) does not exist: specify a profile that init or cert created`,
     );
   }
   const found = usualProfile(administrators);
   if (found !== undefined) return found;
   throw new UsageError(
-    `no profile: name one with --profile FILE or ${profileVariable}, or start a cluster here with futurestore dev (there is no ${administrators})`,
+    `no profile found: specify one with --profile FILE or ${profileVariable}, ` +
+      `or start a cluster here with futurestore dev (${administrators} does not exist)`,
   );
 };
 

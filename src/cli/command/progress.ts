@@ -1,4 +1,4 @@
-/** Says on a terminal how far long work has come, in one line that is written over. Elsewhere it says nothing. */
+/** Shows the progress of a long operation on a terminal, in one line that is overwritten. Prints nothing elsewhere. */
 import type { CommandEnvironment } from './environment.ts';
 
 /** Shorter work needs no progress. */

@@ -119,14 +119,16 @@ const isHangUp = (error: unknown): boolean =>
 const unreachable = (socket: string, error: NodeJS.ErrnoException, writes: boolean): FuturestoreError => {
   const why = error.code ?? error.message;
   if (writes && isHangUp(error)) {
-    const text = `the relay at ${socket} has hung up without an answer (${why}), and the write may still be sent: check that the relay runs, then read the key`;
+    const text =
+      `the relay at ${socket} closed the connection without responding (${why}), and the write may still be sent: ` +
+      'check that the relay is running, then read the key';
     return new SocketError('UNAVAILABLE', text, { cause: error });
   }
   if (error.code === 'EACCES' || error.code === 'EPERM') {
-    const text = `this user may not use the relay at ${socket} (${why}): join the socket's group (see --group in futurestore relay --help)`;
+    const text = `permission denied for the relay at ${socket} (${why}): add this user to the socket's group (see --group in futurestore relay --help)`;
     return new SocketError('PERMISSION_DENIED', text, { cause: error });
   }
-  const text = `the relay at ${socket} cannot be reached (${why}): check that it runs, or give --profile to connect without it`;
+  const text = `the relay at ${socket} cannot be reached (${why}): check that it is running, or use --profile to connect without it`;
   return new SocketError('UNAVAILABLE', text, { cause: error });
 };
 
@@ -254,7 +256,7 @@ export class RelayClient implements VerbClient {
   ): Promise<WriteResult> {
     const [operation, ...more] = operations;
     if (operation === undefined || more.length > 0)
-      throw new FuturestoreError('INVALID_ARGUMENT', 'the relay takes one operation at a time');
+      throw new FuturestoreError('INVALID_ARGUMENT', 'the relay accepts only one operation at a time');
     // The relay's own session would outlive this process.
     const lifeline = operation.kind === 'declare' && operation.tied ? await this.#ownLifeline() : undefined;
     const body = { ...bodyOf(operation), lifeline, timeout_ms: timeoutMs };
@@ -319,7 +321,7 @@ export class RelayClient implements VerbClient {
     if (signal.aborted) throw new FuturestoreError('CANCELLED', 'the watch was interrupted');
     throw new FuturestoreError(
       'UNAVAILABLE',
-      `the relay at ${this.#socket} has ended the watch: watch again`,
+      `the relay at ${this.#socket} closed the watch: start it again`,
     );
   }
 
@@ -421,7 +423,7 @@ export class RelayClient implements VerbClient {
       });
       request.once('response', resolve);
       request.once('timeout', () => {
-        const late = `the relay at ${this.#socket} did not answer within ${timeoutMs ?? 0} ms`;
+        const late = `the relay at ${this.#socket} did not respond within ${timeoutMs ?? 0} ms`;
         request.destroy(new FuturestoreError('TIMED_OUT', late));
       });
       request.once('error', (error) => {
@@ -450,7 +452,7 @@ const failureIn = (text: string, socket: string, status: number): JsonError => {
   } catch {
     // Not JSON: reported below.
   }
-  const message = `the process that answers at ${socket} is not a relay: it gave HTTP status ${status}`;
+  const message = `the process listening on ${socket} is not a relay: it returned HTTP status ${status}`;
   return { code: 'VERSION_NOT_SUPPORTED', message };
 };
 

@@ -12,7 +12,7 @@ export const serveUntilInterrupted = async (
   const link = server.newLink();
   const forget = open ? openBrowser(link, environment.variables) : undefined;
   environment.stdout.write(`${link}\n`);
-  environment.stderr.write(`The link works once. Ctrl-C ends ${name}.\n`);
+  environment.stderr.write(`The link works once. Ctrl-C stops ${name}.\n`);
   if (!interruption.aborted)
     await new Promise((resolve) => interruption.addEventListener('abort', resolve, { once: true }));
   forget?.();

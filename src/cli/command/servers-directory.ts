@@ -1,4 +1,4 @@
-/** Where the command remembers servers that its profiles do not name. */
+/** The directory in which the command remembers servers that its profiles do not list. */
 import { statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Names the sources in stack traces, because the build puts many modules into one file. */
+/** Adds source file names to stack traces, because the build bundles many modules into one file. */
 import { readFileSync } from 'node:fs';
 
 const place = /(file:\/\/[^\s()]+\/dist\/[^\s()]+\.js):(\d+):\d+/g;

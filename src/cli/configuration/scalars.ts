@@ -1,4 +1,4 @@
-/** The kinds of values in server.yaml. Each is checked and converted to the program's units. */
+/** The value types in server.yaml. Each is validated and converted to the program's units. */
 import * as v from 'valibot';
 import { isNetwork } from '../../lib/admission/index.ts';
 import { isAgentsUrl, isMemberName, parseDuration, parseHostAndPort } from '../../protocol/index.ts';
@@ -31,14 +31,14 @@ const address = (expected: string, portMin: number) =>
   );
 
 /** An address to listen on. Port 0 means any free port. */
-export const listenAddress = () => address('an address to listen on, written host:port', 0);
+export const listenAddress = () => address('an address to listen on, as host:port', 0);
 
 /** The address of another server. */
-export const peerAddress = () => address('an address, written host:port', 1);
+export const peerAddress = () => address('an address, as host:port', 1);
 
 /** wss://host:port, no path. */
 export const agentsUrl = () => {
-  const expected = 'an address for agents, written wss://host:port';
+  const expected = 'an address for agents, as wss://host:port';
   return v.pipe(
     text(expected),
     v.check(isAgentsUrl, (issue) => `must be ${expected}, got ${shown(issue.input)}`),
@@ -47,7 +47,7 @@ export const agentsUrl = () => {
 
 /** An IP address, or a network in CIDR notation. */
 export const network = () => {
-  const expected = 'an IP address or a network, written like 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32';
+  const expected = 'an IP address or a network, such as 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32';
   return v.pipe(
     text(expected),
     v.check(isNetwork, (issue) => `must be ${expected}, got ${shown(issue.input)}`),
@@ -56,7 +56,7 @@ export const network = () => {
 
 /** The origin of a web page, exactly as browsers send it. */
 export const origin = () => {
-  const expected = 'the origin of a web page, written https://host or https://host:port';
+  const expected = 'the origin of a web page, as https://host or https://host:port';
   return v.pipe(
     text(expected),
     v.check(isOrigin, (issue) => `must be ${expected}, got ${shown(issue.input)}`),
@@ -92,8 +92,7 @@ export const clusterId = () => {
 
 /** A server's name, which is also the CN of its certificate. */
 export const memberName = () => {
-  const expected =
-    "a server's name: 1 to 64 letters, digits, '.', '_' or '-', beginning with a letter or digit";
+  const expected = "a server name: 1 to 64 letters, digits, '.', '_' or '-', starting with a letter or digit";
   return v.pipe(
     text(expected),
     v.check(isMemberName, (issue) => `must be ${expected}, got ${shown(issue.input)}`),
@@ -146,10 +145,7 @@ const durationWithin = (least: string, most: string) => {
 
 /** A duration, converted to milliseconds. `least` and `most` are written like in the file. */
 export const duration = (least: string, most: string) =>
-  parsed(
-    `a duration from ${least} to ${most}, written like 500ms, 30s, 5m or 24h`,
-    durationWithin(least, most),
-  );
+  parsed(`a duration from ${least} to ${most}, such as 500ms, 30s, 5m or 24h`, durationWithin(least, most));
 
 const sizeWithin = (least: string, most: string) => {
   const leastBytes = parseSize(least) ?? 0;
@@ -162,19 +158,19 @@ const sizeWithin = (least: string, most: string) => {
 
 /** A size, converted to bytes. `least` and `most` are written like in the file. */
 export const size = (least: string, most: string) =>
-  parsed(`a size from ${least} to ${most}, written like 512KiB, 64MiB or 1GiB`, sizeWithin(least, most));
+  parsed(`a size from ${least} to ${most}, such as 512KiB, 64MiB or 1GiB`, sizeWithin(least, most));
 
 /** Like `duration`, or the word `auto`. */
 export const durationOrAuto = (least: string, most: string) =>
   numberOrAuto(
-    `auto or a duration from ${least} to ${most}, written like 500ms, 30s, 5m or 24h`,
+    `auto or a duration from ${least} to ${most}, such as 500ms, 30s, 5m or 24h`,
     durationWithin(least, most),
   );
 
 /** Like `size`, or the word `auto`. */
 export const sizeOrAuto = (least: string, most: string) =>
   numberOrAuto(
-    `auto or a size from ${least} to ${most}, written like 512KiB, 64MiB or 1GiB`,
+    `auto or a size from ${least} to ${most}, such as 512KiB, 64MiB or 1GiB`,
     sizeWithin(least, most),
   );
 

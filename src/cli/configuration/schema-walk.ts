@@ -1,4 +1,4 @@
-/** Walks through the table of settings: finds unknown names in a file, and lists all settings. */
+/** Walks the table of settings, to find unknown names in a file and to list all settings. */
 import * as v from 'valibot';
 import { nearestName, placeOfPath } from '../../lib/text/index.ts';
 
@@ -58,7 +58,7 @@ export const unknownSettings = (table: Schema, value: unknown, place = ''): Sett
       const entry = Object.hasOwn(schema.entries, name) ? schema.entries[name] : undefined;
       if (entry !== undefined) return unknownSettings(entry, inner, below(place, name));
       const meant = nearestName(name, known);
-      const advice = meant === undefined ? `known are ${known.join(', ')}` : `did you mean ${meant}?`;
+      const advice = meant === undefined ? `valid settings: ${known.join(', ')}` : `did you mean ${meant}?`;
       return [{ place, name, problem: `unknown setting ${shownName(name)} (${advice})` }];
     });
   }

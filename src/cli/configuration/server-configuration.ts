@@ -80,7 +80,8 @@ const contradictions = (settings: ServerSettings): SettingProblem[] => {
     'addresses for agents': duplicates(members.map(({ agents }) => agents)),
   };
   for (const [what, values] of Object.entries(repeated)) {
-    if (values.length > 0) report('cluster.members', `${what} must differ, repeated: ${values.join(', ')}`);
+    if (values.length > 0)
+      report('cluster.members', `${what} must be unique, but these are repeated: ${values.join(', ')}`);
   }
   if (heartbeatIntervalMsOf(settings) * 3 > settings.election_timeout) {
     report(
@@ -93,7 +94,10 @@ const contradictions = (settings: ServerSettings): SettingProblem[] => {
     listens.filter(({ port }) => port !== 0).map(({ host, port }) => `${host}:${port}`),
   );
   if (taken.length > 0)
-    report('', `agents, peers and admin must listen on different ports, repeated: ${taken.join(', ')}`);
+    report(
+      '',
+      `agents, peers and admin must listen on different ports, but these are repeated: ${taken.join(', ')}`,
+    );
   return problems;
 };
 
@@ -168,7 +172,7 @@ export const parseServerConfiguration = (text: string, file: string, dataIn?: st
 /** The settings as written in the file, with defaults. Throws CONFIGURATION_INVALID with all problems. */
 const checkedSettings = (text: string, file: string): ServerSettings => {
   const { data, located } = readYaml(text, file);
-  if (data === undefined) throw invalid(file, ['it is empty: futurestore init makes a server.yaml']);
+  if (data === undefined) throw invalid(file, ['it is empty: futurestore init creates a server.yaml']);
   const told = ({ place, name, problem }: SettingProblem): string => {
     const where = located(name === undefined ? place : placeOfPath([place, name]), place);
     return `${where === '' ? 'the file' : where}: ${problem}`;

@@ -1,4 +1,4 @@
-/** All settings of a server as they count: what server.yaml says, and the defaults of the rest. */
+/** A server's effective settings: those in server.yaml, and the defaults for the rest. */
 import type { GenericSchema } from 'valibot';
 import { placeOfPath } from '../../lib/text/index.ts';
 import { describeSettings, itemOf, settingsOf } from './schema-walk.ts';

@@ -1,6 +1,6 @@
 /**
- * The table of a server's settings: name, kind, limits, default and meaning. Both the check of server.yaml and the
- * output of `futurestore server --print-settings` are made from it.
+ * The table of a server's settings: name, type, limits, default and description. Both the validation of server.yaml and the
+ * output of `futurestore server --print-settings` are derived from it.
  */
 import * as v from 'valibot';
 import {
@@ -54,8 +54,8 @@ export const serverSettings = v.object(
         ),
         members: v.pipe(
           v.array(member, 'must be the list of all servers of the cluster'),
-          v.minLength(1, 'must name at least one server'),
-          v.maxLength(9, 'may name at most 9 servers: each additional one makes every write slower'),
+          v.minLength(1, 'must list at least one server'),
+          v.maxLength(9, 'can list at most 9 servers: each additional one makes every write slower'),
           own(),
         ),
       },
@@ -94,7 +94,7 @@ export const serverSettings = v.object(
               ),
               'must be a list of addresses',
             ),
-            v.maxLength(9, 'may name at most 9 addresses'),
+            v.maxLength(9, 'can list at most 9 addresses'),
           ),
           [],
         ),
@@ -112,7 +112,7 @@ export const serverSettings = v.object(
                     ),
                     'must be a list of addresses and networks',
                   ),
-                  v.maxLength(256, 'may name at most 256 addresses and networks'),
+                  v.maxLength(256, 'can list at most 256 addresses and networks'),
                 ),
                 [],
               ),
@@ -142,7 +142,7 @@ export const serverSettings = v.object(
               ),
               'must be a list of origins',
             ),
-            v.maxLength(64, 'may name at most 64 origins'),
+            v.maxLength(64, 'can list at most 64 origins'),
           ),
           [],
         ),
@@ -228,7 +228,7 @@ export const serverSettings = v.object(
                 ),
                 'must be a list of public keys',
               ),
-              v.maxLength(20, 'may have at most 20 keys'),
+              v.maxLength(20, 'can list at most 20 keys'),
             ),
             [],
           ),

@@ -92,7 +92,7 @@ export class CertificateReload {
       const problem = error instanceof Error ? error.message : String(error);
       logger.error(
         { ...fields, problem },
-        'the changed certificates or keys cannot be used, so the old ones stay: correct the files',
+        'the changed certificates or keys cannot be used, so the old ones remain in use: correct the files',
       );
     }
   }

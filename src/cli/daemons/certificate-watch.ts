@@ -1,6 +1,6 @@
 /**
- * Watches the ends of the certificates and revocation lists that a process uses. It warns weeks before, since an expired
- * certificate ends all connections at once.
+ * Watches the expiry of the certificates and revocation lists that a process uses. It warns weeks ahead, because an expired
+ * certificate closes all connections at once.
  */
 import type { FileReader } from '../../store/index.ts';
 import { validityProblem } from '../access/certificate-advice.ts';

@@ -1,4 +1,4 @@
-/** The command dashboard: a local page that says what is wrong now. */
+/** The command dashboard: serves a local page that shows current problems. */
 import type { Command } from 'commander';
 import { wholeNumber } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
@@ -25,7 +25,7 @@ const dashboard = async (
     profile,
     ...rememberedServers(),
     advice:
-      'Open the link that the command futurestore dashboard printed when it started. If that link has been used, start the command again.',
+      'Open the link that futurestore dashboard printed when it started. If that link has been used, restart the command.',
     ...(options.tokenFile !== undefined && { tokenFile: options.tokenFile }),
     ...(port !== undefined && { port }),
   });

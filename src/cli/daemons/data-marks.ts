@@ -1,14 +1,14 @@
 /**
- * Keeps a server from beginning its cluster anew when its data are missing.
+ * Prevents a server from bootstrapping its cluster again when its data is missing.
  *
  * An empty data directory can mean that the cluster is new. It can also mean that the disk is not mounted, or that `data` in
- * server.yaml names another place than before. Then the server must not start: if all servers did, they would agree on an
- * empty cluster. The directory itself cannot tell the two cases apart, so a server that has data leaves marks in other
- * places: small files, named for the cluster and the server.
+ * server.yaml has changed. Then the server must not start: if all servers did, they would agree on an empty cluster. The
+ * directory alone cannot distinguish the two cases, so a server with data leaves marker files elsewhere, named for the cluster
+ * and the server.
  *
- * The best place is beside server.yaml: without that file the server does not start at all. Where the server may not write
- * there, as under systemd, the marks in the state directories (`StateDirectory=` in the unit) and beside the data directory
- * have to do.
+ * The best place is next to server.yaml, because the server cannot start without that file. If the server cannot write there,
+ * as under systemd, it relies on the markers in the state directories (`StateDirectory=` in the unit) and next to the data
+ * directory.
  */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join, resolve } from 'node:path';
@@ -21,10 +21,10 @@ type MarkedServer = Pick<ServerConfiguration, 'file' | 'clusterId' | 'self' | 'd
 export const markName = (clusterId: string, member: number): string =>
   `server-${member}-of-${clusterId}-has-data`;
 
-const text = `The server that this file is named for has data.
-While this file is here, the server does not start on an empty data directory, which may be a disk that is not mounted.
-To begin the cluster anew, without its data, remove this file.
-`;
+const text =
+  'This file records that the server in its name has data.\n' +
+  'While it exists, the server refuses to start on an empty data directory, which may be an unmounted disk.\n' +
+  'To bootstrap the cluster again without its data, remove this file.\n';
 
 /** Leaves a mark in a directory. Returns whether there is one now. */
 export const leaveMark = (directory: string, clusterId: string, member: number): boolean => {
@@ -78,7 +78,7 @@ export const refuseIfDataIsMissing = (server: MarkedServer): void => {
   const fail = (found: string, advice: string): never => {
     throw new FuturestoreError(
       'DATA_OUTDATED',
-      `The data directory ${dataDirectory} is empty, but ${self.name} has had data: ${found}. ${advice}`,
+      `The data directory ${dataDirectory} is empty, but ${self.name} previously had data: ${found}. ${advice}`,
     );
   };
   // `init` and `snapshot restore` make the data directory beside server.yaml, and `data` may have been changed since.
@@ -86,15 +86,19 @@ export const refuseIfDataIsMissing = (server: MarkedServer): void => {
   const hasData = existsSync(join(first, 'CURRENT'));
   // A server that was added later may have taken the place of one that has left its data there.
   if (first !== dataDirectory && hasData && !joins && !isOfAnotherServer(first, resolve(file)))
-    fail(`they are in ${first}`, `Move that directory to ${dataDirectory}, or correct data in ${file}.`);
+    fail(
+      `it is in ${first}`,
+      `Move that directory to ${dataDirectory}, or correct the data setting in ${file}.`,
+    );
   const mark = placesOf(server)
     .map((place) => join(place, markName(clusterId, self.id)))
     .find((path) => existsSync(path));
   if (mark !== undefined) {
     fail(
-      `${mark} says so`,
-      `Mount its disk, or correct data in ${file}. If the data are lost, replace the member (futurestore member replace ${self.id}); ` +
-        'if those of all servers are lost, restore a snapshot. To begin the cluster anew without any data, remove that file.',
+      `see the marker file ${mark}`,
+      `Mount its disk, or correct the data setting in ${file}. If the data is lost, ` +
+        `replace the member (futurestore member replace ${self.id}); if all servers lost their data, ` +
+        'restore a snapshot. To bootstrap the cluster again without any data, remove the marker file.',
     );
   }
 };

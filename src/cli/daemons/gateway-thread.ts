@@ -11,7 +11,7 @@ export interface ThreadStart {
   readonly log: LogOptions;
 }
 
-if (parentPort === null) throw new Error('this file runs only in a thread of a server');
+if (parentPort === null) throw new Error('this file runs only in a server thread');
 const { gateway, log } = workerData as ThreadStart;
 // Each thread has its own connection numbers, so log lines name the thread, too.
 runGatewayThread(parentPort, gateway, createLogger(log).child({ thread: gateway.place }));

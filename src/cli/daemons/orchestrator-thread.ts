@@ -1,4 +1,4 @@
-/** The entry point of the thread in which a server's orchestrator works. */
+/** The entry point of a server's orchestrator thread. */
 import { randomBytes } from 'node:crypto';
 import { parentPort, workerData } from 'node:worker_threads';
 import { startOrchestrator, type OrchestratorOptions } from '../../orchestration/orchestrator/index.ts';
@@ -14,7 +14,7 @@ export interface OrchestratorThreadStart extends Pick<OrchestratorOptions, 'firs
 
 const pulseEachMs = 1000;
 
-if (parentPort === null) throw new Error('this file runs only in a thread of a server');
+if (parentPort === null) throw new Error('this file runs only in a server thread');
 const { log, pulse, ...options } = workerData as OrchestratorThreadStart;
 setInterval(() => Atomics.add(pulse, 0, 1), pulseEachMs);
 const server = new RemoteServer(parentPort);

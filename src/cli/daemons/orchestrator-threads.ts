@@ -1,4 +1,4 @@
-/** Lets a server's orchestrator work in a thread of its own, so that neither its work nor its errors reach the loop that runs Raft. */
+/** Runs a server's orchestrator in its own thread, so that neither its work nor its errors affect the Raft loop. */
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
@@ -54,7 +54,7 @@ export const orchestrateInThreads = ({
       const worker = new Worker(script, { workerData, resourceLimits: { maxYoungGenerationSizeMb } });
       const thread = new RemoteGateway(worker, port, countError);
       worker.on('error', ended);
-      worker.on('exit', (code) => ended(new Error(`its thread has ended with code ${code}`)));
+      worker.on('exit', (code) => ended(new Error(`its thread exited with code ${code}`)));
       return {
         deliver: (events) => thread.deliver(events.map(withoutEncodings)),
         pulse: () => Atomics.load(pulse, 0),

@@ -1,4 +1,4 @@
-/** Whether a directory that decides what this program runs, mostly as root, is in nobody else's hands. */
+/** Checks that no other user can modify a directory whose contents this program executes, usually as root. */
 import { lstatSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import type { Stats } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -17,7 +17,7 @@ const above = (path: string): readonly string[] => {
 /** Why somebody else could change what is in the directory. Undefined: only this user and root can, or there is no directory. */
 export const strangersIn = (directory: string): string | undefined => {
   const belongsToOthers = (path: string, { uid }: Stats): string | undefined =>
-    uid === 0 || uid === process.geteuid?.() ? undefined : `${path} belongs to the user ${uid}`;
+    uid === 0 || uid === process.geteuid?.() ? undefined : `${path} is owned by user ${uid}`;
   const found = statSync(directory, { throwIfNoEntry: false });
   if (found === undefined) return undefined;
   if (!found.isDirectory()) return `${directory} is not a directory`;
@@ -25,7 +25,7 @@ export const strangersIn = (directory: string): string | undefined => {
   for (const path of [real, ...readdirSync(real).map((name) => join(real, name))]) {
     const seen = lstatSync(path, { throwIfNoEntry: false });
     if (seen === undefined) continue;
-    if (seen.isSymbolicLink()) return `${path} is a link`;
+    if (seen.isSymbolicLink()) return `${path} is a symbolic link`;
     if ((seen.mode & (groupMayWrite | allMayWrite)) !== 0) return `other users can write to ${path}`;
     const owner = belongsToOthers(path, seen);
     if (owner !== undefined) return owner;

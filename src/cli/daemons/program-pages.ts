@@ -1,6 +1,6 @@
 /**
- * Gives back the parts of Node.js's program that are in memory only because the start has used them: 20 of 49 MB. The kernel reads a part
- * from the file again when it is needed. It leaves alone what other processes use, and a program that this user may not change.
+ * Releases the pages of the Node.js binary that were needed only at startup: 20 of 49 MB. The kernel reloads a page from the
+ * file on demand. Pages that other processes use stay in memory, as do those of a binary that this user cannot modify.
  */
 import { readFileSync } from 'node:fs';
 import process from 'node:process';

@@ -45,7 +45,7 @@ Files:
   $RUNTIME_DIRECTORY, else /run/futurestore-relay for root, else $XDG_RUNTIME_DIR/futurestore-relay.
 
 Signals:
-  SIGTERM and SIGINT stop it. Queued writes stay on disk. Its session at the servers lasts for --session-grace, so
+  SIGTERM and SIGINT stop it. Queued writes stay on disk. Its session on the servers lasts for --session-grace, so
   futures that were declared through it survive a restart. Under systemd (Type=notify) it reports when it is ready.`;
 
 /** The directory from systemd, else the system's one for root, else the user's own. */
@@ -59,7 +59,9 @@ const defaultDirectory = (
   const own = variables[names.user];
   if (own !== undefined && own !== '') return join(own, 'futurestore-relay');
   if (names.home !== undefined) return join(homedir(), names.home, 'futurestore-relay');
-  throw new UsageError('this user has no default directory for the socket: name one with --socket PATH');
+  throw new UsageError(
+    'this user has no default directory for the socket: specify a path with --socket PATH',
+  );
 };
 
 const runRelay = async (environment: CommandEnvironment, options: RelayCommandOptions): Promise<void> => {

@@ -1,6 +1,6 @@
 /**
- * Keeps a relay small, because one runs on every node and has little to do. Without this, it would need twice the memory after some
- * thousand requests. These take no longer, because V8 hardly ever has the time to optimise code that is used so rarely.
+ * Keeps the relay's memory use low, because one runs on every node and is mostly idle. Without this, it would use twice the
+ * memory after a few thousand requests. Requests are no slower, because V8 seldom optimises code that runs so rarely.
  */
 import process from 'node:process';
 import { setFlagsFromString } from 'node:v8';

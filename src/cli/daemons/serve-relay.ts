@@ -1,4 +1,4 @@
-/** Runs one relay process, and tells systemd when it is ready. */
+/** Runs one relay process, and notifies systemd when it is ready. */
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import process from 'node:process';
@@ -47,7 +47,7 @@ const watchCertificates = (profile: string, logger: Logger): CertificateWatch =>
       const { cert, ca } = loadProfile(profile, true);
       return [
         ...(cert === undefined ? [] : [{ use: 'client', title: "this relay's certificate", text: cert }]),
-        { use: 'servers_ca', title: "the servers' authority", text: ca },
+        { use: 'servers_ca', title: "the servers' CA", text: ca },
       ];
     },
     factsIn: (text) => certificateBlocks(text).map(certificateFacts),
@@ -63,7 +63,7 @@ const watchCertificates = (profile: string, logger: Logger): CertificateWatch =>
 export const serveRelay = async (options: ServeRelayOptions, interruption: AbortSignal): Promise<void> => {
   const logger = createLogger({ level: options.logLevel });
   const onFatal = (error: unknown): void => {
-    logger.fatal({ err: error }, 'fatal error: the relay ends; accepted writes are on disk');
+    logger.fatal({ err: error }, 'fatal error: the relay is exiting; accepted writes are on disk');
     process.exit(1);
   };
   process.on('uncaughtException', onFatal);
@@ -110,7 +110,7 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
   logger.info({ version: packageVersion(), socket, readOnlySocket, state: stateDirectory }, 'listening');
   notifySystemd('--ready', options.notifySocket, logger);
   await whenAborted(AbortSignal.any([interruption, restarting.signal]));
-  logger.info(restarting.signal.aborted ? 'stopping, to be started again' : 'stopping');
+  logger.info(restarting.signal.aborted ? 'stopping for a restart' : 'stopping');
   notifySystemd('STOPPING=1', options.notifySocket, logger);
   await relay.close();
   logger.info('stopped');

@@ -39,8 +39,8 @@ const startError = (error: unknown, { file, agents, peers, adminListen }: Server
     undefined,
   ];
   const where = address === undefined ? 'an address' : `${formatHostAndPort(address)} (${name}.listen)`;
-  const why = error.code === 'EADDRINUSE' ? 'another process uses it' : String(error.code);
-  return new Error(`cannot listen on ${where}: ${why}; stop what uses it or change ${file}`, {
+  const why = error.code === 'EADDRINUSE' ? 'the address is in use' : String(error.code);
+  return new Error(`cannot listen on ${where}: ${why}; stop the process that uses it, or change ${file}`, {
     cause: error,
   });
 };
@@ -121,7 +121,7 @@ export const serve = async (
       outdatedData = error;
       return ending.abort();
     }
-    logger.fatal({ err: error }, 'fatal error: the server ends, because its state may be wrong');
+    logger.fatal({ err: error }, 'fatal error: the server is exiting, because its state may be inconsistent');
     process.exit(1);
   };
   process.on('uncaughtException', onFatal);
@@ -202,7 +202,7 @@ export const serve = async (
   const graceMs = outdatedData === undefined ? configuration.stopGraceMs : 0;
   logger.info({ graceMs }, 'stopping');
   notifySystemd('STOPPING=1', notifySocket, logger);
-  const hung = setTimeout(() => onFatal(new Error('the stop hangs')), graceMs + stopTimeoutMs);
+  const hung = setTimeout(() => onFatal(new Error('shutdown timed out')), graceMs + stopTimeoutMs);
   await stopAll(graceMs);
   clearTimeout(hung);
   if (outdatedData !== undefined) throw outdatedData;

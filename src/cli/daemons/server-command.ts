@@ -22,7 +22,7 @@ const server = async (environment: CommandEnvironment, options: ServerOptions): 
     return;
   }
   if (options.config === undefined)
-    throw new UsageError('give the server its configuration with --config FILE (futurestore init makes one)');
+    throw new UsageError('--config FILE is required (futurestore init creates a server.yaml)');
   await serve(resolve(environment.workingDirectory, options.config), environment.interruption(), {
     join: options.join === true,
     dataIn: options.dataIn === undefined ? undefined : resolve(environment.workingDirectory, options.dataIn),

@@ -1,4 +1,4 @@
-/** Reads and checks the files that a server's configuration names: certificates, keys and policies. */
+/** Reads and checks the files that a server's configuration refers to: certificates, keys and policies. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -19,7 +19,7 @@ const invalid = (message: string, cause?: unknown): FuturestoreError =>
 const systemText = (error: unknown): string => {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   if (code === 'ENOENT') return 'it does not exist';
-  if (code === 'EACCES') return 'this user may not read it';
+  if (code === 'EACCES') return 'permission denied';
   if (code === 'EISDIR') return 'it is a directory';
   return error instanceof Error ? error.message : String(error);
 };
@@ -62,7 +62,7 @@ const parseCertificate = (pem: string, file: string): X509Certificate => {
   try {
     return new X509Certificate(pem);
   } catch (error) {
-    throw invalid(`${file} is not a certificate in PEM form: give the file that init made`, error);
+    throw invalid(`${file} is not a certificate in PEM format: use the file that init created`, error);
   }
 };
 
@@ -86,13 +86,12 @@ const readKeyPair = (
       return leaf.checkPrivateKey(createPrivateKey(key));
     } catch (error) {
       throw invalid(
-        `${files.key} is not a usable private key in PEM form: give the key that belongs to ${files.cert}`,
+        `${files.key} is not a usable private key in PEM format: use the key that belongs to ${files.cert}`,
         error,
       );
     }
   })();
-  if (!fits)
-    throw invalid(`${files.key} is not the private key of ${files.cert}: give the two that belong together`);
+  if (!fits) throw invalid(`${files.key} is not the private key of ${files.cert}: use a matching pair`);
   return { cert, key, leaf };
 };
 
@@ -189,7 +188,7 @@ export const readPeersFiles = ({ peers, self }: ServerConfiguration, nowMs: numb
   if (commonName !== self.name) {
     throw invalid(
       `${peers.cert} has the CN ${JSON.stringify(commonName)}, but this server is ${self.name}: ` +
-        `the other servers would refuse it; give the certificate whose CN is the server's name`,
+        `the other servers would refuse it; use the certificate whose CN is the server's name`,
     );
   }
   const ca = readPemFile(peers.ca, 'the CA of peers', 'certificate');

@@ -1,4 +1,4 @@
-/** Settings for the memory of a server process. */
+/** Memory settings for a server process. */
 import process from 'node:process';
 import { setFlagsFromString } from 'node:v8';
 import { takeMemoryFrom } from '../../protocol/index.ts';

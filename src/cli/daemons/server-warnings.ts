@@ -1,4 +1,4 @@
-/** What the operators of a server should see to: certificates near their end, and a clock that is wrong. */
+/** A server's warnings for its operators: certificates that expire soon, and clock skew. */
 import { fileReader } from '../../store/index.ts';
 import type { StartMemberOptions } from '../../store/index.ts';
 import type { PolicyDocument } from '../../protocol/scopes/index.ts';
@@ -32,12 +32,12 @@ const sourcesOf = (
 ): CredentialSource[] => [
   { use: 'agents', title: 'the certificate for agents', file: agents.cert },
   { use: 'peers', title: 'the certificate for other servers', file: peers.cert },
-  { use: 'peers_ca', title: "the servers' authority", file: peers.ca },
+  { use: 'peers_ca', title: "the servers' CA", file: peers.ca },
   ...Object.entries(realms).flatMap(([realm, { tls }]): CredentialSource[] => {
     if (tls === undefined) return [];
     const authority = {
       use: 'realm_ca',
-      title: `an authority of the realm ${realm}`,
+      title: `a CA of the realm ${realm}`,
       realm,
       text: tls.issuer,
     };

@@ -1,6 +1,6 @@
 /**
- * Revocation lists that nobody renews. Puppet's are valid for years, so their end says nothing about it: what counts is when the file was
- * written. An agent of Puppet 7 never writes its copy again, and revoked nodes would stay.
+ * Detects revocation lists that are not being refreshed. Puppet's lists are valid for years, so the file's modification time is
+ * used instead of the expiry. A Puppet 7 agent never updates its copy, so revoked nodes would keep their access.
  */
 import { existsSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -27,6 +27,9 @@ export const staleListProblem = (
   const days = Math.floor((nowMs - writtenMs) / dayMs);
   const isAgents = isAgentsCopy(file);
   if (days <= (isAgents ? agentsDaysMax : writtenDaysMax)) return undefined;
-  const whose = isAgents ? 'is the copy of a Puppet agent, and ' : '';
-  return `${whose}was written ${days} days ago, so who was revoked since then still gets in: fetch the list from its authority every hour`;
+  const whose = isAgents ? "is a Puppet agent's copy, and " : '';
+  return (
+    `${whose}was last updated ${days} days ago, so certificates revoked since then are still accepted: ` +
+    'fetch the list from its CA every hour'
+  );
 };

@@ -1,4 +1,4 @@
-/** Tells systemd that the service is ready or stopping, for units with Type=notify. */
+/** Notifies systemd that the service is ready or stopping, for units with Type=notify. */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import type { Logger } from 'pino';

@@ -4,7 +4,7 @@ import { RemoteServer, toServer } from '../../store/threads/index.ts';
 import type { JobThreadStart } from './upkeep/job-threads.ts';
 import { PortClient } from './upkeep/port-client.ts';
 
-if (parentPort === null) throw new Error('this file runs only in a thread of a server');
+if (parentPort === null) throw new Error('this file runs only in a server thread');
 const { job, connection } = workerData as JobThreadStart;
 const server = new RemoteServer(parentPort);
 const client = new PortClient(server, connection);

@@ -1,4 +1,4 @@
-/** `futurestore await --blocking`: the cluster learns what a script settles only after its await. */
+/** `futurestore await --blocking`: declares which keys a script settles only after its await returns. */
 import { isBookkeepingKey, nodeKeysPattern } from '../../protocol/keys/index.ts';
 import type { CommandEnvironment, VerbClient } from '../command/environment.ts';
 import { failure, warningTo } from '../command/command-options.ts';
@@ -24,7 +24,7 @@ export const blockingOf = async (
 ): Promise<Blocking | undefined> => {
   if (blocking !== true && owes === undefined) return undefined;
   if (owes !== undefined && client.clock === undefined)
-    warningTo(environment)('--owes has no effect through a relay: name a profile with --profile');
+    warningTo(environment)('--owes has no effect through a relay: specify a profile with --profile');
   const what = environment.variables['FUTURESTORE_WHAT'] ?? 'futurestore await';
   return { what, owes: owes ?? (await announced(client)) };
 };
@@ -32,7 +32,10 @@ export const blockingOf = async (
 /** The keys of its own node that this identity has declared and not settled. */
 const announced = async (client: VerbClient): Promise<readonly string[]> => {
   if (client.clock === undefined)
-    throw await failure('INVALID_ARGUMENT', '--blocking goes to the servers: name a profile with --profile');
+    throw await failure(
+      'INVALID_ARGUMENT',
+      '--blocking needs a direct connection to the servers: specify a profile with --profile',
+    );
   // The answer comes over a connection, and then the client knows who it is.
   await client.clock({ timeoutMs });
   const principal = client.state.server?.principal ?? '';

@@ -1,7 +1,7 @@
 /**
- * `futurestore get KEY` and `await KEY`, for scripts that call them again and again. Loading the program and the client library takes
- * several times as long as the answer, so this needs neither. Whatever is not as usual is left to them: other options, a profile with more
- * in it, a key without a value, a server that doesn't answer.
+ * A fast path for `futurestore get KEY` and `await KEY`, which scripts call repeatedly. Loading the program and the client
+ * library takes several times as long as the request, so this needs neither. Anything unusual falls back to them: other
+ * options, a profile with more settings, a key without a value, or a server that does not respond.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';

@@ -192,12 +192,12 @@ const awaitMany = async (
 /** Undefined: all of the keys, or with --any one of them. */
 const atLeastOf = (keys: readonly string[], { any, atLeast }: AwaitOptions): number | undefined => {
   if (keys.some(isPattern)) {
-    if (keys.length > 1) throw new UsageError('await takes either one pattern or several keys');
+    if (keys.length > 1) throw new UsageError('await accepts either one pattern or several keys');
     if (atLeast === undefined)
-      throw new UsageError('a pattern needs --at-least: how many of the keys that match must have values');
+      throw new UsageError('a pattern needs --at-least: the number of matching keys that must have values');
   }
   if (atLeast === undefined) return undefined;
-  if (any === true) throw new UsageError('--any and --at-least exclude each other: --any is --at-least 1');
+  if (any === true) throw new UsageError('--any and --at-least cannot be combined: --any means --at-least 1');
   return wholeNumber('--at-least', atLeast, 1);
 };
 
@@ -349,7 +349,7 @@ const watchedAsLine = (event: SubscriptionEvent): string | undefined => {
     case 'deleted':
       return [event.revision, event.key, 'deleted'].join('\t');
     case 'reset':
-      return '-\t-\treset: changes were missed, the present state of all keys follows';
+      return '-\t-\treset: changes were missed, the current state of all keys follows';
     case 'caught_up':
       return undefined;
     default:
@@ -375,7 +375,7 @@ const refuseToWait = async (client: VerbClient, timeout: string): Promise<Error>
   client.state.lastError ??
   (await failure(
     'TIMED_OUT',
-    `no server answered within ${timeout}: check the cluster with futurestore status`,
+    `no server responded within ${timeout}: check the cluster with futurestore status`,
   ));
 
 const watch = async (
@@ -427,7 +427,7 @@ const status = async (environment: CommandEnvironment, options: ClientOptions): 
   });
 };
 
-const patternHelp = 'a key in which * stands for one segment, and ** at the end for one or more';
+const patternHelp = 'a key pattern, in which * matches one segment and a final ** matches one or more';
 
 export const addReadCommands = (program: Command, environment: CommandEnvironment): void => {
   clientCommand(program, 'get')
@@ -441,7 +441,7 @@ export const addReadCommands = (program: Command, environment: CommandEnvironmen
     .action((keys: string[], options: GetOptions) => get(environment, keys, options));
   clientCommand(program, 'await', 'endless')
     .description('wait until the keys have values, and print them')
-    .argument('<key...>', 'keys; or with --at-least one pattern, such as "nodes/*/out/url"')
+    .argument('<key...>', 'the keys, or with --at-least a pattern such as "nodes/*/out/url"')
     .option('--at-least <n>', "wait for only this many of the keys, or of the pattern's matches")
     .option('--any', 'wait for any one key; fail if all are rejected')
     .option('--fail-fast', 'with --any: fail as soon as one key is rejected')
@@ -466,7 +466,7 @@ export const addReadCommands = (program: Command, environment: CommandEnvironmen
     .description('print the matching keys and then each change, until interrupted')
     .argument('<pattern...>', patternHelp)
     .option('--from-now', 'print only changes, not the current state')
-    .addHelpText('after', '\nA line is "revision<tab>key<tab>state<tab>value"; with --json an object.')
+    .addHelpText('after', '\nEach line is "revision<tab>key<tab>state<tab>value", or an object with --json.')
     .action((patterns: string[], options: WatchOptions) => watch(environment, patterns, options));
   clientCommand(program, 'status')
     .description("show the servers, the leader and each server's replication progress")

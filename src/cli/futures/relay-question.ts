@@ -1,4 +1,4 @@
-/** Asks this machine's relay for the value of one key, with as little code as possible: `quick-read.ts` says why. */
+/** Asks this machine's relay for the value of one key, with as little code as possible. See `quick-read.ts`. */
 import { createConnection, type Socket } from 'node:net';
 
 /** A server that needs longer may have lost its leader. */

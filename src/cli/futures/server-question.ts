@@ -1,4 +1,4 @@
-/** Asks a server for the value of one key, with as little code as possible: `quick-read.ts` says why. */
+/** Asks a server for the value of one key, with as little code as possible. See `quick-read.ts`. */
 import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
 import { connect, type SecureContextOptions } from 'node:tls';

@@ -27,7 +27,7 @@ const waits = async (
     if (options.json !== true)
       for (const { name, member, reason } of silent)
         environment.stderr.write(
-          `futurestore: ${visible(name)} (member ${member}) is missing in this answer: ${visible(reason)}\n`,
+          `futurestore: waits on ${visible(name)} (member ${member}) are not included: ${visible(reason)}\n`,
         );
   });
 };
@@ -40,7 +40,7 @@ export const addWaitCommands = (program: Command, environment: CommandEnvironmen
     .option('--nodes <node>', `only the waits of these nodes: ${nodesHelp}; can be repeated`, collect)
     .addHelpText(
       'after',
-      '\nGrouped by what is missing, the most urgent cause first. docs/guides/waits.md explains each cause.',
+      '\nWaits are grouped by missing key, the most urgent cause first. docs/guides/waits.md explains each cause.',
     )
     .action((pattern: string | undefined, options: WaitsOptions) =>
       waits(environment, pattern ?? '**', options),

@@ -8,7 +8,7 @@ import { roughly, visible } from '../command/output.ts';
 const waitersShownMax = 10;
 
 export const reportAsText = (report: readonly MissingKey[], nowMs: number): string => {
-  if (report.length === 0) return 'No such waits.\n';
+  if (report.length === 0) return 'No matching waits.\n';
   const keys = new Set(report.map(({ key }) => key));
   return report
     .map(({ key, root, story, isVain, advice, waiters }) => {

@@ -32,7 +32,7 @@ type Result = OperationResult & { readonly sealedFor?: readonly string[] };
 const written = (operation: Operation, result: Result): string => {
   if (operation.kind === 'delete') {
     return result.unchanged
-      ? `${operation.key} was not there`
+      ? `${operation.key} did not exist`
       : `${operation.key} is deleted (revision ${result.revision})`;
   }
   const so = result.unchanged ? `was already ${result.state}` : `is ${result.state}`;
@@ -53,7 +53,7 @@ const write = async (
         ? await client.resolveSealed(operation, sealedFor, { timeoutMs })
         : (await client.batch([operation], { timeoutMs })).results[0];
     if (result === undefined)
-      throw new Error('the server answered a write without its result: please report this');
+      throw new Error("the server's response to a write has no result: please report this bug");
     if (options.json === true) await writeJson(environment, writtenAsJson(operation.key, result));
     else environment.stdout.write(`${written(operation, result)}\n`);
   });
@@ -65,7 +65,7 @@ const replacementCharacter = '\ufffd';
 /** The argument, or with '-' all of standard input, byte for byte. */
 const readValue = async (environment: CommandEnvironment, argument: string): Promise<Uint8Array> => {
   if (argument.includes(replacementCharacter)) {
-    const text = 'the value is not UTF-8 text: pass it through standard input, with - in its place';
+    const text = 'the value is not UTF-8 text: pipe it to standard input, and pass - as the value';
     throw await failure('INVALID_ARGUMENT', text);
   }
   if (argument !== '-') return Buffer.from(argument);
@@ -74,7 +74,7 @@ const readValue = async (environment: CommandEnvironment, argument: string): Pro
   // Node.js does not read these, and gives an empty stream in their place.
   if (source !== undefined && (source.isDirectory() || source.isBlockDevice())) {
     const what = source.isDirectory() ? 'a directory' : 'a block device';
-    throw await failure('INVALID_ARGUMENT', `standard input is ${what}: give the value in a file or a pipe`);
+    throw await failure('INVALID_ARGUMENT', `standard input is ${what}: redirect a file or a pipe instead`);
   }
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -84,7 +84,7 @@ const readValue = async (environment: CommandEnvironment, argument: string): Pro
     if (length > limits.valueBytesMax) {
       throw await failure(
         'VALUE_TOO_LARGE',
-        `standard input has more than ${limits.valueBytesMax} bytes, the most a value may have`,
+        `standard input exceeds the maximum value size of ${limits.valueBytesMax} bytes`,
       );
     }
   }
@@ -214,7 +214,7 @@ export const addWriteCommands = (program: Command, environment: CommandEnvironme
     .argument('<value>', 'the value, or - to read it from standard input, byte for byte')
     // A value may begin with a dash, as a PEM file does.
     .allowUnknownOption()
-    .addHelpText('after', '\nA value that is also an option, such as --json, goes after --.')
+    .addHelpText('after', '\nPut -- before a value that looks like an option, such as --json.')
     .option('--sensitive', 'never show the value in logs, listings or error messages')
     .option(
       '--sealed-for <readers>',

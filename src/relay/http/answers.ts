@@ -1,4 +1,4 @@
-/** Writes the answers of the local interface: JSON, and errors with the HTTP status of their code. */
+/** Writes the responses of the local API: JSON, and errors with the HTTP status for their code. */
 import type { ServerResponse } from 'node:http';
 import {
   CancelledError,

@@ -1,4 +1,4 @@
-/** Checks the bodies that local programs send, and makes requests of them. Unknown fields are refused by name. */
+/** Validates the bodies that local programs send, and converts them to requests. Unknown fields are rejected by name. */
 import * as v from 'valibot';
 import {
   declareOperation,
@@ -15,26 +15,22 @@ import type { WaitingRecord } from '../../protocol/waiting/index.ts';
 import { ExactJson } from './exact-json.ts';
 
 export const whole = (least: number) =>
-  v.pipe(
-    v.number(),
-    v.safeInteger('it must be a whole number'),
-    v.minValue(least, `it must be at least ${least}`),
-  );
+  v.pipe(v.number(), v.safeInteger('must be a whole number'), v.minValue(least, `must be at least ${least}`));
 export const timeoutMs = v.optional(
-  v.pipe(whole(0), v.maxValue(limits.durationMsMax, 'it is more than ten years')),
+  v.pipe(whole(0), v.maxValue(limits.durationMsMax, 'must be at most ten years')),
 );
 const key = v.string();
 const keys = v.pipe(
   v.array(key),
-  v.minLength(1, 'it must name at least one key'),
-  v.maxLength(limits.awaitKeysMax, `it names more than ${limits.awaitKeysMax} keys: ask in parts`),
+  v.minLength(1, 'must list at least one key'),
+  v.maxLength(limits.awaitKeysMax, `must list at most ${limits.awaitKeysMax} keys: split the request`),
 );
 const alternatives = v.pipe(
   v.array(keys),
-  v.minLength(1, 'it must name at least one alternative'),
+  v.minLength(1, 'must list at least one alternative'),
   v.maxLength(
     limits.awaitAlternativesMax,
-    `it names more than ${limits.awaitAlternativesMax} alternatives: ask in parts`,
+    `must list at most ${limits.awaitAlternativesMax} alternatives: split the request`,
   ),
 );
 
@@ -61,7 +57,7 @@ const claimBody = v.strictObject({
 });
 const availableBody = v.strictObject({ alternatives, timeout_ms: timeoutMs });
 const prefetchBody = v.strictObject({
-  keys: v.pipe(v.array(key), v.maxLength(followedAtOnceMax, `it names more than ${followedAtOnceMax} keys`)),
+  keys: v.pipe(v.array(key), v.maxLength(followedAtOnceMax, `must list at most ${followedAtOnceMax} keys`)),
 });
 
 /** Room for a UUID or a URL. */
@@ -73,13 +69,13 @@ const conditions = {
   if_absent: v.optional(v.boolean()),
 };
 const delivery = {
-  wait: v.optional(v.picklist(['queued', 'committed'], 'it must be "queued" or "committed"')),
+  wait: v.optional(v.picklist(['queued', 'committed'], 'must be "queued" or "committed"')),
   timeout_ms: timeoutMs,
   request_id: v.optional(
     v.pipe(
       v.string(),
-      v.minLength(1, 'it must not be empty'),
-      v.maxLength(requestIdCharactersMax, `it is longer than ${requestIdCharactersMax} characters`),
+      v.minLength(1, 'must not be empty'),
+      v.maxLength(requestIdCharactersMax, `must be at most ${requestIdCharactersMax} characters long`),
     ),
   ),
 };
@@ -98,7 +94,7 @@ const resolveBody = v.strictObject({
   json: v.optional(v.unknown()),
   content_type: v.optional(v.string()),
   sensitive: v.optional(v.boolean()),
-  sealed_for: v.optional(v.pipe(v.array(v.string()), v.minLength(1, 'it must name at least one reader'))),
+  sealed_for: v.optional(v.pipe(v.array(v.string()), v.minLength(1, 'must list at least one reader'))),
 });
 const rejectBody = v.strictObject({
   ...settle,
@@ -131,9 +127,9 @@ export const parsed = <Schema extends v.GenericSchema>(
   const own = issue.kind === 'validation' || issue.type === 'picklist';
   if (issue.type === 'strict_object' && issue.expected === 'never')
     throw invalid(`unknown field ${JSON.stringify(path ?? '').slice(0, 100)}: see /v1/openapi.yaml`);
-  if (path !== null && issue.input === undefined) throw invalid(`${path}: it must be given`);
-  const what = own ? issue.message : `it must be ${issue.expected ?? 'something else'}`;
-  throw invalid(path === null ? `the body is wrong: ${what}` : `${path}: ${what}`);
+  if (path !== null && issue.input === undefined) throw invalid(`${path}: is required`);
+  const what = own ? issue.message : `must be ${issue.expected ?? 'of another type'}`;
+  throw invalid(path === null ? `invalid request body: ${what}` : `${path}: ${what}`);
 };
 
 interface Delivery {
@@ -183,13 +179,13 @@ const deliveryOf = (body: {
 const valueOf = (body: v.InferOutput<typeof resolveBody>): Value => {
   const { value, value_base64: base64 } = body;
   const ways = [value !== undefined, base64 !== undefined, 'json' in body].filter(Boolean).length;
-  if (ways !== 1) throw invalid('exactly one of value, value_base64 and json must be given');
+  if (ways !== 1) throw invalid('exactly one of value, value_base64 and json is required');
   if (value !== undefined) return value;
   if (base64 === undefined) return body.json instanceof ExactJson ? body.json.text : { json: body.json };
   const bytes = Buffer.from(base64, 'base64');
   // Node.js skips characters that are not base64, which would change the value.
   if (bytes.toString('base64').replace(/=+$/, '') !== base64.replace(/=+$/, ''))
-    throw invalid('value_base64: it is not valid base64');
+    throw invalid('value_base64: must be valid base64');
   return bytes;
 };
 
@@ -202,7 +198,9 @@ const writes = {
     const options = given({ ttlMs, contentType, sensitive, supersede, ...conditionsOf(asked) });
     const { sealed_for: sealedFor, request_id: requestId } = asked;
     if (sealedFor !== undefined && requestId !== undefined)
-      throw invalid('request_id: a sealed value needs none, because giving it again changes nothing');
+      throw invalid(
+        'request_id: must be omitted for a sealed value, because resending the value is already safe',
+      );
     return { operation: resolveOperation(of, valueOf(asked), options), sealedFor, ...deliveryOf(asked) };
   },
   reject: (body: unknown): WriteRequest => {
@@ -247,7 +245,7 @@ export const awaitRequest = (body: unknown): AwaitRequest | AwaitManyRequest => 
   const asked = parsed(awaitBody, body);
   const { keys: named, any_of: anyOf, pattern, at_least: atLeast, timeout_ms: limit } = asked;
   if ([named, anyOf, pattern].filter((one) => one !== undefined).length !== 1)
-    throw invalid('exactly one of keys, any_of and pattern must be given');
+    throw invalid('exactly one of keys, any_of and pattern is required');
   const { least_generation: leastGeneration } = asked;
   if (pattern === undefined && atLeast === undefined)
     return { alternatives: anyOf ?? [named ?? []], leastGeneration, timeoutMs: limit };
@@ -278,7 +276,9 @@ export const availableRequest = (body: unknown): Omit<AwaitRequest, 'leastGenera
   const asked = parsed(availableBody, body);
   const named = asked.alternatives.flat();
   if (named.length > followedAtOnceMax)
-    throw invalid(`alternatives name ${named.length} keys, and may name ${followedAtOnceMax}: ask in parts`);
+    throw invalid(
+      `alternatives list ${named.length} keys, but the limit is ${followedAtOnceMax}: split the request`,
+    );
   checkKeys(named);
   return { alternatives: asked.alternatives, timeoutMs: asked.timeout_ms };
 };

@@ -1,6 +1,6 @@
 /**
- * The shell behind a connection. A shell can't hold a connection itself, so it starts `curl` for that, which lives on when the shell is
- * killed.
+ * Finds the shell behind a connection. A shell cannot hold a connection itself, so it starts `curl`, which survives if the
+ * shell is killed.
  */
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';

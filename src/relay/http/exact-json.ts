@@ -1,7 +1,7 @@
 /**
- * Reads the JSON of a request without changing it. JSON.parse takes the last of two members with the same name, and
- * rounds a number that JavaScript cannot hold: 9007199254740993 becomes …992, 1e400 becomes null when written again.
- * Here the first is refused, and such numbers are kept inside `json`, whose text becomes the value of a future.
+ * Parses a request's JSON without altering it. JSON.parse keeps the last of two members with the same name, and rounds numbers
+ * that JavaScript cannot represent: 9007199254740993 becomes …992, and 1e400 is serialised as null. Here duplicate members are
+ * rejected, and such numbers are preserved inside `json`, whose text becomes the value of a future.
  */
 import { randomUUID } from 'node:crypto';
 import { FuturestoreError, parseJson } from '../../protocol/index.ts';
@@ -76,7 +76,7 @@ const withExactNumbers = (text: string, inexact: readonly Place[]): unknown => {
     Object.entries(body).map(([name, value]) => {
       const written = JSON.stringify(value);
       if (!written.includes(mark)) return [name, value];
-      if (name !== 'json') throw invalid(`${name}: it has a number that cannot be kept exactly`);
+      if (name !== 'json') throw invalid(`${name}: contains a number that cannot be represented exactly`);
       const exact = written.replaceAll(new RegExp(`"${mark}:([0-9]+)"`, 'g'), (_whole, index: string) => {
         const { start, end } = inexact[Number(index)] ?? { start: 0, end: 0 };
         return text.slice(start, end);

@@ -1,4 +1,4 @@
-/** Reads a request of a local program: its path, parameters and body, within their limits. */
+/** Reads a local program's request: its path, parameters and body, within their limits. */
 import type { IncomingMessage } from 'node:http';
 import { FuturestoreError, limits } from '../../protocol/index.ts';
 import type { Position } from '../../protocol/index.ts';
@@ -34,7 +34,7 @@ export const checkQuery = (query: URLSearchParams, known: readonly string[]): vo
 
 export const booleanParameter = (query: URLSearchParams, name: string): boolean => {
   const text = query.get(name) ?? 'false';
-  if (text !== 'true' && text !== 'false') throw invalid(`${name}: it must be true or false`);
+  if (text !== 'true' && text !== 'false') throw invalid(`${name}: must be true or false`);
   return text === 'true';
 };
 
@@ -43,7 +43,7 @@ export const numberParameter = (query: URLSearchParams, name: string, most: numb
   if (text === null) return undefined;
   const number = /^[0-9]{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (number <= most) return number;
-  throw invalid(`${name}: it must be a whole number up to ${most}`);
+  throw invalid(`${name}: must be a whole number up to ${most}`);
 };
 
 /** 'cluster:epoch:revision'. */
@@ -55,7 +55,7 @@ export const startParameter = (query: URLSearchParams): 'present' | 'new' | Posi
   if (text === 'present' || text === 'new') return text;
   const [, clusterId, epoch, revision] = /^([^:]{1,128}):([0-9]{1,16}):([0-9]{1,16})$/.exec(text) ?? [];
   if (clusterId === undefined)
-    throw invalid('from: it must be "present", "new", or a position from an earlier watch');
+    throw invalid('from: must be "present", "new", or a position from an earlier watch');
   return { clusterId, epoch: Number(epoch), revision: Number(revision) };
 };
 
@@ -81,7 +81,7 @@ export class Bodies {
         bytes += chunk.length;
         this.#bytes += chunk.length;
         if (bytes > this.#bodyBytesMax) {
-          const text = `the body has more than ${this.#bodyBytesMax} bytes: a value may have ${limits.valueBytesMax}`;
+          const text = `the body exceeds ${this.#bodyBytesMax} bytes: the maximum value size is ${limits.valueBytesMax} bytes`;
           throw new FuturestoreError('LIMIT_EXCEEDED', text);
         }
         if (this.#bytes > this.#bytesMax) {

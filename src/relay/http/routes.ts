@@ -1,4 +1,4 @@
-/** The routes of the local interface. proto/relay.openapi.yaml describes the same ones, which a test compares. */
+/** The routes of the local API. A test checks that proto/relay.openapi.yaml describes the same routes. */
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -243,7 +243,7 @@ const write =
     else if (wait === 'queued') answerJson(call.response, 202, { queued: { id } });
     else {
       // Not an error: an error that may be retried, such as 408, would make programs send the write again.
-      const message = `${kind} ${operation.key} was not answered within ${timeoutMs} ms${whyNot(relay)}; it is queued as ${id} and will still be sent`;
+      const message = `${kind} ${operation.key} got no response within ${timeoutMs} ms${whyNot(relay)}; it is queued as ${id} and will still be sent`;
       if (knows202(call.request)) answerJson(call.response, 202, { queued: { id }, message });
       else answerFirstCommand(call.response, id, message);
     }
@@ -266,7 +266,7 @@ const writeNow =
     const outcome = await outcomeOf(relay, call, id, leftMs(), false);
     if (outcome?.state === 'committed') return outcome.result;
     if (outcome !== undefined) throw outcome.error;
-    const text = `${operation.kind} ${operation.key} was not answered in time${whyNot(relay)}; it is queued as ${id}: ${advice}`;
+    const text = `${operation.kind} ${operation.key} got no response in time${whyNot(relay)}; it is queued as ${id}: ${advice}`;
     throw new FuturestoreError('UNAVAILABLE', text);
   };
 
@@ -285,7 +285,12 @@ const resolveSealed = async (
   const leftMs = countdown(relay, timeoutMs);
   const result = await relay.uplink.client.resolveSealed(operation, sealedFor, {
     ...within(call, timeoutMs),
-    write: writeNow(relay, call, leftMs, 'give the value again, which changes nothing if it has arrived'),
+    write: writeNow(
+      relay,
+      call,
+      leftMs,
+      'resend the value, which changes nothing if the first write arrived',
+    ),
   });
   relay.lifelines.settled(operation.key);
   answerJson(call.response, 200, { result: { key: operation.key, ...result } });
@@ -295,7 +300,7 @@ const refuseWithoutServer = async ({ uplink }: Interface): Promise<void> => {
   await uplink.check();
   if (uplink.connected !== undefined) return;
   const why = uplink.lastError === undefined ? '' : `: ${uplink.lastError.message}`;
-  const text = `a value can be sealed only while a server can be reached, because the certificates of its readers are there${why}`;
+  const text = `a value can be sealed only while a server is reachable, because the readers' certificates are in the store${why}`;
   throw new FuturestoreError('UNAVAILABLE', text);
 };
 
@@ -304,7 +309,7 @@ const compare = async (relay: Interface, call: Call): Promise<void> => {
   const asked = writeRequest('resolve', await relay.bodies.json(call.request));
   const { operation, sealedFor, timeoutMs = defaultTimeoutMs } = asked;
   if (operation.kind !== 'resolve' || sealedFor === undefined)
-    throw new FuturestoreError('INVALID_ARGUMENT', 'sealed_for must name the readers of the value');
+    throw new FuturestoreError('INVALID_ARGUMENT', 'sealed_for must list the readers of the value');
   await refuseWithoutServer(relay);
   const same = await relay.uplink.client.isResolvedSealed(operation, sealedFor, within(call, timeoutMs));
   answerJson(call.response, 200, { same });
@@ -315,7 +320,7 @@ const claim = async (relay: Interface, call: Call): Promise<void> => {
   const leftMs = countdown(relay, timeoutMs);
   const claimed = await claimKey(key, options, {
     get: () => relay.uplink.client.get(key, within(call, leftMs())),
-    write: writeNow(relay, call, leftMs, 'claim again to learn who has won'),
+    write: writeNow(relay, call, leftMs, 'claim again to find out the winner'),
     principal: () => relay.uplink.connected?.principal,
   });
   answerJson(call.response, 200, claimed);
@@ -358,7 +363,7 @@ const queued = (relay: Interface, call: Call): Promise<void> => {
     answerJson(call.response, 200, { state: 'failed', error: errorAsJson(outcome.error) });
   } else if (relay.queue.entry(id) !== undefined) answerJson(call.response, 200, { state: 'queued' });
   else {
-    const text = `there is no queued write ${call.rest.slice(0, 20)}: outcomes are forgotten after a while`;
+    const text = `there is no queued write ${call.rest.slice(0, 20)}: outcomes are kept only for a limited time`;
     return Promise.reject(new FuturestoreError('NOT_FOUND', text));
   }
   return Promise.resolve();
@@ -367,10 +372,10 @@ const queued = (relay: Interface, call: Call): Promise<void> => {
 const watch = async (relay: Interface, call: Call): Promise<void> => {
   const patterns = call.query.getAll('pattern');
   if (patterns.length === 0)
-    throw new FuturestoreError('INVALID_ARGUMENT', 'pattern must be given, once or more');
+    throw new FuturestoreError('INVALID_ARGUMENT', 'at least one pattern parameter is required');
   const { watches } = relay;
   if (watches.taken >= watches.most) {
-    const text = `the relay serves ${watches.taken} watches, and may serve ${watches.most}: end some before beginning more`;
+    const text = `the relay has ${watches.taken} open watches, and the limit is ${watches.most}: close some before opening more`;
     throw new FuturestoreError('TOO_MANY_REQUESTS', text);
   }
   const from = startParameter(call.query);
@@ -403,7 +408,7 @@ const heldBy = async (
 const lifeline = async (relay: Interface, call: Call): Promise<void> => {
   const { lifelines, lifelinesMax } = relay;
   if (lifelines.size >= lifelinesMax) {
-    const text = `the relay holds ${lifelines.size} lifelines, and may hold ${lifelinesMax}: end some before beginning more`;
+    const text = `the relay has ${lifelines.size} open leases (lifelines), and the limit is ${lifelinesMax}: close some before opening more`;
     throw new FuturestoreError('TOO_MANY_REQUESTS', text);
   }
   // Asked first: the shell may promise something as soon as it has the answer.
@@ -537,7 +542,7 @@ export const findRoute = (
     there.push(route.method);
   }
   if (there.length > 0) throw new WrongMethodError(path, there);
-  const text = `there is no ${path.slice(0, 100)} here: see /v1/openapi.yaml`;
+  const text = `unknown route ${path.slice(0, 100)}: see /v1/openapi.yaml`;
   throw new FuturestoreError('NOT_FOUND', text);
 };
 
@@ -545,7 +550,7 @@ export class WrongMethodError extends FuturestoreError {
   readonly allowed: readonly string[];
 
   constructor(path: string, allowed: readonly string[]) {
-    super('INVALID_ARGUMENT', `${path.slice(0, 100)} takes ${allowed.join(', ')}`);
+    super('INVALID_ARGUMENT', `${path.slice(0, 100)} accepts only ${allowed.join(', ')}`);
     this.name = 'WrongMethodError';
     this.allowed = allowed;
   }

@@ -1,4 +1,4 @@
-/** Listens on a Unix socket. The socket's mode and group say who may connect. Requests have limits of size and time. */
+/** Listens on a Unix socket, whose mode and group control who can connect. Requests have size and time limits. */
 import { chmodSync, chownSync, lstatSync, readFileSync, unlinkSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
@@ -98,7 +98,7 @@ export class LocalServer {
     const gone = new AbortController();
     response.once('close', () => {
       if (!response.writableFinished)
-        gone.abort(new FuturestoreError('CANCELLED', 'the program has hung up'));
+        gone.abort(new FuturestoreError('CANCELLED', 'the program closed the connection'));
     });
     let name = 'none';
     try {
@@ -124,8 +124,8 @@ export class LocalServer {
       answerError(response, error, { allow: error.allowed.join(', ') }, 405);
     } else if (error instanceof FuturestoreError) answerError(response, error);
     else {
-      this.#logger.error({ err: error }, 'a bug: a local request failed');
-      answerError(response, new FuturestoreError('INTERNAL', 'a bug in the relay: see its log'));
+      this.#logger.error({ err: error }, 'internal error while serving a local request');
+      answerError(response, new FuturestoreError('INTERNAL', 'internal error in the relay: see its log'));
     }
   }
 
@@ -150,7 +150,7 @@ const notListening = (path: string, error: unknown): FuturestoreError => {
 const refuseLongPath = (path: string): void => {
   const bytes = Buffer.byteLength(path);
   if (bytes <= pathBytesMax) return;
-  const text = `the path ${path} has ${bytes} bytes, and that of a socket can have ${pathBytesMax}: choose a shorter one`;
+  const text = `the path ${path} has ${bytes} bytes, but a socket path can have at most ${pathBytesMax}: choose a shorter one`;
   throw new FuturestoreError('CONFIGURATION_INVALID', text);
 };
 
@@ -172,7 +172,7 @@ const removeStaleSocket = async (path: string): Promise<void> => {
     });
   });
   if (answers) {
-    const text = `another process listens on ${path}: stop it, or name another socket`;
+    const text = `another process is listening on ${path}: stop it, or choose another socket`;
     throw new FuturestoreError('DATA_IN_USE', text);
   }
   try {
@@ -189,6 +189,6 @@ const groupIdOf = (group: string): number => {
     .find((candidate) => candidate.startsWith(`${group}:`));
   const id = line?.split(':')[2];
   if (id !== undefined) return Number(id);
-  const text = `there is no group ${JSON.stringify(group)} in /etc/group: give its number`;
+  const text = `there is no group ${JSON.stringify(group)} in /etc/group: specify its numeric ID`;
   throw new FuturestoreError('CONFIGURATION_INVALID', text);
 };

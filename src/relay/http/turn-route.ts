@@ -1,4 +1,4 @@
-/** POST /v1/turn: checks the body, and passes it to the relay's owner of turns. */
+/** POST /v1/turn: validates the body, and passes it to the relay's turn manager. */
 import * as v from 'valibot';
 import { ownPidNamespace } from '../../orchestration/processes/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -12,8 +12,8 @@ import { parsed, timeoutMs, whole } from './bodies.ts';
 const nameLengthMax = 128;
 const segment = v.pipe(
   v.string(),
-  v.maxLength(nameLengthMax, `it is longer than ${nameLengthMax} characters`),
-  v.check(isSegment, 'it must be one segment of a key: use A-Z a-z 0-9 . _ ~ @ : = -'),
+  v.maxLength(nameLengthMax, `must be at most ${nameLengthMax} characters long`),
+  v.check(isSegment, 'must be one segment of a key: use A-Z a-z 0-9 . _ ~ @ : = -'),
 );
 const named = { turn: segment, holder: segment };
 const afterReboot = v.optional(v.boolean());
@@ -26,7 +26,10 @@ const acquireBody = v.strictObject({
   run: v.optional(v.string()),
   lifeline: v.optional(v.string()),
   pids: v.optional(
-    v.pipe(v.array(whole(1)), v.maxLength(turnProcessesMax, `it names more than ${turnProcessesMax}`)),
+    v.pipe(
+      v.array(whole(1)),
+      v.maxLength(turnProcessesMax, `must list at most ${turnProcessesMax} processes`),
+    ),
   ),
   pid_namespace: v.optional(v.string()),
   timeout_ms: timeoutMs,
@@ -41,7 +44,7 @@ const turnBody = v.variant(
     v.strictObject({ action: v.literal('keep'), ...named, reason: v.string(), after_reboot: afterReboot }),
     v.strictObject({ action: v.literal('leave'), ...named }),
   ],
-  'it must be "status", "acquire", "release", "keep" or "leave"',
+  'must be "status", "acquire", "release", "keep" or "leave"',
 );
 
 const acquisitionOf = (body: v.InferOutput<typeof acquireBody>, host: Host): Acquisition => {
@@ -50,7 +53,7 @@ const acquisitionOf = (body: v.InferOutput<typeof acquireBody>, host: Host): Acq
   const isHere = body.pid_namespace === undefined || body.pid_namespace === ownPidNamespace();
   const processes = isHere ? pids.flatMap((pid) => host.processId(pid) ?? []) : [];
   if (processes.length === 0 && lifeline === undefined) {
-    const text = `the relay could not tell when this program exits: give a lifeline, or pids that it can see (got ${JSON.stringify(pids)})`;
+    const text = `the relay cannot detect when this program exits: pass a lifeline, or pids that are visible to the relay (got ${JSON.stringify(pids)})`;
     throw new FuturestoreError('INVALID_ARGUMENT', text);
   }
   const request = {

@@ -1,6 +1,6 @@
 /**
- * Serves a watch: a line of JSON for each event, until the program hangs up. For a slow program, its subscription keeps
- * only the latest state of each key. When that buffer is full, the servers stop sending and go on later.
+ * Serves a watch: one line of JSON per event, until the program disconnects. For a slow program, the subscription keeps only
+ * the latest state of each key. When that buffer is full, the servers pause sending and resume later.
  */
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';

@@ -1,6 +1,6 @@
 /**
- * Carries out one order, in a process of its own, so that it goes on while the relay is restarted. Everything that it must know is in
- * the order's directory, and everything that others must know is written there.
+ * Executes one order in a separate process, so that it continues while the relay restarts. The process reads all its input from
+ * the order's directory, and writes all its results there.
  */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
@@ -66,18 +66,18 @@ export const carryOut = async (directory: string, cancelled: AbortSignal): Promi
   let result = await carryOutAll(directory, task, stop).catch(failedBy);
   inTime();
   if (readFileIfThere(directory, taskFiles.waited) !== undefined) {
-    const why = cancelled.aborted ? 'it was cancelled' : `it took more than ${task.timeoutMs / 1000} s`;
+    const why = cancelled.aborted ? 'cancelled' : `timed out after ${task.timeoutMs / 1000} s`;
     const failure = result.outcome === 'failed' ? `; then ${result.cause}` : '';
-    const cause = `${why}, and was left to finish changing packages${failure}`;
+    const cause = `${why}, but was allowed to finish changing packages${failure}`;
     result = { ...result, outcome: cancelled.aborted ? 'cancelled' : 'timed_out', cause };
   } else if (cancelled.aborted)
-    result = { ...result, outcome: 'cancelled', cause: 'it was ended before it was done' };
+    result = { ...result, outcome: 'cancelled', cause: 'cancelled before it finished' };
   else if (late.signal.aborted) {
     const why = result.outcome === 'skipped' ? `: ${result.cause}` : '';
     result = {
       ...result,
       outcome: 'timed_out',
-      cause: `it was ended after ${task.timeoutMs / 1000} s${why}`,
+      cause: `timed out after ${task.timeoutMs / 1000} s${why}`,
     };
   }
   const draft = join(directory, `${taskFiles.ended}.new`);
@@ -152,7 +152,7 @@ const carryOutAll = async (directory: string, task: Task, stop: AbortSignal): Pr
     release();
   }
   if (JSON.stringify(catalogs).length > catalogsLengthMax)
-    throw new Error('the catalogs wait for more values, and publish more, than a result can name');
+    throw new Error('the catalogs await and publish more values than fit in a result');
   return {
     outcome,
     ...(causes.length > 0 && { cause: causes.join('; ') }),
@@ -167,7 +167,7 @@ const valuesIn = async (directory: string): Promise<CatalogValues> => {
   const catalogs = join(directory, 'catalog');
   const [file = ''] = readdirSync(catalogs);
   const read = readCatalog(readFileSync(join(catalogs, file), 'utf8'));
-  if (!read.ok) throw new Error(`the catalog of the Puppet server can't be read: ${read.problem}`);
+  if (!read.ok) throw new Error(`the catalog from the Puppet server cannot be read: ${read.problem}`);
   return read.values;
 };
 
@@ -246,7 +246,7 @@ const run = async (
   if (reboots === true && exitCode === 0 && would === undefined) {
     // This process ends with the machine, and the relay says how it went when the machine is back.
     await aborted(stop);
-    return { outcome: 'skipped', cause: 'the machine has not gone down' };
+    return { outcome: 'skipped', cause: 'the machine did not shut down' };
   }
   if (exitCode === 0)
     return {
@@ -254,7 +254,7 @@ const run = async (
       ...(would !== undefined && { cause: would }),
       ...told,
     };
-  const how = exitCode === null ? 'it was killed' : `it ended with exit code ${exitCode}`;
+  const how = exitCode === null ? 'killed by a signal' : `exited with code ${exitCode}`;
   // As in Bolt, a task's stderr is not its answer.
   const text = object === undefined ? (last ?? '') : stdout.text;
   const why = causeIn({ text, stderr: longStderr.text, directory: files }, causeLengthMax);
@@ -269,10 +269,11 @@ const aborted = (signal: AbortSignal): Promise<void> =>
 
 const notStarted = (program: string, error: Error): Error => {
   const code = 'code' in error ? error.code : undefined;
-  if (code === 'ENOENT') return new Error(`there is no program ${program}`);
+  if (code === 'ENOENT') return new Error(`program not found: ${program}`);
   if (code !== 'EACCES') return error;
   return new Error(
-    `${program} may not be executed: check its mode, and whether its file system is mounted noexec. A binary script or task needs a relay whose state directory (--state) allows programs`,
+    `${program} is not executable: check its mode, and whether its file system is mounted noexec. ` +
+      'A binary script or task needs a relay whose state directory (--state) allows execution',
   );
 };
 

@@ -1,8 +1,8 @@
 /**
- * The two lock files of Puppet's agent. `puppet apply` looks at neither, so it is done for it.
+ * The Puppet agent's two lock files. `puppet apply` checks neither, so the relay checks them on its behalf.
  *
- * The agent holds the first one while it applies a catalog. The file contains the number of the process that holds it. Puppet respects it
- * only if the process is called `puppet` or `puppet-…`. The second one is made by `puppet agent --disable`.
+ * The agent holds the first while it applies a catalog. The file contains the holder's process ID, and Puppet respects it only
+ * if that process is named `puppet` or `puppet-…`. The second is created by `puppet agent --disable`.
  */
 import { mkdirSync, unlinkSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';

@@ -1,4 +1,4 @@
-/** Sees claimed orders through: prepares them, starts and watches their process, and tells how they have ended. */
+/** Manages claimed orders: prepares them, starts and monitors their process, and reports their outcome. */
 import { strict as assert } from 'node:assert';
 import { takenBack } from '../../orchestration/plans/index.ts';
 import type { Order, OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
@@ -77,7 +77,7 @@ export class ClaimedOrders {
       await this.ended(group, notBegun);
       return;
     }
-    logger.info({ orders: [...group.keys()], purpose: order.purpose }, 'an order begins');
+    logger.info({ orders: [...group.keys()], purpose: order.purpose }, 'order started');
     const texts = new Map<Packed, string>();
     let files = noFiles;
     let ended =
@@ -233,13 +233,13 @@ export class ClaimedOrders {
     await this.#relay.connected();
     const nowMs = await this.#relay.uplink.client.clock({ signal: this.#relay.stopping });
     const away = formatDuration(Math.max(1, Math.round((nowMs - sinceMs) / 1000)) * 1000);
-    return { outcome: 'changed', cause: `restarted, and back after ${away}`, runs: [] };
+    return { outcome: 'changed', cause: `rebooted, and back online after ${away}`, runs: [] };
   }
 
   async ended(group: Group, whole: OrderResult): Promise<void> {
     const result = withShortCause(whole);
     const { outcome, cause } = result;
-    this.#relay.logger.info({ orders: [...group.keys()], outcome, cause }, 'an order has ended');
+    this.#relay.logger.info({ orders: [...group.keys()], outcome, cause }, 'order finished');
     this.#note(group, (revision) => ({ phase: 'ended', revision, result }));
     await this.#relay.records.synced();
     await this.tell(group, result);
@@ -263,7 +263,7 @@ export class ClaimedOrders {
 }
 
 const lossOf = (isSameBoot: boolean, log: string): string => {
-  if (!isSameBoot) return 'the machine was restarted while the order was being carried out';
+  if (!isSameBoot) return 'the machine rebooted while the order was running';
   const said = log === '' ? '' : `: ${log.slice(-500)}`;
-  return `the process that carried out the order has died${said}`;
+  return `the process that was executing the order died${said}`;
 };

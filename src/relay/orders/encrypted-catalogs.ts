@@ -1,6 +1,6 @@
 /**
- * Catalogs, scripts and sensitive parameters that only their nodes can read. They are in the store once, encrypted for the certificates
- * of the nodes. Commands of earlier versions encrypt them with a key on the card of each node, which a server could replace.
+ * Catalogs, scripts and sensitive parameters that only their nodes can read. Each is stored once, encrypted for the nodes'
+ * certificates. Earlier versions of the command encrypt them with a key in each node record, which a server could replace.
  */
 import { createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import type { GeneralJWE } from 'jose';
@@ -84,7 +84,7 @@ export class NodeCatalogs {
     if (isFor(jwe, own)) return decrypt(jwe, own, bytesMax);
     throw new FuturestoreError(
       'NO_VALUE',
-      `${name} is encrypted for another relay, or for an earlier key or state directory of this one: give the order again`,
+      `${name} is encrypted for another relay, or for an earlier key or state directory of this one: send the order again`,
     );
   }
 

@@ -1,4 +1,4 @@
-/** Which part of a failed program's output explains the failure. */
+/** Picks the part of a failed program's output that explains the failure. */
 
 /** The lines of a backtrace, as Ruby, Python, Node.js and Java print them. Python's are followed by their source. */
 const backtraceLine =

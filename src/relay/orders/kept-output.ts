@@ -1,6 +1,6 @@
 /**
- * What an order prints, on the disk of its node: the last 12 to 16 MiB, in files that are named by the place of their first byte. So an
- * order can print as much as it wants.
+ * An order's output on the node's disk: the last 12 to 16 MiB, in files named by the offset of their first byte. An order can
+ * therefore print any amount.
  */
 import { closeSync, mkdirSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Tells the operator which rules the policies lack for this relay. */
+/** Logs the policy rules that this relay needs but lacks. */
 import { nodePartOf, nodeRunKey, orderKey, orderPartOf, orderResultKey } from '../../protocol/keys/index.ts';
 import type { RelayLogger } from '../uplink.ts';
 
@@ -19,7 +19,7 @@ export const missingRuleLog = (logger: RelayLogger): ((key: string) => void) => 
     logged.add(rule);
     logger.warn(
       { key: rule },
-      'the policies do not let this relay use a key that it needs: `futurestore acl upgrade` adds the rule',
+      'the policies deny this relay a key that it needs: `futurestore acl upgrade` adds the rule',
     );
   };
 };

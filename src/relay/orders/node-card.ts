@@ -1,4 +1,4 @@
-/** What a relay says about its node in the store: its card, its certificate, and whether it is connected. */
+/** What a relay publishes about its node: the node record, the certificate, and the connection status. */
 import { declareOperation, resolveOperation } from '../../client/index.ts';
 import { recordContentType, writeNodeCard } from '../../orchestration/plans/index.ts';
 import type { NodeCard } from '../../orchestration/plans/index.ts';

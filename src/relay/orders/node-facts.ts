@@ -1,6 +1,6 @@
 /**
- * Facts about this node, so that operators can choose nodes by them. The profile names them as Facter does. Those of the operating system
- * are read here, as Facter reads them; only for others Facter itself is started, which takes a second.
+ * Facts about this node, which selectors can match. The profile lists them by their Facter names. Operating system facts are
+ * read directly, in the same way as Facter reads them. Facter itself takes a second, so it runs only for other facts.
  */
 import { execFile } from 'node:child_process';
 import type { ExecFileException } from 'node:child_process';
@@ -34,15 +34,17 @@ export const readFactNames = (profile: string): readonly string[] => {
   if (section === undefined) return usualFacts;
   const { value, located } = section;
   if (!Array.isArray(value))
-    throw section.invalid([`${located('facts')} must be a list of names of facts: [os.family, datacenter]`]);
+    throw section.invalid([
+      `${located('facts')} must be a list of fact names, such as [os.family, datacenter]`,
+    ]);
   const names: readonly unknown[] = value;
   const problems = names.flatMap((name, index) =>
     typeof name === 'string' && /^[a-z_][\w:-]*(?:\.[\w:-]+)*$/i.test(name)
       ? []
-      : [`${located(`facts[${index}]`)} must be the name of a fact, as Facter has it: os.family`],
+      : [`${located(`facts[${index}]`)} must be the name of a Facter fact, such as os.family`],
   );
   if (names.length > factsMax)
-    problems.push(`${located('facts')} has ${names.length} facts, and at most ${factsMax} are told`);
+    problems.push(`${located('facts')} has ${names.length} facts, but the limit is ${factsMax}`);
   if (problems.length > 0) throw section.invalid(problems);
   return names.map(String);
 };
@@ -154,7 +156,7 @@ export class NodeFacts {
         if (!signal.aborted)
           this.#warn(
             { err: error, facts: this.#others },
-            'Facter does not tell the facts that the profile names: is it installed?',
+            'cannot get the facts in the profile from Facter: check that it is installed',
           );
       });
       if (this.#others.length > 0) await this.#options.host.sleep(pauseMs, signal).catch(() => undefined);
@@ -175,7 +177,8 @@ export class NodeFacts {
     else
       this.#warn(
         { facts: missing },
-        `this node has no such facts, or they are too large: at most ${factLengthMax} characters in a value, and ${structuredFactLengthMax} in an array or a hash`,
+        `these facts are missing or too large: the limit is ${factLengthMax} characters for a value, ` +
+          `and ${structuredFactLengthMax} for an array or a hash`,
       );
     if (this.#set({ ...told, ...readSystemFacts() }) && this.#others.length > 0)
       this.#options.state.put(recordName, told);

@@ -75,7 +75,9 @@ export class TaskQuestions {
     const { write, tasks, signal } = this.#options;
     const answer = await (async (): Promise<TaskAnswer> => {
       try {
-        return (await (await tasks())?.answer(name, signal)) ?? { problem: 'this node takes no tasks' };
+        return (
+          (await (await tasks())?.answer(name, signal)) ?? { problem: 'this node does not accept tasks' }
+        );
       } catch (error) {
         return { problem: error instanceof Error ? error.message : String(error) };
       }

@@ -1,4 +1,4 @@
-/** Whether the profile of the relay allows an order, and what there is to do then. */
+/** Checks whether the relay's profile allows an order, and determines the work to do. */
 import { programText, readPackageFacts, readStoredPackage } from '../../orchestration/plans/index.ts';
 import type {
   CatalogSection,
@@ -38,20 +38,19 @@ export interface CheckedBy extends Pick<SignatureCheck, 'node' | 'ownNames' | 'n
   readonly strangers: string | undefined;
 }
 
-export const notOwn = (strangers: string): string =>
-  `the state directory of its relay is not its own (${strangers})`;
+export const notOwn = (strangers: string): string => `the relay's state directory is insecure (${strangers})`;
 
 /** What is allowed, or why it isn't. */
 export const checkOrder = ({ work, noop }: Order, by: CheckedBy): Allowed | string => {
   const { settings, strangers, node } = by;
-  if (strangers !== undefined) return `${node} takes no orders: ${notOwn(strangers)}`;
+  if (strangers !== undefined) return `${node} does not accept orders: ${notOwn(strangers)}`;
   if (settings === undefined)
-    return `${node} takes no orders: the profile of its relay has no section "orders"`;
+    return `${node} does not accept orders: its relay profile has no "orders" section`;
   const { take, services, commands, tasks } = settings;
   if (!take.includes(work.kind))
-    return `${node} does not take orders of the kind ${work.kind}: the profile of its relay names ${take.join(', ')}`;
+    return `${node} does not accept ${work.kind} orders: its relay profile allows only ${take.join(', ')}`;
   if ('onlyCompile' in work && settings.classes !== 'server')
-    return `${node} has no Puppet server that compiles its classes: see orders.classes in the profile of its relay`;
+    return `${node} does not compile its classes on a Puppet server: see orders.classes in its relay profile`;
   switch (work.kind) {
     case 'agent':
     case 'reboot':
@@ -60,25 +59,25 @@ export const checkOrder = ({ work, noop }: Order, by: CheckedBy): Allowed | stri
       const { service } = work;
       if (service === undefined) return { work: undefined, ...unsigned };
       if (services.includes(service)) return { work: { kind: 'restart', service }, ...unsigned };
-      return `${node} does not restart ${service}: it is not among the services in the profile of its relay`;
+      return `${node} refused to restart ${service}: it is not listed in orders.services in the relay profile`;
     }
     case 'command': {
       if (commands !== undefined && !commands.includes(work.command))
-        return `${node} does not run ${JSON.stringify(work.command)}: it is not among the commands in the profile of its relay`;
+        return `${node} refused to run ${JSON.stringify(work.command)}: it is not listed in orders.commands in the relay profile`;
       // With PATH or LD_PRELOAD, a listed command could be made to run anything.
       const unlisted = Object.keys(work.envVars ?? {}).find(
         (name) => settings.envVars?.includes(name) !== true,
       );
       if (commands !== undefined && unlisted !== undefined)
-        return `${node} does not set the variable ${unlisted}: it is not among the env_vars in the profile of its relay`;
+        return `${node} refused to set the variable ${unlisted}: it is not listed in orders.env_vars in the relay profile`;
       return allowedProgram(work, settings, { ...by, noop });
     }
     case 'script':
-      if (work.sent === undefined) return `${node} was sent no file for ${work.name}`;
+      if (work.sent === undefined) return `${node} received no file for ${work.name}`;
       return allowedProgram(work, settings, { ...by, noop });
     case 'task':
       if (tasks !== undefined && !tasks.includes(work.name))
-        return `${node} does not run the task ${work.name}: it is not among the tasks in the profile of its relay`;
+        return `${node} refused to run the task ${work.name}: it is not listed in orders.tasks in the relay profile`;
       return allowedProgram(work, settings, { ...by, noop });
     case 'update':
       return allowedUpdate(work.signed, settings, { ...by, noop });
@@ -88,7 +87,7 @@ export const checkOrder = ({ work, noop }: Order, by: CheckedBy): Allowed | stri
         settings.classes !== 'server' &&
         settings.modulepath !== undefined
       )
-        return `${node} applies no class of the environment ${work.environment}: the profile of its relay sets orders.modulepath`;
+        return `${node} cannot apply classes from the environment ${work.environment}: its relay profile sets orders.modulepath`;
       return allowedSections(work, settings, { ...by, noop });
     default:
       return work satisfies never;
@@ -112,20 +111,20 @@ const allowedProgram = (
   const contents = new Map(work.kind === 'command' || sent === undefined ? [] : [[work, sent]]);
   if (work.signed === undefined)
     return kinds.includes(work.kind)
-      ? `${by.node} takes a ${work.kind} only with an operator's signature: give the order with --key`
+      ? `${by.node} accepts a ${work.kind} only with an operator's signature: sign the order with --key`
       : { ...unsigned, work, contents, takesFiles: takesScripts && !kinds.includes('script') };
   const checked = checkSigned(work.signed, { ...by, kinds: ['program'], keys });
-  if (typeof checked === 'string') return `${by.node} does not run the ${work.kind}: ${checked}`;
+  if (typeof checked === 'string') return `${by.node} refused to run the ${work.kind}: ${checked}`;
   if (checked.content !== programText(work))
-    return `${by.node} does not run the ${work.kind}: the signature is for another one`;
+    return `${by.node} refused to run the ${work.kind}: the signature is for a different one`;
   return { work, contents, signatures: new Map([[checked.id, checked.untilMs]]), takesFiles: takesScripts };
 };
 
 const allowedUpdate = (signed: SignedText, { keys }: OrderSettings, by: SignedBy): Allowed | string => {
   const checked = checkSigned(signed, { ...by, kinds: ['update'], keys });
-  if (typeof checked === 'string') return `${by.node} does not update its relay: ${checked}`;
+  if (typeof checked === 'string') return `${by.node} refused to update its relay: ${checked}`;
   const read = readPackageFacts(checked.content);
-  if (!read.ok) return `${by.node} does not update its relay: ${read.problem}`;
+  if (!read.ok) return `${by.node} refused to update its relay: ${read.problem}`;
   const signatures = new Map([[checked.id, checked.untilMs]]);
   return { ...unsigned, work: undefined, update: read.value, signatures };
 };
@@ -139,16 +138,16 @@ const allowedSections = (
   const signatures = new Map<string, number>();
   for (const section of work.sections) {
     if (section.kind !== 'catalog') continue;
-    if (work.onlyCompile === true) return 'a signed catalog is compiled already';
+    if (work.onlyCompile === true) return 'a signed catalog is already compiled';
     const checked = checkSigned(section.signed, {
       ...by,
       kinds: ['catalog', 'encrypted_catalog'],
       keys,
       isUsed: (id) => signatures.has(id) || by.isUsed(id),
     });
-    if (typeof checked === 'string') return `${by.node} does not apply the catalog: ${checked}`;
+    if (typeof checked === 'string') return `${by.node} refused to apply the catalog: ${checked}`;
     const place = checked.kind === 'catalog' ? undefined : readStoredPackage(checked.content);
-    if (place?.ok === false) return `${by.node} does not apply the catalog: ${place.problem}`;
+    if (place?.ok === false) return `${by.node} refused to apply the catalog: ${place.problem}`;
     contents.set(section, place?.value ?? checked.content);
     signatures.set(checked.id, checked.untilMs);
   }

@@ -1,4 +1,4 @@
-/** The directories of orders that are being carried out, below the relay's own directory. Only this user can read them. */
+/** The working directories of running orders, inside the relay's state directory. Only the relay's user can read them. */
 import { dirname, join } from 'node:path';
 import process from 'node:process';
 import { readOrderResult } from '../../orchestration/plans/index.ts';

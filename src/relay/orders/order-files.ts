@@ -1,4 +1,4 @@
-/** The files of a script or a task: those that were sent, and those of the node's own modules. Their sums are in the order. */
+/** The files of a script or a task: those sent with the order, and those in the node's modules. The order has their checksums. */
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
@@ -69,7 +69,7 @@ const refuseOther = (work: TaskWork, secrets: TaskWork['parameters'], own: Known
   if (!isSame)
     throw new FuturestoreError(
       'NOT_FOUND',
-      `the order names another version of the task ${work.name} than this node has, and its relay takes no scripts, or only signed ones`,
+      `this node has a different version of the task ${work.name} than the order specifies, and its relay accepts no unsigned scripts`,
     );
   // The operator's machine may know that a type is optional whose definition this node lacks.
   const unknown = [...(facts.parameters ?? [])].flatMap(([name, one]) =>
@@ -123,8 +123,8 @@ export const filesOf = async (
       missing.add(name);
       problems.push(
         found.length === 0
-          ? `${name} is not in the modules of this node`
-          : `${name} is not the file that the order names`,
+          ? `${name} is not in this node's modules`
+          : `${name} does not match the checksum in the order`,
       );
     }
   }

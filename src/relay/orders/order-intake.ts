@@ -1,8 +1,10 @@
 /**
- * Takes the orders of this node, one at a time: first those that an earlier process has left, then the oldest. Each is refused or claimed.
+ * Processes this node's orders one at a time: first those left by an earlier process, then the oldest. Each is refused or
+ * claimed.
  *
- * An order runs at most once. Its record is on disk before its result is declared, and again before its process starts. So a relay
- * that was killed finds the process again, or what that has left in its directory. The store records the start, too (`order-start.ts`).
+ * An order runs at most once. Its record is written to disk before its result is declared, and again before its process starts.
+ * A relay that was killed can therefore find the process again, or the files that it left. The store also records the start
+ * (`order-start.ts`).
  */
 import { isProgram, jsonText, readOrder, takenBack, windowEndOf } from '../../orchestration/plans/index.ts';
 import type { Order, OrderResult } from '../../orchestration/plans/index.ts';
@@ -135,7 +137,7 @@ export class OrderIntake {
   ): OrderResult | undefined {
     if (clusterMs <= beginByMs) return undefined;
     if (beginByMs + 1 === windowEndMs) return takenBack;
-    const cause = `${this.#relay.node()} was to begin by ${new Date(beginByMs).toISOString()}, and has learned of it later`;
+    const cause = `${this.#relay.node()} did not receive the order until after its start deadline, ${new Date(beginByMs).toISOString()}`;
     return { outcome: 'timed_out', cause, runs: [] };
   }
 
@@ -164,7 +166,7 @@ export class OrderIntake {
 
   async #refuse(key: string, outcome: OrderResult['outcome'], why: string): Promise<void> {
     const { cause } = withShortCause({ cause: why });
-    this.#relay.logger.warn({ order: key, cause }, 'an order is not carried out');
+    this.#relay.logger.warn({ order: key, cause }, 'order refused');
     await this.#relay.results.refuse(key, outcome, cause);
     this.#relay.records.set(key, { phase: 'done' });
   }

@@ -1,4 +1,4 @@
-/** What the relay gives to the parts that deal with orders, and what these share. */
+/** The dependencies that the relay passes to the code that handles orders, and the state that this code shares. */
 import type { Bell } from '../bell.ts';
 import type { ClusterClock } from '../clock.ts';
 import type { Host } from '../host.ts';

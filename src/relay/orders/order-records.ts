@@ -1,4 +1,4 @@
-/** What the relay remembers on disk of each order that it has taken, so that no order is carried out twice or forgotten. */
+/** The relay's on-disk record of each accepted order, which ensures that no order is executed twice or forgotten. */
 import { strict as assert } from 'node:assert';
 import type { OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
 import type { StateDirectory } from '../state-directory.ts';

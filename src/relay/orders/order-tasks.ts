@@ -1,6 +1,6 @@
 /**
- * Makes the commands that carry out an order. What comes from the order stands in files, or is a checked name behind a flag that is
- * written here. No shell is involved.
+ * Builds the commands that execute an order. Input from the order is passed in files, or as a validated name after a fixed
+ * flag. No shell is involved.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

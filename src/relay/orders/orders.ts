@@ -1,6 +1,6 @@
 /**
- * The relay's side of orders: tells the cluster about this node, follows its orders, and keeps all of that going. An order is
- * `nodes/NODE/orders/RUN/ORDER`, and whoever settles its result first decides how it has ended.
+ * The relay's side of orders: registers this node, subscribes to its orders, and retries both after failures. An order is
+ * `nodes/NODE/orders/RUN/ORDER`, and the first write that settles its result determines the outcome.
  */
 import { setMaxListeners } from 'node:events';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -73,7 +73,8 @@ export class Orders {
     if (strangers !== undefined && options.settings !== undefined)
       options.logger.error(
         { problem: strangers },
-        "this relay takes no orders, because its state directory is not its own: give it to the relay's user alone (mode 0700), and start the relay again",
+        "this relay does not accept orders, because its state directory is insecure: make the relay's user its owner, " +
+          'with mode 0700, and restart the relay',
       );
   }
 
@@ -119,7 +120,7 @@ export class Orders {
         if (signal.aborted) return;
         if (error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED')
           this.#wasDenied(ordersOfNodePattern(this.#relay.node()));
-        else this.#relay.logger.warn({ err: error }, 'orders: something has failed, and is tried again');
+        else this.#relay.logger.warn({ err: error }, 'failed to process orders; retrying');
       }
       await this.#relay.host.sleep(retryMs, signal).catch(() => undefined);
     }

@@ -28,7 +28,8 @@ interface Launch extends Pick<Command, 'program' | 'arguments'> {
 /** Not from PATH, which an order can set. */
 const systemProgram = (name: string): string => {
   const path = ['/usr/bin', '/bin'].map((directory) => join(directory, name)).find((one) => existsSync(one));
-  if (path === undefined) throw new Error(`run_as needs the program ${name}, which this node does not have`);
+  if (path === undefined)
+    throw new Error(`run_as needs the program ${name}, which is not installed on this node`);
   return path;
 };
 
@@ -79,7 +80,7 @@ export const launchOf = (
   const { name, uid, gid, home, shell } = account;
   const isOwn = uid === process.getuid?.();
   if (!isOwn && process.getuid?.() !== 0)
-    throw new Error(`the relay can't run anything as ${name}, because it does not run as root`);
+    throw new Error(`the relay cannot run programs as ${name}, because it does not run as root`);
   // Node.js can change the user itself, but drops the supplementary groups.
   const switched = !isOwn && {
     program: systemProgram('setpriv'),

@@ -1,6 +1,6 @@
 /**
- * Shows what orders print to those who ask for it, while the orders go on and for some days afterwards. Everything stays on this node's disk.
- * Somebody who looks at it declares a future for the next part (see `outputPartKey`), and only then this part is sent.
+ * Serves the output of orders on request, while they run and for some days afterwards. The output stays on this node's disk. A
+ * reader declares a future for the next part (see `outputPartKey`), and only then is that part sent.
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';

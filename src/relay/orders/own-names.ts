@@ -1,6 +1,6 @@
 /**
- * What this node is called according to its own profile. The servers tell a relay its name, too. But somebody who has taken over a
- * server could tell web2 that it is web1, and hand it what an operator has signed for web1.
+ * This node's name according to its own profile. The servers also report the name, but a compromised server could claim that
+ * web2 is web1, and send it what an operator signed for web1.
  */
 import { certificatesIn } from '../../lib/certificates/index.ts';
 import { loadProfile } from '../../client/index.ts';

@@ -1,4 +1,4 @@
-/** Gets ready what an order needs from the store before it can begin: a catalog, or a version of this program. */
+/** Fetches what an order needs from the store before it can start: a catalog, or a version of this program. */
 import { createHash } from 'node:crypto';
 import type { OrderResult, StoredPackage } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -25,7 +25,7 @@ const lookAgainMs = 100;
 
 export const cancelled: OrderResult = {
   outcome: 'cancelled',
-  cause: 'it was cancelled before it began',
+  cause: 'cancelled before it started',
   runs: [],
 };
 
@@ -48,7 +48,7 @@ export const prepare = async (
     stopping.throwIfAborted();
     if (unwanted.signal.aborted) return cancelled;
     if (late.signal.aborted)
-      return { outcome: 'timed_out', cause: `it was ended after ${timeoutMs / 1000} s`, runs: [] };
+      return { outcome: 'timed_out', cause: `timed out after ${timeoutMs / 1000} s`, runs: [] };
     return { outcome: 'failed', cause: error instanceof Error ? error.message : String(error), runs: [] };
   } finally {
     inTime();
@@ -78,17 +78,14 @@ export const fetchPackage = async (
     if (future?.value === undefined)
       throw new FuturestoreError(
         'NOT_FOUND',
-        `${name} is no longer in the store (${key}): give the order again`,
+        `${name} is no longer in the store (${key}): send the order again`,
       );
     size += future.value.length;
     if (size > bytesMax)
-      throw new FuturestoreError(
-        'VALUE_TOO_LARGE',
-        `what was sent for ${name} has more than ${bytesMax} bytes`,
-      );
+      throw new FuturestoreError('VALUE_TOO_LARGE', `the data sent for ${name} exceeds ${bytesMax} bytes`);
     found.push(future.value);
   }
   const bytes = Buffer.concat(found);
   if (createHash('sha256').update(bytes).digest('hex') === digest) return bytes;
-  throw new FuturestoreError('DATA_DAMAGED', `what is in the store for ${name} is not what was signed`);
+  throw new FuturestoreError('DATA_DAMAGED', `the stored data for ${name} does not match what was signed`);
 };

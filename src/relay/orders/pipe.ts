@@ -1,6 +1,6 @@
 /**
- * A pipe for what a program prints. Node.js itself gives programs a socket, to which a script can't write as /dev/stderr. And a file would
- * grow without a limit.
+ * A pipe for a program's output. Node.js gives programs a socket, which a script cannot open as /dev/stderr, and a file would
+ * grow without limit.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { closeSync, constants, openSync, unlinkSync } from 'node:fs';

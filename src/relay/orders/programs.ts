@@ -1,4 +1,4 @@
-/** Makes the commands for programs of anybody's choice: lines for the shell, scripts, and tasks of Puppet modules. */
+/** Builds the commands for arbitrary programs: shell commands, scripts, and the tasks of Puppet modules. */
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -94,13 +94,15 @@ const programIn = (name: string, { directory, files }: Place): readonly string[]
   if (existsSync(join('/', interpreter))) {
     // The kernel would take the CR for a part of the interpreter's name.
     if (carriageReturn !== undefined)
-      throw new Error(`the first line of ${name} ends with CR LF: save the file with LF`);
+      throw new Error(`the first line of ${name} ends with CR LF: save the file with LF line endings`);
     // As for the kernel, the rest of the line is one argument.
     return [resolve('/', interpreter), ...(argument === '' ? [] : [argument]), path];
   }
   // Tasks name the Ruby of Puppet's own packages. Debian's Puppet has that of the system.
   if (interpreter.endsWith('/ruby')) return ['ruby', path];
-  throw new Error(`the first line of ${name} names ${interpreter}, which this node does not have`);
+  throw new Error(
+    `the first line of ${name} specifies the interpreter ${interpreter}, which is not installed on this node`,
+  );
 };
 
 /** Puppet's own packages keep their Ruby here, and on many nodes it is the only one. */
@@ -116,7 +118,7 @@ const taskRun = (
   const program = programs.find(({ needs }) => needs.every((need) => features.has(need)));
   if (program === undefined)
     throw new Error(
-      `the task ${name} does not run here: it needs ${programs.map(({ needs }) => needs.join(' and ')).join(', or ')}`,
+      `the task ${name} cannot run on this node: it needs ${programs.map(({ needs }) => needs.join(' and ')).join(', or ')}`,
     );
   const { file, input, files } = program;
   const parameters: Readonly<Record<string, ParameterValue>> = {
@@ -153,7 +155,9 @@ const variablesOf = (
     const variable = `PT_${name}`;
     if (text.includes('\0') || Buffer.byteLength(`${variable}=${text}\0`) > variableBytesMax) {
       if (areAll)
-        throw new Error(`the parameter ${name} is too long for a variable, or has the character NUL`);
+        throw new Error(
+          `the parameter ${name} is too long for an environment variable, or contains a NUL character`,
+        );
     } else if (value !== null) variables[variable] = text;
   }
   return variables;

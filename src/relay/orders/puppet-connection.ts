@@ -53,11 +53,11 @@ export class PuppetConnection {
     const address = await (this.#address ??= this.#findServer(signal));
     try {
       const { status, body } = await this.#request(address, path, answerWithinMs, signal);
-      if (status !== 200 && status !== 404) throw new Error(`it answers with status ${status}`);
+      if (status !== 200 && status !== 404) throw new Error(`it returned HTTP status ${status}`);
       return status === 200 ? body : undefined;
     } catch (error) {
       throw unavailable(
-        `the Puppet server ${address.host}:${address.port} cannot be asked for tasks: ${messageOf(error)}`,
+        `cannot fetch tasks from the Puppet server ${address.host}:${address.port}: ${messageOf(error)}`,
       );
     }
   }
@@ -96,7 +96,7 @@ export class PuppetConnection {
       if (problem === undefined) return address;
       problems.push(`${address.host}:${address.port} (${problem})`);
     }
-    throw unavailable(`no Puppet server can be asked for tasks: ${problems.join(', ')}`);
+    throw unavailable(`cannot fetch tasks from any Puppet server: ${problems.join(', ')}`);
   }
 
   /** A server that is starting or stopping answers with 503. Puppet Server 6 has the status under another name. */
@@ -168,18 +168,16 @@ export class PuppetConnection {
           response.on('data', (chunk: Buffer) => {
             bytes += chunk.length;
             chunks.push(chunk);
-            if (bytes > answerBytesMax) asked.destroy(new Error('its answer is too large'));
+            if (bytes > answerBytesMax) asked.destroy(new Error('its response is too large'));
           });
           // The only sign of a connection that ends within the answer.
-          response.once('error', (error) =>
-            reject(new Error(`its answer has broken off (${error.message})`)),
-          );
+          response.once('error', (error) => reject(new Error(`its response was cut off (${error.message})`)));
           response.once('end', () =>
             resolve({ status: response.statusCode ?? 0, body: Buffer.concat(chunks) }),
           );
         },
       );
-      asked.once('timeout', () => asked.destroy(new Error(`no answer within ${withinMs / 1000} s`)));
+      asked.once('timeout', () => asked.destroy(new Error(`no response within ${withinMs / 1000} s`)));
       asked.once('error', reject);
       asked.end();
     });

@@ -1,4 +1,4 @@
-/** How a run of Puppet went: from its report, its exit code and its output. */
+/** Determines the outcome of a Puppet run from its report, exit code and output. */
 import { changedInSpiteOfNoop } from '../../orchestration/plans/index.ts';
 import type { OrderResult } from '../../orchestration/plans/index.ts';
 import { puppetErrorsIn } from '../../orchestration/work/index.ts';
@@ -33,25 +33,25 @@ export const puppetOutcome = (ending: PuppetEnding): Ending => {
   const errors = errorsIn(output);
   if (report.usedOldCatalog)
     return failed(
-      'the agent got no new catalog, and has applied its old one',
+      'the Puppet agent got no new catalog, and applied its cached one',
       listed(errors.slice(0, 1)),
       failure,
     );
-  const reason = failure ?? listed(errors) ?? 'Puppet has not said why';
-  if (!report.isCompleted && report.hasResources) return failed(`the run did not come to its end: ${reason}`);
+  const reason = failure ?? listed(errors) ?? 'Puppet reported no reason';
+  if (!report.isCompleted && report.hasResources) return failed(`the Puppet run did not complete: ${reason}`);
   if (!hasEnded || report.status === 'failed') return failed(reason);
   // It comes after the report, and the exit code of a given catalog tells nothing.
   const afterwards = errors.find((error) => error.startsWith('Could not run command from postrun_command'));
   if (afterwards !== undefined) return failed(shortened(afterwards));
   const { environment, noop, tags = [] } = ordered;
   if (environment !== undefined && report.environment !== undefined && report.environment !== environment)
-    return failed(`the run was in the environment ${report.environment}, and not in ${environment}`);
+    return failed(`the Puppet run used the environment ${report.environment} instead of ${environment}`);
   if (ending.ordered.isFromServer === true && report.isAllSkipped) return failed(noModule);
   return noop ? asked(report) : done(report, tags);
 };
 
 const noModule =
-  'the Puppet server knows nothing of orders, so nothing was applied: it needs the module futurestore in the environment of this node';
+  "the Puppet server does not support orders, so nothing was applied: install the futurestore module in this node's environment";
 
 /** Of an order that only asks what would change. Puppet nevertheless changes a resource with `noop => false`. */
 const asked = (report: PuppetReport): Ending => {
@@ -68,12 +68,12 @@ const asked = (report: PuppetReport): Ending => {
 const done = (report: PuppetReport, tags: readonly string[]): Ending => {
   if (report.hasPendingChanges) {
     const what = report.isNoop ? 'Puppet is set to noop on this node' : 'a resource is set to noop';
-    return failed(`${what}, so this was not done`, listed(report.events('noop')));
+    return failed(`${what}, so these changes were not applied`, listed(report.events('noop')));
   }
   if (!report.isAllSkipped) return { outcome: report.status === 'changed' ? 'changed' : 'unchanged' };
   if (tags.length > 0)
     return { outcome: 'unchanged', cause: `nothing on this node has the tag ${tags.join(' or ')}` };
-  return failed("Puppet has left out every resource: see `tags` in the node's puppet.conf");
+  return failed("Puppet skipped every resource: see `tags` in the node's puppet.conf");
 };
 
 /** Why the agent has not begun. */
@@ -84,7 +84,7 @@ const notBegun = (output: string): string | undefined => {
   return hasWaited && !output.includes('Using environment') ? anotherRun : undefined;
 };
 
-export const anotherRun = 'another run of Puppet was under way';
+export const anotherRun = 'another Puppet run was in progress';
 
 /** `words`: the administrator's. */
 export const disabled = (words: string): string => `Puppet is disabled on this node: ${shortened(words)}`;
@@ -93,8 +93,8 @@ const withoutReport = ({ exitCode, output, ordered: { exitCodeTells, noop } }: P
   // With noop, these exit codes say nothing about what would change.
   if (exitCodeTells && !noop && exitCode === 0) return { outcome: 'unchanged' };
   if (exitCodeTells && !noop && exitCode === 2) return { outcome: 'changed' };
-  const how = exitCode === null ? 'was killed' : `ended with exit code ${exitCode}`;
-  return failed(listed(errorsIn(output)) ?? `Puppet ${how}, without a report`);
+  const how = exitCode === null ? 'was killed' : `exited with code ${exitCode}`;
+  return failed(listed(errorsIn(output)) ?? `Puppet ${how} and wrote no report`);
 };
 
 /** The servers have ended a wait, because it and others waited for each other. */
@@ -132,5 +132,5 @@ const errorsIn = (output: string): readonly string[] => {
   // What the agent adds follows from it: without a catalog there is nothing to apply.
   return reason === undefined
     ? [first, ...more]
-    : [`the Puppet server does not compile the catalog: ${reason.replace(/ on node \S+$/, '')}`];
+    : [`the Puppet server failed to compile the catalog: ${reason.replace(/ on node \S+$/, '')}`];
 };

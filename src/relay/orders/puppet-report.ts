@@ -1,7 +1,4 @@
-/**
- * Puppet's report of a run, as it writes it to a file: YAML of several megabytes for a large catalog. So only the parts that are needed
- * are parsed.
- */
+/** Reads the report file of a Puppet run. It is several megabytes of YAML for a large catalog, so only the necessary parts are parsed. */
 import { parse, stringify } from 'yaml';
 
 export interface PuppetReport {

@@ -1,4 +1,4 @@
-/** What orders must know of this machine's own Puppet: where it is, and some of the settings in its puppet.conf. */
+/** What orders need to know about this machine's Puppet: its location, and some settings from puppet.conf. */
 import { execFile } from 'node:child_process';
 import { statSync } from 'node:fs';
 import process from 'node:process';

@@ -1,4 +1,4 @@
-/** The command that restarts the machine, and how a machine says that updates need it. */
+/** The command that reboots the machine, and the checks for whether updates require a reboot. */
 import type { Order, RebootWork } from '../../orchestration/plans/index.ts';
 import { puppetPath } from '../../orchestration/work/index.ts';
 import { notNeeded } from './task.ts';
@@ -38,12 +38,12 @@ needed() {
   done
   command -v rpm >/dev/null || return 1
   packages=$(rpm -qa --qf '%{INSTALLTIME} %{NAME}\\n' ${corePackages}) || {
-    echo "can't tell whether a restart is needed: both needs-restarting and rpm have failed"
+    echo "cannot determine whether a reboot is required: both needs-restarting and rpm failed"
     exit 1
   }
   echo "$packages" | awk -v started="$started" '$1 > started { print "needed by " $2; found = 1 } END { exit !found }'
 }
-needed || { echo 'no update needs a restart'; exit ${notNeeded}; }
+needed || { echo 'no update requires a reboot'; exit ${notNeeded}; }
 `;
 
 /**
@@ -61,7 +61,7 @@ inhibitors() {
 tries=300
 while who=$(inhibitors); do
   tries=$((tries - 1))
-  if [ "$tries" -eq 0 ]; then echo "a program inhibits it: $who"; exit 1; fi
+  if [ "$tries" -eq 0 ]; then echo "the reboot is inhibited by: $who"; exit 1; fi
   sleep 1
 done
 `;
@@ -73,7 +73,7 @@ if ls '${root}/boot' 2>/dev/null | grep -Eq '^init(rd|ramfs).*-[0-9]'; then
     for image in "initramfs-$version.img" "initrd.img-$version" "initrd-$version"; do
       [ -s '${root}/boot/'"$image" ] && continue 2
     done
-    echo "not restarted: the new kernel $version has no initramfs in /boot. Make room there, and reinstall or remove that kernel"
+    echo "not rebooted: the new kernel $version has no initramfs in /boot. Free some space there, and reinstall or remove that kernel"
     exit 1
   done
 fi
@@ -85,7 +85,7 @@ export const rebootCommand = (
   systemctl: string,
   root = '',
 ): Command => ({
-  title: 'the restart of the machine',
+  title: 'the reboot',
   program: '/bin/sh',
   arguments: [
     '-c',
@@ -102,5 +102,5 @@ export const rebootCommand = (
   ],
   environment: { PATH: puppetPath() },
   reboots: true,
-  ...(noop && { would: 'would restart the machine' }),
+  ...(noop && { would: 'would reboot the machine' }),
 });

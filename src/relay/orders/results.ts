@@ -1,6 +1,4 @@
-/**
- * Declares and settles the results of orders. The writes go through the relay's queue, so that a server that is killed costs none.
- */
+/** Declares and settles the results of orders. The writes go through the relay's queue, so none is lost if a server is killed. */
 import { strict as assert } from 'node:assert';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
 import { recordContentType, writeOrderResult } from '../../orchestration/plans/index.ts';

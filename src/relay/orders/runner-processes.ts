@@ -1,4 +1,4 @@
-/** Starts and ends the processes that carry out orders, and finds them again after a restart of the relay. */
+/** Starts and stops the processes that execute orders, and finds them again after a relay restart. */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** The process that carries out one order: `node runner.js DIRECTORY`. See `carry-out.ts`. */
+/** The process that executes one order: `node runner.js DIRECTORY`. See `carry-out.ts`. */
 import process from 'node:process';
 import { carryOut } from './carry-out.ts';
 import { lockHolderName } from './catalog-lock.ts';

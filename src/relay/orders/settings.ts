@@ -1,4 +1,4 @@
-/** Which orders a relay takes, and with which programs it carries them out. From the section `orders` of its profile. */
+/** Which orders a relay accepts, and which programs it executes them with. From the `orders` section of its profile. */
 import { readFileSync } from 'node:fs';
 import { sectionOfProfile } from '../../client/index.ts';
 import type { ProfileSection } from '../../client/index.ts';
@@ -57,12 +57,13 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
   const given = membersOf(section.value) ?? new Map<string, unknown>();
   if (given.size === 0) report('', `must have settings: ${names.join(', ')}`);
   for (const name of given.keys())
-    if (!names.some((known) => known === name)) report(name, `is unknown: known are ${names.join(', ')}`);
+    if (!names.some((known) => known === name))
+      report(name, `is unknown: valid settings are ${names.join(', ')}`);
 
   const program = (name: 'puppet' | 'systemctl'): string => {
     const value = given.get(name) ?? name;
     if (typeof value === 'string' && value !== '') return value.includes('/') ? section.pathOf(value) : value;
-    report(name, 'must name a program');
+    report(name, 'must be the name or path of a program');
     return name;
   };
   const list = (
@@ -76,20 +77,21 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
   const taken = list('take');
   const wrong = taken.find((kind) => !workKinds.some((known) => known === kind));
   if (wrong !== undefined || (taken.length === 0 && given.has('take')))
-    report('take', `must be a list of kinds of orders: ${workKinds.join(', ')}`);
-  else if (!given.has('take') && given.size > 0) report('', 'must say which orders to take: take: [apply]');
+    report('take', `must be a list of order kinds: ${workKinds.join(', ')}`);
+  else if (!given.has('take') && given.size > 0)
+    report('', 'must specify which orders to accept, such as take: [apply]');
   if (taken.includes('update') && !given.has('keys'))
-    report('keys', 'must name the operators whose updates to take, each with the file of a public key');
+    report('keys', 'must list the operators who may sign updates, each with a public key file');
   const signed = workKinds.filter((kind) => list('signed').includes(kind));
   if (signed.length < list('signed').length || !signed.every((kind) => isProgramWork({ kind })))
-    report('signed', 'must be a list of some of these: command, script, task');
+    report('signed', 'must be a list that contains only command, script or task');
   if (signed.length > 0 && !given.has('keys'))
-    report('keys', 'must name the operators whose signatures count, each with the file of a public key');
+    report('keys', 'must list the operators whose signatures are accepted, each with a public key file');
   if (given.has('env_vars') && !given.has('commands'))
-    report('env_vars', 'limits nothing without commands, since any command can set variables itself');
+    report('env_vars', 'has no effect without commands, because any command can set variables itself');
   const modulepath = given.get('modulepath');
   if (modulepath !== undefined && typeof modulepath !== 'string')
-    report('modulepath', 'must be a text, as in puppet.conf');
+    report('modulepath', 'must be a string, as in puppet.conf');
   const classes = classSources.find((source) => source === (given.get('classes') ?? 'node'));
   if (classes === undefined) report('classes', `must be ${classSources.join(' or ')}`);
   const node = given.get('node');
@@ -128,7 +130,7 @@ const keysOf = (
   if (value === undefined) return {};
   const files = membersOf(value);
   if (files === undefined) {
-    report('keys', 'must name a file with a public key for each operator: { ops: ops.pub }');
+    report('keys', 'must map each operator to a public key file, such as { ops: ops.pub }');
     return {};
   }
   const keys: [string, string][] = [];

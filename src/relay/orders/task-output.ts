@@ -1,6 +1,6 @@
 /**
- * What a task prints on stdout: a JSON object, or any text. The object can have sensitive parts, so it is read before anything of it is
- * kept or shown. Text is passed on as it comes, up to anything that looks like such a part.
+ * A task's stdout: a JSON object, or any text. The object can have sensitive parts, so it is parsed before any of it is stored
+ * or shown. Text is streamed, up to anything that looks like a sensitive part.
  */
 import { jsonText, LongNumber, readTaskJson } from '../../orchestration/plans/index.ts';
 import type { OrderResult, ParameterValue } from '../../orchestration/plans/index.ts';
@@ -16,7 +16,9 @@ const dataDepthMax = 60;
 
 const errorName = Buffer.from('"_error"');
 const sensitiveName = Buffer.from('"_sensitive"');
-const withheld = Buffer.from('\n(the rest is not kept, because it has "_sensitive" and is no JSON object)\n');
+const withheld = Buffer.from(
+  '\n(the remaining output is withheld, because it contains "_sensitive" and is not a JSON object)\n',
+);
 
 export interface TaskEnding extends Pick<OrderResult, 'data' | 'isDataPartial' | 'isResultOnNode'> {
   /** The whole result if it stays on the node, unless it is too large. */
@@ -110,7 +112,7 @@ export class TaskOutput {
     if (this.#text !== undefined) return { _output: Buffer.concat(this.#text).toString() };
     if (this.#first !== '{' || !this.#mentionsError) return undefined;
     return {
-      _error: taskError(`The task result mentions _error, and has more than ${this.#bytesMax} bytes`),
+      _error: taskError(`The task result contains _error, and exceeds ${this.#bytesMax} bytes`),
     };
   }
 

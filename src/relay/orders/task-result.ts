@@ -1,4 +1,4 @@
-/** A task's result, by Bolt's rules: what it has printed on stdout as an object, with `_error` if the task has failed. */
+/** A task's result, by Bolt's rules: its stdout as an object, with `_error` if the task failed. */
 import { jsonText, WrittenNumber } from '../../orchestration/plans/index.ts';
 import type { ParameterValue } from '../../orchestration/plans/index.ts';
 

@@ -1,4 +1,4 @@
-/** What the process that carries out an order finds in its directory, and what it leaves there. */
+/** The input and output files in the directory of the process that executes an order. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { OrderResult } from '../../orchestration/plans/index.ts';

@@ -1,4 +1,4 @@
-/** Replaces this program by another version of it, which comes through the store. An operator has signed its digest. */
+/** Replaces this program with another version, delivered through the store. An operator has signed its digest. */
 import type { OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
 import { fetchPackage, prepare } from './packages.ts';
 import type { Limits, PackageStore } from './packages.ts';
@@ -45,7 +45,7 @@ export class Updates {
       return noop ? { outcome: 'changed', cause: 'would restart the relay', runs: [] } : undefined;
     if (versions.running === wanted.digest) return { outcome: 'unchanged', runs: [] };
     if (noop)
-      return { outcome: 'changed', cause: `would run ${wanted.version} in place of ${version}`, runs: [] };
+      return { outcome: 'changed', cause: `would update from ${version} to ${wanted.version}`, runs: [] };
     return prepare(limits, async (signal) => {
       const { isWanted } = limits;
       const { client } = this.#options.uplink;
@@ -60,7 +60,7 @@ export class Updates {
     const { versions, version } = this.#options;
     if (versions.running === wanted.digest)
       return { outcome: 'changed', cause: `now runs ${wanted.version}`, runs: [] };
-    const cause = `${wanted.version} did not come up or did not last, so ${version} runs again: the log of the relay says why`;
+    const cause = `${wanted.version} failed to start or to stay connected, so the relay rolled back to ${version}: see the relay's log`;
     return { outcome: 'failed', cause, runs: [] };
   }
 }

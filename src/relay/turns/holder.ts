@@ -1,4 +1,7 @@
-/** One local program's use of a turn. A loop makes the store agree with what the program wants, until the program is done with the turn. */
+/**
+ * One local program's use of a turn. A loop reconciles the store with what the program requested, until the program is done
+ * with the turn.
+ */
 import {
   advanceTurn,
   FutureRejectedError,
@@ -155,7 +158,7 @@ export class Holder {
       return { number, outcome, why: await whyQueued(store, name, isNew) };
     } catch (error) {
       if (!isTransient(error) && !stopping.aborted)
-        logger.warn({ turn, err: error }, 'a turn was not updated');
+        logger.warn({ turn, err: error }, 'failed to update a turn');
       return { number, error };
     }
   }

@@ -1,7 +1,7 @@
 /**
- * Takes turns for local programs. A program says only what it wants; the relay keeps that on disk and makes the steps in the store. So the
- * turn ends as the program has asked even if the servers are unreachable or the relay restarts, and it lasts as long as the program's
- * processes do.
+ * Acquires turns for local programs. A program only states what it wants; the relay records that on disk and makes the changes
+ * in the store. The turn therefore ends as the program requested even if the servers are unreachable or the relay restarts, and
+ * it lasts as long as the program's processes.
  */
 import { strict as assert } from 'node:assert';
 import { FutureRejectedError, isTransient, readNodeTurn, turnRetryMs } from '../../client/index.ts';
@@ -104,7 +104,7 @@ export class Turns {
         return;
       } catch (error) {
         // Without the right to list turns, the node has none.
-        if (!isTransient(error)) return logger.debug({ err: error }, 'earlier turns were not looked for');
+        if (!isTransient(error)) return logger.debug({ err: error }, 'failed to list earlier turns');
         await host.sleep(turnRetryMs, stopping).catch(() => undefined);
       }
     }
@@ -140,7 +140,7 @@ export class Turns {
     const record = { ...asked, processes: this.#watched(asked.processes) };
     const holder = this.#holders.get(nameOf(asked)) ?? this.#add(record, false);
     if (holder.record.ending !== undefined) {
-      const text = `holder ${asked.id} has ended its turn of ${asked.turn}: acquire it with a new holder`;
+      const text = `holder ${asked.id} has already finished with the turn ${asked.turn}: acquire it with a new holder`;
       throw new FuturestoreError('INVALID_ARGUMENT', text);
     }
     holder.callers += 1;
@@ -229,9 +229,9 @@ export class Turns {
       why,
     });
     if (this.#options.uplink.connected === undefined) return waiting(this.#whyOffline());
-    if (last === undefined || 'error' in last) return waiting('no majority of the servers has answered yet');
-    if (last.outcome.kind !== 'busy') return waiting(last.why ?? `${node} comes next`);
-    return waiting(`another program of ${node} is using the turn`, turnAtWorkKey(node, turn));
+    if (last === undefined || 'error' in last) return waiting('no majority of the servers has responded yet');
+    if (last.outcome.kind !== 'busy') return waiting(last.why ?? `${node} is next`);
+    return waiting(`another program on ${node} is using the turn`, turnAtWorkKey(node, turn));
   }
 
   #add(record: HolderRecord, isLoaded: boolean): Holder {

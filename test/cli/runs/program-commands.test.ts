@@ -17,7 +17,7 @@ const many = Object.fromEntries(Array.from({ length: 5 }, (_, index) => [`web${i
 
 const printed = (text: string, exitCode = 0, bytes = text.length): OrderResult => ({
   outcome: exitCode === 0 ? 'changed' : 'failed',
-  ...(exitCode > 0 && { cause: `it ended with exit code ${exitCode}: ${text.trim()}` }),
+  ...(exitCode > 0 && { cause: `exited with code ${exitCode}: ${text.trim()}` }),
   runs: [],
   output: { text, bytes },
   exitCode,

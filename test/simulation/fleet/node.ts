@@ -120,7 +120,7 @@ export class FleetNode {
     const exit = (): void => {
       life.alive = false;
       this.#programs.delete(pid);
-      exiting.abort(new FuturestoreError('CANCELLED', 'the program has hung up'));
+      exiting.abort(new FuturestoreError('CANCELLED', 'the program closed the connection'));
     };
     const program = { id: { pid, startedAt: '1' }, life, exited: exiting.signal, exit };
     this.#programs.set(pid, program);

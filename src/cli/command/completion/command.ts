@@ -1,4 +1,4 @@
-/** The commands completion, which people install, and complete-words, which shells call. */
+/** The commands completion, which prints the script to install, and complete-words, which shells call. */
 import type { Command } from 'commander';
 import { Argument } from 'commander';
 import type { CommandEnvironment } from '../environment.ts';

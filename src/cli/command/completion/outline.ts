@@ -1,6 +1,6 @@
 /**
- * All commands as plain data. The build writes it to a file, because a shell asks at each TAB, and loading all commands takes longer than
- * Node.js's start.
+ * All commands as plain data. The build writes it to a file, because a shell asks on every TAB, and loading all commands takes
+ * longer than starting Node.js.
  */
 import type { Argument, Command, Option } from 'commander';
 

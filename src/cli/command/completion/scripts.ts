@@ -1,8 +1,8 @@
 /**
- * The scripts that tell a shell to ask `futurestore` what can come next. They know no command themselves, so a script that was
- * installed once fits every later version.
+ * Shell scripts that ask `futurestore` for completions. They list no commands, so an installed script works with every later
+ * version.
  *
- * Each answer is a line `WORD<tab>DESCRIPTION`, or a tab alone where a path may come next.
+ * Each response line is `WORD<tab>DESCRIPTION`, or a single tab where a path can follow.
  */
 const bash = `# futurestore completion bash
 _futurestore() {

@@ -1,4 +1,4 @@
-/** What can come next on an unfinished command line. */
+/** Computes the completions for a partial command line. */
 import type { OutlinedCommand, OutlinedOption, OutlinedValue } from './outline.ts';
 
 interface NextWords {

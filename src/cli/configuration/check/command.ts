@@ -1,4 +1,4 @@
-/** The command check-config: is this file right, and what counts of it? */
+/** The command check-config: validates a file and prints its effective values. */
 import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { Option } from 'commander';
@@ -65,7 +65,7 @@ const checkConfig = async (
     await writeJson(environment, { file, kind, warnings, ...data });
     return;
   }
-  environment.stdout.write(`${visible(basename(file))} is right: ${visible(what)}\n`);
+  environment.stdout.write(`${visible(basename(file))} is valid: ${visible(what)}\n`);
   for (const { headings, rows } of tables) {
     environment.stdout.write('\n');
     new Table(environment.stdout, headings).write(rows.map((row) => row.map(visible)));

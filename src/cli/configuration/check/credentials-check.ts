@@ -1,4 +1,4 @@
-/** Checks certificates, private keys, revocation lists, tokens and key sets. Nothing of a secret is in what it returns. */
+/** Checks certificates, private keys, revocation lists, tokens and key sets. The results contain no secrets. */
 import { createPrivateKey } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { decodeJwt } from 'jose';
@@ -49,7 +49,7 @@ export const endingSoon = (found: readonly FoundCredential[], nowMs: number): st
       throw invalid(
         `${files[0]}: ${what} of ${name} is not valid before ${instant(fromMs)}: check the clock`,
       );
-    if (state === 'ends soon') return [`${what} of ${name} ends soon, at ${instant(untilMs)}: renew it`];
+    if (state === 'ends soon') return [`${what} of ${name} expires soon, at ${instant(untilMs)}: renew it`];
     const stale = staleListProblem(files[0] ?? '', credential, nowMs);
     return stale === undefined ? [] : [`${what} of ${name} ${stale}`];
   });
@@ -77,7 +77,7 @@ export const checkRevocationList = (asked: FileToCheck): Promise<Findings> => {
 const othersMayRead = (file: string): string[] =>
   (statSync(file).mode & 0o004) === 0
     ? []
-    : [`every user of this machine can read ${file}: chmod o-r ${file}`];
+    : [`every user on this machine can read ${file}: run chmod o-r ${file}`];
 
 export const checkPrivateKey = ({ file }: FileToCheck): Findings => {
   const pem = readPemFile(file, 'the private key', 'private key');
@@ -109,7 +109,7 @@ export const tokenClaims = (file: string, nowMs: number): Readonly<Record<string
     throw invalid(`the token ${file} ${isOurs ? error.message : 'cannot be read: get a new one'}`, error);
   }
   const { iss = 'none', aud = 'none', sub = 'none', exp } = claims;
-  if (exp === undefined) throw invalid(`the token ${file} has no end (exp), so no server accepts it`);
+  if (exp === undefined) throw invalid(`the token ${file} has no expiry time (exp), so no server accepts it`);
   if (exp * 1000 <= nowMs)
     throw invalid(`the token ${file} expired at ${instant(exp * 1000)}: get a new one`);
   return { issuer: iss, audience: [aud].flat().join(', '), subject: sub, 'valid until': instant(exp * 1000) };

@@ -1,4 +1,4 @@
-/** Recognises what kind of file something is, by its content. A file with faults must be recognised too. */
+/** Detects a file's kind from its content, even if the file has errors. */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { decodeTextFile } from '../../../lib/text/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
@@ -48,9 +48,7 @@ const beginningOf = (file: string): Uint8Array => {
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
     const why =
-      { ENOENT: 'it does not exist', EISDIR: 'it is a directory', EACCES: 'this user may not read it' }[
-        code
-      ] ?? code;
+      { ENOENT: 'it does not exist', EISDIR: 'it is a directory', EACCES: 'permission denied' }[code] ?? code;
     throw new FuturestoreError('CONFIGURATION_INVALID', `cannot read ${file}: ${why}`, { cause: error });
   }
 };
@@ -69,7 +67,5 @@ export const recognise = (file: string): FileKind => {
   if (kind !== undefined) return kind;
   if (/^steps\s*:/m.test(text))
     throw new UsageError(`${file} is a plan: check it with futurestore plan check`);
-  throw new UsageError(
-    `${file} is of no kind that is known: name its kind with --kind (${fileKinds.join(', ')})`,
-  );
+  throw new UsageError(`cannot detect the kind of ${file}: specify it with --kind (${fileKinds.join(', ')})`);
 };

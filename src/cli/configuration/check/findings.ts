@@ -1,4 +1,4 @@
-/** What `check-config` can check, and what it says of a file that has no fault. */
+/** The kinds of files that `check-config` checks, and what it reports for a valid file. */
 
 export const fileKinds = [
   'server',

@@ -18,9 +18,11 @@ import type { FileToCheck, Findings } from './findings.ts';
 const realmRow = (name: string, { tls, jwt, vars = {} }: RealmDocument): string[] => [
   name,
   [
-    ...(tls === undefined ? [] : [`certificates, named by ${tls.identity}`]),
+    ...(tls === undefined ? [] : [`certificates, identified by ${tls.identity}`]),
     ...(tls?.crl === undefined ? [] : [`revocation list ${tls.crl}`]),
-    ...(jwt === undefined ? [] : [`tokens of ${jwt.issuer} for ${jwt.audience}, named by ${jwt.identity}`]),
+    ...(jwt === undefined
+      ? []
+      : [`tokens from ${jwt.issuer} for ${jwt.audience}, identified by ${jwt.identity}`]),
   ].join('; '),
   Object.entries(vars)
     .map(([variable, source]) => `${variable}=${source}`)
@@ -59,7 +61,7 @@ const listProblems = (file: string, nowMs: number): readonly string[] => {
   const lists = credentialsIn(readText(file, 'the revocation list')).filter(
     ({ kind }) => kind === 'revocation list',
   );
-  const unreadable = 'cannot be read as a list in PEM form, so nobody new gets in: fetch it again';
+  const unreadable = 'is not a valid list in PEM format, so new connections are refused: fetch it again';
   if (lists.length === 0) return [unreadable];
   const problems = lists.flatMap(({ facts }) =>
     facts === undefined
@@ -109,7 +111,7 @@ export const checkPolicy = ({ file, nowMs }: FileToCheck): Findings => {
     warnings: [
       ...Object.keys(policies)
         .filter((name) => !bound.has(name))
-        .map((name) => `the policy ${name} is for nobody: no binding names it`),
+        .map((name) => `the policy ${name} is unused: no binding refers to it`),
       ...listWarnings(realms, nowMs),
     ],
     data: { realms: Object.keys(realms), policies, bindings },

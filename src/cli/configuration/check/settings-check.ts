@@ -1,4 +1,4 @@
-/** Checks server.yaml and clients' profiles, with the files that they name. */
+/** Checks server.yaml and client profiles, and the files that they refer to. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { dirname, resolve } from 'node:path';
 import { loadProfile, shownProxy, relayOfProfile } from '../../../client/index.ts';
@@ -45,10 +45,11 @@ const checkPeerCertificate = (files: PeerCertificates, texts: PeerCertificates):
   const { role, issuer } = certificateFacts(texts.cert);
   if (!isIssuedBy(texts.cert, texts.ca))
     throw refused(
-      `was not issued by an authority in ${files.ca}, but by ${JSON.stringify(issuer)}: give a certificate of this cluster. With a CA of your own, the two files need the whole chain up to the root`,
+      `was not issued by a CA in ${files.ca}, but by ${JSON.stringify(issuer)}: use a certificate from this cluster. ` +
+        'With your own CA, the two files must contain the whole chain up to the root',
     );
   if (role === 'server' || role === 'client')
-    throw refused(`is only for ${role} use: give one for both server and client use`);
+    throw refused(`is only for ${role} use: use a certificate that allows both server and client use`);
 };
 
 export const checkServer = async ({ file, nowMs }: FileToCheck): Promise<Findings> => {
@@ -96,7 +97,7 @@ export const checkProfile = async ({ file, nowMs }: FileToCheck): Promise<Findin
   const invalid = (problem: string): FuturestoreError =>
     new FuturestoreError('CONFIGURATION_INVALID', `${file}: ${problem}`);
   if (cert !== undefined && key !== undefined && !isKeyOf(cert, key))
-    throw invalid('key is not the private key of cert: give the two that belong together');
+    throw invalid('key is not the private key of cert: use a matching pair');
   const named = ['ca', 'cert'].flatMap((name) => {
     const value = (given as Readonly<Record<string, unknown>>)[name];
     if (typeof value !== 'string') return [];

@@ -1,4 +1,4 @@
-/** An archive of files: a line of JSON that lists them, and then their contents, compressed as a whole. */
+/** An archive format: one line of JSON that lists the files, followed by their contents, compressed as a whole. */
 import { mkdir, open, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';

@@ -1,6 +1,6 @@
 /**
- * The files of this program with all packages that it needs, as they are on this machine. So a node needs no registry for them, and
- * an operator's signature covers them all.
+ * Packs this program and all its dependencies as installed on this machine. A node therefore needs no registry, and an
+ * operator's signature covers every file.
  */
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, extname, join } from 'node:path';
@@ -65,7 +65,7 @@ const placeAll = (root: string): readonly Placed[] => {
       const needed = findPackage(name, source);
       if (needed === undefined) {
         if (Object.hasOwn(optionalDependencies, name)) continue;
-        throw new Error(`${name} is missing on this machine: install futurestore again`);
+        throw new Error(`${name} is missing on this machine: reinstall futurestore`);
       }
       const seen = placesOf(name, place);
       const there = seen.map((one) => placed.get(one)).find((one) => one !== undefined);

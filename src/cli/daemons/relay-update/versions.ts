@@ -1,9 +1,9 @@
 /**
- * The versions of this program that a relay was told to run. They are in its state directory, beside a file that says which one is
- * to be started.
+ * The versions of this program that a relay received in updates. They are in its state directory, next to a file that selects
+ * the one to start.
  *
- * The command `futurestore relay` always begins with the version that a person has installed, and that starts the other one. So the
- * unit of systemd stays as it is, and a version that does not come up is replaced by the one before it.
+ * `futurestore relay` always starts the installed version, which then loads the selected one. The systemd unit therefore never
+ * changes, and a version that fails to start is rolled back.
  */
 import { execFile } from 'node:child_process';
 import {
@@ -48,7 +48,7 @@ const readChoice = (directory: string): Choice | undefined => {
   try {
     return (JSON.parse(readFileSync(file, 'utf8')) as Choice | null) ?? undefined;
   } catch {
-    process.stderr.write(`futurestore: ${file} is damaged and does not count: give the update again\n`);
+    process.stderr.write(`futurestore: ${file} is damaged and is ignored: repeat the update\n`);
     return undefined;
   }
 };
@@ -82,7 +82,7 @@ export const versionsOf = (stateDirectory: string): Versions => {
       if (strangers !== undefined)
         throw new FuturestoreError(
           'CONFIGURATION_INVALID',
-          `${strangers}, so no version can be kept there: give it to the relay's user alone (mode 0700)`,
+          `${strangers}, so updates cannot be stored there: make the relay's user the directory's owner, with mode 0700`,
         );
       const place = join(directory, digest);
       rmSync(place, { recursive: true, force: true });
@@ -131,7 +131,7 @@ const startOf = (stateDirectory: string): Start | undefined => {
   const strangers = strangersIn(stateDirectory);
   if (strangers !== undefined) {
     process.stderr.write(
-      `futurestore: ${strangers}, so the version that an operator has chosen is not run; ${packageVersion()} runs instead\n`,
+      `futurestore: ${strangers}, so the updated version is ignored; running ${packageVersion()} instead\n`,
     );
     return undefined;
   }
@@ -158,7 +158,7 @@ export const runChosenVersion = async (stateDirectory: string): Promise<boolean>
   const end = setTimeout(() => {
     if (!isOnTrial()) return;
     process.stderr.write(
-      `futurestore: ${dirname(script)} has no connection to the servers, and is given up\n`,
+      `futurestore: ${dirname(script)} has no connection to the servers, so the update is rolled back\n`,
     );
     process.exit(1);
   }, trialMs);
@@ -170,7 +170,7 @@ export const runChosenVersion = async (stateDirectory: string): Promise<boolean>
     // Then the next start takes the version before it.
     if (isOnTrial()) throw error;
     process.stderr.write(
-      `futurestore: ${script} cannot be loaded (${String(error)}); ${packageVersion()} runs instead\n`,
+      `futurestore: ${script} cannot be loaded (${String(error)}); running ${packageVersion()} instead\n`,
     );
     return false;
   }

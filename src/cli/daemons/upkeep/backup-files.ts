@@ -1,4 +1,4 @@
-/** One server's files in a backup directory. Their names have the cluster and the member, so all other files are left alone. */
+/** One server's files in a backup directory. Their names include the cluster and the member, so no other files are touched. */
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 

@@ -24,7 +24,7 @@ const retryMsMax = 3_600_000;
 const explained = (error: unknown, directory: string): string => {
   const message = error instanceof Error ? error.message : String(error);
   return /\b(EROFS|EACCES)\b/.test(message)
-    ? `${message}: give ${directory} to the server's user, and add it to ReadWritePaths= of its systemd unit`
+    ? `${message}: make the server's user the owner of ${directory}, and add it to ReadWritePaths= in the systemd unit`
     : message;
 };
 

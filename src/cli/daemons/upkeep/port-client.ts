@@ -42,7 +42,7 @@ export class PortClient implements StoreReader {
     });
     this.#waiting.delete(request);
     if (answer.kind === 'failed') throw new FuturestoreError(answer.failure.code, answer.failure.message);
-    if (answer.kind !== expected) throw new Error(`${read.kind} was answered with ${answer.kind}`);
+    if (answer.kind !== expected) throw new Error(`unexpected response to ${read.kind}: ${answer.kind}`);
     return answer as Answer<Kind>;
   }
 

@@ -21,7 +21,8 @@ const checkRoom = async (directory: string, savedBytes: number): Promise<void> =
   const [free, needed] = [bavail * bsize, reserveBytes + savedBytes];
   if (free < needed)
     throw new Error(
-      `only ${amountOfBytes(free)} are free, and the server's data need a reserve of ${amountOfBytes(needed)}: make room, or move backup.directory to another disk`,
+      `only ${amountOfBytes(free)} free, but the server's data needs a reserve of ${amountOfBytes(needed)}: ` +
+        'free some space, or move backup.directory to another disk',
     );
 };
 

@@ -1,4 +1,4 @@
-/** Counts what is wrong with nodes, plans, schedules, turns and waits. It reads the store as the commands do, and so agrees with them. */
+/** Counts problems with nodes, plans, schedules, turns and waits. It reads the store as the commands do, so their results agree. */
 import {
   allWaits,
   inParallel,

@@ -153,7 +153,7 @@ describe('many targets', () => {
       status: 'working',
       reason: 'the machine is rebooting',
     });
-    model.end('web1/web.reboot.1', 'changed', 'restarted, and back after 43s');
+    model.end('web1/web.reboot.1', 'changed', 'rebooted, and back online after 43s');
     expect(model.go()).toEqual(['web1/web.check.1']);
     model.end('web1/web.check.1');
     expect(model.go()).toEqual(['web1/web.probe2.1']);
@@ -161,11 +161,11 @@ describe('many targets', () => {
     expect(model.go()).toEqual(['web2/web.1']);
     expect(targetOf(model, 'web', 'web1')).toMatchObject({
       status: 'changed',
-      reason: 'restarted, and back after 43s',
+      reason: 'rebooted, and back online after 43s',
     });
     model.end('web2/web.1', 'unchanged');
     model.go();
-    model.end('web2/web.reboot.1', 'unchanged', 'no update needs a restart');
+    model.end('web2/web.reboot.1', 'unchanged', 'no update requires a reboot');
     model.go();
     model.end('web2/web.check.1');
     for (const probe of model.go()) model.end(probe);
