@@ -1,6 +1,6 @@
 openapi: 3.1.0
 info:
-  title: The relay on an agent's machine
+  title: Futurestore relay API
   version: '1'
   license: { name: Apache-2.0, identifier: Apache-2.0 }
   description: >
@@ -106,7 +106,7 @@ paths:
                   next: { type: string }
                   silent:
                     type: array
-                    description: The servers that have not said who waits there
+                    description: The servers that did not report their awaits
                     items:
                       type: object
                       required: [member, name, reason]
@@ -139,7 +139,7 @@ paths:
                 pattern:
                   {
                     type: string,
-                    description: 'A key in which * stands for one segment, and ** at the end for more',
+                    description: 'A key in which * matches one segment, and a final ** matches one or more',
                   }
                 at_least:
                   {
@@ -244,7 +244,7 @@ paths:
         The kinds of lines are `future` (a future's fields and its revision), `deleted`, `caught_up` (all futures that existed
         at the start have been sent), `reset` (changes were missed, and the current state follows), `progress` (everything up to
         this position has been sent) and `ended` (with an `error`). A slow program gets only the latest state of a key, not
-        every state in between. To continue later, give the last `position` as `from`. Sensitive values are left out.
+        every state in between. To continue later, give the last `position` as `from`. Sensitive values are omitted.
       x-reads: true
       parameters:
         - name: pattern
@@ -287,8 +287,8 @@ paths:
                       type: array
                       items: { type: string }
                       description: >
-                        Only these readers can open the value, and no server: names of nodes, and choices such as role=web. Such a value
-                        is not queued while no server can be reached, and takes no `request_id`
+                        The readers, as node names or selectors such as role=web. Only they can decrypt the value, not the servers. Such a value
+                        is not queued while no server can be reached, and cannot have a `request_id`
       responses: &written
         '200':
           description: The servers have committed the write
@@ -301,7 +301,7 @@ paths:
         default: { $ref: '#/components/responses/Error' }
   /v1/compare:
     post:
-      summary: Tells whether a key has this value already, sealed for these readers
+      summary: Reports whether a key already has this value, sealed for these readers
       requestBody:
         required: true
         description: As for `/v1/resolve`, with `sealed_for`
@@ -348,7 +348,7 @@ paths:
                       description: Reject the future with PRODUCER_LOST when this relay's session ends
                     lifeline:
                       type: string
-                      description: Reject the future with PRODUCER_LOST when this lifeline ends before the future is settled
+                      description: Reject the future with PRODUCER_LOST if this lease ends before the future is settled
       responses: *written
   /v1/touch:
     post:
@@ -371,11 +371,11 @@ paths:
       responses: *written
   /v1/lifeline:
     post:
-      summary: Holds a connection for as long as the program lives
+      summary: Opens a lease, which is a connection that stays open for as long as the program runs
       description: >
-        The answer is one line with the name of the lifeline, and then stays open. When the connection closes, because the program
-        has ended in whatever way, or when the shell has ended that had started `curl` for this, the futures that were declared with
-        this lifeline and are still pending are rejected with PRODUCER_LOST, and its waiting records are deleted
+        The response is one line with the lease's id (`lifeline`), and then stays open. The lease ends when the connection closes, or
+        when the shell that started `curl` for it exits. Pending futures that were declared with the lease are then rejected with
+        PRODUCER_LOST, and its waiting records are deleted
       requestBody: { content: { application/json: { schema: { type: object } } } }
       responses:
         '200':
@@ -386,7 +386,7 @@ paths:
         default: { $ref: '#/components/responses/Error' }
   /v1/release:
     post:
-      summary: Leaves what was declared with a lifeline pending, because the program ends in order
+      summary: Leaves the futures declared with a lease pending, because the program is exiting normally
       requestBody:
         required: true
         content:
@@ -397,9 +397,9 @@ paths:
         default: { $ref: '#/components/responses/Error' }
   /v1/waiting:
     post:
-      summary: Tells the cluster that the program has nothing left to do but wait
+      summary: Reports to the cluster that the program can do nothing but wait
       description: >
-        So the cluster finds those who wait for each other. If one of these waits can never end, the future `verdict` gets a value:
+        This lets the cluster detect deadlocks. If one of these waits can never finish, the future `verdict` gets a value:
         JSON with the index `wait` and a `message`. Until `withdraw` is answered, the program must settle none of the futures that it
         owes
       requestBody:
@@ -422,7 +422,7 @@ paths:
                       pattern: { type: string, description: 'Instead of sets' }
                       at_least: { type: integer }
                       least_generation: { type: integer }
-                      what: { type: string, description: 'What waits, for people' }
+                      what: { type: string, description: 'A human-readable description of what is waiting' }
                       file: { type: string }
                       line: { type: integer }
                 owes:
@@ -441,7 +441,7 @@ paths:
                       line: { type: integer }
       responses:
         '200':
-          description: The cluster knows it
+          description: The cluster has recorded the waits
           content:
             application/json:
               schema:
@@ -451,7 +451,7 @@ paths:
         default: { $ref: '#/components/responses/Error' }
   /v1/withdraw:
     post:
-      summary: Takes back what `waiting` has told, because the program goes on
+      summary: Withdraws a `waiting` report, because the program is resuming
       requestBody:
         required: true
         content:
@@ -463,9 +463,9 @@ paths:
       responses: *done
   /v1/claim:
     post:
-      summary: Chooses one of several. The first one that claims the key wins, and the others learn who it is
+      summary: Elects one of several clients. The first to claim the key wins, and the others get the winner's name
       description: >
-        The key then holds the winner's name, until `ttl_ms` has passed or somebody deletes it. The winner may claim it again,
+        The key then holds the winner's name, until `ttl_ms` has passed or a client deletes it. The winner may claim it again,
         which renews the TTL. If the servers don't answer in time, the answer is UNAVAILABLE (503), and the claim may still be
         made. Ask again to learn who has won.
       requestBody:
@@ -483,7 +483,7 @@ paths:
                     type: string,
                     description: "The claimant's name. Absent: the name of the relay's principal",
                   }
-                ttl_ms: { type: integer, description: 'Absent: the claim never ends by itself' }
+                ttl_ms: { type: integer, description: 'Absent: the claim never expires' }
                 timeout_ms: { type: integer, default: 30000 }
       responses:
         '200':
@@ -501,8 +501,8 @@ paths:
     post:
       summary: Acquires or ends a turn for a local program
       description: >
-        Every action can be repeated, also after a restart of the relay. If the program exits without an ending, the node keeps the turn
-        if the program was told `held`, and leaves the queue otherwise. `acquire` fails with FUTURE_REJECTED if an operator has removed the
+        Every action can be repeated, also after a restart of the relay. If the program exits without ending its turn, the node keeps the turn
+        if the program got `held`, and leaves the queue otherwise. `acquire` fails with FUTURE_REJECTED if an operator has removed the
         request.
       requestBody:
         required: true
@@ -523,13 +523,13 @@ paths:
                   description: All but `status`. One segment of a key, chosen by the program and never used again
                 at_most:
                   { type: integer, default: 1, description: '`acquire`: how many nodes may hold the turn' }
-                what: { type: string, description: '`acquire`: what the node does, for people' }
+                what: { type: string, description: '`acquire`: a human-readable description of the work' }
                 run: { type: string, description: '`acquire`: the id of the Puppet run' }
                 pids:
                   type: array
                   items: { type: integer }
                   maxItems: 8
-                  description: '`acquire`: the program is running as long as one of these processes is, or its lifeline is open'
+                  description: '`acquire`: the program is running as long as one of these processes is, or its lease is open'
                 pid_namespace:
                   type: string
                   description: "`acquire`: the target of the program's /proc/self/ns/pid. If the relay has another one, it ignores `pids`"
@@ -560,7 +560,7 @@ paths:
                   owes:
                     { type: string, description: 'With `held`: the key that a waiting record lists as owed' }
         '202':
-          description: The ending is on disk, and takes effect when a server can be reached or the machine has rebooted
+          description: The request is on disk, and takes effect when a server can be reached or the machine has rebooted
           content:
             application/json:
               schema:
@@ -688,7 +688,7 @@ components:
           { type: array, items: { type: string }, description: 'The readers, if the value was sealed' }
         sealedProblem:
           type: string
-          description: Why this relay can't open the value. Then `value` is the sealed one. An await ends with SEALED instead
+          description: Why this relay cannot decrypt the value. `value` is then the sealed form. An await fails with SEALED instead
         rejection: { type: object, properties: { code: { type: string }, message: { type: string } } }
         producer: { type: string }
         changedAt: { type: string, format: date-time }
@@ -701,7 +701,7 @@ components:
         producerLostAt:
           type: string
           format: date-time
-          description: The future is then rejected with PRODUCER_LOST, unless its producer comes back.
+          description: The future is then rejected with PRODUCER_LOST, unless its producer reconnects.
     Write:
       type: object
       required: [key]
@@ -733,7 +733,7 @@ components:
             ttl_ms:
               {
                 type: integer,
-                description: 'How long the future stays fresh, from when the relay accepted the write. Absent: for ever',
+                description: 'How long the future stays fresh, from when the relay accepted the write. Absent: no limit',
               }
             supersede: { type: boolean, default: false, description: Replace the future even if it is fresh }
     Result:

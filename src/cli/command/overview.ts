@@ -86,7 +86,7 @@ export const helpGroups: readonly HelpGroup[] = [
       },
       {
         name: 'nodes',
-        summary: 'list nodes with their connection status and last run',
+        summary: 'list nodes with their connection status and last Puppet run',
         examples: ['nodes role=web'],
       },
       {
@@ -95,7 +95,7 @@ export const helpGroups: readonly HelpGroup[] = [
         examples: ['waits --stuck'],
       },
       { name: 'dashboard', summary: 'open the web dashboard' },
-      { name: 'runs', summary: 'list node runs, and the nodes that use outdated values' },
+      { name: 'runs', summary: 'list Puppet runs, and the nodes that use outdated values' },
       { name: 'turns', summary: 'show which nodes hold a turn or wait for one' },
       { name: 'check-config', summary: 'validate a configuration, policy or certificate file' },
     ],
