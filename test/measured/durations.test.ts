@@ -1,6 +1,5 @@
-import process from 'node:process';
 import { afterEach, describe, expect, test } from 'vitest';
-import { ProcessCluster, sleep } from '../support/process-cluster.ts';
+import { ProcessCluster } from '../support/process-cluster.ts';
 import { waitedForProcessorMs } from '../support/processor-wait.ts';
 
 let cluster: ProcessCluster | undefined;
@@ -62,50 +61,5 @@ describe('how long it takes', () => {
       await local.close();
     }
     expect(bestMs).toBeLessThan(5000);
-  });
-
-  // With one server: on two processors, three servers and a client would mostly wait for a processor. The benchmark measures
-  // both.
-  // Promise: consistent-expiry
-  test('100,000 futures with the same deadline expire within 2 s and hold up nobody for more than 50 ms', async () => {
-    cluster = await ProcessCluster.start({ servers: 1 });
-    const client = await cluster.connect();
-    const futures = 100_000;
-    const expireAtMs = Date.now() + 10_000;
-    for (let from = 0; from < futures; from += 2500) {
-      await Promise.all(
-        Array.from({ length: 10 }, (_, part) =>
-          client.batch((batch) => {
-            for (let index = 0; index < 250; index += 1) {
-              batch.resolve(`storm/${from + part * 250 + index}`, 'v', { ttlMs: expireAtMs - Date.now() });
-            }
-          }),
-        ),
-      );
-    }
-    expect(Date.now()).toBeLessThan(expireAtMs - 500);
-    await client.resolve('probe', 'v');
-    await sleep(expireAtMs - Date.now());
-    const stopped = new AbortController();
-    const server = cluster.processId(1);
-    // Minus the time in which server and client waited for a processor, because that depends on other programs.
-    const workingMs = (): number =>
-      performance.now() - waitedForProcessorMs(server) - waitedForProcessorMs(process.pid);
-    const startedWorkingMs = workingMs();
-    const longestMs = (async () => {
-      let longest = 0;
-      while (!stopped.signal.aborted) {
-        const startedMs = workingMs();
-        await client.resolve('probe', `${startedMs}`, { supersede: true });
-        longest = Math.max(longest, workingMs() - startedMs);
-        await sleep(5);
-      }
-      return longest;
-    })();
-    while (((await cluster.metric(1, 'futurestore_expired_total')) ?? 0) < futures) await sleep(100);
-    const tookMs = workingMs() - startedWorkingMs;
-    stopped.abort();
-    expect(await longestMs).toBeLessThan(50);
-    expect(tookMs).toBeLessThan(2000);
   });
 });

@@ -374,7 +374,9 @@ export class World {
     hold(
       this.#programs,
       'restore',
-      startRestoredServer(this.#machineWorld, member, snapshot, (entry) => this.fleet?.applied(entry)),
+      startRestoredServer(this.#machineWorld, member, snapshot, (entry, commands) =>
+        this.fleet?.applied(entry, commands, this.time.nowMs),
+      ),
     );
   }
 

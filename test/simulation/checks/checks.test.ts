@@ -74,7 +74,7 @@ const recovered = (entries: readonly Entry[], term: number): Recovered => ({
   applied: { index: asLogIndex(0), term: asTerm(0) },
   lineage: [],
   peerRecords: new Map(),
-  incarnation: 2,
+  starts: 2,
   diskId: new Uint8Array(16),
 });
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { OvertakenSessions } from './overtaken-sessions.ts';
 
 const session = 'a'.repeat(32);
-const origin = { member: 1, run: 1, request: 1 };
+const origin = { member: 1, incarnation: 1, request: 1 };
 
 test.each([
   ['after a jump of cluster time', { atMs: 1200, clusterMs: 9000, simulatedMs: 300 }, true],

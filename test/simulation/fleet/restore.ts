@@ -4,6 +4,7 @@ import type { Client } from '../../../src/client/index.ts';
 import type { SnapshotReadPart } from '../../../src/protocol/index.ts';
 import { MemoryDisk, openMemoryStorage, type SnapshotFileReader } from '../../../src/store/disk/index.ts';
 import { restoreInto } from '../../../src/store/server/index.ts';
+import type { Command } from '../../../src/store/state/index.ts';
 import { Machine, type MachineMember, type MachineWorld } from '../machine.ts';
 import { PeerNetwork } from '../peer-network.ts';
 import type { AppliedChanges } from '../checks/work-checks.ts';
@@ -46,7 +47,7 @@ export const startRestoredServer = async (
   old: MachineWorld,
   member: MachineMember,
   parts: readonly SnapshotReadPart[],
-  onApplied: (entry: AppliedChanges) => void,
+  onApplied: (entry: AppliedChanges, commands: readonly Command[]) => void,
 ): Promise<void> => {
   const { time, trace, counts, plan } = old;
   const random = (name: string): ReturnType<MachineWorld['random']> => old.random(`restored/${name}`);
@@ -71,7 +72,7 @@ export const startRestoredServer = async (
     observe: () => ({
       applied: ({ term }, log, outcome) => {
         if (log !== undefined && outcome !== undefined)
-          onApplied({ changes: outcome.changes, timeMs: log.timeMs, term });
+          onApplied({ changes: outcome.changes, timeMs: log.timeMs, term }, log.commands);
       },
       restored: nothing,
     }),

@@ -535,7 +535,8 @@ describe('time and sessions', () => {
     });
   });
 
-  test('100,000 futures with the same TTL expire within 2 s, in entries of limited size', async () => {
+  // Promise: consistent-expiry
+  test('100,000 futures with the same TTL expire in small batches, and another write waits for few of them', async () => {
     const cluster = await ServerCluster.start({ servers: 1 });
     const agent = cluster.agent(1);
     agent.open();
@@ -548,12 +549,18 @@ describe('time and sessions', () => {
     }
     const revision = cluster.server(1).status().revision;
     await cluster.time.run(60_000 - 100);
-    await cluster.time.run(2100);
+    while (cluster.server(1).status().revision === revision) await cluster.time.run(1);
+    const sentAt = cluster.server(1).status().revision;
+    await cluster.answer(agent, agent.write([resolveOperation('probe', 'v')]));
+    await cluster.time.run(2000);
+    const probe = await cluster.answer(agent, get(agent, 'probe'));
+    // The two batches that were already proposed come first.
+    expect(probe).toMatchObject({ future: { revision: expect.toSatisfy((at: number) => at <= sentAt + 3) } });
     const status = cluster.server(1).status();
     const list = agent.send({ kind: 'get', key: `k/${futures - 1}`, stale: false });
     expect(await cluster.answer(agent, list)).toMatchObject({ future: { state: 'expired' } });
-    // An expiry names at most a thousand futures, so that other work can be done in between.
-    expect(status.revision - revision).toBeGreaterThanOrEqual(futures / 1000);
+    expect(status.revision).toBeGreaterThan(sentAt + 100);
+    expect(status.revision - revision).toBeGreaterThan(futures / 250);
     expect(cluster.fatal).toEqual([]);
   });
 });

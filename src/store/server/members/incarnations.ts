@@ -49,7 +49,7 @@ export interface DiskOfIncarnation extends KnownIncarnation {
 }
 
 /** A server's disk as the server describes it when it opens a link. */
-type DiskPresence = Pick<PeerPresence, 'run' | 'diskId' | 'lineage' | 'standing'>;
+type DiskPresence = Pick<PeerPresence, 'incarnation' | 'diskId' | 'lineage' | 'standing'>;
 
 /** Whether an incarnation belongs to a disk's history. 'left out': unknown, because the incarnation may be missing from the shortened lineage. */
 type Finding = 'had' | 'left out' | 'not had';
