@@ -8,7 +8,7 @@ import { shortOrLong } from './test/support/length.ts';
  * may depend on them.
  */
 const hung = {
-  rooms: { testTimeout: shortOrLong(60_000, 3_600_000), hookTimeout: 60_000 },
+  modules: { testTimeout: shortOrLong(60_000, 3_600_000), hookTimeout: 60_000 },
   processes: { testTimeout: shortOrLong(300_000, 3_600_000), hookTimeout: 300_000 },
 };
 
@@ -32,7 +32,7 @@ class SlowFilesFirst extends BaseSequencer {
 }
 
 /**
- * `npm test` runs the rooms and the story, `npm run test:processes` and `npm run test:measured` the rest. These three run
+ * `npm test` runs the modules and the story, `npm run test:processes` and `npm run test:measured` the rest. These three run
  * one after the other: a measurement must not share the machine with other tests, and clusters of real processes only with
  * a few.
  */
@@ -42,9 +42,9 @@ export default defineConfig({
     projects: [
       {
         test: {
-          ...hung.rooms,
+          ...hung.modules,
           expect,
-          name: 'rooms',
+          name: 'modules',
           setupFiles: ['test/support/seeded-properties.ts'],
           // The files of a worker share its modules: loading these again for each file took as long as the tests.
           isolate: false,

@@ -1,5 +1,5 @@
 /**
- * Loaded into a server before its own code (`node --import`). Records when a write enters and leaves each room, and writes
+ * Loaded into a server before its own code (`node --import`). Records when a write enters and leaves each module, and writes
  * these times to a file at each SIGUSR2. It wraps methods of the build's classes, so the build needs no changes.
  */
 import { renameSync, writeFileSync } from 'node:fs';

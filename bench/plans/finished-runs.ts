@@ -1,7 +1,7 @@
 /** What finished runs cost: commands on 1,000 of 5,000 nodes, each of which prints 4 KB. */
 import { resolveOperation, type Client } from '../../src/client/index.ts';
 import {
-  nodeCardKey,
+  nodeRecordKey,
   orderResultKey,
   planOfWork,
   planResultKey,
@@ -9,7 +9,7 @@ import {
   readPlanResult,
   runPartOf,
   workKinds,
-  writeNodeCard,
+  writeNodeRecord,
   writeOrderResult,
   writePlanRun,
 } from '../../src/orchestration/plans/index.ts';
@@ -53,15 +53,16 @@ export class FinishedRuns {
   }
 
   async start(): Promise<void> {
-    const card = writeNodeCard({
+    const nodeRecord = writeNodeRecord({
       version: '1',
       takes: workKinds,
       knows: workKinds,
       variables: {},
       start: '1',
     });
-    const cards = nodes.map((node) => resolveOperation(nodeCardKey(node), card, {}));
-    while (cards.length > 0) await this.#client.batch(cards.splice(0, limits.operationsPerWriteMax), patient);
+    const nodeRecords = nodes.map((node) => resolveOperation(nodeRecordKey(node), nodeRecord, {}));
+    while (nodeRecords.length > 0)
+      await this.#client.batch(nodeRecords.splice(0, limits.operationsPerWriteMax), patient);
     this.#working = this.#carryOutOrders().catch((error: unknown) => {
       if (!this.#stopped.signal.aborted) throw error;
     });

@@ -4,11 +4,11 @@ import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { resolveOperation, type Client } from '../../src/client/index.ts';
 import {
-  nodeCardKey,
+  nodeRecordKey,
   orderResultKey,
   runPartOf,
   workKinds,
-  writeNodeCard,
+  writeNodeRecord,
   writeOrderResult,
 } from '../../src/orchestration/plans/index.ts';
 import { limits } from '../../src/protocol/index.ts';
@@ -26,9 +26,15 @@ export const measureOutputs = async (
   nodes: readonly string[],
   workMs: number,
 ): Promise<number> => {
-  const card = writeNodeCard({ version: '1', takes: workKinds, knows: workKinds, variables: {}, start: '1' });
-  const cards = nodes.map((node) => resolveOperation(nodeCardKey(node), card, {}));
-  while (cards.length > 0) await client.batch(cards.splice(0, limits.operationsPerWriteMax));
+  const nodeRecord = writeNodeRecord({
+    version: '1',
+    takes: workKinds,
+    knows: workKinds,
+    variables: {},
+    start: '1',
+  });
+  const nodeRecords = nodes.map((node) => resolveOperation(nodeRecordKey(node), nodeRecord, {}));
+  while (nodeRecords.length > 0) await client.batch(nodeRecords.splice(0, limits.operationsPerWriteMax));
   let lastMs = 0;
   const carryOut = async (key: string): Promise<void> => {
     await sleep(Math.random() * workMs);

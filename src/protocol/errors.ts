@@ -85,7 +85,7 @@ export class FuturestoreError extends Error {
 export const hasErrorCode = (error: unknown, code: string): error is Error =>
   error instanceof Error && 'code' in error && error.code === code;
 
-/** An error as plain data, for answers, the replicated log, and other rooms. */
+/** An error as plain data, for answers, the replicated log, and other modules. */
 export interface Failure {
   readonly code: ErrorCode;
   readonly message: string;

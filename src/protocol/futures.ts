@@ -1,4 +1,4 @@
-/** Futures and the operations on them, as plain data for all rooms; and the limits of the protocol. */
+/** Futures and the operations on them, as plain data for all modules; and the limits of the protocol. */
 
 export type FutureState = 'pending' | 'resolved' | 'rejected' | 'expired';
 

@@ -60,7 +60,7 @@ interface Waiting {
 const firstLookMs = 1_000;
 
 /** What an await of a key would meet now. */
-type Standing =
+type KeyStatus =
   | { readonly kind: 'resolved' }
   | { readonly kind: 'rejected'; readonly rejection: Omit<RejectedAlternative, 'index'> }
   /** The servers refuse the await, or the relay itself, so it would end at once. */
@@ -169,19 +169,19 @@ export class Reads {
     const rejected: RejectedAlternative[] = [];
     let unknown = false;
     alternatives.forEach((keys, index) => {
-      const standings = keys.map((key) => this.#standing(key));
-      const rejection = standings.find((standing) => standing.kind === 'rejected');
+      const statuses = keys.map((key) => this.#status(key));
+      const rejection = statuses.find((status) => status.kind === 'rejected');
       const ends =
-        standings.some(({ kind }) => kind === 'rejected' || kind === 'refused') ||
-        standings.every(({ kind }) => kind === 'resolved');
+        statuses.some(({ kind }) => kind === 'rejected' || kind === 'refused') ||
+        statuses.every(({ kind }) => kind === 'resolved');
       if (ends) available.push(index);
       if (rejection !== undefined) rejected.push({ index, ...rejection.rejection });
-      if (standings.some(({ kind }) => kind === 'unknown')) unknown = true;
+      if (statuses.some(({ kind }) => kind === 'unknown')) unknown = true;
     });
     return { found: { available, rejected }, unknown };
   }
 
-  #standing(key: string): Standing {
+  #status(key: string): KeyStatus {
     if (this.#uplink.refusal !== undefined) return { kind: 'refused' };
     if (this.#uplink.connected === undefined) {
       return this.#cachedOffline(key) === undefined ? { kind: 'unsettled' } : { kind: 'resolved' };

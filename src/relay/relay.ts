@@ -49,7 +49,7 @@ export interface RelayOptions {
   readonly version: string;
   /** The certificates of the relay's profile, for its metrics. */
   readonly certificates?: () => readonly RelayCertificate[];
-  /** Absent: this relay is no node. It has no card, and leaves orders alone. */
+  /** Absent: this relay is no node. It has no node record, and leaves orders alone. */
   readonly node?: NodeOptions;
   readonly logger: RelayLogger;
   /** Called when a write to the disk has failed. The process must end, since nobody knows what is on disk. */

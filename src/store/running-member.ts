@@ -197,20 +197,20 @@ class MemberParts {
         const setting = { inForce, files: fileReader, wallMs: Date.now() };
         policyTrialProblem(trial, setting).then(report, onFatal);
       },
-      agentsDoor: {
+      agentAdmission: {
         drain: (graceMs) => started(this.#gateway).drain(graceMs),
         admit: () => started(this.#gateway).admit(),
         sendAway: (moves, graceMs) => started(this.#gateway).sendAway(moves, graceMs),
       },
       storage,
-      transport: (acceptPeer, incarnation, standing, lineage) => {
+      transport: (acceptPeer, incarnation, status, lineage) => {
         this.#transport = createTlsTransport({
           memberId: self.id,
           memberName: self.name,
           address: formatHostAndPort(self.peers),
           clusterId,
           incarnation,
-          standing,
+          status,
           lineage,
           diskId: storage.recovered.diskId,
           // The server sets the members before it starts the transport.
@@ -237,18 +237,18 @@ class MemberParts {
       connectionMaxAgeMs,
       leaderlessMs: leaderlessTimeouts * settings.electionTimeoutMs,
     };
-    const door = { listen, origins, proxies, advertise, ...files.agents };
+    const listener = { listen, origins, proxies, advertise, ...files.agents };
     const common = { policies: files.policies, limits, logger, metrics: this.#metrics };
     if (settings.gatewayThreads === 0) {
       const { localGateway } = await import('./local-gateway.ts');
-      return localGateway(server, { ...door, ...common });
+      return localGateway(server, { ...listener, ...common });
     }
     return createGatewayThreads({
       ...common,
       threads: settings.gatewayThreads,
       startThread: startGatewayThread,
       attach: (gateway) => server.attachGateway(gateway),
-      gateway: door,
+      gateway: listener,
       onFatal,
     });
   }

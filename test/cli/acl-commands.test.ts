@@ -294,8 +294,8 @@ describe('acl revoke and restore', () => {
     const outcome = await runCommand(['acl', 'revocations'], { client: access(state) });
     expect(outcome.stdout).toBe(
       [
-        'REVOKED                                               REVISION  UNTIL',
-        'certificate ab12 of agents                            13        -',
+        'REVOKED                                                            REVISION  UNTIL',
+        'certificate ab12 of agents                                         13        -',
         'every credential of agents issued before 2026-01-02T03:04:05.000Z  14        2026-01-02T03:04:06.000Z',
         '',
       ].join('\n'),

@@ -294,7 +294,7 @@ describe('cert renew', () => {
     expect(await problem('server-1', 'nobody')).toContain(
       'has no certificate for a server or agent named "nobody"',
     );
-    expect(await problem('server-1', 'ca/none.pem')).toContain('there is no file ca/none.pem');
+    expect(await problem('server-1', 'ca/none.pem')).toContain('ca/none.pem does not exist');
     expect(await problem('ca/servers.pem', '--san', 'x')).toContain('names cannot be added to it');
     expect(await problem('server-1', '--san', 'https://x:1')).toContain('is not a host name or IP address');
     expect(await problem('--san', 'x')).toContain('require the names of the servers or agents');

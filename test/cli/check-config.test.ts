@@ -207,7 +207,7 @@ describe('check-config', () => {
     const ended = await makeRevocationList(await makeAuthority('CN=Site'), { from: until - 24, until });
     for (const [list, problem] of [
       [ended, 'expired at'],
-      ['<html>', 'cannot be read'],
+      ['<html>', 'is not a valid list in PEM format'],
     ] as const) {
       writeFileSync(at('list.pem'), list);
       for (const file of ['listed.yaml', 'server-1/listed.yaml'])

@@ -67,7 +67,7 @@ describe('a server with an empty data directory', () => {
     leaveMarks(server());
     rmSync(at('server-1', markName(clusterId, 1)));
     rmSync(at('disk'), { recursive: true });
-    expect(starting).toThrow(outdated(/state\/server-1-of-c+-has-data says so/));
+    expect(starting).toThrow(outdated(/see the marker file \S*state\/server-1-of-c+-has-data/));
   });
 
   test('does not start if its data are beside server.yaml, where init and restore put them', () => {

@@ -138,7 +138,7 @@ describe('rebalance', () => {
         'server-1  10      4',
         'server-2  2       0',
         'server-3  -       left out',
-        '4 agents move within 5 s',
+        '4 agents will move within 5 s',
         '',
       ].join('\n'),
     );

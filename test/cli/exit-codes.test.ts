@@ -138,7 +138,7 @@ describe('usage', () => {
     [['server'], /--config FILE/],
     [['member', 'ad', 'x'], /unknown command 'ad'.*Did you mean add.*futurestore member --help/],
     [['member', 'add'], /missing required argument 'name'.*futurestore member add --help/],
-    [['member', 'add', 'x', '--peers', 'a:1'], /give --dir .* or --peers and --agents/],
+    [['member', 'add', 'x', '--peers', 'a:1'], /use --dir .* or --peers and --agents/],
     [['member', 'add', 'x', '--port', '65535'], /--port "65535" is not a whole number/],
     [['member', 'add', 'x', '--host', 'a:b c'], /--host "a:b c" is not a host name/],
     [['member', 'promote'], /missing required argument 'who'/],
@@ -149,7 +149,7 @@ describe('usage', () => {
     [['init', 'x', '--port', '65535'], /--port "65535" is not a whole number/],
     [['init', 'x', '--host', 'a b'], /--host "a b" is not a host name/],
     [['init', 'x', '--host', '10.0.0.5:7421'], /--host "10.0.0.5:7421" is not a host name/],
-    [['init', 'x', '--host', 'a', 'b'], /--host names 2 hosts for 3 servers/],
+    [['init', 'x', '--host', 'a', 'b'], /--host lists 2 hosts for 3 servers/],
   ])('%j is refused with 2 and one line', async (commandLine, message) => {
     const outcome = await runCommand(commandLine);
     expect(outcome.code).toBe(2);

@@ -6,7 +6,7 @@ import { initCluster } from '../../src/cli/cluster/cluster-directory.ts';
 import type { OutlinedCommand } from '../../src/cli/command/completion/outline.ts';
 import type { CommandClient } from '../../src/cli/index.ts';
 import { writeOutputPart } from '../../src/orchestration/plans/index.ts';
-import { cardOf, catalogKey, FakeCluster } from './runs/support.ts';
+import { nodeRecordOf, catalogKey, FakeCluster } from './runs/support.ts';
 import { future, nowMs, runCommand, temporaryDirectory } from './support/command.ts';
 import { clientWith, three } from './support/members.ts';
 
@@ -136,7 +136,7 @@ const clientOf = (cluster: FakeCluster): Partial<CommandClient> => ({
 
 const newCluster = (): Partial<CommandClient> => {
   const takes = ['agent', 'restart', 'reboot', 'command', 'script', 'task'] as const;
-  return clientOf(new FakeCluster({ web1: cardOf({ takes, knows: takes, catalogKey }) }));
+  return clientOf(new FakeCluster({ web1: nodeRecordOf({ takes, knows: takes, catalogKey }) }));
 };
 
 const run = (line: string, client: Partial<CommandClient>) =>

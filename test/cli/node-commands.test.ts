@@ -6,7 +6,7 @@ import { clusterOf, json, pending } from './support/waiting-cluster.ts';
 const minute = 60_000;
 const hour = 60 * minute;
 const ago = (ms: number) => ({ changedAtMs: nowMs - ms });
-const card = (node: string, more: object = {}): Future =>
+const nodeRecord = (node: string, more: object = {}): Future =>
   json(
     `nodes/${node}/relay`,
     { version: '0.2.0', takes: ['agent'], variables: {}, start: 'a', ...more },
@@ -16,21 +16,21 @@ const run = (node: string, outcome: object, ms: number): Future =>
   json(`nodes/${node}/runs/r1`, outcome, ago(ms));
 
 const site: readonly Future[] = [
-  card('db1'),
+  nodeRecord('db1'),
   pending('nodes/db1/relay/connection'),
   run('db1', { outcome: 'changed' }, 5 * hour),
-  card('db2', { variables: { role: 'db' }, sessionGraceMs: 10 * minute }),
+  nodeRecord('db2', { variables: { role: 'db' }, sessionGraceMs: 10 * minute }),
   pending('nodes/db2/relay/connection', {
     state: 'rejected',
     ...ago(3 * hour),
     rejection: { code: 'PRODUCER_LOST', message: '' },
   }),
   run('db2', { outcome: 'changed' }, 4 * hour),
-  card('new1'),
+  nodeRecord('new1'),
   pending('nodes/new1/relay/connection'),
-  card('old1'),
+  nodeRecord('old1'),
   run('old1', { outcome: 'failed', cause: 'no space' }, 2 * hour),
-  card('web1'),
+  nodeRecord('web1'),
   pending('nodes/web1/relay/connection'),
   pending('nodes/web1/runs/77', ago(14 * minute)),
   json('nodes/web1/waiting/77', { run: '77', waits: [{ sets: [['nodes/db1/out/prot']] }] }, ago(13 * minute)),

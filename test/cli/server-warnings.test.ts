@@ -56,7 +56,7 @@ describe('the certificates of a server', () => {
     const texts = lookAfter(warnings, 796);
     expect(texts).toHaveLength(2);
     expect(texts[0]).toBe(
-      `the certificate for agents (${at('server-1', 'server.pem')}) ends at ${new Date(nowMs + 825 * dayMs).toISOString()}: ` +
+      `the certificate for agents (${at('server-1', 'server.pem')}) expires at ${new Date(nowMs + 825 * dayMs).toISOString()}: ` +
         'run futurestore cert renew server-1 on the machine with the CA keys, and copy the renewed file here',
     );
     expect(logged.map(({ message, fields }) => [message, fields['use'], fields['file']])).toEqual([
@@ -89,7 +89,7 @@ describe('the certificates of a server', () => {
       ['revocation_list', 'corporate', 'Corporate CA'],
     ]);
     expect(warnings.texts.join('\n')).toMatch(
-      /a revocation list of the realm corporate \(.*corporate\.crl\) ends at .*: have it renewed by Corporate CA/,
+      /a revocation list of the realm corporate \(.*corporate\.crl\) expires at .*: have it renewed by Corporate CA/,
     );
   });
 

@@ -549,7 +549,7 @@ test('however late and out of order answers come, each write is told the truth, 
             connection.sendFrame({ goaway });
           });
         }
-        // At the door, whatever the session remembers.
+        // On admission, whatever the session remembers.
         if (body.kind === 'write' && random() < 0.08) return failed('PERMISSION_DENIED');
         if (random() < 0.08) return failed(random() < 0.5 ? 'UNAVAILABLE' : 'RATE_LIMITED');
         if (body.kind === 'open_session') {

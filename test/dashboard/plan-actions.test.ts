@@ -6,18 +6,18 @@ import { act } from '../../src/dashboard/server/actions/act.ts';
 import { plansPicture } from '../../src/dashboard/server/views/plans-picture.ts';
 import {
   approvalKey,
-  nodeCardKey,
+  nodeRecordKey,
   orchestratorName,
   planOfWork,
   planResultKey,
   planRunKey,
-  writeNodeCard,
+  writeNodeRecord,
   writePlanResult,
   writePlanRun,
 } from '../../src/orchestration/plans/index.ts';
 import type { Plan, PlanResult, Work } from '../../src/orchestration/plans/index.ts';
 import { makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
-import { cardOf, FakeCluster } from '../cli/runs/support.ts';
+import { nodeRecordOf, FakeCluster } from '../cli/runs/support.ts';
 import { FakeFacts, future, nowMs } from './support/fake-facts.ts';
 
 const run = '20261220-0731-k3f9x2';
@@ -26,7 +26,7 @@ const agent: Work = { kind: 'agent', tags: [] };
 let cluster: FakeCluster;
 let facts: FakeFacts;
 beforeEach(() => {
-  cluster = new FakeCluster({ web1: cardOf() });
+  cluster = new FakeCluster({ web1: nodeRecordOf() });
   facts = new FakeFacts();
 });
 
@@ -92,17 +92,17 @@ test('a node does again what the question has shown, and nothing else', async ()
     'web1 has run another step since this dialog was opened',
   );
   expect(newRuns()).toEqual([]);
-  expect(await click(rerun)).toContain('web1 does it again');
+  expect(await click(rerun)).toContain('to repeat the step on web1');
   expect(newRuns()).toEqual([expect.stringMatching(/^plans\/rerun\/runs\//)]);
 });
 
 describe.each([resume, rerun, { name: 'run', nodes: ['web1'] } as const])('$name', (request) => {
   test('starts a run only while the node accepts the work', async () => {
     finished(agent);
-    cluster.resolve(nodeCardKey('web1'), writeNodeCard(cardOf({ takes: ['apply'] })));
+    cluster.resolve(nodeRecordKey('web1'), writeNodeRecord(nodeRecordOf({ takes: ['apply'] })));
     await expect(click(request)).rejects.toThrow('web1 does not accept agent orders');
     expect(newRuns()).toEqual([]);
-    cluster.resolve(nodeCardKey('web1'), writeNodeCard(cardOf()));
+    cluster.resolve(nodeRecordKey('web1'), writeNodeRecord(nodeRecordOf()));
     await click(request);
     expect(newRuns()).toHaveLength(1);
   });

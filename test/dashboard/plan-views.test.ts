@@ -15,7 +15,7 @@ import {
   writeOrderResult,
   writePlanResult,
   writePlanRun,
-  type NodeCard,
+  type NodeRecord,
   type OrderResult,
   type PlanResult,
 } from '../../src/orchestration/plans/index.ts';
@@ -25,10 +25,10 @@ import { allRights, FakeFacts, future, nowMs, painterOf } from './support/fake-f
 
 const window = { from: 0, count: 50 };
 
-const withRelays = (takes: NodeCard['takes'] = ['agent', 'command']): FakeFacts => {
+const withRelays = (takes: NodeRecord['takes'] = ['agent', 'command']): FakeFacts => {
   const made = new FakeFacts();
-  const card = { version: '1', takes, variables: {}, start: '1', writtenAtMs: nowMs };
-  made.nodes = { ...made.nodes, cards: new Map(['web1', 'web2'].map((node) => [node, card])) };
+  const nodeRecord = { version: '1', takes, variables: {}, start: '1', writtenAtMs: nowMs };
+  made.nodes = { ...made.nodes, nodeRecords: new Map(['web1', 'web2'].map((node) => [node, nodeRecord])) };
   return made;
 };
 
@@ -254,8 +254,14 @@ describe('a run of a plan', () => {
     const offeredAfter = (done: Parameters<typeof planOfWork>[1], failedAtMs: number): readonly string[] => {
       facts = withRelays();
       painter = painterOf(facts, allRights);
-      const card = { version: '1', takes: ['agent'], variables: {}, start: '1', writtenAtMs: nowMs } as const;
-      facts.nodes = { ...facts.nodes, cards: new Map([['web1', card]]) };
+      const nodeRecord = {
+        version: '1',
+        takes: ['agent'],
+        variables: {},
+        start: '1',
+        writtenAtMs: nowMs,
+      } as const;
+      facts.nodes = { ...facts.nodes, nodeRecords: new Map([['web1', nodeRecord]]) };
       ends(run, planOfWork('release', done, ['web1', 'web2'], {}));
       facts.addRun('web1', 'r1', { outcome: 'failed', cause: 'no memory' }, failedAtMs);
       const incident = incidents().find(({ what }) => what === 'web1 failed');
@@ -318,7 +324,7 @@ describe('a run of a plan', () => {
   });
 
   test('is not offered again if the operation would refuse it', () => {
-    const offered = (takes: NodeCard['takes'], result?: Partial<Future>): readonly string[] => {
+    const offered = (takes: NodeRecord['takes'], result?: Partial<Future>): readonly string[] => {
       facts = withRelays(takes);
       painter = painterOf(facts, allRights);
       ends(run);
@@ -449,7 +455,7 @@ test.each([
   ['none (the Puppet agent runs on its own schedule)', { ownSchedule: {} }],
 ])('a node says which relay it has: %s', (text, more) => {
   const own = { version: '1.2.3', takes: ['agent'] as const, variables: {}, start: '1' };
-  const card = { ...own, writtenAtMs: nowMs, ...more };
-  facts.nodes = { ...facts.nodes, cards: new Map([['web1', card]]) };
+  const nodeRecord = { ...own, writtenAtMs: nowMs, ...more };
+  facts.nodes = { ...facts.nodes, nodeRecords: new Map([['web1', nodeRecord]]) };
   expect(nodeView(painter, { node: 'web1' }).facts).toContainEqual({ name: 'Relay', text });
 });

@@ -27,13 +27,13 @@ beforeEach(() => {
 
 /** The relay of db1 has been started an hour ago. */
 const db1Is = (there: 'there' | 'away', value: Parameters<typeof future>[2] = {}): void => {
-  const card = { version: '1', takes: ['agent'] as const, variables: {}, start: '1' };
+  const nodeRecord = { version: '1', takes: ['agent'] as const, variables: {}, start: '1' };
   const startedAtMs = nowMs - 60 * minuteMs;
   const gone = there === 'away' ? { producerGoneSinceMs: nowMs - 9 * minuteMs } : {};
   const connection = future(connectionKey('db1'), 'db1', { changedAtMs: startedAtMs, ...gone });
   facts.nodes = {
     ...facts.nodes,
-    cards: new Map([['db1', { ...card, writtenAtMs: startedAtMs }]]),
+    nodeRecords: new Map([['db1', { ...nodeRecord, writtenAtMs: startedAtMs }]]),
     connections: new Map([['db1', connection]]),
   };
   facts.states.set(key, future(key, 'db1', { changedAtMs: nowMs - 13 * minuteMs, ...value }));

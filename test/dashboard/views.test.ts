@@ -82,7 +82,7 @@ describe('what is wrong now', () => {
       ['nodes/db1/out/y', 'db1'],
       ['nodes/web1/out/x', 'web1'],
     ]);
-    expect(view).toMatchObject({ closes: 'nodes/db1/out/y', isVain: true });
+    expect(view).toMatchObject({ closes: 'nodes/db1/out/y', isStalled: true });
   });
 
   test('is one incident for each node that is away, with all who wait for it through others', () => {
@@ -251,7 +251,7 @@ describe('a value', () => {
 
 describe('a filter', () => {
   beforeEach(() => {
-    const card = (role: string, family: string) => ({
+    const nodeRecord = (role: string, family: string) => ({
       version: '1',
       takes: [],
       variables: { role },
@@ -259,12 +259,12 @@ describe('a filter', () => {
       start: '1',
       writtenAtMs: nowMs,
     });
-    const cards = new Map([
-      ['web1', card('web', 'RedHat')],
-      ['web2', card('web', 'Debian')],
-      ['db1', card('db', 'RedHat')],
+    const nodeRecords = new Map([
+      ['web1', nodeRecord('web', 'RedHat')],
+      ['web2', nodeRecord('web', 'Debian')],
+      ['db1', nodeRecord('db', 'RedHat')],
     ]);
-    facts.nodes = { ...facts.nodes, cards };
+    facts.nodes = { ...facts.nodes, nodeRecords };
     facts.addWait('web1', ['nodes/db1/out/url']);
     facts.addWait('web2', ['nodes/db1/out/port']);
   });

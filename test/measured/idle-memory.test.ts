@@ -50,7 +50,7 @@ const ofGateway = (idle: Idle): number => {
         for (const request of requests) if (request.kind === 'subscribe') deliver(request);
       },
       notify: () => undefined,
-      standing: {
+      status: {
         identity: { clusterId: 'c0ffee', epoch: 1, serverId: 1, serverName: 'one', endpoints: [] },
         revision: 1,
         leaderlessMs: 0,
@@ -89,8 +89,8 @@ const ofFeed = (idle: Idle): number => {
 const measure = async (what: string, idle: Idle): Promise<number> => {
   const [feed, gateway, server] = [ofFeed(idle), ofGateway(idle), await ofServer(idle)];
   const rest = server - feed - gateway;
-  const rooms = { feed, gateway, 'server and the rest': rest, together: server };
-  const shown = Object.entries(rooms).map(([room, bytes]) => `${room} ${Math.round(bytes)}`);
+  const modules = { feed, gateway, 'server and the rest': rest, together: server };
+  const shown = Object.entries(modules).map(([module, bytes]) => `${module} ${Math.round(bytes)}`);
   console.log(`${what}, bytes each: ${shown.join(', ')}`);
   return server;
 };

@@ -6,8 +6,8 @@ import * as library from '../../src/orchestration/index.ts';
 import { InvalidPlanError, Orchestration, planTexts } from '../../src/orchestration/index.ts';
 import type { Notice, Preview, RunStatus } from '../../src/orchestration/index.ts';
 import { refusalCodes } from '../../src/orchestration/operations/errors.ts';
-import { nodeCardKey, planRunKey, writeNodeCard } from '../../src/orchestration/plans/index.ts';
-import { cardOf, FakeCluster } from '../cli/runs/support.ts';
+import { nodeRecordKey, planRunKey, writeNodeRecord } from '../../src/orchestration/plans/index.ts';
+import { nodeRecordOf, FakeCluster } from '../cli/runs/support.ts';
 import { nowMs } from '../cli/support/command.ts';
 
 const plans = planTexts({
@@ -66,7 +66,7 @@ beforeEach(() => {
   failing = new Set();
   ordered = [];
   subscriptions = 0;
-  cluster = new FakeCluster({ db1: cardOf(), web1: cardOf(), web2: cardOf() }, (node) => {
+  cluster = new FakeCluster({ db1: nodeRecordOf(), web1: nodeRecordOf(), web2: nodeRecordOf() }, (node) => {
     ordered.push(node);
     return failing.has(node)
       ? { outcome: 'failed', cause: 'it broke', runs: [] }
@@ -170,7 +170,7 @@ test('selects nodes, and lets them repeat their last step while they accept it',
   await expect(orchestration.rerun('db1')).rejects.toMatchObject({ reason: 'not_found' });
   await orchestration.start('release', release);
   ordered = [];
-  cluster.resolve(nodeCardKey('web1'), writeNodeCard(cardOf({ takes: ['agent'] })));
+  cluster.resolve(nodeRecordKey('web1'), writeNodeRecord(nodeRecordOf({ takes: ['agent'] })));
   await expect(orchestration.rerun('web*')).rejects.toMatchObject({ reason: 'unfit_nodes' });
   expect(await orchestration.rerun(['db1', 'web2'])).toMatchObject({ plan: 'rerun' });
   expect(ordered.toSorted()).toEqual(['db1', 'web2']);
@@ -185,7 +185,11 @@ test('names the nodes whose output is missing', async () => {
 });
 
 test('returns the results of tasks', async () => {
-  cluster = new FakeCluster({ web1: cardOf() }, () => ({ outcome: 'changed', runs: [], data: { up: true } }));
+  cluster = new FakeCluster({ web1: nodeRecordOf() }, () => ({
+    outcome: 'changed',
+    runs: [],
+    data: { up: true },
+  }));
   const run = await connect().start('gated', { from: 'web' });
   expect(await connect().taskResults(run)).toEqual([{ step: 'web', node: 'web1', value: { up: true } }]);
 });

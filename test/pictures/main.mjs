@@ -59,14 +59,14 @@ const playNode = async (node) => {
     name: 'relay',
   });
   clients.push(client);
-  const card = {
+  const nodeRecord = {
     version: '0.1.0',
     takes: ['apply', 'command'],
     knows: ['command'],
     variables: {},
     start: '1',
   };
-  await client.resolve(`nodes/${node}/relay`, { json: card });
+  await client.resolve(`nodes/${node}/relay`, { json: nodeRecord });
   const follow = async () => {
     for await (const event of client.subscribe(`nodes/${node}/orders/*/*`)) {
       if (event.kind !== 'future' || event.future.state !== 'resolved') continue;

@@ -61,7 +61,7 @@ beforeAll(async () => {
   // The first relays of these nodes took no orders, and said so.
   await eventually('both relays take orders', async () => {
     const { futures } = await client.list('nodes/*/relay', { values: true });
-    return futures.filter((card) => textOf(card).includes('"takes":["apply"]')).length === 2;
+    return futures.filter((nodeRecord) => textOf(nodeRecord).includes('"takes":["apply"]')).length === 2;
   });
   await client.close();
 });

@@ -147,8 +147,8 @@ describe.skipIf(missing !== undefined)('a site with a Puppet server', { timeout:
     expect(await on('app1.site').ask('cat /etc/app.port')).toBe('5432');
     expect(await on('sql1.site').ask('cat /etc/app.url')).toBe('http://app1.site');
     expect(`${web?.output}${db?.output}`).not.toMatch(/Warning|Error/);
-    const card = JSON.parse(await on('puppet').ask('futurestore get nodes/sql1.site/relay')) as object;
-    expect(card).toMatchObject({ variables: { role: 'db' } });
+    const nodeRecord = JSON.parse(await on('puppet').ask('futurestore get nodes/sql1.site/relay')) as object;
+    expect(nodeRecord).toMatchObject({ variables: { role: 'db' } });
   });
 
   test('another run changes nothing, and the archive of the package is gone', async () => {

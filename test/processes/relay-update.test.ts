@@ -88,7 +88,7 @@ test('the relay runs the version of the command, and stays with it if the next o
   const parts = join(broken, 'dist', 'chunks');
   for (const part of readdirSync(parts)) {
     const text = readFileSync(join(parts, part), 'utf8');
-    if (text.includes('// src/relay/orders/node-card.ts'))
+    if (text.includes('// src/relay/orders/node-record.ts'))
       writeFileSync(join(parts, part), text.replace('await write(operation);', '$& process.exit(1);'));
   }
   const { code, stdout } = await update(broken);

@@ -67,7 +67,9 @@ const startSite = async (old: string): Promise<void> => {
   const client = await cluster.connect();
   await eventually('all relays have said what they take', async () => {
     const { futures } = await client.list('nodes/*/relay', { values: true });
-    return futures.filter((card) => textOf(card).includes('"takes":["apply"]')).length === nodes.length;
+    return (
+      futures.filter((nodeRecord) => textOf(nodeRecord).includes('"takes":["apply"]')).length === nodes.length
+    );
   });
   for (const [name, text] of Object.entries(plans)) writeFileSync(cluster.path(`${name}.yaml`), text);
 };

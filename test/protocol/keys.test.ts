@@ -38,7 +38,7 @@ const everyKey = (a: string, b: string, c: string): readonly (readonly [string, 
   const ordered = { node: a, run: b, name: c, order };
   const turn = { node: a, turn: b };
   return [
-    [keys.nodeCardKey(a), `nodes/${a}/relay`, { node: { kind: 'card', node: a } }],
+    [keys.nodeRecordKey(a), `nodes/${a}/relay`, { node: { kind: 'nodeRecord', node: a } }],
     [keys.nodeClassesKey(a), `nodes/${a}/classes`, { node: { kind: 'classes', node: a } }],
     [keys.connectionKey(a), `nodes/${a}/relay/connection`, { node: { kind: 'connection', node: a } }],
     [keys.certificateKey(a), `nodes/${a}/relay/certificate`, { node: { kind: 'certificate', node: a } }],

@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from 'vitest';
-import { nodeCardKey, readNodeCard } from '../../src/orchestration/plans/index.ts';
+import { nodeRecordKey, readNodeRecord } from '../../src/orchestration/plans/index.ts';
 import { connectionKey, nodeState, type Connection } from '../../src/orchestration/waits/index.ts';
 import { Bell } from '../../src/relay/bell.ts';
-import { keepConnection } from '../../src/relay/orders/node-card.ts';
+import { keepConnection } from '../../src/relay/orders/node-record.ts';
 import type { Connected } from '../../src/relay/uplink.ts';
 import { Node } from './support/orders.ts';
 import { Site } from './support/site.ts';
@@ -44,13 +44,14 @@ test('The store knows since when a node is away, also long afterwards, and that 
   /** From nothing but the store. */
   const connection = async (): Promise<Connection> => {
     const one = async (key: string) => (await client.list(key, { values: true })).futures[0];
-    const [told, card] = [await one(connectionKey('web1')), await one(nodeCardKey('web1'))];
-    const read = readNodeCard(card?.value ?? new Uint8Array());
+    const [told, nodeRecord] = [await one(connectionKey('web1')), await one(nodeRecordKey('web1'))];
+    const read = readNodeRecord(nodeRecord?.value ?? new Uint8Array());
     const facts = {
       node: 'web1',
       runs: [],
       ...(told !== undefined && { connection: told }),
-      ...(read.ok && card !== undefined && { card: { ...read.value, writtenAtMs: card.changedAtMs } }),
+      ...(read.ok &&
+        nodeRecord !== undefined && { nodeRecord: { ...read.value, writtenAtMs: nodeRecord.changedAtMs } }),
     };
     return nodeState(facts, await client.clock()).connection;
   };

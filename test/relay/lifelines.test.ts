@@ -449,7 +449,7 @@ describe('a program with a lifeline', () => {
     ]);
     expect(await refusal({ waits: [{ sets: [['a']] }], lifeline: 'gone' })).toEqual([
       404,
-      expect.stringContaining('no lifeline gone'),
+      expect.stringContaining('no lease (lifeline) gone'),
     ]);
   });
 });

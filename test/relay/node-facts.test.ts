@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { nodeCardKey, readNodeCard } from '../../src/orchestration/plans/index.ts';
-import type { NodeCard } from '../../src/orchestration/plans/index.ts';
+import { nodeRecordKey, readNodeRecord } from '../../src/orchestration/plans/index.ts';
+import type { NodeRecord } from '../../src/orchestration/plans/index.ts';
 import { readFactNames } from '../../src/relay/index.ts';
 import { systemFacts } from '../../src/relay/orders/node-facts.ts';
 // Facter must not ask a cloud.
@@ -33,9 +33,9 @@ describe('the profile says which facts a relay tells', () => {
   });
 
   test.each([
-    ['facts: datacenter', /line 1, facts must be a list of names/],
+    ['facts: datacenter', /line 1, facts must be a list of fact names/],
     ['facts: [os.family, --debug]', /facts\[1\] must be the name of a Facter fact/],
-    [`facts: [${Array.from({ length: 33 }, (_, index) => `f${index}`).join(', ')}]`, /at most 32 are told/],
+    [`facts: [${Array.from({ length: 33 }, (_, index) => `f${index}`).join(', ')}]`, /the limit is 32/],
   ])('%s is refused', (text, problem) => {
     expect(() => read(text)).toThrow(problem);
   });
@@ -62,7 +62,7 @@ describe.skipIf(!puppetVersion)('a relay', () => {
   });
   afterEach(() => site.close());
 
-  test('tells what Facter tells, also facts of the site, and writes one card after a restart', async () => {
+  test('tells what Facter tells, also facts of the site, and writes one node record after a restart', async () => {
     const facter = join(directory, 'facter');
     mkdirSync(facter);
     writeFileSync(join(facter, 'site.rb'), "Facter.add(:datacenter) { setcode { 'north' } }\n");
@@ -74,33 +74,33 @@ describe.skipIf(!puppetVersion)('a relay', () => {
     const facts: unknown = JSON.parse(stdout);
     expect(facts).toMatchObject({ datacenter: 'north' });
 
-    const cards: NodeCard[] = [];
+    const nodeRecords: NodeRecord[] = [];
     const client = site.connect();
     const following = (async () => {
-      for await (const event of client.subscribe([nodeCardKey('*')])) {
-        const read = event.kind === 'future' && event.future.value && readNodeCard(event.future.value);
-        if (read && read.ok) cards.push(read.value);
+      for await (const event of client.subscribe([nodeRecordKey('*')])) {
+        const read = event.kind === 'future' && event.future.value && readNodeRecord(event.future.value);
+        if (read && read.ok) nodeRecords.push(read.value);
       }
     })().catch(() => undefined);
     const node = new Node(site);
     // The first one also names what is too large, what is not there, and what fails.
     const first = await site.relay(node.with({ facts: [...names, 'large', 'nothing', 'broken'] }));
-    await expect.poll(() => cards.at(-1)?.facts).toEqual(facts);
+    await expect.poll(() => nodeRecords.at(-1)?.facts).toEqual(facts);
     // Facter does not say which fact has failed.
-    expect(cards.at(-1)?.lacks).toBeUndefined();
+    expect(nodeRecords.at(-1)?.lacks).toBeUndefined();
     await first.close();
 
     const working = node.with({ facts: [...names, 'large', 'nothing'] });
     const second = await site.relay(working);
-    await expect.poll(() => cards.at(-1)?.lacks).toEqual(['nothing']);
+    await expect.poll(() => nodeRecords.at(-1)?.lacks).toEqual(['nothing']);
     await second.close();
-    const before = cards.length;
+    const before = nodeRecords.length;
 
     const third = await site.relay(working);
-    await expect.poll(() => cards.length).toBe(before + 1);
-    expect(cards.at(-1)).toMatchObject({ facts, lacks: ['nothing'] });
+    await expect.poll(() => nodeRecords.length).toBe(before + 1);
+    expect(nodeRecords.at(-1)).toMatchObject({ facts, lacks: ['nothing'] });
     await third.close();
-    expect(cards).toHaveLength(before + 1);
+    expect(nodeRecords).toHaveLength(before + 1);
     await client.close();
     await following;
     delete process.env['FACTERLIB'];
@@ -126,17 +126,17 @@ test.each(['an ordinary Puppet run', 'an order'])(
       node.with({ facts: ['groups', 'site'], settings: { ...node.settings, take: ['command'] } }),
     );
     const client = site.connect();
-    const card = async (): Promise<NodeCard | false> => {
-      const read = readNodeCard((await client.await(nodeCardKey('web1'))).value ?? new Uint8Array());
+    const nodeRecord = async (): Promise<NodeRecord | false> => {
+      const read = readNodeRecord((await client.await(nodeRecordKey('web1'))).value ?? new Uint8Array());
       return read.ok && read.value;
     };
-    await expect.poll(card).toMatchObject({
+    await expect.poll(nodeRecord).toMatchObject({
       facts: { 'groups.0': 'tonight', 'groups.1': 'all', 'site.rack': '4' },
       structured: ['groups', 'site'],
     });
     setGroup('never');
     if (cause === 'an order') await node.result(await node.give({ kind: 'command', command: 'true' }));
     else await relay.post('/v1/resolve', { key: 'nodes/web1/run', json: { outcome: 'changed' } });
-    await expect.poll(card).toMatchObject({ facts: { 'groups.0': 'never' } });
+    await expect.poll(nodeRecord).toMatchObject({ facts: { 'groups.0': 'never' } });
   },
 );

@@ -4,14 +4,14 @@ import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { textOf, type Client } from '../../src/client/index.ts';
-import { orderResultKey, packagePartKey, readNodeCard } from '../../src/orchestration/plans/index.ts';
+import { orderResultKey, packagePartKey, readNodeRecord } from '../../src/orchestration/plans/index.ts';
 import type { Order, Work } from '../../src/orchestration/plans/index.ts';
 import { encryptCatalog, makeOperatorKey, signWork } from '../../src/orchestration/work/index.ts';
 import { FuturestoreError, sealedContentType, type Operation } from '../../src/protocol/index.ts';
 import { certificateKey } from '../../src/protocol/keys/index.ts';
 import { Bell } from '../../src/relay/bell.ts';
 import { NodeCatalogs } from '../../src/relay/orders/encrypted-catalogs.ts';
-import { keepCard } from '../../src/relay/orders/node-card.ts';
+import { keepNodeRecord } from '../../src/relay/orders/node-record.ts';
 import { classOf, Node } from './support/orders.ts';
 import { Site } from './support/site.ts';
 
@@ -430,7 +430,7 @@ describe('a relay that updates itself', () => {
     await restarted;
     Object.assign(node.versions, { running: facts.digest, trialMs: 3_600_000 });
     await next();
-    // The card is written over a connection.
+    // The node record is written over a connection.
     const start = async () => JSON.parse(textOf(await site.connect().await('nodes/web1/relay'))) as unknown;
     const first = await start();
     Object.assign(node.versions, { running: undefined, trialMs: 0 });
@@ -455,7 +455,7 @@ describe('a relay that updates itself', () => {
       'catalog',
       /the signature is for work of kind catalog, not update$/,
     ],
-    ['it is only asked with noop', [], { noop: true }, 'update', /^would run 2.0.0 in place of test$/],
+    ['it is only asked with noop', [], { noop: true }, 'update', /^would update from test to 2.0.0$/],
   ] as const)('changes nothing if %s', async (_what, parts, rest, kind, cause) => {
     const { order } = await updated(parts, rest, kind);
     expect((await node.result(order)).cause).toMatch(cause);
@@ -473,11 +473,11 @@ test('with noop a relay only says that it would restart', async () => {
   expect(restarts).toBe(0);
 });
 
-test('a card that the policies refuse is written again later', async () => {
+test('a node record that the policies refuse is written again later', async () => {
   const states = ['failed', 'committed'];
   const written: (string | undefined)[] = [];
   const over = new AbortController();
-  const kept = keepCard(
+  const kept = keepNodeRecord(
     { connected: { principal: 'agents:web1' }, changed: new Bell() },
     ({ key }) => {
       written.push(key);
@@ -493,10 +493,10 @@ test('a card that the policies refuse is written again later', async () => {
   expect(written).toEqual(['nodes/web1/relay', 'nodes/web1/relay']);
 });
 
-test('a card ends a week after its node was last there, and each day renews it', async () => {
+test('a node record ends a week after its node was last there, and each day renews it', async () => {
   const written: Operation[] = [];
   const over = new AbortController();
-  const kept = keepCard(
+  const kept = keepNodeRecord(
     { connected: { principal: 'agents:web1' }, changed: new Bell() },
     (operation) => {
       written.push(operation);
@@ -510,7 +510,7 @@ test('a card ends a week after its node was last there, and each day renews it',
   over.abort();
   await expect(kept).rejects.toThrow();
   expect(written[0]).toMatchObject({ key: 'nodes/web1/relay', ttlMs: 7 * 24 * 3600 * 1000 });
-  // The same value again is no change for anybody who follows the card.
+  // The same value again is no change for anybody who follows the node record.
   expect(new Set(written.map((operation) => JSON.stringify(operation))).size).toBe(1);
 });
 
@@ -522,12 +522,12 @@ describe('a node refuses', () => {
     return cause;
   };
 
-  test('everything, if its profile does not mention orders, and its card says so', async () => {
+  test('everything, if its profile does not mention orders, and its node record says so', async () => {
     expect(await refused(undefined, classOf('changes'))).toBe(
       'web1 does not accept orders: its relay profile has no "orders" section',
     );
     const { value = new Uint8Array() } = await site.connect().await('nodes/web1/relay');
-    expect(readNodeCard(value)).toMatchObject({ ok: true, value: { takes: [], version: 'test' } });
+    expect(readNodeRecord(value)).toMatchObject({ ok: true, value: { takes: [], version: 'test' } });
   });
 
   test('everything, if somebody else could change what it has on disk, also what it had begun', async () => {
@@ -597,9 +597,9 @@ describe('a catalog that only its nodes can read', () => {
     const options = node.with({ settings: { ...node.settings, keys: { ops: ops.publicKey } } });
     await site.relay(options);
     const client = site.connect();
-    const card = readNodeCard((await client.await('nodes/web1/relay')).value ?? new Uint8Array());
-    const key = card.ok ? card.value.catalogKey : undefined;
-    if (key === undefined) throw new Error('there is no key on the card');
+    const nodeRecord = readNodeRecord((await client.await('nodes/web1/relay')).value ?? new Uint8Array());
+    const key = nodeRecord.ok ? nodeRecord.value.catalogKey : undefined;
+    if (key === undefined) throw new Error('there is no key on the node record');
     expect(Object.keys(key).sort()).toEqual(['crv', 'kid', 'kty', 'x', 'y']);
     const keys = new Map(readers.map((name) => [name, name === 'web1' ? key : { ...key, kid: name }]));
     const encrypted = Buffer.from(sealed ?? (await encryptCatalog(content, keys)));
@@ -630,7 +630,7 @@ describe('a catalog that only its nodes can read', () => {
     expect(node.manifests).toBe(content);
   });
 
-  test('is applied if it was encrypted for the certificate of the node, whatever key a server puts on its card', async () => {
+  test('is applied if it was encrypted for the certificate of the node, whatever key a server puts on its node record', async () => {
     const operator = site.connect({ readersCa: site.agentCa.cert });
     await operator.resolve(certificateKey('web1'), site.agent.cert);
     const sealed = await operator.sealPackage(Buffer.from(content), ['web1']);

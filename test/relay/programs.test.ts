@@ -9,7 +9,7 @@ import {
   outputPartKey,
   packagePartKey,
   programText,
-  readNodeCard,
+  readNodeRecord,
   readOutputPart,
   taskQuestionKey,
 } from '../../src/orchestration/plans/index.ts';
@@ -292,10 +292,13 @@ describe('the output', () => {
 test('a script comes through the store, encrypted for the node, with its arguments and its sum', async () => {
   await relay();
   const send = async (content: string, of = content): Promise<Work> => {
-    const card = readNodeCard((await site.connect().await('nodes/web1/relay')).value ?? new Uint8Array());
-    if (!card.ok || card.value.catalogKey === undefined) throw new Error('the card has no key');
+    const nodeRecord = readNodeRecord(
+      (await site.connect().await('nodes/web1/relay')).value ?? new Uint8Array(),
+    );
+    if (!nodeRecord.ok || nodeRecord.value.catalogKey === undefined)
+      throw new Error('the node record has no key');
     const files = JSON.stringify({ files: { 'check.sh': Buffer.from(content).toString('base64') } });
-    const sent = await encryptCatalog(files, new Map([['web1', card.value.catalogKey]]));
+    const sent = await encryptCatalog(files, new Map([['web1', nodeRecord.value.catalogKey]]));
     const digest = createHash('sha256').update(sent).digest('hex');
     await site.connect().resolve(packagePartKey(digest, 0), sent);
     const sum = createHash('sha256').update(of).digest('hex');
@@ -323,7 +326,7 @@ describe('a node that wants signatures', () => {
 
   test.each([
     ['what was signed', signedFor(id), { outcome: 'changed', output: { text: 'signed\n', bytes: 7 } }],
-    ['nothing without one', id, { cause: /^web1 takes a command only with an operator's signature/ }],
+    ['nothing without one', id, { cause: /^web1 accepts a command only with an operator's signature/ }],
     [
       'nothing else',
       { ...signedFor(id), command: 'echo other' },

@@ -56,7 +56,7 @@ describe('a relay whose connection another process has taken over', () => {
       await vi.advanceTimersByTimeAsync(3_600_000);
     }
     expect(made.map((minutes) => Math.round(minutes))).toEqual([0, 1, 62, 124, 188, 256]);
-    expect(lines.filter((line) => line.includes('stays away'))).toHaveLength(1);
+    expect(lines.filter((line) => line.includes('stays disconnected'))).toHaveLength(1);
     expect(uplink.lastError).toBe(error);
     await uplink.stop(0);
   });
@@ -70,7 +70,7 @@ describe('a relay whose connection another process has taken over', () => {
       await vi.advanceTimersByTimeAsync(minuteMs);
     }
     expect(made.map((minutes) => Math.round(minutes / 60))).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
-    expect(lines.filter((line) => line.includes('stays away'))).toEqual([]);
+    expect(lines.filter((line) => line.includes('stays disconnected'))).toEqual([]);
     await uplink.stop(0);
   });
 

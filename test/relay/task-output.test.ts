@@ -48,7 +48,7 @@ const ending = (parts: readonly (string | Buffer)[], bytesMax?: number): ReturnT
 };
 
 test('an object that is too large to read is a failure if it mentions _error', () => {
-  expect(ending(['{"log":"0123456789","_er', 'ror":{}}'], 20).error).toMatch(/more than 20 bytes/);
+  expect(ending(['{"log":"0123456789","_er', 'ror":{}}'], 20).error).toMatch(/exceeds 20 bytes/);
   expect(ending(['{"log":"0123456789","ok', '":{}}'], 20)).toEqual({
     isDataPartial: true,
     isResultOnNode: true,

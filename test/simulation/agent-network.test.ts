@@ -45,8 +45,8 @@ const slowReader = async (): Promise<Connection> => {
   const client = new Life('agent 1');
   const sockets: AgentWebSocket[] = [];
   const arrived = ({ ws }: { readonly ws: AgentWebSocket }): void => void sockets.push(ws);
-  const door = network.doorOf(1, server)({} as never, arrived, () => undefined);
-  await door.listen();
+  const listener = network.listenerOf(1, server)({} as never, arrived, () => undefined);
+  await listener.listen();
   const caller = { agent: 1, client, codec: protobufCodec };
   const clientSocket = network.openSocket(caller, AgentNetwork.endpointOf(1), {
     onOpen: () => undefined,

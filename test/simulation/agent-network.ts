@@ -7,7 +7,7 @@ import type { ClientSocket, SocketFailure, SocketHandlers } from '../../src/clie
 import type { AgentListener, CreateListener } from '../../src/store/gateway/index.ts';
 import { protocolLevel, type FrameCodec } from '../../src/protocol/index.ts';
 import { agentRealm, nameOf } from './agent-policies.ts';
-import { abnormal, lineBroken, Wire, type Caller, type ListeningDoor } from './agent-wire.ts';
+import { abnormal, lineBroken, Wire, type Caller, type OpenListener } from './agent-wire.ts';
 import type { Life, VirtualTime } from './clock.ts';
 import type { Random } from './random.ts';
 import type { Counts } from './statistics.ts';
@@ -20,7 +20,7 @@ export interface AgentNetworkConditions {
 
 export interface SentFrame {
   /** The server's process. */
-  readonly door: Life;
+  readonly listener: Life;
   readonly agent: number;
   readonly codec: FrameCodec;
   readonly bytes: Uint8Array;
@@ -42,7 +42,7 @@ export class AgentNetwork {
   readonly #random: Random;
   readonly #trace: Trace;
   readonly #counts: Counts;
-  readonly #doors = new Map<number, ListeningDoor>();
+  readonly #listeners = new Map<number, OpenListener>();
   /** How many connections gateways had to close because the agents did not leave when asked. */
   overstayed = 0;
   readonly #wires = new Set<Wire>();
@@ -99,7 +99,7 @@ export class AgentNetwork {
   unblock(agent: number, server: number): void {
     if (!this.#blocked.delete(agent * 1024 + server)) return;
     for (const wire of this.#wires) {
-      if (wire.agent !== agent || wire.door.server !== server) continue;
+      if (wire.agent !== agent || wire.listener.server !== server) continue;
       const waiting = wire.waitingForWay;
       wire.waitingForWay = [];
       for (const again of waiting) again();
@@ -111,8 +111,10 @@ export class AgentNetwork {
   }
 
   /** The agents whose connections this process of a server has open. */
-  agentsOf(door: Life): readonly number[] {
-    const open = this.#wiresNow().filter((wire) => wire.door.life === door && wire.door.sockets.has(wire));
+  agentsOf(listener: Life): readonly number[] {
+    const open = this.#wiresNow().filter(
+      (wire) => wire.listener.life === listener && wire.listener.sockets.has(wire),
+    );
     return open.filter(({ gatewayEnd }) => !gatewayEnd.ended).map(({ agent }) => agent);
   }
 
@@ -120,9 +122,10 @@ export class AgentNetwork {
   get openConnections(): ReadonlyMap<number, readonly OpenConnection[]> {
     const open = new Map<number, OpenConnection[]>();
     for (const wire of this.#wires) {
-      const isOpen = wire.open && wire.door.sockets.has(wire) && !wire.gatewayEnd.ended && wire.client.alive;
+      const isOpen =
+        wire.open && wire.listener.sockets.has(wire) && !wire.gatewayEnd.ended && wire.client.alive;
       if (!isOpen || wire.acceptedAtMs === undefined) continue;
-      const connection = { server: wire.door.server, sinceMs: wire.acceptedAtMs };
+      const connection = { server: wire.listener.server, sinceMs: wire.acceptedAtMs };
       const others = open.get(wire.agent);
       if (others === undefined) open.set(wire.agent, [connection]);
       else others.push(connection);
@@ -172,14 +175,14 @@ export class AgentNetwork {
   #breakWire(wire: Wire): void {
     wire.dead = true;
     this.time.after(0, wire.client, 'input', () => wire.endClient(abnormal, '', lineBroken));
-    this.time.after(0, wire.door.life, 'input', () => wire.endGateway(abnormal));
+    this.time.after(0, wire.listener.life, 'input', () => wire.endGateway(abnormal));
   }
 
   /** The server's process is gone. If `silently`, its agents are not told at once. */
   serverGone(server: number, silently: boolean): void {
-    this.#doors.delete(server);
+    this.#listeners.delete(server);
     for (const wire of this.#wiresNow()) {
-      if (wire.door.server !== server || wire.door.life.alive) continue;
+      if (wire.listener.server !== server || wire.listener.life.alive) continue;
       wire.gatewayOver = true;
       wire.dead = true;
       this.forget(wire);
@@ -196,16 +199,16 @@ export class AgentNetwork {
       wire.clientOver = true;
       wire.dead = true;
       this.forget(wire);
-      if (!silently) this.time.after(1, wire.door.life, 'input', () => wire.endGateway(abnormal));
+      if (!silently) this.time.after(1, wire.listener.life, 'input', () => wire.endGateway(abnormal));
     }
   }
 
   // ---- ends ----
 
   /** The listener of a server's gateway. An agent's name comes with its socket, as it would with a certificate. */
-  doorOf(server: number, life: Life): CreateListener {
+  listenerOf(server: number, life: Life): CreateListener {
     return (_setup, arrived): AgentListener => {
-      const door: ListeningDoor = { life, server, accepting: false, arrived, sockets: new Set() };
+      const listener: OpenListener = { life, server, accepting: false, arrived, sockets: new Set() };
       return {
         // There is no TLS here. An agent's identity is known when it connects, and does not change.
         judge: { version: 1, judgeAgain: (identity) => ({ ok: true, identity }) },
@@ -214,16 +217,16 @@ export class AgentNetwork {
         replaceTicketKeys: () => undefined,
         look: () => Promise.resolve(),
         listen: () => {
-          door.accepting = true;
-          this.#doors.set(server, door);
+          listener.accepting = true;
+          this.#listeners.set(server, listener);
           return Promise.resolve({ port: 7421 });
         },
         stopAccepting: () => {
-          door.accepting = false;
+          listener.accepting = false;
         },
         close: () => {
-          door.accepting = false;
-          for (const wire of Array.from(door.sockets)) wire.gatewayEnd.terminate();
+          listener.accepting = false;
+          for (const wire of Array.from(listener.sockets)) wire.gatewayEnd.terminate();
           return Promise.resolve();
         },
       };
@@ -233,29 +236,29 @@ export class AgentNetwork {
   openSocket(caller: Caller, endpoint: string, handlers: SocketHandlers): ClientSocket {
     const { agent, client } = caller;
     const server = Number(/server-(\d+)/.exec(endpoint)?.[1]);
-    const door = this.#doors.get(server);
+    const listener = this.#listeners.get(server);
     const blocked = this.isBlocked(agent, server);
     this.#counts.add('agent dials');
-    if (door === undefined || !door.accepting || !door.life.alive || blocked) {
+    if (listener === undefined || !listener.accepting || !listener.life.alive || blocked) {
       return this.#refused(client, handlers, blocked);
     }
-    const wire = new Wire(this, caller, door, handlers);
+    const wire = new Wire(this, caller, listener, handlers);
     this.#wires.add(wire);
     // The TLS handshake and the WebSocket upgrade take two round trips.
     const handshakeMs = this.arrivalMs() - this.time.nowMs + this.arrivalMs() - this.time.nowMs;
-    this.time.after(handshakeMs, door.life, 'input', () => this.#accept(wire));
+    this.time.after(handshakeMs, listener.life, 'input', () => this.#accept(wire));
     return wire.clientEnd;
   }
 
   #accept(wire: Wire): void {
-    const { door, codec } = wire;
+    const { listener, codec } = wire;
     if (wire.dead || wire.clientOver) return;
-    if (!door.accepting) {
+    if (!listener.accepting) {
       wire.gatewayOver = true;
       wire.toClient(() => wire.endClient(abnormal, '', nobodyThere));
       return;
     }
-    door.sockets.add(wire);
+    listener.sockets.add(wire);
     wire.acceptedAtMs = this.time.nowMs;
     const principal = { realm: agentRealm, name: nameOf(wire.agent) };
     const identity = {
@@ -265,7 +268,7 @@ export class AgentNetwork {
       proof: {},
     };
     const { gatewayEnd } = wire;
-    door.arrived({
+    listener.arrived({
       ws: gatewayEnd,
       socket: gatewayEnd,
       codec,

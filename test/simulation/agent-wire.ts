@@ -7,7 +7,7 @@ import type { AgentNetwork } from './agent-network.ts';
 import type { Life } from './clock.ts';
 import { SendBuffer } from './send-buffer.ts';
 
-export interface ListeningDoor {
+export interface OpenListener {
   readonly life: Life;
   readonly server: number;
   accepting: boolean;
@@ -37,7 +37,7 @@ export interface Caller {
 export class Wire {
   readonly network: AgentNetwork;
   readonly client: Life;
-  readonly door: ListeningDoor;
+  readonly listener: OpenListener;
   readonly handlers: SocketHandlers;
   readonly codec: FrameCodec;
   readonly clientEnd: ClientEnd;
@@ -58,21 +58,21 @@ export class Wire {
   constructor(
     network: AgentNetwork,
     { agent, client, codec }: Caller,
-    door: ListeningDoor,
+    listener: OpenListener,
     handlers: SocketHandlers,
   ) {
     this.network = network;
     this.agent = agent;
     this.client = client;
     this.codec = codec;
-    this.door = door;
+    this.listener = listener;
     this.handlers = handlers;
     this.clientEnd = new ClientEnd(this);
     this.gatewayEnd = new GatewayEnd(this);
   }
 
   get name(): string {
-    return `agent ${this.agent}–server ${this.door.server}`;
+    return `agent ${this.agent}–server ${this.listener.server}`;
   }
 
   get open(): boolean {
@@ -81,7 +81,7 @@ export class Wire {
 
   toClient(deliver: () => void): void {
     if (this.dead) return;
-    if (this.network.isBlocked(this.agent, this.door.server)) {
+    if (this.network.isBlocked(this.agent, this.listener.server)) {
       this.waitingForWay.push(() => this.toClient(deliver));
       return;
     }
@@ -94,13 +94,13 @@ export class Wire {
 
   toGateway(deliver: () => void): void {
     if (this.dead) return;
-    if (this.network.isBlocked(this.agent, this.door.server)) {
+    if (this.network.isBlocked(this.agent, this.listener.server)) {
       this.waitingForWay.push(() => this.toGateway(deliver));
       return;
     }
     const atMs = Math.max(this.network.arrivalMs(), this.lastToGatewayMs);
     this.lastToGatewayMs = atMs;
-    this.network.time.at(atMs, this.door.life, 'input', () => {
+    this.network.time.at(atMs, this.listener.life, 'input', () => {
       if (!this.dead) deliver();
     });
   }
@@ -115,9 +115,9 @@ export class Wire {
   endGateway(code: number): void {
     if (this.gatewayOver) return;
     this.gatewayOver = true;
-    this.door.sockets.delete(this);
+    this.listener.sockets.delete(this);
     this.network.forget(this);
-    if (this.door.life.alive) this.gatewayEnd.emitClose(code);
+    if (this.listener.life.alive) this.gatewayEnd.emitClose(code);
   }
 }
 
@@ -243,7 +243,7 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
     const wire = this.#wire;
     if (wire.gatewayOver || this.ended) return;
     const bytes = Buffer.from(data);
-    const frame = { door: wire.door.life, agent: wire.agent, codec: wire.codec, bytes };
+    const frame = { listener: wire.listener.life, agent: wire.agent, codec: wire.codec, bytes };
     wire.network.onSent(frame);
     let waited = false;
     this.#buffer.give({
@@ -262,7 +262,7 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
     if (!wire.clientOver) wire.handlers.onMessage(bytes, wire.codec.binary);
     if (!mayGoOn || this.#goesOn) return;
     this.#goesOn = true;
-    wire.network.time.after(0, wire.door.life, 'input', () => {
+    wire.network.time.after(0, wire.listener.life, 'input', () => {
       this.#goesOn = false;
       if (wire.gatewayOver) return;
       if (this.#buffer.goOn() && !this.ended) this.#drain?.();
@@ -290,7 +290,7 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
     if (!this.#paused) return;
     this.#paused = false;
     const wire = this.#wire;
-    wire.network.time.after(0, wire.door.life, 'input', () => {
+    wire.network.time.after(0, wire.listener.life, 'input', () => {
       while (!this.#paused && !wire.gatewayOver) {
         const next = this.#unread.shift();
         if (next === undefined) return;
@@ -311,7 +311,7 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
         wire.toGateway(() => wire.endGateway(code));
       });
     this.#buffer.give({ bytes: 0, leave });
-    wire.network.time.after(5 * closeTimeoutMs, wire.door.life, 'timer', () => wire.endGateway(abnormal));
+    wire.network.time.after(5 * closeTimeoutMs, wire.listener.life, 'timer', () => wire.endGateway(abnormal));
   }
 
   terminate(): void {
@@ -320,7 +320,7 @@ class GatewayEnd implements AgentWebSocket, AgentStream {
     this.ended = true;
     this.#buffer.clear();
     wire.toClient(() => wire.endClient(abnormal, '', lineBroken));
-    wire.network.time.after(0, wire.door.life, 'input', () => wire.endGateway(abnormal));
+    wire.network.time.after(0, wire.listener.life, 'input', () => wire.endGateway(abnormal));
   }
 }
 

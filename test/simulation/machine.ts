@@ -207,13 +207,13 @@ export class Machine {
         const isUnusable = Buffer.from(document).includes(`"${unusablePolicy}"`);
         environment.setTimer(this.id, () => done(isUnusable ? 'a list is missing' : undefined));
       },
-      agentsDoor: {
+      agentAdmission: {
         drain: (graceMs) => agents().drain(graceMs),
         admit: () => agents().admit(),
         sendAway: (moves, graceMs) => agents().sendAway(moves, graceMs),
       },
       storage,
-      transport: (accept, incarnation, standing, lineage) => {
+      transport: (accept, incarnation, status, lineage) => {
         announced = incarnation;
         return world.peers.transport({
           id: this.id,
@@ -228,7 +228,7 @@ export class Machine {
           presence: {
             incarnation,
             diskId,
-            standing: standing(),
+            status: status(),
             lineage,
             introduction: { name: self.name, address: self.peersAddress },
           },
@@ -283,9 +283,9 @@ export class Machine {
         judge.noticed(notices);
         inner.notify(notices);
       },
-      standing: inner.standing,
+      status: inner.status,
     };
-    const gateway = createGatewayBehind(agents.doorOf(this.member.place, life), {
+    const gateway = createGatewayBehind(agents.listenerOf(this.member.place, life), {
       policies,
       port,
       limits: {

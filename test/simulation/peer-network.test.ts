@@ -68,7 +68,7 @@ const start = (network: PeerNetwork, id: number, accept = letsIn): Started => {
     presence: {
       incarnation: 1,
       diskId: new Uint8Array(16),
-      standing: { term: 0, lastIndex: 0 },
+      status: { term: 0, lastIndex: 0 },
       lineage: [],
       introduction: { name: memberOf(id).name, address: memberOf(id).address },
     },

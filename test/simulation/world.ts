@@ -423,9 +423,9 @@ export class World {
   }
 
   /** Checks a frame that is written to a socket, or that leaves the socket's buffer after it had to wait there. */
-  #sent({ door, agent, codec, bytes }: SentFrame): void {
+  #sent({ listener, agent, codec, bytes }: SentFrame): void {
     const { access } = this.state;
-    const told = this.#told.get(door);
+    const told = this.#told.get(listener);
     if (!access.active || told === undefined) return;
     const to = { realm: agentRealm, name: nameOf(agent) };
     this.judge(() => access.sent({ ...told, to }, codec.decodeServerFrame(bytes)));

@@ -124,7 +124,7 @@ interface Forwarder {
   readonly port: number;
   readonly toPort: number;
   readonly process: ChildProcess;
-  readonly door: Server;
+  readonly listener: Server;
 }
 
 export class Machines {
@@ -166,9 +166,9 @@ export class Machines {
     return machine;
   }
 
-  #stop({ process: child, door }: Forwarder): void {
+  #stop({ process: child, listener }: Forwarder): void {
     child.kill();
-    door.close();
+    listener.close();
   }
 
   async add(name: string): Promise<Machine> {
@@ -207,13 +207,13 @@ export class Machines {
   /** Whoever connects to the port on the machine reaches a port on the loopback interface of this one. */
   async forward(name: string, port: number, toPort: number): Promise<void> {
     const socket = join(this.#directory, `${name}-${port}`);
-    const door = createServer((connection) => {
+    const listener = createServer((connection) => {
       const there = connect(toPort, '127.0.0.1');
       connection.pipe(there).pipe(connection);
       for (const one of [connection, there])
         one.on('error', () => [connection, there].forEach((end) => end.destroy()));
     });
-    await new Promise<void>((done) => door.listen(socket, done));
+    await new Promise<void>((done) => listener.listen(socket, done));
     const program = `require('net').createServer((one) => {
       const there = require('net').connect(${JSON.stringify(socket)});
       one.pipe(there).pipe(one);
@@ -223,7 +223,7 @@ export class Machines {
     const child = spawn('nsenter', ['--target', pid, '--net', process.execPath, '-e', program], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
-    this.#forwarders.push({ name, port, toPort, process: child, door });
+    this.#forwarders.push({ name, port, toPort, process: child, listener });
     await once(child.stdout, 'data');
   }
 

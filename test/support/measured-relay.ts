@@ -53,7 +53,7 @@ export class MeasuredRelay {
     appendFileSync(cluster.path('agents', 'web1.yaml'), 'orders: { take: [command] }\n');
     const relay = new MeasuredRelay(cluster);
     try {
-      await eventually('the relay has written its card', () =>
+      await eventually('the relay has written its node record', () =>
         relay.#ask('/v1/futures/nodes/web1/relay').then(
           () => true,
           () => false,

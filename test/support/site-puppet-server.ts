@@ -31,7 +31,7 @@ import { puppetVersion } from './puppet-agents.ts';
 const execute = promisify(execFile);
 const jar = '/usr/share/puppetserver/puppetserver.jar';
 /** Names the socket of the process that starts the Puppet server when somebody connects, and tells where it is. */
-const doorVariable = 'FUTURESTORE_SITE_PUPPET_SERVER';
+const socketVariable = 'FUTURESTORE_SITE_PUPPET_SERVER';
 const packaged = '/etc/puppet/puppetserver';
 const vendorRuby = '/usr/lib/puppetserver/ruby/vendor_ruby';
 const puppetDbTerminus = '/usr/lib/ruby/vendor_ruby/puppet/indirector/catalog/puppetdb.rb';
@@ -237,7 +237,7 @@ const start = async (): Promise<{ readonly site: SitePuppetServer; readonly clos
 export const sitePuppetServer = (): Promise<SitePuppetServer> =>
   new Promise((resolve, reject) => {
     let answer = '';
-    const connection = createConnection(process.env[doorVariable] ?? '');
+    const connection = createConnection(process.env[socketVariable] ?? '');
     connection.on('data', (data) => (answer += data.toString()));
     connection.once('error', reject);
     connection.once('end', () => {
@@ -251,7 +251,7 @@ export const sitePuppetServer = (): Promise<SitePuppetServer> =>
 export const setup = (): (() => Promise<void>) => {
   const directory = mkdtempSync(join(tmpdir(), 'futurestore-site-'));
   let started: ReturnType<typeof start> | undefined;
-  const door = createServer((connection) => {
+  const listener = createServer((connection) => {
     started ??= start();
     started.then(
       ({ site }) => connection.end(JSON.stringify(site)),
@@ -259,10 +259,10 @@ export const setup = (): (() => Promise<void>) => {
     );
   });
   const socket = join(directory, 'socket');
-  door.listen(socket);
-  process.env[doorVariable] = socket;
+  listener.listen(socket);
+  process.env[socketVariable] = socket;
   return async () => {
-    door.close();
+    listener.close();
     await started?.then(
       ({ close }) => close(),
       () => undefined,

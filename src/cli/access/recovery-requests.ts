@@ -10,7 +10,7 @@ import { formatHostAndPort, FuturestoreError, type Failure } from '../../protoco
 import type { StartMemberOptions } from '../../store/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import { readBytes } from '../daemons/server-files.ts';
-import type { PolicyFileKeeper, Recovery } from './policy-file-keeper.ts';
+import type { PolicyFileKeeper, Recovery } from '../daemons/policy-file-keeper.ts';
 
 export type RecoveryAction = 'compare' | 'recover';
 

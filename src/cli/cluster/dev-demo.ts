@@ -1,6 +1,6 @@
 /** Runs the relays of the demo nodes, and prints what to try on them. */
 import { relative } from 'node:path';
-import { nodeCardKey } from '../../orchestration/plans/index.ts';
+import { nodeRecordKey } from '../../orchestration/plans/index.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { oneLine } from '../command/exit-codes.ts';
 import { shellWord } from '../command/output.ts';
@@ -42,7 +42,7 @@ export const whenNodesReady = async (
   firstExit.catch(() => undefined);
   const client = await environment.connect(profile);
   try {
-    const keys = nodes.map(({ name }) => nodeCardKey(name));
+    const keys = nodes.map(({ name }) => nodeRecordKey(name));
     await Promise.race([
       client.await({ anyOf: [keys] }, { timeoutMs: registeredTimeoutMs, signal }),
       firstExit,

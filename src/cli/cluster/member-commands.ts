@@ -147,7 +147,7 @@ const isVoter = (current: MemberList, member: number): boolean =>
 const isGone = (current: MemberList, member: number): boolean =>
   !current.members.some(({ id }) => id === member);
 
-const standingIn = (current: MemberList, member: number): string => {
+const statusIn = (current: MemberList, member: number): string => {
   const found = current.members.find(({ id }) => id === member);
   if (found === undefined) return `server ${member} is not a member`;
   const { standing, lag, reachable } = found;
@@ -184,7 +184,7 @@ const promoteWhenReady = async (
         found?.standing === 'joining' ||
         (found?.standing === 'learner' && (!found.reachable || found.lag > 0));
       if (!isComing) throw error;
-      progress.show(() => standingIn(current, member));
+      progress.show(() => statusIn(current, member));
     }
     await deadline.pause();
   }
@@ -207,7 +207,7 @@ const promote = async (
         client,
         deadline,
         (current) => isVoter(current, target.id),
-        (current) => standingIn(current, target.id),
+        (current) => statusIn(current, target.id),
       );
     }
     const text = options.wait
@@ -247,7 +247,7 @@ const remove = async (
         client,
         deadline,
         (current) => isGone(current, target.id),
-        (current) => standingIn(current, target.id),
+        (current) => statusIn(current, target.id),
       );
     }
     const unused = uselessPart(dirname(profile), target.id);
@@ -341,7 +341,7 @@ const replace = async (
         client,
         deadline,
         (current) => isVoter(current, joined.member) && isGone(current, target.id),
-        (current) => `${standingIn(current, joined.member)}, ${standingIn(current, target.id)}`,
+        (current) => `${statusIn(current, joined.member)}, ${statusIn(current, target.id)}`,
       );
     }
     if (options.json === true) {

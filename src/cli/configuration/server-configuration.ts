@@ -195,8 +195,8 @@ export const settingsAsText = (): string => {
   const settings = describeSettings(serverSettings);
   return settings
     .map(({ place, description, defaultValue }) => {
-      const standing = defaultValue === undefined ? 'required' : `default ${defaultValue}`;
-      return `${place}  (${standing})\n    ${description}\n`;
+      const need = defaultValue === undefined ? 'required' : `default ${defaultValue}`;
+      return `${place}  (${need})\n    ${description}\n`;
     })
     .join('');
 };

@@ -7,7 +7,7 @@ import { withoutUnprintable } from '../../lib/text/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
 import { withSources } from '../command/stack-sources.ts';
 
-/** Values, keys and tokens are kept out of the log, whatever a room passes to its logger. */
+/** Values, keys and tokens are kept out of the log, whatever a module passes to its logger. */
 const redactedFields = [
   'value',
   '*.value',

@@ -8,7 +8,7 @@ import { FuturestoreError } from '../../protocol/index.ts';
 import { bindingNameProblems } from '../../protocol/scopes/index.ts';
 import { fileReader, lookEveryMs, startMember } from '../../store/index.ts';
 import type { RunningMember } from '../../store/index.ts';
-import { PolicyFileKeeper } from '../access/policy-file-keeper.ts';
+import { PolicyFileKeeper } from './policy-file-keeper.ts';
 import { recoveryActions } from '../access/recovery-requests.ts';
 import { CertificateReload } from './certificate-reload.ts';
 import { formatHostAndPort } from '../configuration/scalars.ts';

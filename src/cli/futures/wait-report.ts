@@ -11,12 +11,12 @@ export const reportAsText = (report: readonly MissingKey[], nowMs: number): stri
   if (report.length === 0) return 'No matching waits.\n';
   const keys = new Set(report.map(({ key }) => key));
   return report
-    .map(({ key, root, story, isVain, advice, waiters }) => {
+    .map(({ key, root, story, isStalled, advice, waiters }) => {
       const lines = waiters.slice(0, waitersShownMax).map((waiter) => `  ${waiterText(waiter, nowMs)}\n`);
       const rest = waiters.length - waitersShownMax;
       // What to do about the cause is said once, below the cause.
       const isCause = key === root || !keys.has(root);
-      const toDo = isVain && isCause ? `  To do: ${advice}\n` : '';
+      const toDo = isStalled && isCause ? `  To do: ${advice}\n` : '';
       return `${story}\n${lines.join('')}${rest > 0 ? `  and ${rest} more\n` : ''}${toDo}`;
     })
     .join('\n');
@@ -36,14 +36,14 @@ const waiterText = ({ principal, sinceMs, wait, hidden, open, run }: JudgedWaite
 };
 
 export const reportAsJson = (report: readonly MissingKey[], silent: readonly SilentServer[]) => ({
-  missing: report.map(({ key, cause, story, advice, isVain, troubleSinceMs, isStuck, waiters }) => ({
+  missing: report.map(({ key, cause, story, advice, isStalled, troubleSinceMs, isStuck, waiters }) => ({
     key,
     cause,
     story,
     advice,
     // Nobody is at work on the value.
-    vain: isVain,
-    ...(isVain && { vainSince: new Date(troubleSinceMs).toISOString() }),
+    vain: isStalled,
+    ...(isStalled && { vainSince: new Date(troubleSinceMs).toISOString() }),
     stuck: isStuck,
     waiters: waiters.map(({ principal, sinceMs, wait, hidden, open, run, isStuck: stuck }) => ({
       principal,

@@ -1,7 +1,7 @@
 /** The `nodes` command: each node's connection, current work and last Puppet run. */
 import type { Command } from 'commander';
 import { forgetNodes, listNodes } from '../../orchestration/operations/index.ts';
-import type { CardedState } from '../../orchestration/operations/index.ts';
+import type { RecordedState } from '../../orchestration/operations/index.ts';
 import { clientCommand, nodesHelp, timeoutOf, writeJson } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
@@ -35,7 +35,16 @@ const nodes = async (
 
 const instant = (ms: number): string => new Date(ms).toISOString();
 
-const asJson = ({ node, connection, status, detail, sinceMs, lastSeenMs, runs, card }: CardedState) => {
+const asJson = ({
+  node,
+  connection,
+  status,
+  detail,
+  sinceMs,
+  lastSeenMs,
+  runs,
+  nodeRecord,
+}: RecordedState) => {
   const [run] = runs;
   return {
     node,
@@ -52,16 +61,20 @@ const asJson = ({ node, connection, status, detail, sinceMs, lastSeenMs, runs, c
         [run.isGoingOn ? 'since' : 'endedAt']: instant(run.changedAtMs),
       },
     }),
-    ...(card !== undefined && {
-      ...(card.ownSchedule === undefined && { relay: card.version }),
-      takes: card.takes,
-      variables: card.variables,
-      ...(card.facts !== undefined && { facts: card.facts }),
+    ...(nodeRecord !== undefined && {
+      ...(nodeRecord.ownSchedule === undefined && { relay: nodeRecord.version }),
+      takes: nodeRecord.takes,
+      variables: nodeRecord.variables,
+      ...(nodeRecord.facts !== undefined && { facts: nodeRecord.facts }),
     }),
   };
 };
 
-const writeNodes = (environment: CommandEnvironment, states: readonly CardedState[], nowMs: number): void => {
+const writeNodes = (
+  environment: CommandEnvironment,
+  states: readonly RecordedState[],
+  nowMs: number,
+): void => {
   const table = new Table(environment.stdout, ['NODE', 'CONNECTION', 'LAST RUN', 'DETAIL']);
   table.write(
     states.map((state) => [
@@ -78,13 +91,13 @@ const writeNodes = (environment: CommandEnvironment, states: readonly CardedStat
     );
 };
 
-const connectionText = ({ connection, lastSeenMs }: CardedState, nowMs: number): string => {
+const connectionText = ({ connection, lastSeenMs }: RecordedState, nowMs: number): string => {
   if (connection.kind === 'connected') return 'connected';
   if (connection.kind === 'away') return `away for ${roughly(nowMs - connection.sinceMs)}`;
   return lastSeenMs === undefined ? 'not known' : `seen ${roughly(nowMs - lastSeenMs)} ago`;
 };
 
-const runText = ({ runs: [run] }: CardedState, nowMs: number): string => {
+const runText = ({ runs: [run] }: RecordedState, nowMs: number): string => {
   if (run === undefined) return 'none';
   const span = roughly(nowMs - run.changedAtMs);
   return `${visible(run.status)} ${run.isGoingOn ? `for ${span}` : `${span} ago`}`;

@@ -115,7 +115,7 @@ export interface MissingKey {
   readonly key?: string;
   readonly story: string;
   /** Nobody is at work on it. */
-  readonly isVain: boolean;
+  readonly isStalled: boolean;
   readonly sinceMs: number;
   readonly waiters: Names;
 }
@@ -124,7 +124,7 @@ export interface WaitsView {
   readonly kind: 'waits';
   readonly missing: Rows<MissingKey>;
   /** How many nobody is at work on. */
-  readonly vain: number;
+  readonly stalled: number;
   readonly unseen: readonly string[];
 }
 
@@ -138,7 +138,7 @@ export interface Waiter {
   /** The server that it is connected to. */
   readonly server?: string;
   readonly sinceMs: number;
-  readonly isVain: boolean;
+  readonly isStalled: boolean;
 }
 
 /** One step of the way from a missing key to its cause: `who` publishes `key`, but waits for the next link's key first. */
@@ -159,7 +159,7 @@ export interface WaitView {
   /** Why the key has no value. Absent: it has one. */
   readonly story?: string;
   readonly advice?: string;
-  readonly isVain: boolean;
+  readonly isStalled: boolean;
   readonly chain: readonly ChainLink[];
   /** The chain's last link waits for this key of the chain: these wait for each other. */
   readonly closes?: string;
@@ -206,7 +206,7 @@ export interface NodeWait {
   readonly story: string;
   readonly advice: string;
   /** Nobody is at work on what it waits for. */
-  readonly isVain: boolean;
+  readonly isStalled: boolean;
 }
 
 export interface OwedKey {

@@ -30,7 +30,7 @@ export { namesOf } from '../plans/index.ts';
 export { listNodeRuns, listNodes } from './nodes/list-nodes.ts';
 export type { ReplacedValue } from './nodes/node-runs.ts';
 export { nodesAtWork, nodesBehind, nodeStates } from './nodes/node-states.ts';
-export type { CardedState } from './nodes/node-states.ts';
+export type { RecordedState } from './nodes/node-states.ts';
 export { readGroups, selectAmongAll } from './nodes/selection.ts';
 export { namedTargets, selectTargets } from './nodes/targets.ts';
 export type { Targets } from './nodes/targets.ts';

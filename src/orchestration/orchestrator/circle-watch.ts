@@ -254,8 +254,8 @@ export class CircleWatch implements Work {
   }
 
   /** Waits for keys that nobody has announced and nobody will. See `WaitGraph`. */
-  vainWaits(isLost: IsLost): ReturnType<WaitGraph['vainWaits']> {
-    return this.#graph.vainWaits(isLost);
+  stalledWaits(isLost: IsLost): ReturnType<WaitGraph['stalledWaits']> {
+    return this.#graph.stalledWaits(isLost);
   }
 
   /** `explain` gets what the waiter may know. */

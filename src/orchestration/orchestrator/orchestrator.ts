@@ -11,7 +11,7 @@ import { defaultRunLimits, type RunLimits } from './run-limits.ts';
 import { Schedules } from './schedules.ts';
 import type { Environment, Logger, ServerEvent, ServerPort } from './server-port.ts';
 import { Turns } from './turns.ts';
-import { VainWaitWatch } from './vain-wait-watch.ts';
+import { StalledWaitWatch } from './stalled-wait-watch.ts';
 
 export interface OrchestratorOptions {
   readonly port: Pick<ServerPort, 'submit' | 'notify'>;
@@ -66,9 +66,13 @@ export const startOrchestrator = (options: OrchestratorOptions): Orchestrator =>
       monotonicMs: () => environment.monotonicMs(),
       logger,
       limits: { ...defaultRunLimits, ...options.limits },
-      runsChanged: () => vainWaits.runsChanged(),
+      runsChanged: () => stalledWaits.runsChanged(),
     });
-    const vainWaits = new VainWaitWatch({ ...tools, waits: () => circles, runs: () => runs.allAtWork() });
+    const stalledWaits = new StalledWaitWatch({
+      ...tools,
+      waits: () => circles,
+      runs: () => runs.allAtWork(),
+    });
     return runs;
   });
   const schedules = part(

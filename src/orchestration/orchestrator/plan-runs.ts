@@ -2,7 +2,7 @@
 import { nodeOfKey } from '../../protocol/keys/index.ts';
 import {
   approvalKey,
-  nodeCardKey,
+  nodeRecordKey,
   orderKey,
   orderResultKey,
   planRunsPattern,
@@ -274,13 +274,13 @@ export class PlanRuns implements Work {
     else defer(() => done({ kind: 'failed', failure: judged.failure }));
   }
 
-  /** A node may end its own orders, and has written its card itself. One after the other: this is rare. */
+  /** A node may end its own orders, and has written its node record itself. One after the other: this is rare. */
   #endForNodes(operations: readonly Operation[], done: () => void): void {
     const [operation, ...rest] = operations;
     if (operation === undefined) return done();
     const next = (): void => this.#endForNodes(rest, done);
     const node = nodeOfKey(operation.key) ?? '';
-    this.#options.client.producerOf(nodeCardKey(node), (producer) => {
+    this.#options.client.producerOf(nodeRecordKey(node), (producer) => {
       if (producer === undefined) next();
       else this.#write(producer, [operation], next);
     });

@@ -174,7 +174,7 @@ export class RunAtWork {
     return steps?.some(({ only = [], values = [] }) => only.length + values.length > 0) ?? true;
   }
 
-  /** Returns false if it has to wait for its own last write. `heardSinceMs`: see `decide` in the room `plans`. */
+  /** Returns false if it has to wait for its own last write. `heardSinceMs`: see `decide` in the module `plans`. */
   decide(nowMs: number, heardSinceMs: number, offline?: ReadonlySet<string>): boolean {
     this.#hasMissed = this.#isWriting;
     this.#isOver = false;

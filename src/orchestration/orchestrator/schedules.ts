@@ -4,7 +4,7 @@ import {
   classesIn,
   groupKey,
   groupsIn,
-  nodeCardKey,
+  nodeRecordKey,
   nodeClassesKey,
   nodesIn,
   planRunKey,
@@ -217,9 +217,9 @@ export class Schedules implements Work {
   /** Undefined: the store can't be read now. */
   #plan(schedule: Schedule, done: (made: ScheduledPlan | undefined, facts: PresentFacts) => void): void {
     const { client } = this.#options;
-    client.listAll(nodeCardKey('*'), (cards) => {
-      const nodes = nodesIn(cards ?? []);
-      const made = cards && planned(schedule, { nodes });
+    client.listAll(nodeRecordKey('*'), (nodeRecords) => {
+      const nodes = nodesIn(nodeRecords ?? []);
+      const made = nodeRecords && planned(schedule, { nodes });
       if (made === undefined || !('wanted' in made)) return done(made, { nodes });
       // Rare, so both are read.
       client.listAll(groupKey('*'), (groups) =>

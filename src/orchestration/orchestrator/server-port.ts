@@ -50,7 +50,7 @@ export type ServerNotice =
   | { readonly kind: 'closed'; readonly connection: number; readonly session: string | undefined };
 
 export type ServerEvent =
-  | { readonly kind: 'standing'; readonly standing: Standing }
+  | { readonly kind: 'status'; readonly status: Leadership }
   /** New policies. Undefined: those of the policy file still count. */
   | { readonly kind: 'access'; readonly document: PolicyDocument | undefined }
   | {
@@ -74,7 +74,7 @@ export type ServerEvent =
   /** These concern only connections of agents. */
   | { readonly kind: 'progress' | 'ticket_keys' | 'sessions_opened' | 'names_wanted' };
 
-export interface Standing {
+export interface Leadership {
   /** Set if the server leads. `olderMember`: a member that runs an older version, and what to do about it. */
   readonly leading?: { readonly olderMember: string | undefined };
 }
@@ -83,7 +83,7 @@ export interface ServerPort {
   submit(requests: readonly ServerRequest[]): void;
   notify(notices: readonly ServerNotice[]): void;
   /** As of now. Later ones come as events. */
-  readonly standing: Standing;
+  readonly status: Leadership;
 }
 
 /** To whom the server sends its events. */

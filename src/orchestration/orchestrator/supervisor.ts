@@ -15,7 +15,7 @@ import type {
   ServerNotice,
   ServerPort,
   ServerRequest,
-  Standing,
+  Leadership,
   Timer,
 } from './server-port.ts';
 
@@ -79,7 +79,7 @@ class OneOrchestrator<Event extends ServerEvent> implements ServerListener<Event
     this.#pauses = new Pauses(options.environment);
     this.#port = options.attach(this);
     this.#open = new OpenConnections(this.#port);
-    this.#stand(this.#port.standing);
+    this.#stand(this.#port.status);
   }
 
   stop(): void {
@@ -89,13 +89,13 @@ class OneOrchestrator<Event extends ServerEvent> implements ServerListener<Event
 
   deliver(events: readonly Event[]): void {
     for (const event of events)
-      if (event.kind === 'standing') this.#stand(event.standing);
+      if (event.kind === 'status') this.#stand(event.status);
       else if (event.kind === 'access') this.#policies = event.document ?? this.#policies;
     const orchestrators = events.filter(({ kind }) => kinds.has(kind));
     if (orchestrators.length > 0) this.#current?.deliver(orchestrators);
   }
 
-  #stand({ leading }: Standing): void {
+  #stand({ leading }: Leadership): void {
     if (this.#isStopped) return;
     const older = leading?.olderMember;
     if (older !== undefined && older !== this.#olderMember)

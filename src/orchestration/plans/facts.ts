@@ -2,7 +2,7 @@
  * Facts in a node record. The record holds only strings, so an array or a hash is stored as its leaves, under the dotted names that Facter
  * uses for them: `roles.0`, `os.release.major`.
  */
-import type { NodeCard } from './node-card.ts';
+import type { NodeRecord } from './node-record.ts';
 
 /** The records of all nodes are read for each selection. A fact with a longer string, or with more JSON in all, is not published. */
 export const factLengthMax = 256;
@@ -25,7 +25,7 @@ export const isFactPublishable = (value: unknown): boolean =>
 /** `values`: by name, as Facter prints them in JSON. */
 export const publishedFacts = (
   values: Readonly<Record<string, unknown>>,
-): Pick<NodeCard, 'facts' | 'lacks' | 'structured'> => {
+): Pick<NodeRecord, 'facts' | 'lacks' | 'structured'> => {
   const facts = Object.entries(values).map(([name, value]) => ({
     name,
     value,
@@ -45,11 +45,11 @@ export const publishedFacts = (
 const indexes = /\.\d+(?=\.|$)/g;
 
 /** The value of a fact, or all elements if it is an array. `users.name` also finds `users.0.name`. */
-export const factValues = ({ facts = {} }: NodeCard, name: string): readonly string[] =>
+export const factValues = ({ facts = {} }: NodeRecord, name: string): readonly string[] =>
   Object.entries(facts)
     .filter(([leaf]) => leaf === name || leaf.replaceAll(indexes, '') === name)
     .map(([, value]) => value);
 
 /** Whether the record has the whole fact, or says that the node has none. Otherwise the node may have any value. */
-export const isFactKnown = ({ facts = {}, lacks = [], structured = [] }: NodeCard, name: string): boolean =>
+export const isFactKnown = ({ facts = {}, lacks = [], structured = [] }: NodeRecord, name: string): boolean =>
   Object.hasOwn(facts, name) || [...lacks, ...structured].some((whole) => `${name}.`.startsWith(`${whole}.`));

@@ -30,7 +30,7 @@ export {
   allTasks,
   approvalKey,
   groupKey,
-  nodeCardKey,
+  nodeRecordKey,
   nodeClassesKey,
   orderKey,
   orderResultKey,
@@ -59,7 +59,7 @@ export type { PlanFile, PlanSources } from './language/plan-reader.ts';
 export { advice as nearestName, planProblemText, type PlanProblem } from './language/problems.ts';
 export { isUserName, isVariableName } from './names.ts';
 export { planOfSteps, planOfWork, type WorkLimits } from './one-step-plan.ts';
-export * from './node-card.ts';
+export * from './node-record.ts';
 export * from './order.ts';
 export { ownScheduleText } from './own-schedule.ts';
 export { jsonText, LongNumber, WholeFloat, WrittenNumber, type ParameterValue } from './parameter-values.ts';
@@ -75,7 +75,7 @@ export * from './view.ts';
 export * from './work.ts';
 export { stepText, workText } from './work-text.ts';
 export * from './records/choices.ts';
-export * from './records/node-cards.ts';
+export * from './records/node-records.ts';
 export { toStoredPlan } from './records/conditions.ts';
 export * from './records/orders.ts';
 export * from './records/plans.ts';

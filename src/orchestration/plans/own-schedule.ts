@@ -1,6 +1,6 @@
 /** Describes nodes without a relay, whose Puppet runs cannot be triggered. */
 import { formatDuration } from '../../protocol/index.ts';
-import type { OwnSchedule } from './node-card.ts';
+import type { OwnSchedule } from './node-record.ts';
 
 const unitsMs = [24 * 3_600_000, 3_600_000, 60_000, 1_000] as const;
 

@@ -1,15 +1,15 @@
 /** Whether the targets of a plan accept its work. No run starts otherwise, whether a user or a schedule starts it. */
 import { visible } from '../../lib/text/index.ts';
 import type { KnownNode } from './language/nodes.ts';
-import { knowsKind, type NodeCard } from './node-card.ts';
+import { knowsKind, type NodeRecord } from './node-record.ts';
 import type { Step } from './plan.ts';
 import { isProgramWork, settingsUsedBy, type WorkKind } from './work.ts';
 
 /** By node. */
-export type NodeRecords = Pick<ReadonlyMap<string, NodeCard | undefined>, 'get'>;
+export type NodeRecords = Pick<ReadonlyMap<string, NodeRecord | undefined>, 'get'>;
 
 export const recordsOf = (nodes: readonly KnownNode[]): NodeRecords =>
-  new Map(nodes.map(({ name, card }) => [name, card]));
+  new Map(nodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
 
 /** More names than this are only counted. */
 export const namedMax = 5;

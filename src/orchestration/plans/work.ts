@@ -103,7 +103,7 @@ export interface ProgramSettings {
   readonly envVars?: Readonly<Record<string, string>>;
 }
 
-/** As plans call them, and as a relay that supports them lists them in `NodeCard.knows`. */
+/** As plans call them, and as a relay that supports them lists them in `NodeRecord.knows`. */
 export const settingNames = ['run_as', 'env_vars'] as const;
 
 export const settingsUsedBy = (work: { readonly kind: string } & ProgramSettings): readonly string[] => [

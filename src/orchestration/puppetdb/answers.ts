@@ -9,7 +9,7 @@ export interface KnownAgent {
   readonly lastReportMs?: number;
 }
 
-/** What a node's card says of it, by name. */
+/** What a node's record says of it, by name. */
 export interface AgentFacts {
   readonly name: string;
   readonly facts: Readonly<Record<string, string>>;
@@ -38,7 +38,7 @@ export interface Report {
 
 export const nodeFields = ['certname', 'report_timestamp'] as const;
 
-/** PuppetDB's names of the facts on a card. */
+/** PuppetDB's names of the facts on a node record. */
 const inventoryFacts = usualFacts.map((name) => [name, `facts.${name}`] as const);
 export const inventoryFields = ['certname', ...inventoryFacts.map(([, field]) => field)] as const;
 
@@ -108,7 +108,7 @@ export const agentOf = (row: Row): KnownAgent => ({
   ...(row.optionalText('report_timestamp') !== undefined && { lastReportMs: row.time('report_timestamp') }),
 });
 
-/** A node can send anything as a fact. What does not fit a card is left out, so that one node does not stop the bridge for all. */
+/** A node can send anything as a fact. What does not fit a node record is left out, so that one node does not stop the bridge for all. */
 export const factsOf = (row: Row): AgentFacts => ({
   name: row.text('certname'),
   facts: Object.fromEntries(

@@ -7,7 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { declareOperation, resolveOperation } from '../../client/index.ts';
 import type { Client } from '../../client/index.ts';
-import { nodeCardKey, orderResultKey, ordersOfNodePattern } from '../../protocol/keys/index.ts';
+import { nodeRecordKey, orderResultKey, ordersOfNodePattern } from '../../protocol/keys/index.ts';
 import { ownScheduleText, recordContentType, writeOrderResult } from '../plans/index.ts';
 import type { OrderResult } from '../plans/index.ts';
 import { formatDuration } from '../../protocol/index.ts';
@@ -15,7 +15,7 @@ import type { Operation } from '../../protocol/index.ts';
 import type { Report } from './answers.ts';
 import { PuppetDbError } from './connection.ts';
 import { expressionOf } from './name-pattern.ts';
-import { cardOperations } from './node-cards.ts';
+import { nodeRecordOperations } from './node-records.ts';
 import type { PuppetDb } from './puppet-db.ts';
 import { Queries } from './queries.ts';
 import { StoreView } from './store-view.ts';
@@ -98,7 +98,7 @@ export class Bridge {
 
   async #follow(signal: AbortSignal): Promise<void> {
     const { client } = this.#options;
-    for await (const event of client.subscribe([nodeCardKey('*'), ordersOfNodePattern('*')], { signal })) {
+    for await (const event of client.subscribe([nodeRecordKey('*'), ordersOfNodePattern('*')], { signal })) {
       if (client.state.kind === 'connected') this.#principal = client.state.server.principal;
       if (this.#queries.take(event, signal)) continue;
       this.#view.take(event);
@@ -149,10 +149,17 @@ export class Bridge {
       );
     this.#aheadMs = aheadMs;
     while (!this.#view.isCurrent) await this.#changeAfter(this.#changes, signal);
-    const { cards } = this.#view;
+    const { nodeRecords } = this.#view;
     await writeEach(
       client,
-      cardOperations({ agents, isMeant: this.#isMeant, cards, principal: this.#principal, aheadMs, version }),
+      nodeRecordOperations({
+        agents,
+        isMeant: this.#isMeant,
+        nodeRecords,
+        principal: this.#principal,
+        aheadMs,
+        version,
+      }),
       signal,
     );
   }
@@ -181,8 +188,8 @@ export class Bridge {
 
   /** The open orders of the nodes that this bridge speaks for. */
   #own(): readonly OpenOrder[] {
-    const { isCurrent, cards, open } = this.#view;
-    return isCurrent ? open.filter(({ node }) => cards.get(node)?.producer === this.#principal) : [];
+    const { isCurrent, nodeRecords, open } = this.#view;
+    return isCurrent ? open.filter(({ node }) => nodeRecords.get(node)?.producer === this.#principal) : [];
   }
 
   #beginning({ key, node, run }: OpenOrder, nowMs: number): readonly Operation[] {
@@ -193,7 +200,7 @@ export class Bridge {
     }
     // Whoever has given it ends it.
     if (run.beginByMs < nowMs) return [];
-    const schedule = this.#view.cards.get(node)?.ownSchedule ?? {};
+    const schedule = this.#view.nodeRecords.get(node)?.ownSchedule ?? {};
     logger.info({ order: key }, ownScheduleText(node, schedule, nowMs));
     // Not tied to this process: the next one goes on with it.
     return [declareOperation(orderResultKey(key), { ifAbsent: true, tied: false })];

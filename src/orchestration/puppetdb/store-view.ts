@@ -1,17 +1,17 @@
 /** The bridge's view of the store: who maintains each node record, and which orders are open. */
 import type { Future, SubscriptionEvent } from '../../client/index.ts';
 import { nodeOfKey, runPartOf } from '../../protocol/keys/index.ts';
-import { readNodeCard, readOrder } from '../plans/index.ts';
-import type { NodeCard, OwnSchedule } from '../plans/index.ts';
+import { readNodeRecord, readOrder } from '../plans/index.ts';
+import type { NodeRecord, OwnSchedule } from '../plans/index.ts';
 import { agentRunOf } from './work.ts';
 import type { AgentRun } from './work.ts';
 
-export interface SeenCard {
+export interface SeenNodeRecord {
   readonly producer: string;
   readonly revision: number;
   readonly ownSchedule: OwnSchedule | undefined;
-  readonly facts: NodeCard['facts'];
-  /** Cluster time. The card of a relay expires when the relay has been away for a week. */
+  readonly facts: NodeRecord['facts'];
+  /** Cluster time. The node record of a relay expires when the relay has been away for a week. */
   readonly expiredAtMs?: number;
 }
 
@@ -38,14 +38,14 @@ type Known = Omit<OpenOrder, 'begun'>;
 const noBytes = new Uint8Array(0);
 
 export class StoreView {
-  readonly #cards = new Map<string, SeenCard>();
+  readonly #nodeRecords = new Map<string, SeenNodeRecord>();
   readonly #orders = new Map<string, Known>();
   readonly #results = new Map<string, Begun | 'ended'>();
   /** The whole state is known. */
   isCurrent = false;
 
-  get cards(): ReadonlyMap<string, SeenCard> {
-    return this.#cards;
+  get nodeRecords(): ReadonlyMap<string, SeenNodeRecord> {
+    return this.#nodeRecords;
   }
 
   get open(): readonly OpenOrder[] {
@@ -62,7 +62,7 @@ export class StoreView {
     switch (event.kind) {
       case 'reset':
         this.isCurrent = false;
-        for (const known of [this.#cards, this.#orders, this.#results]) known.clear();
+        for (const known of [this.#nodeRecords, this.#orders, this.#results]) known.clear();
         break;
       case 'caught_up':
         this.isCurrent = true;
@@ -80,19 +80,19 @@ export class StoreView {
 
   #set(key: string, future: Future | undefined): void {
     const part = runPartOf(key);
-    if (part === undefined) this.#setCard(nodeOfKey(key) ?? '', future);
+    if (part === undefined) this.#setNodeRecord(nodeOfKey(key) ?? '', future);
     else if (part.kind === 'order') this.#setOrder(key, part.node, future);
     else if (part.kind === 'order_result') this.#setResult(part.order, future);
   }
 
-  #setCard(node: string, future: Future | undefined): void {
+  #setNodeRecord(node: string, future: Future | undefined): void {
     if (future === undefined) {
-      this.#cards.delete(node);
+      this.#nodeRecords.delete(node);
       return;
     }
     const { producer, revision, value = noBytes } = future;
-    const read = readNodeCard(value);
-    this.#cards.set(node, {
+    const read = readNodeRecord(value);
+    this.#nodeRecords.set(node, {
       producer,
       revision,
       ownSchedule: read.ok ? read.value.ownSchedule : undefined,

@@ -2,7 +2,7 @@
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { ErrorCode, Operation } from '../../protocol/index.ts';
 
-/** What this room needs of the client. */
+/** What this module needs of the client. */
 interface Writer {
   batch(operations: readonly Operation[], options: { readonly signal: AbortSignal }): Promise<unknown>;
 }

@@ -28,7 +28,7 @@ export interface Work {
 
 /** A program that has announced a value and not settled it for this long has probably been forgotten, or has failed. */
 const programPatienceMs = 10 * 60 * 1000;
-/** A relay may serve programs for this long before it has written its card. */
+/** A relay may serve programs for this long before it has written its node record. */
 const relayStartMs = 10 * 1000;
 
 /**

@@ -16,7 +16,7 @@ export { missingKeys, urgencyOf } from './missing-keys.ts';
 export type { Cause, JudgedWaiter, MissingKey } from './missing-keys.ts';
 export { nearestKey } from './nearest-key.ts';
 export { byTrouble, nodeState, offlineNodes, toneOf } from './node-state.ts';
-export type { Connection, Heard, NodeCardFacts, NodeFacts, NodeState, NodeTone } from './node-state.ts';
+export type { Connection, Heard, NodeRecordFacts, NodeFacts, NodeState, NodeTone } from './node-state.ts';
 export { nodeRun } from './node-runs.ts';
 export type { NodeRun, RunOutcome } from './node-runs.ts';
 export { nameOf, placeText } from './phrases.ts';
@@ -42,7 +42,7 @@ export {
 } from './turns.ts';
 export type { TurnSeeker } from './turns.ts';
 export { turnWaits } from './turn-waits.ts';
-export type { IsLost, VainWait } from './vain-waits.ts';
+export type { IsLost, StalledWait } from './stalled-waits.ts';
 export { WaitGraph } from './wait-graph.ts';
 export type { Delay, FutureState, Grounds, Step, StoredRecord, Verdict } from './wait-graph.ts';
 export { waitersFor } from './waiters.ts';

@@ -26,8 +26,8 @@ const causes = [
 
 export type Cause = (typeof causes)[number];
 
-/** Whether nobody is at work on the value where the story ends, so that whoever waits for it does so in vain. */
-const isVainEnding = (ending: Ending): boolean => {
+/** Whether no node is working on the value at the end of the chain, so that its waiters are stalled. */
+const isStalledEnding = (ending: Ending): boolean => {
   switch (ending.kind) {
     case 'circle':
     case 'gone':
@@ -53,13 +53,13 @@ const isVainEnding = (ending: Ending): boolean => {
 export const urgencyOf = ({ delays, ending }: Story): number =>
   causes.indexOf(ending.kind) +
   (ending.kind === 'circle' || delays.length === 0 ? 0 : causes.length) +
-  (isVainEnding(ending) ? 0 : 2 * causes.length);
+  (isStalledEnding(ending) ? 0 : 2 * causes.length);
 
 export interface JudgedWaiter extends Waiter {
   /** The waits of these depend on each other, so they can never end by themselves. */
   readonly isStuck: boolean;
   /** Nobody is at work on what it waits for, also not on any of several values that would do. */
-  readonly isVain: boolean;
+  readonly isStalled: boolean;
 }
 
 /** All who wait for the same turn wait for the same thing, though each has a key of its own. */
@@ -83,10 +83,10 @@ export interface MissingKey {
   readonly urgency: number;
   readonly isStuck: boolean;
   /** Somebody waits for it, and nobody is at work on it. */
-  readonly isVain: boolean;
+  readonly isStalled: boolean;
   /**
    * When the trouble began: the loss of the connection, the wait that closed a circle, or the moment since which somebody has waited and
-   * nobody has been at work. It means nothing if the wait isn't vain.
+   * nobody has been at work. It means nothing if the wait isn't stalled.
    */
   readonly troubleSinceMs: number;
   /** Who has announced or published the value where the story ends, as `realm:name`. */
@@ -134,7 +134,7 @@ export const missingKeys = ({ waiters, knowledge, reader, futuresOf }: ToldWaits
         told.set(id, toldOnce(`${id} ${wait.leastGeneration ?? 0}`, tell));
       }
     const isStuck = knowledge.graph.isStuck(record, index);
-    const waiter = { ...unjudged, isStuck, isVain: isStuck || isVainWait(wait, told) };
+    const waiter = { ...unjudged, isStuck, isStalled: isStuck || isStalledWait(wait, told) };
     for (const [key, one] of told) {
       if (one === undefined) continue;
       const group = groups.get(key);
@@ -157,8 +157,8 @@ const lastOf = (waits: CircleWaits, groups: ReadonlyMap<string, Group>): number 
   }, 0);
 
 /** Whether too few of its sets can come. */
-const isVainWait = (wait: Wait, told: ReadonlyMap<string, Told | undefined>): boolean => {
-  const canCome = (key: string): boolean => told.get(idOfKey(key))?.isVain !== true;
+const isStalledWait = (wait: Wait, told: ReadonlyMap<string, Told | undefined>): boolean => {
+  const canCome = (key: string): boolean => told.get(idOfKey(key))?.isStalled !== true;
   if (wait.kind === 'pattern') return ![...told.keys()].every(canCome);
   const coming = wait.sets.filter((set) => set.every(canCome)).length;
   return coming < (wait.atLeast ?? 1);
@@ -166,7 +166,7 @@ const isVainWait = (wait: Wait, told: ReadonlyMap<string, Told | undefined>): bo
 
 interface Told extends Pick<
   MissingKey,
-  'cause' | 'story' | 'advice' | 'root' | 'urgency' | 'isVain' | 'producer' | 'node' | 'lostAtMs'
+  'cause' | 'story' | 'advice' | 'root' | 'urgency' | 'isStalled' | 'producer' | 'node' | 'lostAtMs'
 > {
   /** Since when it has been so, even if nobody has waited for it yet. */
   readonly idleSinceMs: number;
@@ -185,7 +185,7 @@ const missingOf = ({ key, told, waiters }: Group, closedAtMs: ReadonlyMap<string
     ...rest,
     key,
     isStuck: waiters.some(({ isStuck }) => isStuck),
-    isVain: told.isVain && waiters.some(({ isVain }) => isVain),
+    isStalled: told.isStalled && waiters.some(({ isStalled }) => isStalled),
     troubleSinceMs: closedAtMs.get(told.root) ?? sinceMs,
     waiters,
   };
@@ -214,7 +214,7 @@ const toldOfKey = (
     advice: adviceFor(isKnown ? ending : { kind: 'hidden' }, reader.mayKnow),
     root,
     urgency: urgencyOf(story),
-    isVain: !isHidden && isVainEnding(ending),
+    isStalled: !isHidden && isStalledEnding(ending),
     idleSinceMs: idleSinceOf(ending),
     ...(isKnown && 'producer' in ending && { producer: ending.producer }),
     ...(isKnown && node !== undefined && { node }),
@@ -238,19 +238,19 @@ const toldOfPattern = (
   );
   const announced = futures.filter(({ state }) => state === 'pending');
   const coming = announced.filter(
-    (future) => !isVainEnding(endingOfFuture(future.key, future, leastGeneration, knowledge)),
+    (future) => !isStalledEnding(endingOfFuture(future.key, future, leastGeneration, knowledge)),
   );
   const left = announced.length - coming.length;
-  const isVain = there.length + coming.length < atLeast;
+  const isStalled = there.length + coming.length < atLeast;
   const story = `${there.length} of at least ${atLeast} futures matching ${pattern} are resolved, and ${announced.length} more are declared${left === 0 ? '' : `, ${left} of them by nodes that are not working on them`}`;
   const cause = there.length + announced.length < atLeast ? 'unannounced' : 'pattern';
   return {
     cause,
     story,
-    advice: isVain ? 'Run the nodes that publish these values.' : 'Nothing: the values are on their way.',
+    advice: isStalled ? 'Run the nodes that publish these values.' : 'Nothing: the values are on their way.',
     root: idOfPattern(pattern, atLeast),
-    urgency: causes.indexOf(cause) + (isVain ? 0 : 2 * causes.length),
-    isVain,
+    urgency: causes.indexOf(cause) + (isStalled ? 0 : 2 * causes.length),
+    isStalled,
     idleSinceMs: 0,
   };
 };

@@ -15,7 +15,7 @@ export const offlineNodes = (connections: readonly Future[]): ReadonlySet<string
 export interface NodeFacts {
   readonly node: string;
   /** What its relay says about it, and when it did: at its start, and once a day. Relays of older releases only do so at their start. */
-  readonly card?: NodeCardFacts;
+  readonly nodeRecord?: NodeRecordFacts;
   /** The future `connectionKey`, from an answer to `list` or `get`: a subscription doesn't tell that a connection is lost. */
   readonly connection?: Pick<Future, 'state' | 'changedAtMs' | 'producerGoneSinceMs'>;
   /** Those that go on first, then the newest. */
@@ -24,7 +24,7 @@ export interface NodeFacts {
   readonly heard?: Heard;
 }
 
-export interface NodeCardFacts {
+export interface NodeRecordFacts {
   readonly writtenAtMs: number;
   /** How long the session of its relay lasts without a connection. */
   readonly sessionGraceMs?: number;
@@ -92,16 +92,16 @@ export const byTrouble = (a: NodeState, b: NodeState): number =>
   places[a.tone] - places[b.tone] || (a.node < b.node ? -1 : 1);
 
 export const nodeState = (facts: NodeFacts, nowMs: number): NodeState => {
-  const { node, card, runs } = facts;
+  const { node, nodeRecord, runs } = facts;
   const connection = connectionOf(facts, nowMs);
   const [latest] = runs;
   const common = {
     node,
     connection,
     runs,
-    ...(card !== undefined &&
-      card.ownSchedule === undefined &&
-      card.sessionGraceMs === undefined && { relaySinceMs: card.writtenAtMs }),
+    ...(nodeRecord !== undefined &&
+      nodeRecord.ownSchedule === undefined &&
+      nodeRecord.sessionGraceMs === undefined && { relaySinceMs: nodeRecord.writtenAtMs }),
     ...(connection.kind !== 'connected' && seenAt(facts, connection)),
   };
   if (connection.kind === 'away') {
@@ -118,9 +118,9 @@ export const nodeState = (facts: NodeFacts, nowMs: number): NodeState => {
   return { ...common, tone: toneOf(status), status, detail, sinceMs };
 };
 
-const connectionOf = ({ card, connection, heard }: NodeFacts, nowMs: number): Connection => {
-  if (card?.ownSchedule !== undefined) {
-    const { lastReportMs } = card.ownSchedule;
+const connectionOf = ({ nodeRecord, connection, heard }: NodeFacts, nowMs: number): Connection => {
+  if (nodeRecord?.ownSchedule !== undefined) {
+    const { lastReportMs } = nodeRecord.ownSchedule;
     return lastReportMs !== undefined && nowMs - lastReportMs > overdueAfterMs
       ? { kind: 'away', sinceMs: lastReportMs }
       : { kind: 'unknown' };
@@ -128,19 +128,21 @@ const connectionOf = ({ card, connection, heard }: NodeFacts, nowMs: number): Co
   if (connection === undefined) return heard ?? { kind: 'unknown' };
   const { state, changedAtMs, producerGoneSinceMs } = connection;
   if (state !== 'pending')
-    return { kind: 'away', sinceMs: changedAtMs - (card?.sessionGraceMs ?? usualGraceMs) };
+    return { kind: 'away', sinceMs: changedAtMs - (nodeRecord?.sessionGraceMs ?? usualGraceMs) };
   return producerGoneSinceMs === undefined
     ? { kind: 'connected' }
     : { kind: 'away', sinceMs: producerGoneSinceMs };
 };
 
 const seenAt = (
-  { card, runs }: NodeFacts,
+  { nodeRecord, runs }: NodeFacts,
   connection: Connection,
 ): { readonly lastSeenMs: number } | undefined => {
   const times = [
     connection.kind === 'away' ? connection.sinceMs : 0,
-    card?.ownSchedule === undefined ? (card?.writtenAtMs ?? 0) : (card.ownSchedule.lastReportMs ?? 0),
+    nodeRecord?.ownSchedule === undefined
+      ? (nodeRecord?.writtenAtMs ?? 0)
+      : (nodeRecord.ownSchedule.lastReportMs ?? 0),
     // The end of a run that was lost is not the node's doing.
     ...runs.map(({ status, changedAtMs }) => (status === 'lost' ? 0 : changedAtMs)),
   ];

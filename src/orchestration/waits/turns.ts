@@ -208,7 +208,7 @@ export const whyNoTurn = (line: readonly TurnSeeker[], seeker: TurnSeeker, mayKn
   return `${names} ${holders.length > 1 ? 'have' : 'has'} the turn${troubles.join('')}`;
 };
 
-/** Who has the turn and does nothing, so that the others wait in vain. Undefined if somebody who has it is at work. */
+/** The idle holders of the turn, which stall the other nodes. Undefined if a holder is working. */
 export const whoHoldsUp = (line: readonly TurnSeeker[]): TurnSeeker | undefined => {
   const holders = line.filter(hasTurn);
   return holders.every((holder) => turnTrouble(holder) !== undefined) ? holders[0] : undefined;

@@ -4,7 +4,7 @@ import { labels } from './dependencies.ts';
 import { Explanations, type Delay, type Grounds, type Step } from './explanations.ts';
 import { KnownRecord, type StoredRecord } from './graph-subjects.ts';
 import { updateLabels } from './live-labels.ts';
-import { vainWaits, type IsLost, type VainWait } from './vain-waits.ts';
+import { stalledWaits, type IsLost, type StalledWait } from './stalled-waits.ts';
 import { keyKind, WaitFacts, type FutureState } from './wait-facts.ts';
 
 export type { Delay, Grounds, Step } from './explanations.ts';
@@ -127,8 +127,8 @@ export class WaitGraph {
   }
 
   /** Waits for keys that nobody has announced and nobody will. */
-  vainWaits(isLost: IsLost): Generator<VainWait> {
-    return vainWaits(this.#facts, isLost);
+  stalledWaits(isLost: IsLost): Generator<StalledWait> {
+    return stalledWaits(this.#facts, isLost);
   }
 
   #nodeOf({ record, wait }: Pick<Verdict, 'record' | 'wait'>): number {

@@ -14,7 +14,7 @@ export const withNode = (pattern: string, node: string): string =>
   pattern.replace(/^nodes\/\*(?=\/)/, () => `nodes/${node}`);
 
 /** What the relay of a node says about itself. */
-export const nodeCardKey = (node: string): string => `nodes/${node}/relay`;
+export const nodeRecordKey = (node: string): string => `nodes/${node}/relay`;
 
 /** The classes of its Puppet, as the module tells them after an ordinary run. */
 export const nodeClassesKey = (node: string): string => `nodes/${node}/classes`;
@@ -38,7 +38,10 @@ export const nodeRunKey = (node: string, run: string): string => `nodes/${node}/
 export const runsPattern = nodeRunKey('*', '*');
 
 export type NodePart =
-  | { readonly kind: 'card' | 'classes' | 'connection' | 'certificate' | 'last_run'; readonly node: string }
+  | {
+      readonly kind: 'nodeRecord' | 'classes' | 'connection' | 'certificate' | 'last_run';
+      readonly node: string;
+    }
   | { readonly kind: 'run'; readonly node: string; readonly run: string };
 
 /** The reverse. `last_run` is `nodes/NODE/run`, which the Puppet module writes. Undefined for all other keys. */
@@ -48,7 +51,7 @@ export const nodePartOf = (key: string): NodePart | undefined => {
   if (folder === 'runs') return name === undefined ? undefined : { kind: 'run', node, run: name };
   if (folder === 'relay' && (name === 'connection' || name === 'certificate')) return { kind: name, node };
   if (name !== undefined) return undefined;
-  if (folder === 'relay') return { kind: 'card', node };
+  if (folder === 'relay') return { kind: 'nodeRecord', node };
   if (folder === 'run') return { kind: 'last_run', node };
   return folder === 'classes' ? { kind: 'classes', node } : undefined;
 };
@@ -61,7 +64,7 @@ export const isBookkeepingKey = (key: string): boolean => bookkeeping.test(key);
 const waitOrTurn = /^nodes\/[^/]+\/(?:waiting|turns)\/./;
 
 /**
- * What a node says about itself: its card, its connection, its certificate, its runs, its turns and what they wait for. Not the values that
+ * What a node says about itself: its node record, its connection, its certificate, its runs, its turns and what they wait for. Not the values that
  * it has published. If a node is gone for good, these keys are deleted, so that nobody misses it any more.
  */
 export const isOwnRecord = (key: string): boolean => nodePartOf(key) !== undefined || waitOrTurn.test(key);

@@ -33,7 +33,7 @@ export class NodeCatalogs {
     this.#uplink = options.uplink;
   }
 
-  /** For the node's card. Undefined if the policies don't let this relay fetch packages, so that it needs its catalogs in the order. */
+  /** For the node's record. Undefined if the policies don't let this relay fetch packages, so that it needs its catalogs in the order. */
   async publicKey(signal: AbortSignal): Promise<CatalogKey | undefined> {
     try {
       await this.#uplink.client.get(packagePartKey('any', 0), { signal });

@@ -15,7 +15,7 @@ import {
   structuredFactLengthMax,
   usualFacts,
 } from '../../orchestration/plans/index.ts';
-import type { NodeCard } from '../../orchestration/plans/index.ts';
+import type { NodeRecord } from '../../orchestration/plans/index.ts';
 import { puppetPath } from '../../orchestration/work/index.ts';
 import { Bell } from '../bell.ts';
 import type { StateDirectory } from '../state-directory.ts';
@@ -108,7 +108,7 @@ const pauseMs = 5_000;
 const dayMs = 24 * 3600 * 1000;
 
 export class NodeFacts {
-  /** Rings when `onCard` changes. */
+  /** Rings when `published` changes. */
   readonly changed = new Bell();
   readonly #options: NodeFactsOptions;
   readonly #others: readonly string[];
@@ -124,13 +124,13 @@ export class NodeFacts {
     this.#others = options.facts.filter((name) => !usualFacts.some((usual) => usual === name));
   }
 
-  get onCard(): Pick<NodeCard, 'facts' | 'lacks' | 'structured'> {
+  get published(): Pick<NodeRecord, 'facts' | 'lacks' | 'structured'> {
     return publishedFacts(this.#values);
   }
 
   /**
    * What Facter said the last time counts until it has answered again. So the relay needn't wait for it, and a restart of many relays is
-   * no reason to write two cards for each.
+   * no reason to write two node records for each.
    */
   async load(signal: AbortSignal): Promise<void> {
     const before = this.#others.length === 0 ? undefined : await this.#options.state.read(recordName);

@@ -1,9 +1,9 @@
 /** Keeps the node's own records current: its node record with the facts, its certificate and its connection. */
 import { settingNames, workKinds } from '../../orchestration/plans/index.ts';
-import type { NodeCard } from '../../orchestration/plans/index.ts';
+import type { NodeRecord } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { nodePartOf, orderPartOf } from '../../protocol/keys/index.ts';
-import { keepCard, keepCertificate, keepConnection } from './node-card.ts';
+import { keepNodeRecord, keepCertificate, keepConnection } from './node-record.ts';
 import type { NodeFacts } from './node-facts.ts';
 import type { OrderParts } from './order-parts.ts';
 import type { Results } from './results.ts';
@@ -32,7 +32,7 @@ export class NodeReporter {
     if (kind === 'resolve' && isOutcomeKey(key)) this.#facts.refresh(this.#relay.stopping);
   }
 
-  async keepCard(): Promise<void> {
+  async keepNodeRecord(): Promise<void> {
     const { uplink, version, stopping, host, settings, catalogs, start, sessionGraceMs } = this.#relay;
     await connectedServer(uplink, stopping);
     const { take = [], signed, classes } = settings ?? {};
@@ -50,8 +50,8 @@ export class NodeReporter {
       ...(catalogKey !== undefined && { catalogKey }),
     };
     const facts = this.#facts;
-    const card = (): Omit<NodeCard, 'variables'> => ({ ...about, ...facts.onCard });
-    await keepCard(uplink, this.#write, card, stopping, { news: [facts.changed], timers: host });
+    const nodeRecord = (): Omit<NodeRecord, 'variables'> => ({ ...about, ...facts.published });
+    await keepNodeRecord(uplink, this.#write, nodeRecord, stopping, { news: [facts.changed], timers: host });
   }
 
   async keepCertificate(): Promise<void> {

@@ -9,7 +9,7 @@ import { ordersOfNodePattern } from '../../protocol/keys/index.ts';
 import { Bell } from '../bell.ts';
 import { NodeCatalogs } from './encrypted-catalogs.ts';
 import { missingRuleLog } from './missing-rules.ts';
-import { nodeOf } from './node-card.ts';
+import { nodeOf } from './node-record.ts';
 import { NodeFacts } from './node-facts.ts';
 import { NodeReporter } from './node-reporter.ts';
 import { modulePath, NodeTasks, TaskQuestions } from './node-tasks.ts';
@@ -83,7 +83,7 @@ export class Orders {
     await this.#reporter.load();
     const intake = new OrderIntake(this.#relay);
     this.#running = Promise.all([
-      this.#again(() => this.#reporter.keepCard()),
+      this.#again(() => this.#reporter.keepNodeRecord()),
       this.#again(() => this.#reporter.keepCertificate()),
       this.#again(() => this.#reporter.keepConnection()),
       this.#again(() => this.#follow()),

@@ -20,7 +20,7 @@ import type {
 } from '../../protocol/waiting/index.ts';
 import { Bell, until } from '../bell.ts';
 import type { Host } from '../host.ts';
-import { nodeOf } from '../orders/node-card.ts';
+import { nodeOf } from '../orders/node-record.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import type { RelayLogger, Uplink } from '../uplink.ts';
 import { Holder } from './holder.ts';

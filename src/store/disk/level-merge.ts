@@ -57,7 +57,7 @@ class Run {
   #next = 0;
   #end = 0;
   /** How the present key compares with the prefix: before it, below it, or after it. */
-  #standing = -1;
+  #comparison = -1;
 
   /** What was read of the table. */
   bytes: Buffer = Buffer.alloc(0);
@@ -79,13 +79,13 @@ class Run {
     do {
       while (this.#next >= this.#end) if (!this.#nextBlock()) return false;
       this.#readRow();
-    } while (this.#standing < 0);
-    return this.#standing === 0;
+    } while (this.#comparison < 0);
+    return this.#comparison === 0;
   }
 
   /** Reads on from disk and goes to the next row. Returns false at the end. */
   async readOn(): Promise<boolean> {
-    while (this.#standing <= 0) {
+    while (this.#comparison <= 0) {
       if (this.#blocks.length === 0) {
         this.#table = this.#tables.shift();
         if (this.#table === undefined) return false;
@@ -171,7 +171,7 @@ class Run {
     this.hasValue = key[this.keyLength] === valueType;
     this.sequence = key.readUIntLE(this.keyLength + 1, 6) + (key[end - 1] ?? 0) * 2 ** 48;
     this.#next = this.valueTo;
-    if (shared < this.#prefix.length) this.#standing = this.#compareWithPrefix();
+    if (shared < this.#prefix.length) this.#comparison = this.#compareWithPrefix();
   }
 
   #compareWithPrefix(): number {

@@ -118,7 +118,7 @@ export class Feed {
     this.#refuse(connection, request, {
       code: 'LIMIT_EXCEEDED',
       message:
-        `This connection is already waiting for ${connection.waitingKeys} keys, and this await adds ${keys}; ` +
+        `This connection is already waiting for ${connection.waitingKeys} keys, and this request adds ${keys}; ` +
         `at most ${this.#waitingKeysMax} are allowed: wait for fewer keys at a time`,
     });
     return false;

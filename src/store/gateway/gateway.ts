@@ -6,7 +6,7 @@ import type {
   Gateway as DeliveryGateway,
   GatewayEvent,
   GatewayNotice,
-  ServerStanding,
+  LocalStatus,
 } from '../server/index.ts';
 import { closeCodes } from '../../protocol/index.ts';
 import type { RealmDocument, Scope } from '../../protocol/scopes/index.ts';
@@ -114,8 +114,8 @@ const moveReason = 'the server has more agents than others: connect to another o
 class SocketGateway implements LocalGateway, ConnectionOwner {
   readonly #setup: GatewaySetup;
   #access: AccessInForce;
-  #standing: ServerStanding;
-  #standingSaidAtMs: number;
+  #status: LocalStatus;
+  #statusReportedAtMs: number;
   /** Connections to check again, because policies, revocations or realms have changed. */
   readonly #unreviewed = new Set<AgentConnection>();
   #stopReviewing: (() => void) | undefined;
@@ -147,8 +147,8 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   constructor(options: GatewayCoreOptions, createListener: CreateListener) {
     this.#setup = setupOf(options);
     this.#access = accessOfFile(options.policies);
-    this.#standing = options.port.standing;
-    this.#standingSaidAtMs = this.#setup.clock.nowMs();
+    this.#status = options.port.status;
+    this.#statusReportedAtMs = this.#setup.clock.nowMs();
     this.#leaderlessRedirect = new LeaderlessRedirect(this.#setup.limits.leaderlessMs);
     this.#connectionAges = new ConnectionAges(this.#setup.limits);
     this.pages = new PageBudget(this.#setup.limits.listPagesPerPrincipalMax);
@@ -193,9 +193,9 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
         case 'ticket_keys':
           this.#listener.replaceTicketKeys(event.keys);
           break;
-        case 'standing':
-          this.#standing = event.standing;
-          this.#standingSaidAtMs = this.#setup.clock.nowMs();
+        case 'status':
+          this.#status = event.status;
+          this.#statusReportedAtMs = this.#setup.clock.nowMs();
           this.#sendElsewhereIfDue();
           break;
         case 'sessions_opened':
@@ -436,8 +436,8 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     });
   }
 
-  get standing(): ServerStanding {
-    return this.#standing;
+  get status(): LocalStatus {
+    return this.#status;
   }
 
   get access(): AccessInForce {
@@ -530,8 +530,8 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
 
   #sendElsewhereIfDue(): void {
     if (this.#draining) return;
-    const { leaderlessMs: saidMs, cutOff } = this.#standing;
-    const leaderlessMs = saidMs === 0 ? 0 : saidMs + this.#setup.clock.nowMs() - this.#standingSaidAtMs;
+    const { leaderlessMs: saidMs, cutOff } = this.#status;
+    const leaderlessMs = saidMs === 0 ? 0 : saidMs + this.#setup.clock.nowMs() - this.#statusReportedAtMs;
     if (!this.#leaderlessRedirect.isDue(leaderlessMs, cutOff)) return;
     const staying = [...this.#connections.values()].filter(({ greeted, sentAway }) => greeted && !sentAway);
     if (staying.length === 0) return;

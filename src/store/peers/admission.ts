@@ -14,11 +14,11 @@ export type Admission =
 
 const presenceOf = (
   certificateName: string,
-  { incarnation, diskId, standing, lineage, address }: PeerHello,
+  { incarnation, diskId, status, lineage, address }: PeerHello,
 ): PeerPresence => ({
   incarnation,
   diskId,
-  standing,
+  status,
   lineage,
   introduction: { name: certificateName, address },
 });

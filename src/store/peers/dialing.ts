@@ -37,7 +37,7 @@ export const dial = (options: LinkOptions, peer: PeerAddress, bulk: boolean): TL
       socket.destroy(new Error(`the peer supports none of the protocol versions ${known}`));
       return;
     }
-    const { clusterId, memberId, incarnation, diskId, standing, address, lineage } = options;
+    const { clusterId, memberId, incarnation, diskId, status, address, lineage } = options;
     const hello = {
       clusterId,
       from: memberId,
@@ -49,7 +49,7 @@ export const dial = (options: LinkOptions, peer: PeerAddress, bulk: boolean): TL
       address,
       lineage,
     };
-    socket.write(encodeFrame({ kind: 'hello', hello: { ...hello, standing: standing() } }));
+    socket.write(encodeFrame({ kind: 'hello', hello: { ...hello, status: status() } }));
   });
   return socket;
 };

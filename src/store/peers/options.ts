@@ -1,7 +1,7 @@
 import { FuturestoreError } from '../../protocol/index.ts';
 import { asMemberId } from '../raft/index.ts';
 import type { MemberId } from '../raft/index.ts';
-import type { AcceptPeer, PeerAddress, PeerStanding } from './types.ts';
+import type { AcceptPeer, PeerAddress, PeerLogStatus } from './types.ts';
 import { applicationProtocols } from './versions.ts';
 
 export interface PeerLogger {
@@ -28,7 +28,7 @@ export interface TlsTransportOptions {
   readonly cert: string | Buffer;
   readonly key: string | Buffer;
   /** Called for each hello. */
-  readonly standing: () => PeerStanding;
+  readonly status: () => PeerLogStatus;
   readonly lineage: readonly number[];
   /** Called for each peer whose certificate is of the servers' CA, whether it is a member or not. */
   readonly acceptPeer?: AcceptPeer;

@@ -24,7 +24,7 @@ import {
   waitsQuestionFromMessage,
   waitsQuestionToMessage,
 } from './waits-messages.ts';
-import type { PeerBatch, PeerStanding, PeerStatus, SnapshotStreamPart } from './types.ts';
+import type { PeerBatch, PeerLogStatus, PeerStatus, SnapshotStreamPart } from './types.ts';
 
 export const protocolError = (message: string, cause?: unknown): FuturestoreError =>
   new FuturestoreError('PROTOCOL_ERROR', message, cause === undefined ? undefined : { cause });
@@ -54,7 +54,7 @@ export interface PeerHello {
   readonly version: number;
   /** The link carries one snapshot and nothing else. */
   readonly bulk: boolean;
-  readonly standing: PeerStanding;
+  readonly status: PeerLogStatus;
   /** Where peers reach the sender: 'host:port'. */
   readonly address: string;
   /** See `PeerPresence`. */
@@ -118,7 +118,7 @@ const batchToMessage = ({
 
 const helloToMessage = ({
   incarnation,
-  standing,
+  status,
   address,
   lineage,
   ...hello
@@ -127,7 +127,7 @@ const helloToMessage = ({
     lineage.length <= lineageMax,
     `a hello with ${lineage.length} incarnations was about to be sent, at most ${lineageMax} are accepted`,
   );
-  const { term, lastIndex, founds = false } = standing;
+  const { term, lastIndex, founds = false } = status;
   return {
     ...hello,
     run: incarnation,
@@ -277,7 +277,7 @@ const helloFromMessage = (message: messages.peer.PeerHello): PeerHello => {
     diskId: new Uint8Array(diskId),
     version: asWhole(message.version),
     bulk: message.bulk,
-    standing: {
+    status: {
       term: asWhole(message.term),
       lastIndex: asWhole(message.lastIndex),
       ...(message.founds && { founds: true }),

@@ -129,7 +129,7 @@ export interface PeerAddress {
 }
 
 /** How much a server's disk held when the server started. All of it was durable. */
-export interface PeerStanding {
+export interface PeerLogStatus {
   readonly term: number;
   /** The index of the last log entry. */
   readonly lastIndex: number;
@@ -142,7 +142,7 @@ export interface PeerPresence {
   /** A number for the life of the server's process, which grows with each start (`makeIncarnation` in `store/server`). */
   readonly incarnation: number;
   readonly diskId: Uint8Array;
-  readonly standing: PeerStanding;
+  readonly status: PeerLogStatus;
   /** The earlier incarnations of the server's disk, oldest first, at most `lineageMax`. If there were more, some are left out. */
   readonly lineage: readonly number[];
   /**

@@ -6,7 +6,7 @@ import type { Storage } from '../disk/index.ts';
 import type { Store, StoreOptions } from '../state/index.ts';
 import type { Environment, Logger, ServerMetrics, ServerObserver } from './environment.ts';
 import type { MemberDescription } from './members/member-directory.ts';
-import type { AgentsDoor } from './port.ts';
+import type { AgentAdmission } from './port.ts';
 
 export interface ServerOptions {
   readonly clusterId: string;
@@ -32,7 +32,7 @@ export interface ServerOptions {
   readonly onFatal: (error: unknown) => void;
   readonly observer?: ServerObserver;
   /** Used to send agents to other servers. Absent if the server has no gateway. */
-  readonly agentsDoor?: AgentsDoor;
+  readonly agentAdmission?: AgentAdmission;
   /** What operators should see to, for the status of this server: a few short texts. */
   readonly warnings?: () => readonly string[];
   /** When the newest scheduled snapshot was saved, for the status of this server. */

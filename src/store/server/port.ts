@@ -70,7 +70,7 @@ export type GatewayNotice =
 /** What the server sends to a gateway. The order matters. */
 export type GatewayEvent =
   /** Sent at a tick if the standing has changed. */
-  | { readonly kind: 'standing'; readonly standing: ServerStanding }
+  | { readonly kind: 'status'; readonly status: LocalStatus }
   /**
    * The answer to `progress_wanted`. Together with the earlier pushes, all subscriptions of these connections are complete up to
    * this revision. Connections with a subscription that is behind are left out.
@@ -161,7 +161,7 @@ export interface Gateway {
  * How a server tells its gateways what to do with the agents. Arguments and results are plain data, since gateways may run on
  * other threads. `AgentGateway` has the same methods.
  */
-export interface AgentsDoor {
+export interface AgentAdmission {
   /** Refuses new agents, and sends the connected ones away within the grace. A second call sends away the remaining agents. */
   drain(graceMs: number): Promise<void>;
   /** Takes agents again. If that is not possible it rejects, and nothing changes. */
@@ -176,11 +176,11 @@ export interface GatewayPort {
   submit(requests: readonly GatewayRequest[]): void;
   notify(notices: readonly GatewayNotice[]): void;
   /** The standing when the gateway was attached. Later ones come as events. */
-  readonly standing: ServerStanding;
+  readonly status: LocalStatus;
 }
 
 /** What a gateway has to know about its server. */
-export interface ServerStanding {
+export interface LocalStatus {
   readonly identity: ServerIdentity;
   /** The revision of this server's state. */
   readonly revision: number;

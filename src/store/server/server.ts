@@ -178,7 +178,7 @@ export class Server {
   async drain(graceMs: number): Promise<void> {
     this.#schedule();
     if (this.#state === 'running') await this.#parts.drain.begin(graceMs);
-    else await this.#options.agentsDoor?.drain(graceMs);
+    else await this.#options.agentAdmission?.drain(graceMs);
   }
 
   /**

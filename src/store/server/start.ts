@@ -8,7 +8,7 @@ import {
   type HardState,
   type SnapshotPoint,
 } from '../raft/index.ts';
-import type { AcceptPeer, PeerStanding, PeerTransport } from '../peers/index.ts';
+import type { AcceptPeer, PeerLogStatus, PeerTransport } from '../peers/index.ts';
 import type { Storage } from '../disk/index.ts';
 import { Store, type StoreOptions } from '../state/index.ts';
 import { lineageOf, makeIncarnation } from './members/incarnations.ts';
@@ -26,7 +26,7 @@ export interface StartServerOptions extends ServerOptions {
   readonly transport: (
     acceptPeer: AcceptPeer,
     incarnation: number,
-    standing: Standing,
+    status: ReadLogStatus,
     lineage: readonly number[],
   ) => PeerTransport;
   /**
@@ -52,7 +52,7 @@ const applyBytesMax = 128 * 1024;
  * How much the disk held when the server started. The present amount would not do: the first peer would send a forgetful
  * server the missing entries, and then nobody else would notice that it has also forgotten its votes.
  */
-type Standing = () => PeerStanding;
+type ReadLogStatus = () => PeerLogStatus;
 
 /** Starts a server on what is on its disk. Throws DATA_DAMAGED if that cannot be read. */
 export const startServer = async (options: StartServerOptions): Promise<Server> => {
@@ -92,12 +92,12 @@ export const startServer = async (options: StartServerOptions): Promise<Server> 
       ? { reason: 'this server is still starting', removed: false }
       : started.server.refusePeer(member, presence);
   const lastIndex = recovered.entries.at(-1)?.index ?? snapshot.index;
-  const standing: PeerStanding = {
+  const status: PeerLogStatus = {
     term: recovered.hardState?.term ?? 0,
     lastIndex,
     ...(lastIndex === 0 && snapshot.configuration.voters.length > 0 && { founds: true }),
   };
-  const transport = options.transport(acceptPeer, incarnation, () => standing, lineage);
+  const transport = options.transport(acceptPeer, incarnation, () => status, lineage);
   const server = new Server(options, { storage, transport, raft, incarnation, lineage, store, storeOptions });
   started.server = server;
   storage.forgetEntries();

@@ -38,7 +38,7 @@ export class CancelledRequests {
       case 'access':
       case 'progress':
       case 'sessions_opened':
-      case 'standing':
+      case 'status':
       case 'names_wanted':
       case 'ticket_keys':
         return false;

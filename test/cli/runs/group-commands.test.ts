@@ -2,16 +2,16 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { runCommand, temporaryDirectory } from '../support/command.ts';
-import { cardOf, FakeCluster } from './support.ts';
+import { nodeRecordOf, FakeCluster } from './support.ts';
 
 const directory = temporaryDirectory();
 afterAll(() => directory.remove());
 
 const site = (): FakeCluster => {
   const cluster = new FakeCluster({
-    web1: cardOf({ takes: ['command'], variables: { role: 'web' }, facts: { 'os.family': 'RedHat' } }),
-    web2: cardOf({ takes: ['command'], variables: { role: 'web' }, facts: { 'os.family': 'Debian' } }),
-    db1: cardOf({ takes: ['command'], variables: { role: 'db' }, facts: { 'os.family': 'RedHat' } }),
+    web1: nodeRecordOf({ takes: ['command'], variables: { role: 'web' }, facts: { 'os.family': 'RedHat' } }),
+    web2: nodeRecordOf({ takes: ['command'], variables: { role: 'web' }, facts: { 'os.family': 'Debian' } }),
+    db1: nodeRecordOf({ takes: ['command'], variables: { role: 'db' }, facts: { 'os.family': 'RedHat' } }),
   });
   cluster.resolve('nodes/web1/classes', Buffer.from('["profile::web"]'));
   return cluster;

@@ -8,13 +8,13 @@ import {
   readPlanRun,
   WholeFloat,
 } from '../../../src/orchestration/plans/index.ts';
-import type { NodeCard, Order, SignedText, SignedWork } from '../../../src/orchestration/plans/index.ts';
+import type { NodeRecord, Order, SignedText, SignedWork } from '../../../src/orchestration/plans/index.ts';
 import { makeOperatorKey } from '../../../src/orchestration/work/index.ts';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
 import { future, runCommand, temporaryDirectory } from '../support/command.ts';
-import { cardOf, FakeCluster } from './support.ts';
+import { nodeRecordOf, FakeCluster } from './support.ts';
 
-const web = cardOf({ variables: { role: 'web' } });
+const web = nodeRecordOf({ variables: { role: 'web' } });
 
 const planOf = (cluster: FakeCluster) => {
   const [run] = cluster.matching('plans/*/runs/*');
@@ -25,7 +25,7 @@ const planOf = (cluster: FakeCluster) => {
 
 describe('run', () => {
   test('applies a class with its parameters on the nodes', async () => {
-    const cluster = new FakeCluster({ db1: cardOf(), web1: web, web2: web });
+    const cluster = new FakeCluster({ db1: nodeRecordOf(), web1: web, web2: web });
     const line = ['run', 'role=web', '--class', 'profile::shop', 'version=2.4', 'workerCount:=4'];
     const { code, stderr } = await runCommand(line, { client: cluster.client });
     expect([code, stderr]).toEqual([0, '']);
@@ -63,9 +63,9 @@ test('run keeps 4.0 a Float, and says which text Puppet takes for true', async (
 });
 
 test('reboot restarts one machine after the other, up to one that does not come back, and rerun does, too', async () => {
-  const card = cardOf({ takes: ['reboot'] });
+  const nodeRecord = nodeRecordOf({ takes: ['reboot'] });
   const asked: Order[] = [];
-  const cluster = new FakeCluster({ web1: card, web2: card, web3: card }, (node, order) => {
+  const cluster = new FakeCluster({ web1: nodeRecord, web2: nodeRecord, web3: nodeRecord }, (node, order) => {
     asked.push(order);
     const isBack = node === 'web1';
     return { outcome: isBack ? 'changed' : 'timed_out', cause: isBack ? 'back' : 'away', runs: [] };
@@ -202,10 +202,10 @@ describe('a signed catalog', () => {
     if (section?.kind !== 'catalog') throw new Error('there is no catalog');
     return section.signed;
   };
-  /** A card of a relay that can read encrypted catalogs. */
-  const withKey = (): NodeCard => {
+  /** A node record of a relay that can read encrypted catalogs. */
+  const withKey = (): NodeRecord => {
     const { publicKey: key } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-    return cardOf({ catalogKey: { ...key.export({ format: 'jwk' }), kid: '1' } });
+    return nodeRecordOf({ catalogKey: { ...key.export({ format: 'jwk' }), kid: '1' } });
   };
 
   test('is in the store once for all nodes, and nobody else can read it', async () => {
@@ -230,7 +230,7 @@ describe('a signed catalog', () => {
     expect([kind, nodes, JSON.parse(content)]).toEqual(['encrypted_catalog', names, { digest, parts: 2 }]);
   });
 
-  test('is encrypted for the certificates of its nodes, and not for what a server puts on their cards', async () => {
+  test('is encrypted for the certificates of its nodes, and not for what a server puts on their node records', async () => {
     write('{}');
     const cluster = new FakeCluster({ web1: withKey(), web2: withKey() });
     const asked: (readonly string[])[] = [];
@@ -245,7 +245,7 @@ describe('a signed catalog', () => {
     expect(Buffer.from(part?.value ?? []).toString()).toBe('sealed');
   });
 
-  test('is encrypted with the keys on the cards if a certificate is missing, and the operator is told', async () => {
+  test('is encrypted with the keys on the node records if a certificate is missing, and the operator is told', async () => {
     write('{}');
     const cluster = new FakeCluster({ web1: withKey() });
     const sealPackage = (): Promise<never> =>
@@ -272,9 +272,9 @@ describe('a signed catalog', () => {
       'no policy allows it',
       'no policy',
     ],
-  ])('is in the orders if %s, and the operator is told', async (_what, cards, denial, reason) => {
+  ])('is in the orders if %s, and the operator is told', async (_what, nodeRecords, denial, reason) => {
     write('{}');
-    const cluster = new FakeCluster({ ...cards, db1: cardOf() });
+    const cluster = new FakeCluster({ ...nodeRecords, db1: nodeRecordOf() });
     const { batch } = cluster.client;
     const client: typeof cluster.client = {
       ...cluster.client,

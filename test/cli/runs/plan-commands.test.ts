@@ -12,7 +12,7 @@ import {
   type Outcome,
   type RunOptions,
 } from '../support/command.ts';
-import { cardOf, FakeCluster } from './support.ts';
+import { nodeRecordOf, FakeCluster } from './support.ts';
 
 const release = `
 description: Release the shop
@@ -49,7 +49,7 @@ beforeAll(() => {
 });
 afterAll(() => directory.remove());
 
-const nodes = { db1: cardOf(), web1: cardOf(), web2: cardOf() };
+const nodes = { db1: nodeRecordOf(), web1: nodeRecordOf(), web2: nodeRecordOf() };
 const failing = (): OrderResult => ({ outcome: 'failed', cause: 'Exec[a] failed', runs: [] });
 
 const plan = (cluster: FakeCluster, line: readonly string[], options: RunOptions = {}): Promise<Outcome> =>
@@ -164,7 +164,10 @@ describe('the plan patch', () => {
   beforeAll(() => void mkdirSync(join(directory.path, 'modules'), { recursive: true }));
   const takes = ['task', 'command', 'reboot'] as const;
   const steps = async (words: readonly string[], own: readonly WorkKind[] = takes): Promise<unknown> => {
-    const cluster = new FakeCluster({ db1: cardOf({ takes: own }), web1: cardOf({ takes: own }) });
+    const cluster = new FakeCluster({
+      db1: nodeRecordOf({ takes: own }),
+      web1: nodeRecordOf({ takes: own }),
+    });
     const { stdout, stderr } = await plan(cluster, ['check', 'patch', 'nodes=*', '--json', ...words]);
     return stderr === '' ? (JSON.parse(stdout) as { readonly steps: unknown }).steps : stderr;
   };
@@ -199,8 +202,8 @@ describe('the plan patch', () => {
   });
 
   test('names the version of the task that older relays have, and says so', async () => {
-    const card = cardOf({ takes, knows: workKinds });
-    const cluster = new FakeCluster({ db1: { ...card, runsOwnPatch: true }, web1: card });
+    const nodeRecord = nodeRecordOf({ takes, knows: workKinds });
+    const cluster = new FakeCluster({ db1: { ...nodeRecord, runsOwnPatch: true }, web1: nodeRecord });
     const sums = { 'futurestore/tasks/patch.sh': 'a'.repeat(64) };
     const metadata = JSON.stringify({ parameters: { updates: { type: 'String' } } });
     const value = writeTaskAnswer({ task: { files: ['patch.json', 'patch.sh'], metadata, sums } });
@@ -219,7 +222,7 @@ describe('the plan patch', () => {
 
   test('takes the turn of the cluster if it has one', async () => {
     const words = ['check', 'patch', 'nodes=*', 'turn=etcd'];
-    const cluster = new FakeCluster({ db1: cardOf({ takes }), web1: cardOf({ takes }) });
+    const cluster = new FakeCluster({ db1: nodeRecordOf({ takes }), web1: nodeRecordOf({ takes }) });
     expect((await plan(cluster, words)).stdout).toContain('db1, web1 (1 at a time, each holding turn etcd)');
     expect(await steps(['turn=etcd', 'at_once=2'])).toMatchObject([{ turn: { name: 'etcd', atMost: 2 } }]);
   });

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { readPnml } from '../../../src/orchestration/nets/index.ts';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
 import { runCommand, temporaryDirectory, type Outcome } from '../support/command.ts';
-import { cardOf, FakeCluster } from './support.ts';
+import { nodeRecordOf, FakeCluster } from './support.ts';
 
 const directory = temporaryDirectory();
 
@@ -35,7 +35,7 @@ beforeAll(() => {
 });
 afterAll(() => directory.remove());
 
-const nodes = { db1: cardOf(), web1: cardOf(), web2: cardOf() };
+const nodes = { db1: nodeRecordOf(), web1: nodeRecordOf(), web2: nodeRecordOf() };
 
 const plan = (cluster: FakeCluster, ...line: readonly string[]): Promise<Outcome> =>
   runCommand(['plan', ...line], {
@@ -46,7 +46,11 @@ const plan = (cluster: FakeCluster, ...line: readonly string[]): Promise<Outcome
 
 describe('plan check', () => {
   test('lets the Puppet server compile, and applies nothing', async () => {
-    const served = { ...nodes, db1: cardOf({ classes: 'server' }), web2: cardOf({ classes: 'server' }) };
+    const served = {
+      ...nodes,
+      db1: nodeRecordOf({ classes: 'server' }),
+      web2: nodeRecordOf({ classes: 'server' }),
+    };
     const asked: unknown[] = [];
     const cluster = new FakeCluster(served, (node, { work }) => {
       asked.push([node, work]);
@@ -76,7 +80,11 @@ describe('plan check', () => {
   });
 
   test('names classes that do not compile, and nodes that do not answer', async () => {
-    const served = { ...nodes, web1: cardOf({ classes: 'server' }), web2: cardOf({ classes: 'server' }) };
+    const served = {
+      ...nodes,
+      web1: nodeRecordOf({ classes: 'server' }),
+      web2: nodeRecordOf({ classes: 'server' }),
+    };
     const cause = 'there is no class shop in the environment production: did you mean shops?';
     const failing = new FakeCluster(served, () => ({ outcome: 'failed', cause, runs: [] }));
     const { code, stderr } = await plan(failing, 'check', 'release.yaml');

@@ -9,10 +9,10 @@ import type { OrderResult } from '../../../src/orchestration/plans/index.ts';
 import { makeOperatorKey } from '../../../src/orchestration/work/index.ts';
 import { FuturestoreError } from '../../../src/protocol/index.ts';
 import { runCommand, temporaryDirectory } from '../support/command.ts';
-import { cardOf, catalogKey, FakeCluster } from './support.ts';
+import { nodeRecordOf, catalogKey, FakeCluster } from './support.ts';
 
 const takes = ['command', 'script'] as const;
-const web = cardOf({ takes, knows: takes });
+const web = nodeRecordOf({ takes, knows: takes });
 const many = Object.fromEntries(Array.from({ length: 5 }, (_, index) => [`web${index + 1}`, web]));
 
 const printed = (text: string, exitCode = 0, bytes = text.length): OrderResult => ({
@@ -71,8 +71,10 @@ describe('command run', () => {
 
 describe('an ad hoc run', () => {
   const failed = async (): Promise<FakeCluster> => {
-    const card = { ...web, knows: [...takes, 'env_vars'] };
-    const cluster = new FakeCluster({ web1: card, web2: card, web3: card }, () => printed('disk full\n', 1));
+    const nodeRecord = { ...web, knows: [...takes, 'env_vars'] };
+    const cluster = new FakeCluster({ web1: nodeRecord, web2: nodeRecord, web3: nodeRecord }, () =>
+      printed('disk full\n', 1),
+    );
     const line = ['command', 'run', 'check-disk', '--nodes', 'web*', '--env-var', 'TOKEN=hunter2'];
     expect((await runCommand(line, { client: cluster.client })).code).toBe(3);
     return cluster;
@@ -148,7 +150,7 @@ describe('task', () => {
     writeFileSync(join(tasks, 'init.sh'), 'echo "$PT_action"\n');
     return { workingDirectory: directory.path };
   };
-  const willing = cardOf({ takes: ['task', 'script'], knows: ['task', 'script'], catalogKey });
+  const willing = nodeRecordOf({ takes: ['task', 'script'], knows: ['task', 'script'], catalogKey });
 
   test('run checks the parameters, and keeps what is sensitive out of the run', async () => {
     const cluster = new FakeCluster({ web1: willing }, () => printed('installed\n'));
@@ -247,8 +249,8 @@ test.each([
   const directory = temporaryDirectory();
   onTestFinished(() => directory.remove());
   writeFileSync(join(directory.path, 's.sh'), 'true');
-  const card = cardOf({ takes, knows: takes, catalogKey });
-  const cluster = new FakeCluster({ web1: card, web2: card });
+  const nodeRecord = nodeRecordOf({ takes, knows: takes, catalogKey });
+  const cluster = new FakeCluster({ web1: nodeRecord, web2: nodeRecord });
   const { code } = await runCommand(line.split(' '), {
     client: cluster.client,
     workingDirectory: directory.path,
@@ -258,7 +260,7 @@ test.each([
 
 test('--run-as and --env-var are in the order, and nothing starts if a relay is too old for them', async () => {
   const works: unknown[] = [];
-  const newer = cardOf({ takes, knows: [...takes, 'run_as', 'env_vars'] });
+  const newer = nodeRecordOf({ takes, knows: [...takes, 'run_as', 'env_vars'] });
   const cluster = new FakeCluster({ web1: newer, web2: web }, (_, { work }) => {
     works.push(work);
     return printed('');

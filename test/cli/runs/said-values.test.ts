@@ -5,10 +5,10 @@ import { onTestFinished, expect, test } from 'vitest';
 import { readOrder } from '../../../src/orchestration/plans/index.ts';
 import type { Order, OrderResult } from '../../../src/orchestration/plans/index.ts';
 import { runCommand, temporaryDirectory } from '../support/command.ts';
-import { cardOf, catalogKey, FakeCluster } from './support.ts';
+import { nodeRecordOf, catalogKey, FakeCluster } from './support.ts';
 
 const kinds = ['apply', 'command', 'task', 'script'] as const;
-const card = cardOf({ takes: kinds, knows: kinds, catalogKey });
+const nodeRecord = nodeRecordOf({ takes: kinds, knows: kinds, catalogKey });
 
 const inSite = (plan: string): { readonly workingDirectory: string } => {
   const directory = temporaryDirectory();
@@ -56,7 +56,7 @@ const update = `
   - { name: after, command: id, targets: web* }`;
 
 test('only the nodes that have something to do get an order, each with its own value', async () => {
-  const cluster = new FakeCluster({ web1: card, web2: card }, worker);
+  const cluster = new FakeCluster({ web1: nodeRecord, web2: nodeRecord }, worker);
   const { code, stdout, stderr } = await runCommand(['plan', 'run', './p.yaml'], {
     ...inSite(update),
     client: cluster.client,
@@ -68,7 +68,7 @@ test('only the nodes that have something to do get an order, each with its own v
 });
 
 test('what one node says can decide for all, by its stdout alone', async () => {
-  const cluster = new FakeCluster({ db1: card, web1: card, web2: card }, worker);
+  const cluster = new FakeCluster({ db1: nodeRecord, web1: nodeRecord, web2: nodeRecord }, worker);
   const plan = `
   - { name: role, command: pg_role, targets: db1 }
   - { name: promote, command: promote, targets: web*, when: role.output == 'primary' }
@@ -79,7 +79,7 @@ test('what one node says can decide for all, by its stdout alone', async () => {
 });
 
 test('a member that was too large for the outcome fails the node, and is not taken for a missing one', async () => {
-  const cluster = new FakeCluster({ web1: card, web2: card }, (node) => ({
+  const cluster = new FakeCluster({ web1: nodeRecord, web2: nodeRecord }, (node) => ({
     outcome: 'changed',
     runs: [],
     data: { at: { url: 'a' }, ...(node === 'web1' && { version: '2.3' }) },
@@ -94,7 +94,7 @@ test('a member that was too large for the outcome fails the node, and is not tak
 });
 
 test('a value that was not said fails the node, and nothing is run without it', async () => {
-  const cluster = new FakeCluster({ web1: card }, worker);
+  const cluster = new FakeCluster({ web1: nodeRecord }, worker);
   const plan = `
   - { name: status, task: shop::status, targets: web1 }
   - { name: update, task: shop::install, parameters: { url: $status.none }, targets: web1 }`;

@@ -20,7 +20,7 @@ import {
   type Outcome,
   type RunOptions,
 } from '../support/command.ts';
-import { cardOf, FakeCluster } from './support.ts';
+import { nodeRecordOf, FakeCluster } from './support.ts';
 
 const directory = temporaryDirectory();
 const file = (name: string, text: string): void => writeFileSync(join(directory.path, name), text);
@@ -46,7 +46,7 @@ steps:
 });
 afterAll(() => directory.remove());
 
-const nodes = { web1: cardOf(), web2: cardOf() };
+const nodes = { web1: nodeRecordOf(), web2: nodeRecordOf() };
 
 const schedule = (
   cluster: FakeCluster,
@@ -159,7 +159,7 @@ describe('the other commands', () => {
 
   test('run takes the tasks that the nodes have now', async () => {
     const sums: string[] = [];
-    const cluster = new FakeCluster({ web1: cardOf({ takes: ['task'] }) }, (_, { work }) => {
+    const cluster = new FakeCluster({ web1: nodeRecordOf({ takes: ['task'] }) }, (_, { work }) => {
       if (work.kind === 'task') sums.push(...Object.values(work.sums));
       return { outcome: 'changed', runs: [] };
     });

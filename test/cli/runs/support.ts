@@ -4,19 +4,19 @@ import { patternsOfRun } from '../../../src/orchestration/operations/runs/follow
 import type { SubscriptionEvent } from '../../../src/cli/command/environment.ts';
 import {
   decide,
-  nodeCardKey,
+  nodeRecordKey,
   orchestratorName,
   orderResultKey,
   planResultKey,
   readOrder,
   readRunFacts,
   runPartOf,
-  writeNodeCard,
+  writeNodeRecord,
   writeOrder,
   writeOrderResult,
   writePlanResult,
 } from '../../../src/orchestration/plans/index.ts';
-import type { NodeCard, Order, OrderResult } from '../../../src/orchestration/plans/index.ts';
+import type { NodeRecord, Order, OrderResult } from '../../../src/orchestration/plans/index.ts';
 import { encryptCatalog } from '../../../src/orchestration/work/index.ts';
 import { FuturestoreError, type Future, type Operation } from '../../../src/protocol/index.ts';
 import { matches, parsePattern } from '../../../src/protocol/scopes/index.ts';
@@ -27,7 +27,7 @@ export type Worker = (node: string, order: Order) => OrderResult | undefined;
 
 const isOk: Worker = () => ({ outcome: 'changed', runs: [] });
 
-export const cardOf = (rest: Partial<NodeCard> = {}): NodeCard => ({
+export const nodeRecordOf = (rest: Partial<NodeRecord> = {}): NodeRecord => ({
   version: '1.0.0',
   takes: ['apply', 'agent', 'restart', 'update'],
   variables: {},
@@ -49,9 +49,10 @@ export class FakeCluster {
   readonly #worker: Worker;
   #revision = 7;
 
-  constructor(nodes: Readonly<Record<string, NodeCard>>, worker: Worker = isOk) {
+  constructor(nodes: Readonly<Record<string, NodeRecord>>, worker: Worker = isOk) {
     this.#worker = worker;
-    for (const [node, card] of Object.entries(nodes)) this.resolve(nodeCardKey(node), writeNodeCard(card));
+    for (const [node, nodeRecord] of Object.entries(nodes))
+      this.resolve(nodeRecordKey(node), writeNodeRecord(nodeRecord));
   }
 
   resolve(key: string, value: Uint8Array, rest: Partial<Future> = {}): void {

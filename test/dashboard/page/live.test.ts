@@ -12,7 +12,7 @@ const topic = { kind: 'waits', filter: '', window } as const;
 const viewWith = (stuck: number): WaitsView => ({
   kind: 'waits',
   missing: { total: 0, from: 0, rows: [] },
-  vain: stuck,
+  stalled: stuck,
   unseen: [],
 });
 const welcome: ServerMessage = {
@@ -60,7 +60,7 @@ const startWithView = () => {
 
 const stuckOf = (live: Live, id: number): number | undefined => {
   const shown = live.shownOf(id, 'waits');
-  return shown.kind === 'view' ? shown.view.vain : undefined;
+  return shown.kind === 'view' ? shown.view.stalled : undefined;
 };
 
 describe('what the page knows', () => {

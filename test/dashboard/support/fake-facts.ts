@@ -77,7 +77,7 @@ export class FakeFacts implements Facts {
     near: new Map(),
     matching: new Map(),
   };
-  nodes: Facts['nodes'] = { runs: this.runs, cards: new Map(), connections: new Map() };
+  nodes: Facts['nodes'] = { runs: this.runs, nodeRecords: new Map(), connections: new Map() };
   plans: Facts['plans'] = { runs: this.planRuns, turns: { lines: new TurnLines(), changes: 0 } };
   schedules: Facts['schedules'] = { known: [] };
   further: Facts['further'] = {};

@@ -65,7 +65,7 @@ export class HugeStore implements ClusterClient {
       for (let value = 0; value < valuesPerNode; value += 1)
         this.put(`nodes/${node}/out/service${value}`, node, `https://${node}:${8000 + value}`);
     }
-    for (let index = 0; index < waiting; index += 1) this.#waitInVain(index, nowMs - index * 1000);
+    for (let index = 0; index < waiting; index += 1) this.#stalledWait(index, nowMs - index * 1000);
     if (nodes > 0) this.#beginPlan(nowMs - 60_000);
   }
 
@@ -82,7 +82,7 @@ export class HugeStore implements ClusterClient {
   }
 
   /** The value whose producer is gone, and somebody who waits for it. */
-  #waitInVain(index: number, sinceMs: number): void {
+  #stalledWait(index: number, sinceMs: number): void {
     const node = nodeAt(index);
     const producer = `db${index}.example.com`;
     const schema = `nodes/${producer}/out/schema`;

@@ -1,6 +1,11 @@
 /** A run of a plan has the rights of whoever has started it, and what it has begun can always be ended. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { nodeCardKey, orderKey, orderResultKey, planRunKey } from '../../../src/orchestration/plans/index.ts';
+import {
+  nodeRecordKey,
+  orderKey,
+  orderResultKey,
+  planRunKey,
+} from '../../../src/orchestration/plans/index.ts';
 import { canonicalJson, type PolicyDocument, type Revocation } from '../../../src/protocol/scopes/index.ts';
 import { planOf, runOf, stepOf } from '../plans/engine/support/plans.ts';
 import { resolveOperation } from '../../store/server/support/server-cluster.ts';
@@ -29,7 +34,7 @@ const beginByAnn = async (): Promise<void> => {
   cluster = await PlanCluster.begin();
   cluster.nodes.behave = (node) => (node === 'web1' ? 'works' : undefined);
   await apply(openPolicies);
-  await cluster.write(['web1', 'web2'].map((node) => resolveOperation(nodeCardKey(node), '{}')));
+  await cluster.write(['web1', 'web2'].map((node) => resolveOperation(nodeRecordKey(node), '{}')));
   const steps = [stepOf('web', { targets: ['web1', 'web2'] }), stepOf('smoke', { require: ['web'] })];
   await cluster.start(runOf(planOf(...steps)), 'r1', await cluster.operator('ann'));
   await cluster.until('a node works', () => stateOf('web1') === 'pending');

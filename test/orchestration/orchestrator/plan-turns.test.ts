@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import {
   cancelledResult,
-  nodeCardKey,
+  nodeRecordKey,
   orderKey,
   orderResultKey,
   planResultKey,
@@ -257,7 +257,7 @@ test('a run whose window closes leaves the line', async () => {
 });
 
 test('a run that somebody has deleted leaves the line, and nodes at work keep their turns', async () => {
-  await cluster.write(['web1', 'web2'].map((node) => resolveOperation(nodeCardKey(node), '{}')));
+  await cluster.write(['web1', 'web2'].map((node) => resolveOperation(nodeRecordKey(node), '{}')));
   await programAsks('web9');
   await cluster.start(runOf(planOf(patching())));
   expect(await seekers()).toEqual(['web9 has', 'web1 waits']);
@@ -275,7 +275,7 @@ test('a run that somebody has deleted leaves the line, and nodes at work keep th
 });
 
 test('nothing is left of a plan whose turn a person has released', async () => {
-  await cluster.write([resolveOperation(nodeCardKey('web1'), '{}')]);
+  await cluster.write([resolveOperation(nodeRecordKey('web1'), '{}')]);
   cluster.nodes.behave = () => 'works';
   await cluster.start(runOf(planOf(patching({ targets: ['web1'] }))));
   await cluster.until('the node is at work', has('web1/patch.1'));

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import {
   groupKey,
-  nodeCardKey,
+  nodeRecordKey,
   nodeClassesKey,
   readOrder,
   readPlanResult,
@@ -15,7 +15,7 @@ import {
   stateKeyOfSchedule,
   writeGroup,
   taskQuestionKey,
-  writeNodeCard,
+  writeNodeRecord,
   writeSchedule,
   writeScheduleState,
   writeTaskAnswer,
@@ -54,8 +54,8 @@ const addNodesThatTake = (kind: 'apply' | 'task', names: readonly string[]): Pro
   cluster.write(
     names.map((name) =>
       resolveOperation(
-        nodeCardKey(name),
-        textOf(writeNodeCard({ version: '1', takes: [kind], knows: [kind], variables: {}, start: '1' })),
+        nodeRecordKey(name),
+        textOf(writeNodeRecord({ version: '1', takes: [kind], knows: [kind], variables: {}, start: '1' })),
       ),
     ),
   );
@@ -335,10 +335,13 @@ describe('a schedule', () => {
 
   test('orders nothing if a target would refuse its work', async () => {
     await begin();
-    const card = { version: '1', takes: ['command'], variables: {}, start: '1' } as const;
+    const nodeRecord = { version: '1', takes: ['command'], variables: {}, start: '1' } as const;
     await cluster.write([
-      resolveOperation(nodeCardKey('web1'), textOf(writeNodeCard(card))),
-      resolveOperation(nodeCardKey('signing'), textOf(writeNodeCard({ ...card, signed: ['command'] }))),
+      resolveOperation(nodeRecordKey('web1'), textOf(writeNodeRecord(nodeRecord))),
+      resolveOperation(
+        nodeRecordKey('signing'),
+        textOf(writeNodeRecord({ ...nodeRecord, signed: ['command'] })),
+      ),
     ]);
     const text = 'steps: [{ name: web, command: uptime, targets: [web1, signing] }]';
     const cause = /signing \w+ a command only with an operator's signature/;

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import {
-  readNodeCard,
+  readNodeRecord,
   readOrder,
   readOrderResult,
   readSignedWork,
-  writeNodeCard,
+  writeNodeRecord,
   writeOrder,
   writeOrderResult,
 } from '../../../src/orchestration/plans/index.ts';
@@ -116,12 +116,12 @@ describe('a result', () => {
   });
 });
 
-test('a card with kinds of later versions shows those that are known', () => {
-  const card = { version: '0.1.0', takes: ['apply'], variables: { role: 'web' }, start: 'a' } as const;
-  expect(readNodeCard(writeNodeCard(card))).toEqual({ ok: true, value: card });
-  expect(readNodeCard(Buffer.from(JSON.stringify({ ...card, takes: ['apply', 'dance'] })))).toEqual({
+test('a node record with kinds of later versions shows those that are known', () => {
+  const nodeRecord = { version: '0.1.0', takes: ['apply'], variables: { role: 'web' }, start: 'a' } as const;
+  expect(readNodeRecord(writeNodeRecord(nodeRecord))).toEqual({ ok: true, value: nodeRecord });
+  expect(readNodeRecord(Buffer.from(JSON.stringify({ ...nodeRecord, takes: ['apply', 'dance'] })))).toEqual({
     ok: true,
-    value: card,
+    value: nodeRecord,
   });
 });
 

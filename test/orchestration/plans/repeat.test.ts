@@ -55,7 +55,7 @@ test.each<[string, Case, string | undefined]>([
   [
     'only what would change, if that was all',
     { run: { noop: true } },
-    again.replace('apply', 'only say what would change: apply'),
+    again.replace('apply', 'only report what would change: apply'),
   ],
   ['no result that somebody has written by hand', { resultBy: 'operators:ann' }, undefined],
   ['nothing that was written into the run after its end', { runRevision: 6 }, undefined],

@@ -1,17 +1,17 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
-  nodeCardKey,
+  nodeRecordKey,
   orderKey,
   orderResultKey,
   puppetDbAnswerKey,
   puppetDbQueryKey,
   readChosenNodes,
-  readNodeCard,
+  readNodeRecord,
   readOrderResult,
-  writeNodeCard,
+  writeNodeRecord,
   writeOrder,
 } from '../../../src/orchestration/plans/index.ts';
-import type { NodeCard, Order, OrderResult } from '../../../src/orchestration/plans/index.ts';
+import type { NodeRecord, Order, OrderResult } from '../../../src/orchestration/plans/index.ts';
 import { Bridge, PuppetDb } from '../../../src/orchestration/puppetdb/index.ts';
 import type { BridgeOptions } from '../../../src/orchestration/puppetdb/index.ts';
 import type { Client } from '../../../src/client/index.ts';
@@ -63,14 +63,14 @@ const bridge = (options: Partial<BridgeOptions> = {}): (() => Promise<void>) => 
   return stop;
 };
 
-const cardOf = async (node: string): Promise<NodeCard | undefined> => {
-  const read = readNodeCard((await client.get(nodeCardKey(node)))?.value ?? new Uint8Array());
+const nodeRecordOf = async (node: string): Promise<NodeRecord | undefined> => {
+  const read = readNodeRecord((await client.get(nodeRecordKey(node)))?.value ?? new Uint8Array());
   return read.ok ? read.value : undefined;
 };
 
 /** The bridge speaks for the node. */
 const known = (node: string): Promise<void> =>
-  expect.poll(async () => (await cardOf(node))?.ownSchedule).toBeDefined();
+  expect.poll(async () => (await nodeRecordOf(node))?.ownSchedule).toBeDefined();
 
 let orders = 0;
 
@@ -235,14 +235,14 @@ describe('the bridge', () => {
 
   test('speaks for all nodes of all pages, and for none that has a relay or does not match', async () => {
     const other = site.connect(await site.certificateOf('relay'));
-    await other.resolve(nodeCardKey('web2'), writeNodeCard(relay));
+    await other.resolve(nodeRecordKey('web2'), writeNodeRecord(relay));
     mock.add('web1', 'web3', 'web4', 'web5', 'db1');
     mock.run('web2');
     bridge({ nodes: 'web*' });
     await Promise.all(['web1', 'web3', 'web4', 'web5'].map(known));
-    expect(await cardOf('web1')).toMatchObject({ takes: ['agent'], ownSchedule: {} });
-    expect(await cardOf('web2')).toEqual(relay);
-    expect(await cardOf('db1')).toBeUndefined();
+    expect(await nodeRecordOf('web1')).toMatchObject({ takes: ['agent'], ownSchedule: {} });
+    expect(await nodeRecordOf('web2')).toEqual(relay);
+    expect(await nodeRecordOf('db1')).toBeUndefined();
     const order = await give('web2');
     await resultOf(await give('web3', { noop: true }));
     expect(await client.get(orderResultKey(order))).toBeUndefined();
@@ -251,13 +251,13 @@ describe('the bridge', () => {
   test.each([
     ['a number', 9, '9'],
     ['a map', { full: '9.4' }, undefined],
-    ['too long for a card', 'x'.repeat(1_100_000), undefined],
+    ['too long for a node record', 'x'.repeat(1_100_000), undefined],
   ])('speaks for all nodes if a fact of one is %s', async (_, value, told) => {
     mock.add('web1', 'web2');
     mock.tell('web1', 'os.release.major', value);
     bridge();
     await Promise.all([known('web1'), known('web2')]);
-    expect((await cardOf('web1'))?.facts?.['os.release.major']).toBe(told);
+    expect((await nodeRecordOf('web1'))?.facts?.['os.release.major']).toBe(told);
   });
 
   test('ends an order whose run has given the node a relay', async () => {
@@ -267,32 +267,32 @@ describe('the bridge', () => {
     const order = await give('web1');
     await begun(order);
     const other = site.connect(await site.certificateOf('relay'));
-    await other.resolve(nodeCardKey('web1'), writeNodeCard(relay), { supersede: true });
+    await other.resolve(nodeRecordKey('web1'), writeNodeRecord(relay), { supersede: true });
     const later = await give('web1');
-    // By now the bridge has seen the card.
+    // By now the bridge has seen the node record.
     await begun(await give('web2'));
     mock.run('web1', { status: 'changed' });
     expect((await resultOf(order)).outcome).toBe('changed');
     expect(await client.get(orderResultKey(later))).toBeUndefined();
   });
 
-  test('keeps a card up to date after a report from the future, and without a report', async () => {
+  test('keeps a node record up to date after a report from the future, and without a report', async () => {
     mock.run('web1', { nodeAheadMs: 365 * 24 * 3_600_000 });
     bridge();
     await known('web1');
     mock.run('web1');
     await expect
-      .poll(async () => (await cardOf('web1'))?.ownSchedule?.lastReportMs)
+      .poll(async () => (await nodeRecordOf('web1'))?.ownSchedule?.lastReportMs)
       .toBeLessThan(Date.now() + 3_600_000);
     mock.tell('web1', 'os.release.major', '10');
-    await expect.poll(async () => (await cardOf('web1'))?.facts?.['os.release.major']).toBe('10');
+    await expect.poll(async () => (await nodeRecordOf('web1'))?.facts?.['os.release.major']).toBe('10');
   });
 
   test('speaks for a node whose relay is gone for good, if its agent still runs', async () => {
     const other = site.connect(await site.certificateOf('relay'));
     for (const node of ['web1', 'web2']) {
       mock.run(node, { nodeAheadMs: -3_600_000 });
-      await other.resolve(nodeCardKey(node), writeNodeCard(relay), { ttlMs: 1_000 });
+      await other.resolve(nodeRecordKey(node), writeNodeRecord(relay), { ttlMs: 1_000 });
     }
     site.passes(2_000);
     mock.aheadMs = 2_000;
@@ -300,10 +300,10 @@ describe('the bridge', () => {
     await expect
       .poll(() => {
         mock.run('web2', { nodeAheadMs: 2_000 });
-        return cardOf('web2');
+        return nodeRecordOf('web2');
       })
       .toMatchObject({ takes: ['agent'] });
-    expect((await client.get(nodeCardKey('web1')))?.state).toBe('expired');
+    expect((await client.get(nodeRecordKey('web1')))?.state).toBe('expired');
     await begun(await give('web2'));
   });
 
@@ -312,8 +312,8 @@ describe('the bridge', () => {
     bridge();
     await Promise.all([known('web1'), known('web2')]);
     mock.deactivate('web1');
-    await expect.poll(() => cardOf('web1')).toBeUndefined();
-    expect(await cardOf('web2')).toBeDefined();
+    await expect.poll(() => nodeRecordOf('web1')).toBeUndefined();
+    expect(await nodeRecordOf('web2')).toBeDefined();
   });
 
   test('goes on with open orders when it is started again', async () => {

@@ -64,7 +64,7 @@ const missing = ({ futures = {}, db1, planFor, nearest, records }: Site): readon
   });
 };
 
-const card = { writtenAtMs: nowMs - 2 * minute };
+const nodeRecord = { writtenAtMs: nowMs - 2 * minute };
 const ended = runOf('changed', nowMs - minute);
 const connected = { connection: { state: 'pending', changedAtMs: 0 } } as const;
 
@@ -72,7 +72,7 @@ describe('Whoever waits in vain is told so, since when, and what to do', () => {
   test.each<[string, Site, string, number]>([
     [
       'its producer has an older relay, which was started again',
-      { futures: { [key]: {} }, db1: { ...connected, card } },
+      { futures: { [key]: {} }, db1: { ...connected, nodeRecord } },
       `${key} was declared by db1, but nothing on that node has worked on it for 2 min`,
       1,
     ],
@@ -131,7 +131,7 @@ describe('Whoever waits in vain is told so, since when, and what to do', () => {
     ],
   ])('%s', (_, site, story, minutes) => {
     const [one] = missing(site);
-    expect(one).toMatchObject({ story, isVain: true, node: 'db1', waiters: [{ isVain: true }] });
+    expect(one).toMatchObject({ story, isStalled: true, node: 'db1', waiters: [{ isStalled: true }] });
     expect((nowMs - (one?.troubleSinceMs ?? 0)) / minute).toBe(minutes);
     expect(one?.advice).toMatch(/db1/);
   });
@@ -145,8 +145,8 @@ describe('Whoever waits in vain is told so, since when, and what to do', () => {
     const futures = { [key]: {}, 'nodes/web1/out/x': { ...pendingOf('web1') } };
     const found = missing({ futures, records });
     expect(found).toMatchObject([
-      { cause: 'circle', isVain: true },
-      { cause: 'circle', isVain: true },
+      { cause: 'circle', isStalled: true },
+      { cause: 'circle', isStalled: true },
     ]);
     expect(found.map(({ troubleSinceMs }) => (nowMs - troubleSinceMs) / minute)).toEqual([1, 1]);
   });
@@ -155,8 +155,8 @@ describe('Whoever waits in vain is told so, since when, and what to do', () => {
     const records = [waiting('lb1', 1, [{ kind: 'pattern', pattern: 'nodes/*/out/web', atLeast: 2 }])];
     const there = { state: 'resolved' } as const;
     const futures = { 'nodes/db2/out/web': there, 'nodes/db1/out/web': {} };
-    expect(missing({ futures, records, db1: { runs: [applying] } })).toMatchObject([{ isVain: false }]);
-    expect(missing({ futures, records, db1: { runs: [ended] } })).toMatchObject([{ isVain: true }]);
+    expect(missing({ futures, records, db1: { runs: [applying] } })).toMatchObject([{ isStalled: false }]);
+    expect(missing({ futures, records, db1: { runs: [ended] } })).toMatchObject([{ isStalled: true }]);
   });
 });
 
@@ -196,13 +196,18 @@ describe('Whoever waits for what somebody is at work on does not wait in vain', 
       `${key} was declared by db1 and is still pending`,
     ],
     [
-      'a program has promised it, and its relay has renewed the card since',
-      { futures: { [key]: {} }, db1: { ...connected, card: { ...card, sessionGraceMs: minute } } },
+      'a program has promised it, and its relay has renewed the node record since',
+      {
+        futures: { [key]: {} },
+        db1: { ...connected, nodeRecord: { ...nodeRecord, sessionGraceMs: minute } },
+      },
       `${key} was declared by db1 and is still pending`,
     ],
   ])('%s', (_, site, story) => {
     const advice = 'Nothing: the value is on its way.';
-    expect(missing(site)).toMatchObject([{ story, advice, isVain: false, waiters: [{ isVain: false }] }]);
+    expect(missing(site)).toMatchObject([
+      { story, advice, isStalled: false, waiters: [{ isStalled: false }] },
+    ]);
   });
 
   test('one of several values is enough, and comes first in no list of troubles', () => {
@@ -210,10 +215,10 @@ describe('Whoever waits for what somebody is at work on does not wait in vain', 
     const futures = { 'nodes/db2/out/url': pendingOf('db2') };
     const found = missing({ records: [waiting('web1', 1, [either])], futures });
     expect(found).toMatchObject([
-      { key, isVain: false, waiters: [{ isVain: false }] },
-      { key: 'nodes/db2/out/url', isVain: false },
+      { key, isStalled: false, waiters: [{ isStalled: false }] },
+      { key: 'nodes/db2/out/url', isStalled: false },
     ]);
     const both = [...(missing({ records: [waiting('web1', 1, [either])] }) ?? [])];
-    expect(both).toMatchObject([{ isVain: true }, { isVain: true }]);
+    expect(both).toMatchObject([{ isStalled: true }, { isStalled: true }]);
   });
 });

@@ -4,7 +4,7 @@ import { applying, nowMs, runOf, stateOf } from './support/facts.ts';
 
 const minute = 60_000;
 const hour = 60 * minute;
-const card = { writtenAtMs: nowMs - 9 * hour, sessionGraceMs: 2 * minute };
+const nodeRecord = { writtenAtMs: nowMs - 9 * hour, sessionGraceMs: 2 * minute };
 const changed = runOf('changed', nowMs - 5 * hour);
 const ago = (ms: number): number => nowMs - ms;
 
@@ -12,13 +12,13 @@ describe('A node has one state', () => {
   test.each<[string, Partial<NodeFacts>, object]>([
     [
       'connected, with its last run',
-      { card, connection: { state: 'pending', changedAtMs: ago(9 * hour) }, runs: [changed] },
+      { nodeRecord, connection: { state: 'pending', changedAtMs: ago(9 * hour) }, runs: [changed] },
       { connection: { kind: 'connected' }, status: 'changed', sinceMs: ago(5 * hour) },
     ],
     [
       'away since its connection was lost, whatever its last run was',
       {
-        card,
+        nodeRecord,
         connection: { state: 'pending', changedAtMs: 0, producerGoneSinceMs: ago(minute) },
         runs: [changed],
       },
@@ -26,27 +26,27 @@ describe('A node has one state', () => {
     ],
     [
       'away since then also when its session has ended',
-      { card, connection: { state: 'rejected', changedAtMs: ago(3 * hour) }, runs: [applying] },
+      { nodeRecord, connection: { state: 'rejected', changedAtMs: ago(3 * hour) }, runs: [applying] },
       { status: 'away', sinceMs: ago(3 * hour + 2 * minute) },
     ],
     [
       'unknown with an older relay, with what it has done last',
-      { card, runs: [changed] },
+      { nodeRecord, runs: [changed] },
       { connection: { kind: 'unknown' }, status: 'changed', lastSeenMs: ago(5 * hour) },
     ],
     [
       'away with an older relay, if a run tells it',
-      { card, runs: [applying], heard: { kind: 'away', sinceMs: ago(minute) } },
+      { nodeRecord, runs: [applying], heard: { kind: 'away', sinceMs: ago(minute) } },
       { status: 'away', sinceMs: ago(minute) },
     ],
     [
       'away without a relay, if PuppetDB has had no report for hours',
-      { card: { writtenAtMs: ago(0), ownSchedule: { lastReportMs: ago(3 * hour) } } },
+      { nodeRecord: { writtenAtMs: ago(0), ownSchedule: { lastReportMs: ago(3 * hour) } } },
       { status: 'away', sinceMs: ago(3 * hour) },
     ],
     [
       'unknown without a relay, while its reports come',
-      { card: { writtenAtMs: ago(0), ownSchedule: { lastReportMs: ago(hour) } } },
+      { nodeRecord: { writtenAtMs: ago(0), ownSchedule: { lastReportMs: ago(hour) } } },
       { connection: { kind: 'unknown' }, status: 'no run', lastSeenMs: ago(hour) },
     ],
   ])('%s', (_, facts, state) => {
@@ -54,7 +54,7 @@ describe('A node has one state', () => {
   });
 
   test('without a run, there is no time of one', () => {
-    expect(stateOf({ card })).not.toHaveProperty('sinceMs');
+    expect(stateOf({ nodeRecord })).not.toHaveProperty('sinceMs');
   });
 });
 

@@ -215,7 +215,7 @@ describe('in words', () => {
         key: 'nodes/*/turns/t/granted',
         cause: 'turn',
         story: 't: db1 has the turn; Exec[ok] failed',
-        isVain: true,
+        isStalled: true,
         node: 'db1',
         troubleSinceMs: nowMs - 5000,
         waiters: [{ principal: 'agents:db2' }, { principal: 'agents:db3' }],

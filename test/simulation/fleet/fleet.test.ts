@@ -24,8 +24,8 @@ test('real relays carry out plans under faults and across a restore, and a seed 
 
 test('the drawn plans compile, and use every keyword', () => {
   const kinds = ['agent', 'restart', 'reboot', 'command'] as const;
-  const card = { version: '1', takes: kinds, knows: kinds, variables: {}, start: '1' };
-  const nodes = ['a', 'b', 'c'].map((name) => ({ name, card }));
+  const nodeRecord = { version: '1', takes: kinds, knows: kinds, variables: {}, start: '1' };
+  const nodes = ['a', 'b', 'c'].map((name) => ({ name, nodeRecord }));
   const random = new Random(1, 'plans');
   const steps = Array.from({ length: 200 }, () => drawCompiledPlan(random, nodes, false).steps).flat();
   const isSet = (value: unknown): boolean => (Array.isArray(value) ? value.length > 0 : value !== false);

@@ -6,11 +6,11 @@ import {
   answerTo,
   approvalKey,
   cancelledResult,
-  nodeCardKey,
+  nodeRecordKey,
   ordersOfRunPattern,
   planResultKey,
   planRunKey,
-  readNodeCard,
+  readNodeRecord,
   readPlanResult,
   readRunFacts,
   resumedRun,
@@ -103,10 +103,10 @@ export class PlannedRuns {
   async #knownNodes(): Promise<readonly KnownNode[]> {
     const known: KnownNode[] = [];
     for (const name of this.#nodes) {
-      const future = await this.#surely(() => this.#operator.client.await(nodeCardKey(name)));
-      const card = readNodeCard(future?.value ?? new Uint8Array());
-      if (!card.ok) throw new Error(`the card of ${name} cannot be read: ${card.problem}`);
-      known.push({ name, card: card.value });
+      const future = await this.#surely(() => this.#operator.client.await(nodeRecordKey(name)));
+      const nodeRecord = readNodeRecord(future?.value ?? new Uint8Array());
+      if (!nodeRecord.ok) throw new Error(`the node record of ${name} cannot be read: ${nodeRecord.problem}`);
+      known.push({ name, nodeRecord: nodeRecord.value });
     }
     return known;
   }

@@ -4,7 +4,7 @@
  */
 import { resolveOperation } from '../../../src/client/index.ts';
 import {
-  nodeCardKey,
+  nodeRecordKey,
   planResultKey,
   readScheduleState,
   scheduleKey,
@@ -68,7 +68,7 @@ export class ScheduledRuns {
 
   async #operate(nodes: readonly string[]): Promise<void> {
     const { client } = this.#program;
-    for (const node of nodes) await this.#surely(() => client.await(nodeCardKey(node)));
+    for (const node of nodes) await this.#surely(() => client.await(nodeRecordKey(node)));
     while (!this.#quiet) await this.#scheduleOnce(textFor(nodes));
     await this.#surely(() => client.delete(key));
     await this.#surely(() => client.delete(stateKey));

@@ -13,8 +13,10 @@ describe('the mutations', () => {
     expect(mutations.filter(({ quick }) => quick === true).length).toBeGreaterThanOrEqual(10);
   });
 
-  test('break rules in every room that the simulation runs', () => {
-    const rooms = new Set(mutations.map(({ file }) => /^(?:(?:store|orchestration)\/)?\w+/.exec(file)?.[0]));
+  test('break rules in every module that the simulation runs', () => {
+    const modules = new Set(
+      mutations.map(({ file }) => /^(?:(?:store|orchestration)\/)?\w+/.exec(file)?.[0]),
+    );
     const run = [
       'client',
       'orchestration/orchestrator',
@@ -31,7 +33,7 @@ describe('the mutations', () => {
       'store/state',
       'store/disk',
     ];
-    expect(rooms).toEqual(new Set(run));
+    expect(modules).toEqual(new Set(run));
   });
 
   test.each(mutations.map((mutation) => [mutation.name, mutation] as const))(

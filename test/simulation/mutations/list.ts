@@ -3,19 +3,19 @@
  * find each. If it does not, a check is missing, or the simulation never does what would reveal the bug.
  */
 import type { Mutation } from './mutation.ts';
-import { accessMutations } from './rooms/access.ts';
-import { clientMutations } from './rooms/client.ts';
-import { feedMutations } from './rooms/feed.ts';
-import { gatewayMutations } from './rooms/gateway.ts';
-import { orchestrationMutations } from './rooms/orchestration.ts';
-import { peersMutations } from './rooms/peers.ts';
-import { raftMutations } from './rooms/raft.ts';
-import { raftMembershipMutations } from './rooms/raft-membership.ts';
-import { relayMutations } from './rooms/relay.ts';
-import { serverMutations } from './rooms/server.ts';
-import { diskMutations } from './rooms/disk.ts';
-import { stateMutations } from './rooms/state.ts';
-import { turnMutations } from './rooms/turns.ts';
+import { accessMutations } from './modules/access.ts';
+import { clientMutations } from './modules/client.ts';
+import { feedMutations } from './modules/feed.ts';
+import { gatewayMutations } from './modules/gateway.ts';
+import { orchestrationMutations } from './modules/orchestration.ts';
+import { peersMutations } from './modules/peers.ts';
+import { raftMutations } from './modules/raft.ts';
+import { raftMembershipMutations } from './modules/raft-membership.ts';
+import { relayMutations } from './modules/relay.ts';
+import { serverMutations } from './modules/server.ts';
+import { diskMutations } from './modules/disk.ts';
+import { stateMutations } from './modules/state.ts';
+import { turnMutations } from './modules/turns.ts';
 
 export const mutations: readonly Mutation[] = [
   ...raftMutations,

@@ -274,7 +274,7 @@ describe('the gateway in its thread', () => {
       place: 0,
       sockets: SocketCounts.memory(2),
       principalMemory,
-      standing: new FakePort().standing,
+      status: new FakePort().status,
       policies: policyDocument(world, {}),
       gateway: { listen: { host: '127.0.0.1', port: 0 }, ...world.server },
       limits: { closeMs: 300, bytesPerPrincipalMax: 64 * 1024 },

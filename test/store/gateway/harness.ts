@@ -95,11 +95,11 @@ export class FakePort implements GatewayPort {
     this.#waiters.changed();
   }
 
-  readonly standing = { identity: this.identity, revision: 41, leaderlessMs: 0, cutOff: false };
+  readonly status = { identity: this.identity, revision: 41, leaderlessMs: 0, cutOff: false };
 
   /** The server reports that it has known no leader for this long. */
   withoutLeader(leaderlessMs: number, cutOff = false): void {
-    this.deliver([{ kind: 'standing', standing: { ...this.standing, leaderlessMs, cutOff } }]);
+    this.deliver([{ kind: 'status', status: { ...this.status, leaderlessMs, cutOff } }]);
   }
 
   until(holds: (port: this) => boolean): Promise<void> {

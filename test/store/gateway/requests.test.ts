@@ -490,7 +490,7 @@ describe('parts of snapshots', () => {
     admin.send({ requests: [1, 2, 3].map((id) => ({ id, body: read })) });
     expect(await admin.failure(3)).toMatchObject({
       code: 'TOO_MANY_REQUESTS',
-      message: expect.stringContaining('2 parts'),
+      message: expect.stringContaining('2 snapshot parts'),
     });
     deliver(1, part(1, 100));
     expect(await admin.answer(1)).toMatchObject({ kind: 'snapshot_part', part: { part: 1 } });

@@ -223,7 +223,7 @@ const hellos: fc.Arbitrary<PeerHello> = fc.record({
   diskId: fc.uint8Array({ minLength: 16, maxLength: 16 }),
   version: fc.integer({ min: 0, max: 0x7fff_ffff }),
   bulk: fc.boolean(),
-  standing: fc.record(
+  status: fc.record(
     { term: whole, lastIndex: whole, founds: fc.constant(true) },
     { requiredKeys: ['term', 'lastIndex'] },
   ),

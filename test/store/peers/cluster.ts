@@ -181,7 +181,7 @@ export const optionsFor = async (
   incarnation: 1,
   diskId: new Uint8Array(16).fill(id),
   members: membersAt(ports, 1, 2),
-  standing: () => ({ term: 3, lastIndex: 9 }),
+  status: () => ({ term: 3, lastIndex: 9 }),
   lineage: [],
   listen: { host: '127.0.0.1', port: 0 },
   ca: (await peersCa()).cert,

@@ -42,7 +42,7 @@ export const hello = (changes: Partial<PeerHello> = {}): PeerFrame => ({
     diskId: new Uint8Array(16),
     version: peerProtocolVersion,
     bulk: false,
-    standing: { term: 1, lastIndex: 2 },
+    status: { term: 1, lastIndex: 2 },
     address: '127.0.0.1:9',
     lineage: [],
     ...changes,

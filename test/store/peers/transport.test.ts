@@ -245,14 +245,14 @@ describe('access to the peer port', () => {
     const asked: unknown[] = [];
     const ports = new Ports();
     await startPeer(1, ports, {
-      acceptPeer: (member, { incarnation, diskId, standing }) => {
-        asked.push([member, incarnation, [...diskId], standing]);
+      acceptPeer: (member, { incarnation, diskId, status }) => {
+        asked.push([member, incarnation, [...diskId], status]);
         return problem;
       },
     });
     let lastIndex = 7;
-    const standing = (): { term: number; lastIndex: number } => ({ term: 5, lastIndex: (lastIndex += 1) });
-    const second = await startPeer(2, ports, { incarnation: 4, standing });
+    const status = (): { term: number; lastIndex: number } => ({ term: 5, lastIndex: (lastIndex += 1) });
+    const second = await startPeer(2, ports, { incarnation: 4, status });
     await second.signal.until(() => second.refusals.length >= 2);
     expect(second.refusals[0]).toEqual({ by: one, reason: 'its disk was wiped', removed: false });
     const diskId = Array.from({ length: 16 }, () => 2);

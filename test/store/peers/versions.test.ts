@@ -9,7 +9,7 @@ describe('two servers of this version', () => {
   test('use the newest version, and tell each other the position of their disk and its earlier runs', async () => {
     const presences: PeerPresence[] = [];
     const [first, second] = await startPair(
-      { standing: () => ({ term: 11, lastIndex: 0 }), lineage: [5, 6] },
+      { status: () => ({ term: 11, lastIndex: 0 }), lineage: [5, 6] },
       {
         acceptPeer: (_, presence) => {
           presences.push(presence);
@@ -20,7 +20,7 @@ describe('two servers of this version', () => {
     await first.signal.until(() => first.up.has(two));
     await second.signal.until(() => second.up.has(one));
     expect([first.versions, second.versions]).toEqual([[9], [9]]);
-    expect(presences[0]).toMatchObject({ standing: { term: 11, lastIndex: 0 }, lineage: [5, 6] });
+    expect(presences[0]).toMatchObject({ status: { term: 11, lastIndex: 0 }, lineage: [5, 6] });
   });
 
   test('can tell each other the longest possible list of runs', async () => {

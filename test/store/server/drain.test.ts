@@ -10,7 +10,7 @@ const ask = (cluster: ServerCluster, at: number, member: number, end = false, wi
   return cluster.answer(agent, agent.send(request), withinMs);
 };
 
-const standingOf = (body: AnswerBody): DrainStanding => {
+const statusOf = (body: AnswerBody): DrainStanding => {
   if (body.kind !== 'drained') throw new Error(`it was answered ${JSON.stringify(body)}`);
   return body.standing;
 };
@@ -34,13 +34,13 @@ describe('a drained server', () => {
       await cluster.time.run(1500);
       const drained = cluster.leader as number;
       cluster.agent(drained);
-      const standing = standingOf(await ask(cluster, asked, drained));
+      const standing = statusOf(await ask(cluster, asked, drained));
       expect(standing).toMatchObject({ member: drained, draining: true, graceMs: 3000 });
       expect(standing.agents).toBeGreaterThanOrEqual(1);
       await cluster.time.run(100);
       expect(standing.leader).toBe(cluster.leader);
       expect(cluster.leader).not.toBe(drained);
-      expect(cluster.door(drained).calls).toEqual(['drain 3000']);
+      expect(cluster.admission(drained).calls).toEqual(['drain 3000']);
       expect(cluster.server(drained).readiness()).toEqual({
         ready: false,
         reasons: ['the server is drained: it accepts no agents'],
@@ -56,7 +56,7 @@ describe('a drained server', () => {
       const cluster = await started(3, { seed });
       await cluster.time.run(1500);
       const [drained, other] = cluster.followers as [number, number];
-      standingOf(await ask(cluster, other, drained));
+      statusOf(await ask(cluster, other, drained));
       cluster.crash(cluster.leader as number);
       expect(await cluster.newLeader()).toBe(other);
       await cluster.time.run(10_000);
@@ -70,7 +70,7 @@ describe('a drained server', () => {
     await cluster.time.run(1500);
     const leader = cluster.leader as number;
     const [drained, behind] = cluster.followers as [number, number];
-    standingOf(await ask(cluster, behind, drained));
+    statusOf(await ask(cluster, behind, drained));
     // The third server lacks entries that the other two have, so it cannot win an election.
     cluster.network.isolate(behind, cluster.ids);
     await write(cluster, leader, 5);
@@ -88,8 +88,8 @@ describe('a drained server', () => {
     await cluster.time.run(1500);
     const leader = cluster.leader as number;
     const [first, second] = cluster.followers as [number, number];
-    standingOf(await ask(cluster, leader, first));
-    standingOf(await ask(cluster, first, leader));
+    statusOf(await ask(cluster, leader, first));
+    statusOf(await ask(cluster, first, leader));
     await cluster.time.until('the one that is left leads', () => cluster.leader === second);
     cluster.crash(second);
     await cluster.time.until('a drained one leads', () => cluster.leader !== undefined, 10_000);
@@ -108,12 +108,12 @@ describe('a drained server', () => {
     await cluster.time.run(1500);
     const leader = cluster.leader as number;
     const [drained, hanging] = cluster.followers as [number, number];
-    standingOf(await ask(cluster, leader, drained));
+    statusOf(await ask(cluster, leader, drained));
     // This server hears the leader, but cannot store new entries because its disk hangs.
     const disk = cluster.disks.get(hanging) as MemoryDisk;
     disk.manual = true;
     await write(cluster, leader, 1);
-    standingOf(await ask(cluster, drained, leader));
+    statusOf(await ask(cluster, drained, leader));
     const agent = cluster.agent(drained);
     agent.open();
     let written = 0;
@@ -131,12 +131,12 @@ describe('a drained server', () => {
     await cluster.time.run(1500);
     const leader = cluster.leader as number;
     const [dead, other] = cluster.followers as [number, number];
-    standingOf(await ask(cluster, leader, other));
+    statusOf(await ask(cluster, leader, other));
     const clock = cluster.clocks.get(dead);
     if (clock) clock.stoppedUntilMs = cluster.time.nowMs + 30_000;
     await cluster.time.run(200);
     // The stopped server was heard a moment ago, so it still seems to be available.
-    expect(standingOf(await ask(cluster, leader, leader))).toMatchObject({ leader, draining: true });
+    expect(statusOf(await ask(cluster, leader, leader))).toMatchObject({ leader, draining: true });
     await cluster.time.run(10_000);
     expect(cluster.leader).toBe(leader);
   });
@@ -145,19 +145,19 @@ describe('a drained server', () => {
     const cluster = await started(3);
     await cluster.time.run(1500);
     const [drained, other] = cluster.followers as [number, number];
-    standingOf(await ask(cluster, other, drained));
-    expect(standingOf(await ask(cluster, other, drained, true))).toMatchObject({
+    statusOf(await ask(cluster, other, drained));
+    expect(statusOf(await ask(cluster, other, drained, true))).toMatchObject({
       draining: false,
       graceMs: 0,
     });
-    expect(cluster.door(drained).calls).toEqual(['drain 3000', 'admit']);
+    expect(cluster.admission(drained).calls).toEqual(['drain 3000', 'admit']);
     expect(cluster.server(drained).readiness().ready).toBe(true);
     expect(await draining(cluster, other)).toEqual([]);
     const agent = cluster.agent(other);
     const transfer = agent.send({ kind: 'transfer_leader', member: drained });
     expect(await cluster.answer(agent, transfer)).toMatchObject({ kind: 'leader_transferred' });
 
-    standingOf(await ask(cluster, drained, other));
+    statusOf(await ask(cluster, drained, other));
     await cluster.stop(other);
     await cluster.start(other);
     await cluster.time.run(2500);
@@ -169,7 +169,7 @@ describe('a drained server', () => {
     const cluster = await started(3);
     await cluster.time.run(1500);
     const [drained, other] = cluster.followers as [number, number];
-    standingOf(await ask(cluster, other, drained));
+    statusOf(await ask(cluster, other, drained));
     expect(await cluster.member(other, drained)).toMatchObject({ reachable: true, draining: true });
     await cluster.stop(drained);
     await cluster.time.run(100);
@@ -181,19 +181,19 @@ describe('a drained server', () => {
   test('stays drained if it cannot listen for agents again, and says why', async () => {
     const cluster = await started(3);
     await cluster.time.run(1500);
-    standingOf(await ask(cluster, 1, 2));
-    cluster.door(2).problem = new Error('the port is taken');
+    statusOf(await ask(cluster, 1, 2));
+    cluster.admission(2).problem = new Error('the port is taken');
     expect(await ask(cluster, 1, 2, true)).toMatchObject(refused('the port is taken'));
     expect(await draining(cluster, 1)).toEqual([2]);
-    cluster.door(2).problem = undefined;
-    expect(standingOf(await ask(cluster, 1, 2, true)).draining).toBe(false);
+    cluster.admission(2).problem = undefined;
+    expect(statusOf(await ask(cluster, 1, 2, true)).draining).toBe(false);
   });
 
   test('never becomes the leader by a transfer, not even if the operator names it', async () => {
     const cluster = await started(3);
     await cluster.time.run(1500);
     const [drained, other] = cluster.followers as [number, number];
-    standingOf(await ask(cluster, other, drained));
+    statusOf(await ask(cluster, other, drained));
     for (const at of cluster.ids) {
       const agent = cluster.agent(at);
       const named = agent.send({ kind: 'transfer_leader', member: drained });
@@ -210,15 +210,15 @@ describe('a drained server', () => {
     await cluster.time.run(1500);
     const leader = cluster.leader as number;
     const [first, second] = cluster.followers as [number, number];
-    standingOf(await ask(cluster, first, first));
-    standingOf(await ask(cluster, first, second));
+    statusOf(await ask(cluster, first, first));
+    statusOf(await ask(cluster, first, second));
     let over = false;
     const drained = cluster.server(leader).drain(2000);
     void drained.then(() => (over = true));
     await cluster.time.run(100);
-    expect(cluster.door(leader).calls).toEqual(['drain 2000']);
+    expect(cluster.admission(leader).calls).toEqual(['drain 2000']);
     expect(over).toBe(false);
-    cluster.door(leader).empty();
+    cluster.admission(leader).empty();
     await cluster.time.until('nobody is left', () => over);
     await cluster.stop(leader);
     expect(await cluster.newLeader()).not.toBe(leader);
@@ -230,8 +230,8 @@ describe('an order to drain', () => {
     const cluster = await started(3);
     await cluster.time.run(1500);
     void cluster.server(2).drain(2000);
-    expect(standingOf(await ask(cluster, 1, 2))).toMatchObject({ draining: true, graceMs: 2000 });
-    expect(cluster.door(2).calls).toEqual(['drain 2000']);
+    expect(statusOf(await ask(cluster, 1, 2))).toMatchObject({ draining: true, graceMs: 2000 });
+    expect(cluster.admission(2).calls).toEqual(['drain 2000']);
   });
 
   test('cannot be taken back if the process is stopping', async () => {
@@ -243,7 +243,7 @@ describe('an order to drain', () => {
       .drain(2000)
       .then(() => (over = true));
     expect(await ask(cluster, 1, 2, true)).toMatchObject(refused('it is stopping'));
-    expect(cluster.door(2).calls).toEqual(['drain 2000']);
+    expect(cluster.admission(2).calls).toEqual(['drain 2000']);
     expect(over).toBe(false);
   });
 
@@ -253,14 +253,14 @@ describe('an order to drain', () => {
     expect(await ask(alone, 1, 1)).toMatchObject(refused('nowhere to go'));
     const cluster = await started(3);
     await cluster.time.run(1500);
-    standingOf(await ask(cluster, 1, 2));
+    statusOf(await ask(cluster, 1, 2));
     await cluster.time.run(200);
     cluster.crash(3);
     await cluster.time.run(6000);
     expect(await ask(cluster, 1, 1)).toMatchObject(refused('nowhere to go'));
     // Server 2 is already drained, so the repeated order succeeds.
-    expect(standingOf(await ask(cluster, 1, 2)).draining).toBe(true);
-    expect(cluster.door(1).calls).toEqual([]);
+    expect(statusOf(await ask(cluster, 1, 2)).draining).toBe(true);
+    expect(cluster.admission(1).calls).toEqual([]);
   });
 
   test('fails for a member that does not exist, and for a server that cannot be reached', async () => {
@@ -288,8 +288,8 @@ describe('an order to drain', () => {
       await cluster.time.run(500);
       expect(agent.answer(request)).toBeUndefined();
       cluster.network.lose(from, to, () => false);
-      expect(standingOf(await cluster.answer(agent, request, 2000)).draining).toBe(true);
-      expect(cluster.door(2).calls).toEqual(['drain 3000']);
+      expect(statusOf(await cluster.answer(agent, request, 2000)).draining).toBe(true);
+      expect(cluster.admission(2).calls).toEqual(['drain 3000']);
     }
   });
 });
@@ -302,7 +302,7 @@ describe('an order to drain that is taken back', () => {
       const agent = cluster.agent(asked);
       const drain = agent.send({ kind: 'drain_server', member: 2, end: false, graceMs: 3000 });
       const end = agent.send({ kind: 'drain_server', member: 2, end: true });
-      expect(standingOf(await cluster.answer(agent, end, 500)).draining).toBe(false);
+      expect(statusOf(await cluster.answer(agent, end, 500)).draining).toBe(false);
       expect(await cluster.answer(agent, drain, 500)).toMatchObject(refused('was ended'));
     }
   });
@@ -331,9 +331,9 @@ describe('a rebalance', () => {
         ],
       },
     });
-    expect(cluster.door(1).moves).toEqual([[{ endpoint: 'wss://s3', agents: 5 }]]);
-    expect(cluster.door(2).moves).toEqual([[{ endpoint: 'wss://s3', agents: 1 }]]);
-    expect(cluster.door(3).calls).toEqual([]);
+    expect(cluster.admission(1).moves).toEqual([[{ endpoint: 'wss://s3', agents: 5 }]]);
+    expect(cluster.admission(2).moves).toEqual([[{ endpoint: 'wss://s3', agents: 1 }]]);
+    expect(cluster.admission(3).calls).toEqual([]);
   });
 
   test('ignores drained and dead servers, and moves no agents if the others have similar numbers', async () => {
@@ -341,7 +341,7 @@ describe('a rebalance', () => {
     for (let count = 0; count < 3; count += 1) cluster.agent(1);
     for (let count = 0; count < 4; count += 1) cluster.agent(2);
     await cluster.time.run(1500);
-    standingOf(await ask(cluster, 1, 3));
+    statusOf(await ask(cluster, 1, 3));
     expect(await rebalance(cluster, 2)).toMatchObject({
       rebalanced: {
         servers: [
@@ -354,6 +354,6 @@ describe('a rebalance', () => {
     cluster.crash(3);
     await cluster.time.run(6000);
     expect(await rebalance(cluster, 1)).toMatchObject({ kind: 'rebalanced' });
-    for (const id of [1, 2]) expect(cluster.door(id).moves).toEqual([]);
+    for (const id of [1, 2]) expect(cluster.admission(id).moves).toEqual([]);
   });
 });

@@ -4,7 +4,7 @@ import { ServerCluster } from './support/server-cluster.ts';
 test('a server tells its gateways for how long it has known no leader', async () => {
   const cluster = await ServerCluster.start({ servers: 3 });
   const [cutOff, other] = cluster.followers as [number, number];
-  const leaderless = (id: number): number => cluster.standing(id).leaderlessMs;
+  const leaderless = (id: number): number => cluster.localStatus(id).leaderlessMs;
   // Gateways are told at the next tick.
   await cluster.time.run(50);
   expect(cluster.ids.map(leaderless)).toEqual([0, 0, 0]);
@@ -23,7 +23,7 @@ test('a server tells its gateways for how long it has known no leader', async ()
 
 test('a server that is cut off says so within an election, and no other one does', async () => {
   const cluster = await ServerCluster.start({ servers: 3 });
-  const cutOff = (): readonly number[] => cluster.ids.filter((id) => cluster.standing(id).cutOff);
+  const cutOff = (): readonly number[] => cluster.ids.filter((id) => cluster.localStatus(id).cutOff);
   await cluster.time.run(50);
   for (const alone of [cluster.followers[0] as number, await cluster.newLeader()]) {
     cluster.network.isolate(alone, cluster.ids);
@@ -42,6 +42,6 @@ test('a server that waits for an election with a majority is not cut off', async
   cluster.crash(await cluster.newLeader(), true);
   for (let step = 0; step < 100; step += 1) {
     await cluster.time.run(50);
-    expect(rest.filter((id) => cluster.standing(id).cutOff)).toEqual([]);
+    expect(rest.filter((id) => cluster.localStatus(id).cutOff)).toEqual([]);
   }
 });

@@ -158,7 +158,7 @@ describe('members that a server does not know yet', () => {
       cluster.server(1).refusePeer(id, {
         incarnation: 2 ** 20,
         diskId: Buffer.alloc(16, id),
-        standing: { term: 0, lastIndex: 0 },
+        status: { term: 0, lastIndex: 0 },
         lineage: [],
         introduction: { name, address: `s${id}:7422` },
       });
@@ -187,7 +187,7 @@ describe('members that a server does not know yet', () => {
       expect(introduce(cluster, 14)).toBeUndefined();
       const { members } = await cluster.list(1);
       expect(members).toMatchObject([1, 2, 3].map((id) => describeMember(id)));
-      expect(cluster.standing(1).identity.endpoints).toHaveLength(3);
+      expect(cluster.localStatus(1).identity.endpoints).toHaveLength(3);
       expect(await cluster.add(1, 4)).toBe(4);
       await cluster.settled(1);
       expect((await cluster.list(1)).members).toHaveLength(4);

@@ -26,7 +26,7 @@ describe('overlapping orders', () => {
     const cluster = await started(3);
     await cluster.time.run(1500);
     await order(cluster, 1, 2, false)();
-    const listens = cluster.door(2).hold();
+    const listens = cluster.admission(2).hold();
     const ended = order(cluster, 1, 2, true);
     await cluster.time.run(50);
     const again = order(cluster, 3, 2, false);
@@ -35,7 +35,7 @@ describe('overlapping orders', () => {
     expect(await again()).toMatchObject({ kind: 'drained', standing: { draining: true } });
     await ended();
     await cluster.time.run(500);
-    expect(cluster.door(2).calls).toEqual(['drain 3000', 'admit', 'drain 3000']);
+    expect(cluster.admission(2).calls).toEqual(['drain 3000', 'admit', 'drain 3000']);
     expect(await draining(cluster, 1)).toEqual([2]);
     expect(cluster.server(2).readiness().ready).toBe(false);
   });
@@ -44,14 +44,14 @@ describe('overlapping orders', () => {
     const cluster = await started(3);
     await cluster.time.run(1500);
     await order(cluster, 1, 2, false)();
-    const listens = cluster.door(2).hold();
+    const listens = cluster.admission(2).hold();
     order(cluster, 1, 2, true);
     await cluster.time.run(50);
     void cluster.server(2).drain(2000);
     await cluster.time.run(50);
     listens();
     await cluster.time.run(500);
-    expect(cluster.door(2).calls.at(-1)).toBe('drain 2000');
+    expect(cluster.admission(2).calls.at(-1)).toBe('drain 2000');
     expect(await draining(cluster, 1)).toEqual([2]);
   });
 
@@ -68,7 +68,7 @@ describe('overlapping orders', () => {
     expect(await end()).toMatchObject({ standing: { draining: false } });
     expect(await drain()).toMatchObject({ kind: 'drained' });
     await cluster.time.run(5000);
-    expect(cluster.door(2).calls).toEqual(['drain 3000', 'admit']);
+    expect(cluster.admission(2).calls).toEqual(['drain 3000', 'admit']);
     expect(await draining(cluster, 1)).toEqual([]);
   });
 });
@@ -101,7 +101,7 @@ describe('the last servers that accept agents', () => {
       if (last.length === 2) expect(refused).toHaveLength(1);
       for (const left of cluster.ids.filter((id) => !drained.includes(id))) {
         expect(cluster.server(left).readiness().ready).toBe(true);
-        expect(cluster.door(left).calls).toEqual(['drain 3000', 'admit']);
+        expect(cluster.admission(left).calls).toEqual(['drain 3000', 'admit']);
       }
       await cluster.time.run(5000);
       expect(await draining(cluster, 1)).toEqual(drained);
@@ -120,7 +120,7 @@ describe('the last servers that accept agents', () => {
     expect(await draining(cluster, 1)).toEqual([1, 2]);
     await cluster.time.run(20_000);
     expect(await draining(cluster, 1)).toEqual([2]);
-    expect(cluster.door(1).calls).toEqual(['drain 3000', 'admit']);
+    expect(cluster.admission(1).calls).toEqual(['drain 3000', 'admit']);
   });
 
   test('are not replaced by a drained server that is cut off itself, since it could not serve agents', async () => {
@@ -129,6 +129,6 @@ describe('the last servers that accept agents', () => {
     await order(cluster, 3, 1, false)();
     cluster.network.isolate(1, cluster.ids);
     await cluster.time.run(40_000);
-    expect(cluster.door(1).calls).toEqual(['drain 3000']);
+    expect(cluster.admission(1).calls).toEqual(['drain 3000']);
   });
 });

@@ -118,8 +118,8 @@ describe('an older copy of a disk', () => {
     expect(cluster.server(leader).refusePeer(back, present)).toMatchObject({
       reason: expect.stringMatching(/older copy/),
     });
-    const standing = { term: last.term, lastIndex: last.index };
-    const next = { ...present, incarnation, lineage: [...present.lineage, present.incarnation], standing };
+    const status = { term: last.term, lastIndex: last.index };
+    const next = { ...present, incarnation, lineage: [...present.lineage, present.incarnation], status };
     expect(cluster.server(leader).refusePeer(back, next)).toBeUndefined();
   });
 
@@ -215,11 +215,11 @@ describe('what a server remembers about a peer', () => {
   test('is forgotten if the peer is not a member and has been silent for a long time', async () => {
     const cluster = await ServerCluster.start({ servers: 1 });
     const introduction = { name: 'server-9', address: 's9:7422' };
-    const standing = { term: 0, lastIndex: 0 };
+    const status = { term: 0, lastIndex: 0 };
     const presence = {
       incarnation: 2 ** 20,
       diskId: Buffer.alloc(16, 9),
-      standing,
+      status,
       lineage: [],
       introduction,
     };

@@ -14,12 +14,12 @@ const setup = () => {
   const memory = new PeerMemory();
   return {
     memory,
-    come: (starts: number, standing = noEntries) =>
+    come: (starts: number, status = noEntries) =>
       memory.refusalOf(peer, undefined, {
         incarnation: incarnationOf(starts),
         diskId,
         lineage: incarnationsBefore(starts),
-        standing,
+        status,
       })?.reason,
     say: (starts: number, term: number, body: MessageBody) =>
       memory.heard(peer, incarnationOf(starts), { from: peer, to: self, term: asTerm(term), ...body }),
@@ -109,7 +109,7 @@ class Rememberer {
 
 describe('the stored memory of a peer', () => {
   const incarnation = incarnationOf(2);
-  const presence = { incarnation, diskId, lineage: [incarnationOf(1)], standing: { term: 3, lastIndex: 10 } };
+  const presence = { incarnation, diskId, lineage: [incarnationOf(1)], status: { term: 3, lastIndex: 10 } };
   const next = { ...presence, incarnation: incarnationOf(3), lineage: [incarnationOf(1), incarnation] };
   const acknowledge = (memory: PeerMemory, by: number, index: number): void =>
     memory.heard(peer, by, { from: peer, to: self, term: asTerm(4), ...accepted(index) });
@@ -122,7 +122,7 @@ describe('the stored memory of a peer', () => {
     expect(server.save()).toEqual(['2/disk', '2/told']);
     server.restart();
     const refused = (lastIndex: number, term = 4) =>
-      server.memory.refusalOf(peer, undefined, { ...next, standing: { term, lastIndex } });
+      server.memory.refusalOf(peer, undefined, { ...next, status: { term, lastIndex } });
     expect(refused(19)).toMatchObject({ outdated: true });
     expect(refused(14, 9)).toMatchObject({ outdated: true });
     expect(refused(20, 3)).toMatchObject({ outdated: true });
@@ -135,7 +135,7 @@ describe('the stored memory of a peer', () => {
       lineage: [incarnationOf(1), incarnation, incarnationOf(3)],
     };
     expect(
-      server.memory.refusalOf(peer, undefined, { ...last, standing: { term: 4, lastIndex: 19 } }),
+      server.memory.refusalOf(peer, undefined, { ...last, status: { term: 4, lastIndex: 19 } }),
     ).toMatchObject({ outdated: true });
   });
 
@@ -149,7 +149,7 @@ describe('the stored memory of a peer', () => {
     acknowledge(server.memory, incarnation, 20);
     acknowledge(server.memory, incarnation, 12);
     expect(server.save()).toEqual([]);
-    server.memory.refusalOf(peer, undefined, { ...next, standing: { term: 4, lastIndex: 20 } });
+    server.memory.refusalOf(peer, undefined, { ...next, status: { term: 4, lastIndex: 20 } });
     // A late message from the run before.
     acknowledge(server.memory, incarnation, 21);
     expect(server.save()).toEqual(['2/disk', '2/told']);
@@ -184,10 +184,10 @@ describe('the stored memory of a peer', () => {
     server.restart();
     server.memory.announced(peer, { incarnation: incarnationOf(3), diskId });
     expect(server.memory.refusalOf(peer, undefined, presence)?.reason).toMatch(/start 3/);
-    const behind = { ...next, standing: { term: 4, lastIndex: 19 } };
+    const behind = { ...next, status: { term: 4, lastIndex: 19 } };
     expect(server.memory.refusalOf(peer, undefined, behind)).toMatchObject({ outdated: true });
     expect(
-      server.memory.refusalOf(peer, undefined, { ...next, standing: { term: 4, lastIndex: 20 } }),
+      server.memory.refusalOf(peer, undefined, { ...next, status: { term: 4, lastIndex: 20 } }),
     ).toBeUndefined();
   });
 
@@ -234,7 +234,7 @@ describe('the earlier runs of a disk', () => {
     incarnation: now,
     diskId,
     lineage,
-    standing: noEntries,
+    status: noEntries,
   });
   const known = (last: number) => ({ incarnation: last, diskId });
   const refused = (last: number | undefined, now: ReturnType<typeof disk>) =>
@@ -267,10 +267,10 @@ describe('the earlier runs of a disk', () => {
     const memory = new PeerMemory();
     memory.refusalOf(peer, known(incarnation(1)), {
       ...disk(incarnation(1), []),
-      standing: { term: 1, lastIndex: 1 },
+      status: { term: 1, lastIndex: 1 },
     });
     memory.heardApplied(peer, incarnation(1), 25);
-    const later = { ...disk(incarnation(2), [incarnation(1)]), standing: { term: 1, lastIndex: 24 } };
+    const later = { ...disk(incarnation(2), [incarnation(1)]), status: { term: 1, lastIndex: 24 } };
     expect(memory.refusalOf(peer, known(incarnation(1)), later)).toMatchObject({ outdated: true });
   });
 
@@ -306,7 +306,7 @@ describe('the earlier runs of a disk', () => {
     expect(come(2)).toMatch(/start 2, but the cluster has seen start 3/);
     const { memory: next } = setup();
     next.announced(peer, { incarnation: incarnationOf(3), diskId });
-    const presence = { incarnation: incarnationOf(5), diskId, standing: { term: 0, lastIndex: 0 } };
+    const presence = { incarnation: incarnationOf(5), diskId, status: { term: 0, lastIndex: 0 } };
     const lineage = [incarnationOf(1), incarnationOf(2), 4 * 2 ** 20 + 1];
     expect(next.refusalOf(peer, undefined, { ...presence, lineage })).toMatchObject({ outdated: false });
     expect(

@@ -2,9 +2,9 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parse, stringify } from 'yaml';
-import { nodeCardKey, writeNodeCard } from '../../../src/orchestration/plans/index.ts';
-import type { NodeCard, OrderResult } from '../../../src/orchestration/plans/index.ts';
-import { cardOf, catalogKey, FakeCluster } from '../../cli/runs/support.ts';
+import { nodeRecordKey, writeNodeRecord } from '../../../src/orchestration/plans/index.ts';
+import type { NodeRecord, OrderResult } from '../../../src/orchestration/plans/index.ts';
+import { nodeRecordOf, catalogKey, FakeCluster } from '../../cli/runs/support.ts';
 import { runCommand, temporaryDirectory } from '../../cli/support/command.ts';
 import { outputLines, wordsOf, type Step } from './format.ts';
 
@@ -74,8 +74,8 @@ export class Session {
   }
 
   #addNode(node: string, fields: string): void {
-    const card = cardOf({ catalogKey, ...(parse(fields) as Partial<NodeCard> | null) });
-    this.#cluster.resolve(nodeCardKey(node), writeNodeCard(card));
+    const nodeRecord = nodeRecordOf({ catalogKey, ...(parse(fields) as Partial<NodeRecord> | null) });
+    this.#cluster.resolve(nodeRecordKey(node), writeNodeRecord(nodeRecord));
   }
 
   #setAnswer(node: string, fields: string): void {

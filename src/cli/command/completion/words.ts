@@ -17,7 +17,7 @@ const wordsOf = ({ name, choices }: OutlinedValue): NextWords =>
     ? { words: [], files: isPath(name) }
     : { words: choices.map((word) => ({ word, description: '' })), files: false };
 
-interface Standing {
+interface Position {
   readonly command: OutlinedCommand;
   /** How many arguments the command has already. */
   readonly arguments: number;
@@ -28,31 +28,31 @@ interface Standing {
   readonly ended: boolean;
 }
 
-const after = (standing: Standing, word: string): Standing => {
-  const { command, awaiting, used, ended } = standing;
+const after = (position: Position, word: string): Position => {
+  const { command, awaiting, used, ended } = position;
   if (awaiting !== undefined) {
-    if (!awaiting.value.variadic) return { ...standing, awaiting: undefined };
+    if (!awaiting.value.variadic) return { ...position, awaiting: undefined };
     // A list of values ends with the next option.
-    return word.startsWith('-') ? after({ ...standing, awaiting: undefined }, word) : standing;
+    return word.startsWith('-') ? after({ ...position, awaiting: undefined }, word) : position;
   }
-  if (ended) return { ...standing, arguments: standing.arguments + 1 };
-  if (word === '--') return { ...standing, ended: true };
+  if (ended) return { ...position, arguments: position.arguments + 1 };
+  if (word === '--') return { ...position, ended: true };
   if (word.startsWith('-')) {
     const option = command.options.find(({ names }) => names.includes(word));
-    if (option === undefined) return standing;
+    if (option === undefined) return position;
     return {
-      ...standing,
+      ...position,
       awaiting: option.value.name === '' ? undefined : option,
       used: new Set([...used, option]),
     };
   }
   const inner = command.commands.find(({ name }) => name === word);
-  if (inner !== undefined && standing.arguments === 0)
-    return { ...standing, command: inner, used: new Set() };
-  return { ...standing, arguments: standing.arguments + 1 };
+  if (inner !== undefined && position.arguments === 0)
+    return { ...position, command: inner, used: new Set() };
+  return { ...position, arguments: position.arguments + 1 };
 };
 
-const optionsAfter = ({ command, used }: Standing): NextWords => ({
+const optionsAfter = ({ command, used }: Position): NextWords => ({
   words: [
     ...command.options
       .filter((option) => !used.has(option) || option.repeats)
@@ -62,7 +62,7 @@ const optionsAfter = ({ command, used }: Standing): NextWords => ({
   files: false,
 });
 
-const operandsAfter = ({ command, arguments: count }: Standing): NextWords => {
+const operandsAfter = ({ command, arguments: count }: Position): NextWords => {
   const subcommands =
     count === 0 ? command.commands.map(({ name, description }) => ({ word: name, description })) : [];
   const argument = command.arguments[count] ?? command.arguments.find(({ variadic }) => variadic);
@@ -74,23 +74,23 @@ const operandsAfter = ({ command, arguments: count }: Standing): NextWords => {
 const nextWords = (program: OutlinedCommand, line: readonly string[]): NextWords => {
   // bash makes three words of --profile=file.
   const words = line.flatMap((word, at) => (word === '=' ? (at === line.length - 1 ? [''] : []) : [word]));
-  const start: Standing = {
+  const start: Position = {
     command: program,
     arguments: 0,
     awaiting: undefined,
     used: new Set(),
     ended: false,
   };
-  const standing = words.slice(0, -1).reduce(after, start);
+  const position = words.slice(0, -1).reduce(after, start);
   const begun = words.at(-1) ?? '';
-  const { awaiting, ended } = standing;
+  const { awaiting, ended } = position;
   // A list of values ends with the next option.
   const isOption = begun.startsWith('-') && !ended && (awaiting === undefined || awaiting.value.variadic);
   const all = isOption
-    ? optionsAfter(standing)
+    ? optionsAfter(position)
     : awaiting !== undefined
       ? wordsOf(awaiting.value)
-      : operandsAfter(standing);
+      : operandsAfter(position);
   return { ...all, words: all.words.filter(({ word }) => word.startsWith(begun)) };
 };
 

@@ -122,9 +122,9 @@ const stuckWaits = async (
   const report = await reportOf(client, { pattern: '**', awaits, records, nodes, timeoutMs });
   const stuck = new Set<string>();
   let sinceMs = nowMs;
-  for (const { isVain, troubleSinceMs, waiters } of report)
+  for (const { isStalled, troubleSinceMs, waiters } of report)
     for (const waiter of waiters) {
-      if (!isVain || !waiter.isVain) continue;
+      if (!isStalled || !waiter.isStalled) continue;
       // A wait is listed once for each key that it misses.
       stuck.add(`${waiter.record} ${waiter.index}`);
       sinceMs = Math.min(sinceMs, Math.max(troubleSinceMs, waiter.sinceMs));

@@ -5,9 +5,9 @@ import { LongList } from './long-list.tsx';
 import { Status } from './signs.tsx';
 import { plural, Span, ToNode } from './texts.tsx';
 
-const drawWaiter = ({ who, node, place, run, server, sinceMs, isVain }: Waiter): JSX.Element => (
+const drawWaiter = ({ who, node, place, run, server, sinceMs, isStalled }: Waiter): JSX.Element => (
   <div class="line">
-    <Status sign={isVain ? 'bad' : 'waiting'}>{isVain ? 'Stuck' : 'Waiting'}</Status>
+    <Status sign={isStalled ? 'bad' : 'waiting'}>{isStalled ? 'Stuck' : 'Waiting'}</Status>
     <span class="name">{node === who ? <ToNode node={node} /> : <bdi>{who}</bdi>}</span>
     <span class="detail">
       {place !== undefined && (

@@ -104,13 +104,13 @@ const Parts = ({ view }: { readonly view: NodeView }): JSX.Element => (
 );
 
 const WaitText = ({
-  wait: { place, keys, pattern, sinceMs, story, advice, isVain },
+  wait: { place, keys, pattern, sinceMs, story, advice, isStalled },
 }: {
   readonly wait: NodeWait;
 }): JSX.Element => (
   <div class="entry">
     <p class="what">
-      <Status sign={isVain ? 'bad' : 'waiting'}>{isVain ? 'Stuck' : 'Waiting'}</Status>
+      <Status sign={isStalled ? 'bad' : 'waiting'}>{isStalled ? 'Stuck' : 'Waiting'}</Status>
       <span class="since">
         for <Span sinceMs={sinceMs} />
       </span>
@@ -132,7 +132,7 @@ const WaitText = ({
         ))}
       </ul>
       <p>{story}</p>
-      {isVain && <p>{advice}</p>}
+      {isStalled && <p>{advice}</p>}
     </div>
   </div>
 );

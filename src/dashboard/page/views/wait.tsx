@@ -15,14 +15,14 @@ export function WaitPage({ waitKey }: { readonly waitKey: string }): JSX.Element
   const shown = useTopic({ kind: 'wait', key: waitKey, window });
   return (
     <Showing shown={shown} title={waitKey}>
-      {({ key, story, advice, isVain, waiters, actions, ...way }) => (
+      {({ key, story, advice, isStalled, waiters, actions, ...way }) => (
         <>
           <header class="summary">
             <p class="above">
               {story === undefined ? (
                 <Status sign="good">Resolved</Status>
               ) : (
-                <Status sign={isVain ? 'bad' : 'waiting'}>{isVain ? 'Stuck' : 'Waiting'}</Status>
+                <Status sign={isStalled ? 'bad' : 'waiting'}>{isStalled ? 'Stuck' : 'Waiting'}</Status>
               )}
             </p>
             <Heading title={key}>

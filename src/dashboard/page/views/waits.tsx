@@ -10,10 +10,10 @@ import { Status } from '../parts/signs.tsx';
 import { Key, plural, Some, Span, To } from '../parts/texts.tsx';
 import { firstWindow } from '../state/row-heights.ts';
 
-const drawMissing = ({ what, key, story, isVain, sinceMs, waiters }: MissingKey): JSX.Element => (
+const drawMissing = ({ what, key, story, isStalled, sinceMs, waiters }: MissingKey): JSX.Element => (
   <article class="entry">
     <p class="what">
-      <Status sign={isVain ? 'bad' : 'waiting'}>{isVain ? 'Stuck' : 'Waiting'}</Status>
+      <Status sign={isStalled ? 'bad' : 'waiting'}>{isStalled ? 'Stuck' : 'Waiting'}</Status>
       <span class="since">
         for <Span sinceMs={sinceMs} />
       </span>
@@ -41,15 +41,15 @@ export function WaitsPage({ filter }: { readonly filter: string }): JSX.Element 
   const shown = useTopic({ kind: 'waits', filter, window });
   return (
     <Showing shown={shown} title="Waits">
-      {({ missing, vain, unseen }) => (
+      {({ missing, stalled, unseen }) => (
         <>
           <header class="summary">
             <Heading title="Waits">Waits</Heading>
             <p>
               {plural(missing.total, 'missing value')}
-              {vain > 0 && (
+              {stalled > 0 && (
                 <>
-                  , <strong>{vain.toLocaleString('en')} stuck</strong>
+                  , <strong>{stalled.toLocaleString('en')} stuck</strong>
                 </>
               )}
             </p>

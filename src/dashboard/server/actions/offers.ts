@@ -3,7 +3,7 @@ import type { MemberStatus } from '../../../client/index.ts';
 import { canRepeat } from '../../../orchestration/operations/index.ts';
 import {
   approvalKey,
-  nodeCardKey,
+  nodeRecordKey,
   orderKey,
   planOfWork,
   planResultKey,
@@ -103,9 +103,13 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
     command: command('acl', 'restore', principal),
     isFinal: false,
   });
-  const rerun = (node: string, plans: PlansPicture, cards: NodeFacts['cards']): readonly Action[] => {
+  const rerun = (
+    node: string,
+    plans: PlansPicture,
+    nodeRecords: NodeFacts['nodeRecords'],
+  ): readonly Action[] => {
     const last = lastWorkOf(plans, node);
-    if (last === undefined || !canRepeat([last.step], cards) || !mayRun('rerun', [node])) return [];
+    if (last === undefined || !canRepeat([last.step], nodeRecords) || !mayRun('rerun', [node])) return [];
     const { run, step } = last;
     return [
       {
@@ -118,9 +122,10 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
       },
     ];
   };
-  const runAgents = (nodes: readonly string[], cards: NodeFacts['cards']): readonly Action[] => {
+  const runAgents = (nodes: readonly string[], nodeRecords: NodeFacts['nodeRecords']): readonly Action[] => {
     if (nodes.length > nodesRunMax || !mayRun('run', nodes)) return [];
-    if (unfitNodesProblem(planOfWork('run', agentWork, nodes, {}).steps, cards) !== undefined) return [];
+    if (unfitNodesProblem(planOfWork('run', agentWork, nodes, {}).steps, nodeRecords) !== undefined)
+      return [];
     const names = rangesText(nodes);
     return [
       {
@@ -134,11 +139,11 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
   };
   return {
     revoked: rights.revoked,
-    toRun: (nodes, plans, { runs, cards }) => {
+    toRun: (nodes, plans, { runs, nodeRecords }) => {
       const [only] = nodes;
       const isOrdered = nodes.length === 1 && only !== undefined && isLastRunOrdered(only, plans, runs);
-      const again = isOrdered ? rerun(only, plans, cards) : [];
-      return again.length > 0 ? again : runAgents(nodes, cards);
+      const again = isOrdered ? rerun(only, plans, nodeRecords) : [];
+      return again.length > 0 ? again : runAgents(nodes, nodeRecords);
     },
     forServer: (member, others) => {
       const { id, name, draining, connections } = member;
@@ -166,7 +171,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
       ];
     },
     toForget: (node) =>
-      rights.may('delete', connectionKey(node)) && rights.may('delete', nodeCardKey(node))
+      rights.may('delete', connectionKey(node)) && rights.may('delete', nodeRecordKey(node))
         ? [
             {
               request: { name: 'forget', node },
@@ -190,14 +195,14 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
             },
           ]
         : [],
-    forNode: (node, principal, plans, { cards }) => {
+    forNode: (node, principal, plans, { nodeRecords }) => {
       const mayRevoke = principal !== undefined && rights.may('acl.change');
       return [
-        ...rerun(node, plans, cards),
+        ...rerun(node, plans, nodeRecords),
         ...(mayRevoke ? [rights.revoked.has(principal) ? restore(principal) : revoke(principal)] : []),
       ];
     },
-    forPlanRun: ({ facts, title, startedBy, isResumable }, { cards }) => {
+    forPlanRun: ({ facts, title, startedBy, isResumable }, { nodeRecords }) => {
       const { plan, id, result, run } = facts;
       if (result === undefined)
         return rights.may('resolve', planResultKey(plan, id))
@@ -213,7 +218,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
           : [];
       const { steps } = run.plan;
       const nodes = new Set(steps.flatMap(({ targets }) => targets));
-      if (!isResumable() || !canRepeat(steps, cards) || !mayRun(plan, nodes)) return [];
+      if (!isResumable() || !canRepeat(steps, nodeRecords) || !mayRun(plan, nodes)) return [];
       return [
         {
           request: { name: 'resume', plan, run: id },

@@ -11,7 +11,7 @@ import {
 import { nodeRun, TurnLines, type RunOutcome } from '../../../orchestration/waits/index.ts';
 import {
   connectionsPattern,
-  nodeCardKey,
+  nodeRecordKey,
   nodeOfKey,
   nodePartOf,
   ordersOfNodePattern,
@@ -25,9 +25,9 @@ import {
   withNode,
 } from '../../../protocol/keys/index.ts';
 import { namedKeys, readWaitingRecord } from '../../../protocol/waiting/index.ts';
-import { readNodeCard, RunRecords, type FurtherFacts } from '../../../orchestration/plans/index.ts';
+import { readNodeRecord, RunRecords, type FurtherFacts } from '../../../orchestration/plans/index.ts';
 import type {
-  CardFact,
+  NodeRecordFact,
   Facts,
   LeaderFact,
   NodeFacts,
@@ -98,7 +98,7 @@ export class ClusterFacts implements Facts {
   readonly #signal: AbortSignal;
   readonly #records = new Map<string, RecordFact>();
   readonly #runs = new Map<string, Map<string, RunFact>>();
-  readonly #cards = new Map<string, CardFact>();
+  readonly #nodeRecords = new Map<string, NodeRecordFact>();
   readonly #planRuns = new Map<string, PlanRunFact>();
   /** By what the viewer calls them. */
   readonly #followed: ReadonlyMap<string, FollowState>;
@@ -143,7 +143,7 @@ export class ClusterFacts implements Facts {
       near: new Map(),
       matching: new Map(),
     };
-    this.#nodes = { runs: this.#runs, cards: this.#cards, connections: new Map() };
+    this.#nodes = { runs: this.#runs, nodeRecords: this.#nodeRecords, connections: new Map() };
     const follow = <Fact>(
       pattern: string,
       read: (future: Future) => Fact | undefined,
@@ -161,7 +161,10 @@ export class ClusterFacts implements Facts {
         'orders',
         follow(ordersOfNodePattern('*'), planPartOf, (key, future) => this.#putPlanPart(key, future)),
       ],
-      ['relays', follow(nodeCardKey('*'), cardOf, (key, card) => this.#putCard(key, card))],
+      [
+        'relays',
+        follow(nodeRecordKey('*'), nodeRecordOf, (key, nodeRecord) => this.#putNodeRecord(key, nodeRecord)),
+      ],
     ]);
     this.#followedIncidents = new FollowedKeys({
       client,
@@ -287,8 +290,8 @@ export class ClusterFacts implements Facts {
     this.#nodes = { ...this.#nodes };
   }
 
-  #putCard(key: string, card: CardFact | undefined): void {
-    put(this.#cards, nodeOfKey(key) ?? '', card);
+  #putNodeRecord(key: string, nodeRecord: NodeRecordFact | undefined): void {
+    put(this.#nodeRecords, nodeOfKey(key) ?? '', nodeRecord);
     this.#nodes = { ...this.#nodes };
   }
 
@@ -504,7 +507,7 @@ const recordOf = ({ key, revision, producer, value, changedAtMs }: Future): Reco
 const planPartOf = (future: Future): Future | undefined =>
   runPartOf(future.key) === undefined ? undefined : future;
 
-const cardOf = ({ value, changedAtMs }: Future): CardFact | undefined => {
-  const read = value === undefined ? undefined : readNodeCard(value);
+const nodeRecordOf = ({ value, changedAtMs }: Future): NodeRecordFact | undefined => {
+  const read = value === undefined ? undefined : readNodeRecord(value);
   return read?.ok === true ? { ...read.value, writtenAtMs: changedAtMs } : undefined;
 };

@@ -3,7 +3,7 @@ import type { ClusterStatus, Future, OpenAwait, SilentServer } from '../../../cl
 import type { NodeRun, StoredRecord, TurnLines } from '../../../orchestration/waits/index.ts';
 import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';
 import type { HistoryFacts } from '../history/recorder.ts';
-import type { FurtherFacts, NodeCard, RunRecords } from '../../../orchestration/plans/index.ts';
+import type { FurtherFacts, NodeRecord, RunRecords } from '../../../orchestration/plans/index.ts';
 
 export interface RecordFact {
   readonly stored: StoredRecord;
@@ -36,14 +36,14 @@ export interface WaitFacts {
   readonly matching: ReadonlyMap<string, readonly Future[]>;
 }
 
-export interface CardFact extends NodeCard {
+export interface NodeRecordFact extends NodeRecord {
   readonly writtenAtMs: number;
 }
 
 export interface NodeFacts {
   /** By node, and then by the run's id. */
   readonly runs: ReadonlyMap<string, ReadonlyMap<string, RunFact>>;
-  readonly cards: ReadonlyMap<string, CardFact>;
+  readonly nodeRecords: ReadonlyMap<string, NodeRecordFact>;
   /** What tells whether the relay of a node is connected, by node. */
   readonly connections: ReadonlyMap<string, Future>;
 }
@@ -69,7 +69,7 @@ export interface Facts {
   readonly nodes: NodeFacts;
   readonly plans: PlanFacts;
   readonly schedules: { readonly known: readonly KnownSchedule[] };
-  /** What nodes can be chosen by, beside their cards. */
+  /** What nodes can be chosen by, beside their node records. */
   readonly further: FurtherFacts;
   readonly status: ClusterStatus | undefined;
   /** The latest first, since the dashboard has begun to look. */

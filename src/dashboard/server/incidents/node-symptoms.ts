@@ -51,8 +51,8 @@ export const nodeSymptoms = (parts: Parts): readonly Symptom[] => [
 const awayNodes = ({ nodes, waits, plans, facts, offers }: Parts): readonly Symptom[] => {
   /** By whom the missing values would come, and whether the symptom of the wait says already that the node is away. */
   const awaited = new Map(
-    waits.causes.flatMap(({ missing: { cause, isVain, node } }) =>
-      isVain && node !== undefined ? [[node, cause === 'gone'] as const] : [],
+    waits.causes.flatMap(({ missing: { cause, isStalled, node } }) =>
+      isStalled && node !== undefined ? [[node, cause === 'gone'] as const] : [],
     ),
   );
   const away = nodes.sorted.filter(

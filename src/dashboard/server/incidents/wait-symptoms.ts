@@ -15,7 +15,7 @@ type Parts = Pick<Picture, 'facts' | 'waits' | 'nodes' | 'plans' | 'offers'>;
 const youngestMs = 5000;
 
 export const isTrouble = ({ missing }: WaitCause, nowMs: number): boolean =>
-  missing.isVain && nowMs - missing.troubleSinceMs >= youngestMs;
+  missing.isStalled && nowMs - missing.troubleSinceMs >= youngestMs;
 
 export const waitSymptoms = (parts: Parts): readonly Symptom[] => {
   const { waits, facts } = parts;

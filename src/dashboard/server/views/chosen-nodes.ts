@@ -9,8 +9,8 @@ export const chosenNodes = (
 ): ReadonlySet<string> | string | undefined => {
   if (!/[\s=*,({]/.test(filter.trim())) return undefined;
   const known = nodes.sorted.map(({ node }): KnownNode => {
-    const card = facts.nodes.cards.get(node);
-    return { name: node, ...(card !== undefined && { card }) };
+    const nodeRecord = facts.nodes.nodeRecords.get(node);
+    return { name: node, ...(nodeRecord !== undefined && { nodeRecord }) };
   });
   const selected = selectNodes(filter, known, facts.further);
   if (selected.ok) return new Set(selected.nodes);

@@ -24,7 +24,7 @@ export const nodesPicture = (
   { nodes, waits, nowMs }: Pick<Facts, 'nodes' | 'waits' | 'nowMs'>,
   before?: NodesPicture,
 ): NodesPicture => {
-  const { runs, cards, connections } = nodes;
+  const { runs, nodeRecords, connections } = nodes;
   const waiting = new Map<string, StoredRecord>();
   for (const { stored } of waits.records.values()) {
     const node = nodeOfKey(stored.key) ?? '';
@@ -32,13 +32,13 @@ export const nodesPicture = (
   }
   const heard = heardOf(waits);
   const stateNow = (node: string): NodeState => {
-    const card = cards.get(node);
+    const nodeRecord = nodeRecords.get(node);
     const connection = connections.get(node);
     const told = heard.get(node);
     const facts = {
       node,
       runs: runsOf(node, runs.get(node), waiting),
-      ...(card !== undefined && { card }),
+      ...(nodeRecord !== undefined && { nodeRecord }),
       ...(connection !== undefined && { connection }),
       ...(told !== undefined && { heard: told }),
     };
@@ -46,9 +46,9 @@ export const nodesPicture = (
     const wasMadeOf = earlier === undefined ? undefined : madeOf.get(earlier);
     // With an own schedule, a node can be away just because time has passed.
     const isSame =
-      card?.ownSchedule === undefined &&
+      nodeRecord?.ownSchedule === undefined &&
       wasMadeOf?.runs === facts.runs &&
-      wasMadeOf.card === card &&
+      wasMadeOf.nodeRecord === nodeRecord &&
       wasMadeOf.connection === connection &&
       JSON.stringify(wasMadeOf.heard) === JSON.stringify(told);
     if (earlier !== undefined && isSame) return earlier;
@@ -60,10 +60,10 @@ export const nodesPicture = (
   const add = (node: string): void => {
     if (!byName.has(node)) byName.set(node, stateNow(node));
   };
-  const isKnown = (node: string): boolean => runs.has(node) || cards.has(node) || connections.has(node);
+  const isKnown = (node: string): boolean => runs.has(node) || nodeRecords.has(node) || connections.has(node);
   // Sorting takes little time if nearly everything is in its place.
   for (const { node } of before?.sorted ?? []) if (isKnown(node)) add(node);
-  for (const known of [runs, cards, connections]) for (const node of known.keys()) add(node);
+  for (const known of [runs, nodeRecords, connections]) for (const node of known.keys()) add(node);
   return { byName, sorted: [...byName.values()].sort(byTrouble) };
 };
 

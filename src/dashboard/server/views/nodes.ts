@@ -47,13 +47,13 @@ export const nodesView = (
   return {
     kind: 'nodes',
     nodes: rowsOf(shown, window, ({ node, tone, status, detail, sinceMs }) => {
-      const vain = status === 'waiting' ? vainWaitOf(waits, node) : undefined;
+      const stalled = status === 'waiting' ? stalledWaitOf(waits, node) : undefined;
       return {
         id: node,
         node,
-        tone: vain === undefined ? tone : 'bad',
+        tone: stalled === undefined ? tone : 'bad',
         status,
-        detail: vain?.story ?? detail,
+        detail: stalled?.story ?? detail,
         ...(sinceMs !== undefined && { sinceMs }),
       };
     }),
@@ -63,8 +63,8 @@ export const nodesView = (
 };
 
 /** What the node waits for although nobody is at work on it. */
-const vainWaitOf = ({ byNode }: Picture['waits'], node: string): MissingKey | undefined =>
-  byNode.get(node)?.find(({ waiter, missing }) => waiter.isVain && missing.isVain)?.missing;
+const stalledWaitOf = ({ byNode }: Picture['waits'], node: string): MissingKey | undefined =>
+  byNode.get(node)?.find(({ waiter, missing }) => waiter.isStalled && missing.isStalled)?.missing;
 
 export const nodeView = (picture: Picture, { node }: { readonly node: string }): ViewOf<'node'> => {
   const state = picture.nodes.byName.get(node);
@@ -76,7 +76,7 @@ export const nodeView = (picture: Picture, { node }: { readonly node: string }):
     kind: 'node',
     node,
     isKnown: state !== undefined || waits.length > 0,
-    tone: waits.some(({ isVain }) => isVain)
+    tone: waits.some(({ isStalled }) => isStalled)
       ? 'bad'
       : (state?.tone ?? (waits.length > 0 ? 'waiting' : 'off')),
     status: state?.status ?? (waits.length > 0 ? 'waiting' : 'unknown'),
@@ -122,7 +122,7 @@ const nodeWaits = ({ waits }: Picture, node: string): readonly NodeWait[] => {
       sinceMs,
       story: missing.story,
       advice: missing.advice,
-      isVain: waiter.isVain && missing.isVain,
+      isStalled: waiter.isStalled && missing.isStalled,
     });
   }
   return [...rows.values()];
@@ -212,7 +212,7 @@ const factsOf = (
   principal: string | undefined,
   latest: NodeRun | undefined,
 ): readonly { readonly name: string; readonly text: string }[] => {
-  const card = facts.nodes.cards.get(node);
+  const nodeRecord = facts.nodes.nodeRecords.get(node);
   const server = waits.byNode.get(node)?.find(({ waiter }) => waiter.open !== undefined)?.waiter.open?.server;
   const catalog = latest?.outcome?.['catalog'];
   const environment =
@@ -220,19 +220,22 @@ const factsOf = (
       ? catalog.environment
       : undefined;
   return [
-    ...(card === undefined
+    ...(nodeRecord === undefined
       ? []
       : [
           {
             name: 'Relay',
             text:
-              card.ownSchedule === undefined
-                ? card.version
+              nodeRecord.ownSchedule === undefined
+                ? nodeRecord.version
                 : 'none (the Puppet agent runs on its own schedule)',
           },
-          { name: 'Accepted orders', text: card.takes.length === 0 ? 'none' : card.takes.join(', ') },
-          ...Object.entries(card.variables).map(([name, text]) => ({ name, text })),
-          ...Object.entries(card.facts ?? {}).map(([name, text]) => ({ name: `facts.${name}`, text })),
+          {
+            name: 'Accepted orders',
+            text: nodeRecord.takes.length === 0 ? 'none' : nodeRecord.takes.join(', '),
+          },
+          ...Object.entries(nodeRecord.variables).map(([name, text]) => ({ name, text })),
+          ...Object.entries(nodeRecord.facts ?? {}).map(([name, text]) => ({ name: `facts.${name}`, text })),
         ]),
     ...(principal !== undefined && offers.revoked.has(principal)
       ? [{ name: 'Access', text: 'revoked' }]

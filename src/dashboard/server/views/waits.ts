@@ -40,7 +40,7 @@ export const waitsView = (
   return {
     kind: 'waits',
     missing: rowsOf(shown, window, missingRow),
-    vain: shown.filter(({ isVain }) => isVain).length,
+    stalled: shown.filter(({ isStalled }) => isStalled).length,
     unseen: facts.unseen,
   };
 };
@@ -51,14 +51,14 @@ export const underHeading = (story: string, key: string): string => {
   return text.charAt(0).toUpperCase() + text.slice(1);
 };
 
-const missingRow = ({ key, story, isVain, waiters }: MissingKey): MissingRow => {
+const missingRow = ({ key, story, isStalled, waiters }: MissingKey): MissingRow => {
   const [first] = waiters;
   return {
     id: key,
     what: key,
     ...(first?.wait.kind === 'sets' && { key }),
     story: underHeading(story, key),
-    isVain,
+    isStalled,
     sinceMs: first?.sinceMs ?? 0,
     waiters: namesOf(waiters.map(({ principal }) => nameOf(principal))),
   };
@@ -78,7 +78,7 @@ export const waitView = (
       story: underHeading(missing?.story ?? text, key),
       ...(missing !== undefined && { advice: missing.advice }),
     }),
-    isVain: missing?.isVain === true,
+    isStalled: missing?.isStalled === true,
     ...chainOf(story, (one) => facts.waits.states.has(one)),
     waiters: waitersOf(missing, window),
     actions: [],
@@ -89,7 +89,7 @@ export const waitersOf = (missing: MissingKey | undefined, window: Window): Rows
   rowsOf(missing?.waiters ?? [], window, (waiter, place) => waiterRow(waiter, place));
 
 const waiterRow = (
-  { principal, wait, run, open, sinceMs, isVain, record, index }: JudgedWaiter,
+  { principal, wait, run, open, sinceMs, isStalled, record, index }: JudgedWaiter,
   place: number,
 ): Waiter => {
   const at = placeText(wait);
@@ -101,7 +101,7 @@ const waiterRow = (
     ...(run !== undefined && { run }),
     ...(open !== undefined && { server: open.server }),
     sinceMs,
-    isVain,
+    isStalled,
   };
 };
 

@@ -2,7 +2,7 @@
 import { visible } from '../../../lib/text/index.ts';
 import {
   namedMax,
-  nodeCardKey,
+  nodeRecordKey,
   nodesIn,
   ownScheduleText,
   recordsOf,
@@ -14,7 +14,7 @@ import { OrchestrationError } from '../errors.ts';
 import { listAll } from '../reads.ts';
 
 export const knownNodes = async (client: StoreClient, timeoutMs: number): Promise<readonly KnownNode[]> =>
-  nodesIn(await listAll(client, nodeCardKey('*'), { timeoutMs, values: true }));
+  nodesIn(await listAll(client, nodeRecordKey('*'), { timeoutMs, values: true }));
 
 export const refuseUnfitNodes = ({ steps }: Plan, nodes: readonly KnownNode[]): void => {
   const problem = unfitNodesProblem(steps, recordsOf(nodes));
@@ -28,10 +28,10 @@ export const scheduleLines = (
   nowMs: number,
 ): readonly string[] => {
   const targets = new Set(steps.flatMap((step) => step.targets));
-  const lines = nodes.flatMap(({ name, card }) =>
-    card?.ownSchedule === undefined || !targets.has(name)
+  const lines = nodes.flatMap(({ name, nodeRecord }) =>
+    nodeRecord?.ownSchedule === undefined || !targets.has(name)
       ? []
-      : [visible(ownScheduleText(name, card.ownSchedule, nowMs))],
+      : [visible(ownScheduleText(name, nodeRecord.ownSchedule, nowMs))],
   );
   const more = lines.length - namedMax;
   return more > 0 ? [...lines.slice(0, namedMax), `and likewise ${more} more nodes`] : lines;

@@ -4,17 +4,17 @@ import type { NodeRun } from '../../waits/index.ts';
 import { clusterTime } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
-import { whyInVain } from '../waits/stuck-runs.ts';
+import { whyStalled } from '../waits/stuck-runs.ts';
 import { waitingRecords } from '../waits/wait-facts.ts';
 import { readRuns, replacedFor } from './node-runs.ts';
 import type { ReplacedValue } from './node-runs.ts';
 import { nodeStates } from './node-states.ts';
-import type { CardedState } from './node-states.ts';
+import type { RecordedState } from './node-states.ts';
 import { selectAmong, selectAmongAll } from './selection.ts';
 
 export interface NodeList {
   /** Nodes in trouble come first. */
-  readonly states: readonly CardedState[];
+  readonly states: readonly RecordedState[];
   readonly nowMs: number;
 }
 
@@ -31,8 +31,8 @@ export const listNodes = async (
   const selected = selectors.length === 0 ? [...all.keys()] : await selectAmong(context, selectors, known);
   const found = selected.flatMap((node) => all.get(node) ?? []);
   const latest = found.flatMap(({ runs }) => runs.slice(0, 1));
-  const reasons = await whyInVain(client, latest, { timeoutMs, nowMs });
-  const states = found.map((state): CardedState => {
+  const reasons = await whyStalled(client, latest, { timeoutMs, nowMs });
+  const states = found.map((state): RecordedState => {
     const [run] = state.runs;
     const why = run && reasons.get(run);
     return why === undefined || state.status !== 'waiting' ? state : { ...state, tone: 'bad', detail: why };
@@ -62,7 +62,7 @@ export const listNodeRuns = async (
       'not_found',
       `no Puppet runs found for ${selectors.join(', ')}: only those that use the futurestore module are recorded`,
     );
-  const reasons = await whyInVain(client, found, { timeoutMs, nowMs: await clusterTime(context) });
+  const reasons = await whyStalled(client, found, { timeoutMs, nowMs: await clusterTime(context) });
   const runs = found.map((run) => ({ ...run, detail: reasons.get(run) ?? run.detail }));
   return { runs, replaced: await replacedFor(client, runs, timeoutMs) };
 };

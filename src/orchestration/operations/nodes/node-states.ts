@@ -2,14 +2,14 @@
 import type { Future } from '../../../protocol/index.ts';
 import {
   connectionKey,
-  nodeCardKey,
+  nodeRecordKey,
   nodeOfKey,
   ordersOfRunPattern,
   planRunKey,
   runsPattern,
 } from '../../../protocol/keys/index.ts';
-import { readNodeCard, readRunFacts, workLeftOf } from '../../plans/index.ts';
-import type { NodeCard } from '../../plans/index.ts';
+import { readNodeRecord, readRunFacts, workLeftOf } from '../../plans/index.ts';
+import type { NodeRecord } from '../../plans/index.ts';
 import { nodeState } from '../../waits/index.ts';
 import type { Heard, KnownNodes, NodeRun, NodeState, StoredRecord } from '../../waits/index.ts';
 import type { StoreReader } from '../context.ts';
@@ -54,14 +54,14 @@ const heardOf = (futures: readonly Future[]): ReadonlyMap<string, Heard> =>
   );
 
 /** Undefined if this version can't read it. */
-const cardOf = ({ value }: Future): NodeCard | undefined => {
-  const read = value === undefined ? undefined : readNodeCard(value);
+const nodeRecordOf = ({ value }: Future): NodeRecord | undefined => {
+  const read = value === undefined ? undefined : readNodeRecord(value);
   return read?.ok === true ? read.value : undefined;
 };
 
-/** What the command `nodes` and plans choose nodes by is on the card. */
-export interface CardedState extends NodeState {
-  readonly card?: NodeCard;
+/** What the command `nodes` and plans choose nodes by is on the node record. */
+export interface RecordedState extends NodeState {
+  readonly nodeRecord?: NodeRecord;
 }
 
 /** By name. `pattern`: one segment, `*` for all nodes. Whatever may not be listed is left out. */
@@ -69,33 +69,33 @@ export const nodeStates = async (
   client: StoreReader,
   pattern: string,
   { timeoutMs, nowMs, records, outcomes = false }: NodeStatesOptions,
-): Promise<ReadonlyMap<string, CardedState>> => {
-  const [cards, connections, runs] = await Promise.all([
-    listAll(client, nodeCardKey(pattern), { timeoutMs, values: true }),
+): Promise<ReadonlyMap<string, RecordedState>> => {
+  const [nodeRecords, connections, runs] = await Promise.all([
+    listAll(client, nodeRecordKey(pattern), { timeoutMs, values: true }),
     listAll(client, connectionKey(pattern), { timeoutMs }),
     listAll(client, runsPattern.replace('*', pattern), { timeoutMs, values: outcomes }),
   ]);
-  // The card of a node that is gone for a week has expired.
-  const present = cards.filter(({ state }) => state === 'resolved');
-  const cardBy = new Map(present.map((future) => [nodeOf(future.key), future]));
+  // The node record of a node that is gone for a week has expired.
+  const present = nodeRecords.filter(({ state }) => state === 'resolved');
+  const nodeRecordBy = new Map(present.map((future) => [nodeOf(future.key), future]));
   const connectionBy = new Map(connections.map((future) => [nodeOf(future.key), future]));
   const runsBy = byNode(runsIn(runs, records));
   const heardBy = heardOf(runs);
-  const names = new Set([...cardBy.keys(), ...connectionBy.keys(), ...runsBy.keys()]);
+  const names = new Set([...nodeRecordBy.keys(), ...connectionBy.keys(), ...runsBy.keys()]);
   return new Map(
     [...names].map((node) => {
-      const told = cardBy.get(node);
-      const card = told && cardOf(told);
+      const told = nodeRecordBy.get(node);
+      const nodeRecord = told && nodeRecordOf(told);
       const connection = connectionBy.get(node);
       const heard = heardBy.get(node);
       const facts = {
         node,
         runs: runsBy.get(node) ?? [],
-        ...(told !== undefined && { card: { ...card, writtenAtMs: told.changedAtMs } }),
+        ...(told !== undefined && { nodeRecord: { ...nodeRecord, writtenAtMs: told.changedAtMs } }),
         ...(connection !== undefined && { connection }),
         ...(heard !== undefined && { heard }),
       };
-      return [node, { ...nodeState(facts, nowMs), ...(card !== undefined && { card }) }] as const;
+      return [node, { ...nodeState(facts, nowMs), ...(nodeRecord !== undefined && { nodeRecord }) }] as const;
     }),
   );
 };

@@ -53,7 +53,9 @@ export const questionsOf = (
   nodes: readonly KnownNode[],
   isKnown: (step: string, node: string) => boolean,
 ): readonly Question[] => {
-  const served = new Set(nodes.filter(({ card }) => card?.classes === 'server').map(({ name }) => name));
+  const served = new Set(
+    nodes.filter(({ nodeRecord }) => nodeRecord?.classes === 'server').map(({ name }) => name),
+  );
   return steps.flatMap(({ name: step, work, check, targets }) =>
     targets.flatMap((node) => {
       if (!served.has(node) || isKnown(step, node)) return [];

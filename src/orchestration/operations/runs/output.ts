@@ -67,12 +67,14 @@ const nodesWithOutput = async (
   selectors: readonly string[],
 ): Promise<ReadonlySet<string>> => {
   const targets = [...new Set(steps.flatMap((step) => step.targets))];
-  const cards = new Map(
+  const nodeRecords = new Map(
     (await knownNodes(context.client, context.timeoutMs)).map((node) => [node.name, node]),
   );
-  const nodes = targets.map((name) => cards.get(name) ?? { name });
+  const nodes = targets.map((name) => nodeRecords.get(name) ?? { name });
   const chosen = selectors.length === 0 ? targets : await selectAmong(context, selectors, nodes);
-  const plain = new Set(chosen.filter((node) => cards.get(node)?.card?.ownSchedule !== undefined));
+  const plain = new Set(
+    chosen.filter((node) => nodeRecords.get(node)?.nodeRecord?.ownSchedule !== undefined),
+  );
   if (plain.size > 0) {
     const why = `no output is available from ${namesOf(plain)} without a relay: see the reports in PuppetDB`;
     if (plain.size === chosen.length) throw new OrchestrationError('not_found', why);

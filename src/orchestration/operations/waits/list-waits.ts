@@ -53,8 +53,8 @@ const missingFor = (nodes: readonly string[], report: readonly MissingKey[]): re
     .filter(({ waiters }) => waiters.length > 0);
 };
 
-/** For runs that wait in vain: why. By the key of their waiting record. */
-export const vainRecords = async (
+/** The cause for each stalled run, by the key of their waiting record. */
+export const stalledRecords = async (
   client: StoreReader,
   records: readonly DatedRecord[],
   nodes: KnownNodes,
@@ -65,9 +65,9 @@ export const vainRecords = async (
   const report = await reportOf(client, { pattern: '**', awaits: [], records, nodes, timeoutMs });
   // The most urgent one comes first.
   for (const missing of report)
-    if (missing.isVain)
-      for (const { record, isVain } of missing.waiters)
-        if (isVain && !found.has(record)) found.set(record, missing);
+    if (missing.isStalled)
+      for (const { record, isStalled } of missing.waiters)
+        if (isStalled && !found.has(record)) found.set(record, missing);
   return found;
 };
 

@@ -4,11 +4,11 @@ import type { NodeRun } from '../../waits/index.ts';
 import type { StoreClient } from '../context.ts';
 import { runOf } from '../nodes/node-runs.ts';
 import { nodesAtWork, nodesBehind } from '../nodes/node-states.ts';
-import { vainRecords } from './list-waits.ts';
+import { stalledRecords } from './list-waits.ts';
 import { waitingRecords } from './wait-facts.ts';
 
-/** For each run that waits in vain: why the value doesn't come, and what to do. */
-export const whyInVain = async (
+/** For each stalled run: why the value doesn't come, and what to do. */
+export const whyStalled = async (
   client: StoreClient,
   runs: readonly NodeRun[],
   { timeoutMs, nowMs }: { readonly timeoutMs: number; readonly nowMs: number },
@@ -20,11 +20,11 @@ export const whyInVain = async (
   // Those of other nodes tell why a value doesn't come.
   const records = await waitingRecords(client, timeoutMs);
   const nodes = await nodesAtWork(client, nodesBehind([], records), { timeoutMs, nowMs, records });
-  const vain = await vainRecords(client, records, nodes, timeoutMs);
+  const stalled = await stalledRecords(client, records, nodes, timeoutMs);
   return new Map(
     records.flatMap((stored) => {
       const run = waiting.get(runOf(stored));
-      const missing = vain.get(stored.key);
+      const missing = stalled.get(stored.key);
       if (run === undefined || missing === undefined) return [];
       const { story, advice } = missing;
       return [[run, `stuck: ${story}. ${advice}`] as const];

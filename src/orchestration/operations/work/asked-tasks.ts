@@ -32,7 +32,9 @@ export const askTasks = async (
 type Asking = Pick<OperationContext, 'client' | 'timeoutMs'>;
 
 export const takersOf = ({ nodes, known }: Targets, kind: 'task' | 'script'): readonly string[] => {
-  const taking = new Set(known.filter(({ card }) => card?.takes.includes(kind)).map(({ name }) => name));
+  const taking = new Set(
+    known.filter(({ nodeRecord }) => nodeRecord?.takes.includes(kind)).map(({ name }) => name),
+  );
   return nodes.filter((node) => taking.has(node));
 };
 
@@ -45,10 +47,10 @@ export const patchOfOlderRelays = async (
   asked: Targets,
 ): Promise<TaskDescription | undefined> => {
   const older = asked.known.filter(
-    ({ card }) =>
-      card?.knows !== undefined &&
-      card.runsOwnPatch !== true &&
-      (!card.takes.includes('script') || card.signed?.includes('script') === true),
+    ({ nodeRecord }) =>
+      nodeRecord?.knows !== undefined &&
+      nodeRecord.runsOwnPatch !== true &&
+      (!nodeRecord.takes.includes('script') || nodeRecord.signed?.includes('script') === true),
   );
   const found = await taskOfNodes(context, patchTask, { ...asked, known: older });
   return typeof found === 'string' ? undefined : found;

@@ -33,10 +33,10 @@ export const catalogWork = async (
       })),
     ),
   });
-  const cards = new Map(known.map(({ name, card }) => [name, card]));
+  const nodeRecords = new Map(known.map(({ name, nodeRecord }) => [name, nodeRecord]));
   const keys = new Map<string, CatalogKey>();
   for (const node of nodes) {
-    const key = cards.get(node)?.catalogKey;
+    const key = nodeRecords.get(node)?.catalogKey;
     if (key !== undefined) keys.set(node, key);
   }
   const without = new Set(nodes.filter((node) => !keys.has(node)));

@@ -31,7 +31,7 @@ const withoutCertificates: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * For the certificates of these nodes. If one of them is missing, because a relay is older for example, the keys on the cards of the nodes
+ * For the certificates of these nodes. If one of them is missing, because a relay is older for example, the keys on the node records of the nodes
  * have to do. `keys`: by node.
  */
 export const encryptFor = async (

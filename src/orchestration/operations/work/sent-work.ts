@@ -45,15 +45,16 @@ export const sendLuggage = async <Work extends ScriptWork | TaskWork>(
   { files, modes, secrets = {} }: Luggage,
   { nodes, known }: Targets,
 ): Promise<Work> => {
-  const cards = new Map(known.map(({ name, card }) => [name, card]));
+  const nodeRecords = new Map(known.map(({ name, nodeRecord }) => [name, nodeRecord]));
   // Whoever takes no such orders at all is told so by `refuseUnfitNodes`.
-  if (nodes.some((node) => cards.get(node)?.takes.includes(work.kind) !== true)) return work;
-  const areSent = work.kind === 'script' || nodes.some((node) => cards.get(node)?.takes.includes('script'));
+  if (nodes.some((node) => nodeRecords.get(node)?.takes.includes(work.kind) !== true)) return work;
+  const areSent =
+    work.kind === 'script' || nodes.some((node) => nodeRecords.get(node)?.takes.includes('script'));
   const hasSecrets = Object.keys(secrets).length > 0;
   if (!areSent && !hasSecrets) return work;
   const keys = new Map<string, CatalogKey>();
   for (const node of nodes) {
-    const key = cards.get(node)?.catalogKey;
+    const key = nodeRecords.get(node)?.catalogKey;
     if (key !== undefined) keys.set(node, key);
   }
   const without = new Set(nodes.filter((node) => !keys.has(node)));

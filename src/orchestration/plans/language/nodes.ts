@@ -1,6 +1,6 @@
 /** Evaluates selectors: chooses nodes by name, by variables, facts and classes, or by group. */
 import { factValues, isFactKnown } from '../facts.ts';
-import type { NodeCard } from '../node-card.ts';
+import type { NodeRecord } from '../node-record.ts';
 import { advice, knownNames, listed, shown } from './problems.ts';
 import { isExclusion, parseItems } from './selection.ts';
 import type { Item, Selection } from './selection.ts';
@@ -8,13 +8,13 @@ import type { Item, Selection } from './selection.ts';
 export interface KnownNode {
   readonly name: string;
   /** Absent if the node has no relay. */
-  readonly card?: NodeCard;
+  readonly nodeRecord?: NodeRecord;
 }
 
 /** Where nobody can say which nodes there are: each text stands for itself, a pattern too. For plans that are only looked at. */
 export const nodesAsNamed: readonly KnownNode[] = [];
 
-/** What is not on the cards of nodes. It is fetched only if somebody chooses by it. */
+/** What is not on the node records of nodes. It is fetched only if somebody chooses by it. */
 export interface FurtherFacts {
   /** By name: whom each group has, in the words of whoever has set it. */
   readonly groups?: ReadonlyMap<string, readonly string[]> | undefined;
@@ -155,7 +155,9 @@ class Selector {
   /** While relays are updated, a fact chooses only the nodes with a new one. Nobody may take these for all. */
   get warning(): string | undefined {
     if (this.#doubt !== undefined) return this.#doubt;
-    const silent = this.#nodes.filter(({ card }) => card !== undefined && card.facts === undefined);
+    const silent = this.#nodes.filter(
+      ({ nodeRecord }) => nodeRecord !== undefined && nodeRecord.facts === undefined,
+    );
     if (!this.#asksForFacts || silent.length === 0) return undefined;
     return `${someOf(silent.map(({ name }) => name))} cannot be selected by facts: update the relay there`;
   }
@@ -240,7 +242,7 @@ class Selector {
     const found = this.#of(selection);
     if (this.wanted.size > 0) return [];
     if (found.size > 0 && this.problems.length === before) return sorted(found);
-    // Otherwise a node could join a group by a variable on its card.
+    // Otherwise a node could join a group by a variable on its node record.
     const asOneValue = this.#groupsAsked === groupsAsked ? this.#asOneValue(text) : undefined;
     if (asOneValue !== undefined) {
       this.problems.length = before;
@@ -258,7 +260,7 @@ class Selector {
   #asOneValue(text: string): readonly string[] | undefined {
     const [variable = '', value] = text.trim().split(/=(.*)/s, 2);
     if (value === undefined || /\s/.test(variable)) return undefined;
-    const found = this.#nodes.filter(({ card }) => ownValue(card?.variables, variable) === value);
+    const found = this.#nodes.filter(({ nodeRecord }) => ownValue(nodeRecord?.variables, variable) === value);
     return found.length === 0 ? undefined : sorted(found.map(({ name }) => name));
   }
 
@@ -335,16 +337,16 @@ class Selector {
 
   #equal(subject: string, value: string): Names {
     if (subject.startsWith(factPrefix)) return this.#withFact(subject.slice(factPrefix.length), value);
-    const found = this.#having((card) => ownValue(card.variables, subject), value);
+    const found = this.#having((nodeRecord) => ownValue(nodeRecord.variables, subject), value);
     // Variables were there first, and can have these names, too.
     if (subject === 'group') return this.#inGroup(value, found);
     if (subject === 'class') return this.#withClass(value, found);
     if (found.size > 0) return found;
     return this.#nobody(() => {
-      const variables = this.#values((card) => Object.keys(card.variables));
-      const facts = this.#values((card) => Object.keys(card.facts ?? {}));
+      const variables = this.#values((nodeRecord) => Object.keys(nodeRecord.variables));
+      const facts = this.#values((nodeRecord) => Object.keys(nodeRecord.facts ?? {}));
       if (variables.includes(subject)) {
-        const values = this.#values((card) => ownValue(card.variables, subject) ?? []);
+        const values = this.#values((nodeRecord) => ownValue(nodeRecord.variables, subject) ?? []);
         return `no node has ${shown(`${subject}=${value}`)}: ${advice(value, values)}`;
       }
       const hint = facts.includes(subject)
@@ -356,18 +358,18 @@ class Selector {
 
   #withFact(name: string, value: string): Names {
     this.#asksForFacts = true;
-    for (const { name: node, card } of this.#nodes)
-      if (card === undefined || !isFactKnown(card, name)) this.#untold.add(node);
-    const found = this.#having((card) => factValues(card, name), value);
+    for (const { name: node, nodeRecord } of this.#nodes)
+      if (nodeRecord === undefined || !isFactKnown(nodeRecord, name)) this.#untold.add(node);
+    const found = this.#having((nodeRecord) => factValues(nodeRecord, name), value);
     if (found.size > 0) return found;
-    const values = this.#values((card) => factValues(card, name));
-    const known = this.#values((card) => Object.keys(card.facts ?? {}));
+    const values = this.#values((nodeRecord) => factValues(nodeRecord, name));
+    const known = this.#values((nodeRecord) => Object.keys(nodeRecord.facts ?? {}));
     const part = values.length === 0 ? known.find((leaf) => leaf.startsWith(`${name}.`)) : undefined;
     if (part !== undefined)
       return this.#nobody(
         () => `the fact ${shown(name)} is a hash: name one of its keys, such as ${shown(factPrefix + part)}`,
       );
-    if (values.length === 0 && !this.#nodes.some(({ card }) => card?.lacks?.includes(name)))
+    if (values.length === 0 && !this.#nodes.some(({ nodeRecord }) => nodeRecord?.lacks?.includes(name)))
       return this.#nobody(
         () =>
           `no relay reports the fact ${shown(name)}: ${advice(name, known)}. The setting "facts" in a relay's profile lists the facts that it reports`,
@@ -432,15 +434,24 @@ class Selector {
     return noNames;
   }
 
-  #having(valuesOf: (card: NodeCard) => string | readonly string[] | undefined, wanted: string): Names {
+  #having(
+    valuesOf: (nodeRecord: NodeRecord) => string | readonly string[] | undefined,
+    wanted: string,
+  ): Names {
     const isWanted = matcher(wanted);
-    const found = this.#nodes.filter(({ card }) => [(card && valuesOf(card)) ?? []].flat().some(isWanted));
+    const found = this.#nodes.filter(({ nodeRecord }) =>
+      [(nodeRecord && valuesOf(nodeRecord)) ?? []].flat().some(isWanted),
+    );
     return new Set(found.map(({ name }) => name));
   }
 
   /** Each one once, for advice. */
-  #values(valuesOf: (card: NodeCard) => string | readonly string[]): readonly string[] {
-    return [...new Set(this.#nodes.flatMap(({ card }) => (card === undefined ? [] : valuesOf(card))))];
+  #values(valuesOf: (nodeRecord: NodeRecord) => string | readonly string[]): readonly string[] {
+    return [
+      ...new Set(
+        this.#nodes.flatMap(({ nodeRecord }) => (nodeRecord === undefined ? [] : valuesOf(nodeRecord))),
+      ),
+    ];
   }
 
   #want(wanted: Wanted): Names {

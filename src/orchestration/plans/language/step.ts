@@ -3,7 +3,7 @@ import { formatDuration } from '../../../protocol/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import { defaultBeginWithinMs, defaultTimeoutMs } from '../default-limits.ts';
 import { takesMembersDown } from '../engine/rolling.ts';
-import { knowsKind } from '../node-card.ts';
+import { knowsKind } from '../node-record.ts';
 import type { Check, Comparison, Condition, GivenValue, Step, StepTurn } from '../plan.ts';
 import { settingNames, settingsUsedBy, type ProgramSettings, type Work } from '../work.ts';
 import { stepKeywords } from './keywords.ts';
@@ -269,10 +269,10 @@ const refuseOthers = (
   targets: readonly string[],
   nodes: readonly KnownNode[],
 ): void => {
-  const cards = new Map(nodes.map(({ name, card }) => [name, card]));
+  const nodeRecords = new Map(nodes.map(({ name, nodeRecord }) => [name, nodeRecord]));
   const few = 5;
   for (const setting of new Set(works.flatMap(settingsUsedBy))) {
-    const older = targets.filter((name) => cards.get(name)?.knows?.includes(setting) === false);
+    const older = targets.filter((name) => nodeRecords.get(name)?.knows?.includes(setting) === false);
     const others = older.length > few ? ` and ${older.length - few} more` : '';
     if (older.length > 0)
       step.problem(
@@ -280,10 +280,10 @@ const refuseOthers = (
       );
   }
   for (const kind of new Set(works.map((work) => work.kind))) {
-    const refusing = targets.filter((name) => cards.get(name)?.takes.includes(kind) === false);
+    const refusing = targets.filter((name) => nodeRecords.get(name)?.takes.includes(kind) === false);
     if (refusing.length === 0) continue;
     const others = refusing.length > few ? ` and ${refusing.length - few} more` : '';
-    const isOld = refusing.some((name) => !knowsKind(cards.get(name), kind));
+    const isOld = refusing.some((name) => !knowsKind(nodeRecords.get(name), kind));
     step.problem(
       `${listed(refusing.slice(0, few))}${others} would refuse this step: ${isOld ? 'update the relay, which is too old for it, and ' : ''}add ${kind} to orders.take in the relay's profile`,
     );

@@ -5,7 +5,7 @@ import { list, object, optional, text } from '../../../protocol/schemas/index.ts
 import type { Read } from '../../../protocol/schemas/index.ts';
 import type { KnownNode } from '../language/nodes.ts';
 import { readJson, written } from './json.ts';
-import { readNodeCard } from './node-cards.ts';
+import { readNodeRecord } from './node-records.ts';
 
 export interface Group {
   /** Each one as it could stand on a command line: a name, a pattern, or words such as `role=web and not db1`. */
@@ -62,12 +62,12 @@ export const groupsIn = (futures: readonly Stored[]): ReadonlyMap<string, readon
 export const classesIn = (futures: readonly Stored[]): ReadonlyMap<string, readonly string[]> =>
   byName(futures, nodeOfKey, readClasses);
 
-/** All nodes, from the futures of their cards. Those that are gone have one that has expired. One that this version can't read counts as none. */
-export const nodesIn = (cards: readonly (Stored & Pick<Future, 'state'>)[]): readonly KnownNode[] =>
-  cards
+/** All nodes, from the futures of their node records. Those that are gone have one that has expired. One that this version can't read counts as none. */
+export const nodesIn = (nodeRecords: readonly (Stored & Pick<Future, 'state'>)[]): readonly KnownNode[] =>
+  nodeRecords
     .filter(({ state }) => state !== 'expired')
     .map(({ key, value }) => {
       const name = nodeOfKey(key) ?? '';
-      const card = value && readNodeCard(value);
-      return card?.ok === true ? { name, card: card.value } : { name };
+      const nodeRecord = value && readNodeRecord(value);
+      return nodeRecord?.ok === true ? { name, nodeRecord: nodeRecord.value } : { name };
     });

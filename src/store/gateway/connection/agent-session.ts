@@ -3,7 +3,7 @@ import type { ErrorCode } from '../../../protocol/index.ts';
 import { firstSessionNumber, flights } from './requests-in-flight.ts';
 
 /** What is known about the session, as far as the log has told. */
-export type SessionStanding =
+export type SessionStatus =
   | { readonly kind: 'none' }
   /** It is not known yet whether the session was opened or resumed. */
   | { readonly kind: 'opening' }
@@ -50,7 +50,7 @@ export class AgentSession {
   }
 
   /** `isOpening`: there is no answer to the request that opens it yet. */
-  standing(isOpening: boolean): SessionStanding {
+  status(isOpening: boolean): SessionStatus {
     if (this.#toDetach === undefined) return { kind: 'none' };
     const isInDoubt = isOpening || this.#id === undefined;
     return isInDoubt ? { kind: 'opening' } : { kind: 'opened', session: this.#toDetach };

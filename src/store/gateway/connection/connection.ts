@@ -7,9 +7,9 @@ import { FuturestoreError, closeCodes, reasonWithRetryAfter } from '../../../pro
 import type { Failure, FrameCodec, Goaway, ReceivedClientFrame } from '../../../protocol/index.ts';
 import { readsLess } from '../../../protocol/scopes/index.ts';
 import type { Scope } from '../../../protocol/scopes/index.ts';
-import type { ConnectionEvent, ConnectionId, ServerStanding } from '../../server/index.ts';
+import type { ConnectionEvent, ConnectionId, LocalStatus } from '../../server/index.ts';
 import type { AccessInForce } from '../access/access.ts';
-import type { SessionStanding } from './agent-session.ts';
+import type { SessionStatus } from './agent-session.ts';
 import { Audit } from '../access/audit.ts';
 import { closeReason } from './close-reason.ts';
 import { Authentication } from '../identity/authentication.ts';
@@ -35,7 +35,7 @@ export interface ConnectionOwner extends RequestsOwner {
   /** The policies and revocations that are in force. */
   readonly access: AccessInForce;
   /** What the server last reported about itself. */
-  readonly standing: ServerStanding;
+  readonly status: LocalStatus;
   /** The agent has been identified. The gateway then calls `become`, or closes the connection. */
   identified(connection: AgentConnection, identity: Identity): void;
   /** So much is unsent that the connection must be checked every second, until `relieved`. */
@@ -144,8 +144,8 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     return this.#greeting.isDone;
   }
 
-  get serverStanding(): ServerStanding {
-    return this.#owner.standing;
+  get localStatus(): LocalStatus {
+    return this.#owner.status;
   }
 
   get limits(): ConnectionLimits {
@@ -191,8 +191,8 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     if (this.#greeting.admitted()) this.later(() => this.#greeting.release());
   }
 
-  get standing(): SessionStanding {
-    return this.#requests.sessionStanding;
+  get status(): SessionStatus {
+    return this.#requests.sessionStatus;
   }
 
   /** Sets the agent's identity and rights, the first time and whenever they change. */

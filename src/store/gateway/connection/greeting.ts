@@ -4,7 +4,7 @@
  */
 import { closeCodes } from '../../../protocol/index.ts';
 import type { Hello, ReceivedClientFrame } from '../../../protocol/index.ts';
-import type { ConnectionId, ServerStanding } from '../../server/index.ts';
+import type { ConnectionId, LocalStatus } from '../../server/index.ts';
 import type { Authentication } from '../identity/authentication.ts';
 import type { GatewaySetup } from '../settings.ts';
 import type { AgentStream, AgentWebSocket } from '../sockets/listener.ts';
@@ -18,7 +18,7 @@ export interface GreetingOwner {
   readonly level: number;
   readonly ended: boolean;
   /** What the server last reported about itself. */
-  readonly serverStanding: ServerStanding;
+  readonly localStatus: LocalStatus;
   /** The limits that policies set for the agent. */
   readonly limits: ConnectionLimits;
   /** Whether the connection may go on, as policies and revocations are now. */
@@ -193,9 +193,9 @@ export class Greeting {
   #welcome({ clientName, clientVersion }: Hello): void {
     this.#clientName = clientName;
     const { setup, owner, authentication, outbox, remote } = this.#parts;
-    const { id, level, limits, serverStanding } = owner;
+    const { id, level, limits, localStatus } = owner;
     const { principal } = authentication;
-    const welcome = welcomeOf(setup, serverStanding, authentication, level, limits);
+    const welcome = welcomeOf(setup, localStatus, authentication, level, limits);
     outbox.sendNow({ welcome, answers: [], pushes: [] });
     setup.logger.info(
       { connection: id, principal, client: clientName, version: clientVersion, remote },

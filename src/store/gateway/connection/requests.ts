@@ -15,7 +15,7 @@ import type {
 } from '../../server/index.ts';
 import { checkDocument, revokesItself, type CheckedDocument } from '../access/access.ts';
 import { AgentSession } from './agent-session.ts';
-import type { SessionStanding } from './agent-session.ts';
+import type { SessionStatus } from './agent-session.ts';
 import { searchWithin, subscribeWithin } from '../access/search-range.ts';
 import type { Audit } from '../access/audit.ts';
 import type { Authentication } from '../identity/authentication.ts';
@@ -110,8 +110,8 @@ export class Requests {
     return this.#rebalance !== undefined;
   }
 
-  get sessionStanding(): SessionStanding {
-    return this.#session.standing(this.#inFlight.isOpening);
+  get sessionStatus(): SessionStatus {
+    return this.#session.status(this.#inFlight.isOpening);
   }
 
   get requestsInFlightMax(): number {

@@ -1,7 +1,7 @@
 /** The first message to an agent: which server this is, which principal the agent is, and its limits. */
 import { limits as protocolLimits, protocolLevel } from '../../../protocol/index.ts';
 import type { Welcome } from '../../../protocol/index.ts';
-import type { ServerStanding } from '../../server/index.ts';
+import type { LocalStatus } from '../../server/index.ts';
 import type { Authentication } from '../identity/authentication.ts';
 import type { GatewaySetup } from '../settings.ts';
 import { serverLevelSince, variablesSince } from './client-levels.ts';
@@ -13,7 +13,7 @@ export interface ConnectionLimits {
 
 export const welcomeOf = (
   { limits, advertise }: GatewaySetup,
-  { identity, revision }: ServerStanding,
+  { identity, revision }: LocalStatus,
   { principal, identity: client }: Pick<Authentication, 'principal' | 'identity'>,
   clientLevel: number,
   { requestsInFlightMax, subscriptionsMax }: ConnectionLimits,

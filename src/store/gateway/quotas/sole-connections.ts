@@ -48,17 +48,17 @@ const isOlder = (
   { session, agoMs, newerThan }: OpenedSession,
   nowMs: number,
 ): boolean => {
-  const { standing } = connection;
-  switch (standing.kind) {
+  const { status } = connection;
+  switch (status.kind) {
     // Its own session will be opened later in the log.
     case 'opening':
       return false;
     // The same session means the same agent, on a new connection.
     case 'opened':
-      return standing.session !== session && (newerThan === undefined || standing.session === newerThan);
+      return status.session !== session && (newerThan === undefined || status.session === newerThan);
     case 'none':
       return newerThan === undefined && connection.acceptedAtMs < nowMs - agoMs;
     default:
-      return standing satisfies never;
+      return status satisfies never;
   }
 };

@@ -184,7 +184,7 @@ export class TlsListener implements AgentListener {
       minVersion: 'TLSv1.3',
       sessionTimeout: ticketLifetimeSeconds,
       // By default Node.js derives it from the process's arguments, and other servers could not resume the session.
-      sessionIdContext: sessionContextOf(this.#setup.port.standing.identity.clusterId),
+      sessionIdContext: sessionContextOf(this.#setup.port.status.identity.clusterId),
       ...(this.#ticketKeys && { ticketKeys: this.#ticketKeys }),
     };
   }

@@ -295,7 +295,7 @@ const startLink = (
   const worker = startThread({
     place,
     ...shared,
-    standing: port.standing,
+    status: port.status,
     policies: policies.document,
     gateway,
     limits: {

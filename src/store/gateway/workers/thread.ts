@@ -3,7 +3,7 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { Counts } from '../../../lib/collections/index.ts';
 import { compilePolicies } from '../../../protocol/scopes/index.ts';
 import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
-import type { GatewayEvent, ServerStanding } from '../../server/index.ts';
+import type { GatewayEvent, LocalStatus } from '../../server/index.ts';
 import { RemoteServer, toGateway, toServer } from '../../threads/index.ts';
 import type { Item, ThreadPort } from '../../threads/index.ts';
 import { createGateway } from '../gateway.ts';
@@ -36,7 +36,7 @@ export interface GatewayThreadData {
   readonly sockets: SharedArrayBuffer;
   /** The shared counters for the memory of principals. */
   readonly principalMemory: SharedArrayBuffer;
-  readonly standing: ServerStanding;
+  readonly status: LocalStatus;
   readonly policies: PolicyDocument;
   readonly gateway: ThreadListenOptions;
   readonly limits: Partial<GatewayLimits>;
@@ -165,13 +165,13 @@ class GatewayThread {
   readonly #clock: GatewayClock;
   readonly #leaderlessMs: number;
   /** As the server last reported it. */
-  #lastStanding: ServerStanding;
+  #lastStatus: LocalStatus;
   #heardAtMs: number;
   #silent = false;
   #stopWatching: (() => void) | undefined;
 
   constructor(port: ThreadPort, data: GatewayThreadData, logger: GatewayLogger, clock: GatewayClock) {
-    this.#lastStanding = data.standing;
+    this.#lastStatus = data.status;
     this.#clock = clock;
     this.#heardAtMs = clock.nowMs();
     this.#leaderlessMs = { ...gatewayLimits, ...data.limits }.leaderlessMs;
@@ -184,7 +184,7 @@ class GatewayThread {
       port: {
         submit: (requests) => server.submit(requests),
         notify: (notices) => server.notify(notices),
-        standing: data.standing,
+        status: data.status,
       },
       limits: data.limits,
       clock,
@@ -206,7 +206,7 @@ class GatewayThread {
 
   #deliver(events: readonly GatewayEvent[]): void {
     this.#heard();
-    for (const event of events) if (event.kind === 'standing') this.#lastStanding = event.standing;
+    for (const event of events) if (event.kind === 'status') this.#lastStatus = event.status;
     this.#gateway.deliver(events);
   }
 
@@ -274,16 +274,14 @@ class GatewayThread {
     const silentMs = this.#clock.nowMs() - this.#heardAtMs;
     if (this.#silent || silentMs < this.#leaderlessMs) return;
     this.#silent = true;
-    this.#gateway.deliver([
-      { kind: 'standing', standing: { ...this.#lastStanding, leaderlessMs: silentMs } },
-    ]);
+    this.#gateway.deliver([{ kind: 'status', status: { ...this.#lastStatus, leaderlessMs: silentMs } }]);
   }
 
   #heard(): void {
     this.#heardAtMs = this.#clock.nowMs();
     if (!this.#silent) return;
     this.#silent = false;
-    this.#gateway.deliver([{ kind: 'standing', standing: this.#lastStanding }]);
+    this.#gateway.deliver([{ kind: 'status', status: this.#lastStatus }]);
   }
 }
 

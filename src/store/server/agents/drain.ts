@@ -12,7 +12,7 @@ import type { Raft, SoftState } from '../../raft/index.ts';
 import type { Environment, Logger } from '../environment.ts';
 import type { Leadership } from '../members/leadership.ts';
 import type { Membership } from '../members/membership.ts';
-import type { AgentsDoor } from '../port.ts';
+import type { AgentAdmission } from '../port.ts';
 import type { PeerStatuses } from '../members/peer-statuses.ts';
 import { WorkLog } from '../work-log.ts';
 
@@ -31,7 +31,7 @@ const graceMsPerAgent = 10;
 /** The grace for this many agents, if the operator names none. */
 export const departureGraceMs = (agents: number): number => graceMsMin + agents * graceMsPerAgent;
 
-const nobody: AgentsDoor = {
+const nobody: AgentAdmission = {
   drain: () => Promise.resolve(),
   admit: () => Promise.resolve(),
   sendAway: () => Promise.resolve(0),
@@ -60,7 +60,7 @@ const endedAgain = 'the drain was ended before a leader was found';
 
 export interface DrainOptions {
   readonly self: { readonly id: number };
-  readonly agentsDoor?: AgentsDoor;
+  readonly agentAdmission?: AgentAdmission;
   readonly raft: Raft;
   readonly soft: () => SoftState;
   readonly leadership: Leadership;
@@ -90,7 +90,7 @@ interface Asked {
 
 export class Drain {
   readonly #options: DrainOptions;
-  readonly #door: AgentsDoor;
+  readonly #admission: AgentAdmission;
   /** undefined if the server is not drained. */
   #graceMs: number | undefined;
   #leaving: WorkLog | undefined;
@@ -105,12 +105,12 @@ export class Drain {
   #aloneSinceMs: number | undefined;
   #asked: Asked[] = [];
   #handsOverUntilMs = -Infinity;
-  /** Calls of the door, one after the other. None is made from within a call of a gateway. */
-  #doorWork = Promise.resolve();
+  /** Calls to the agent admission, in sequence. None is made from within a call of a gateway. */
+  #admissionWork = Promise.resolve();
 
   constructor(options: DrainOptions) {
     this.#options = options;
-    this.#door = options.agentsDoor ?? nobody;
+    this.#admission = options.agentAdmission ?? nobody;
   }
 
   get isOn(): boolean {
@@ -177,10 +177,10 @@ export class Drain {
     announce();
     logger.info({ agents: this.#options.agents(), graceMs }, 'this server no longer accepts agents');
     this.#leaving = new WorkLog(this.#options, 'agents are still leaving');
-    // The next call of the door does not wait for this one: a drain may be ended before all agents have left.
+    // The next admission call does not wait for this one: a drain may be ended before all agents have left.
     return new Promise((resolve, reject) => {
-      this.#atDoor(() => {
-        this.#door.drain(graceMs).then(resolve, reject);
+      this.#enqueue(() => {
+        this.#admission.drain(graceMs).then(resolve, reject);
         return Promise.resolve();
       });
     });
@@ -269,16 +269,16 @@ export class Drain {
     if (!this.isOn) return done(this.#outcome(undefined));
     const { logger, guard } = this.#options;
     const begun = this.#begun;
-    this.#atDoor(async () => {
+    this.#enqueue(async () => {
       try {
-        await this.#door.admit();
+        await this.#admission.admit();
       } catch (error) {
         logger.error({ err: error }, 'failed to accept agents again');
         const why = error instanceof Error ? error.message : String(error);
         const refusal = `it cannot listen for agents again, and stays drained: ${why}`;
         return guard(() => done(this.#outcome(refusal)));
       }
-      // If another drain was begun meanwhile, its call of the door comes next.
+      // If another drain was begun meanwhile, its admission call comes next.
       if (this.#begun !== begun) guard(() => done(this.#outcome(drainedAgain)));
       else guard(() => this.#ended(done));
     });
@@ -297,15 +297,15 @@ export class Drain {
 
   #sendAway({ moves, graceMs }: Extract<AgentsOrder, { kind: 'move' }>, done: Done): void {
     const { logger, guard } = this.#options;
-    this.#atDoor(async () => {
-      const agents = await this.#door.sendAway(moves, graceMs);
+    this.#enqueue(async () => {
+      const agents = await this.#admission.sendAway(moves, graceMs);
       logger.info({ agents, graceMs }, 'moving agents to servers that have fewer');
       guard(() => done({ ...this.#outcome(undefined), agents, graceMs }));
     });
   }
 
-  #atDoor(work: () => Promise<void>): void {
-    this.#doorWork = this.#doorWork.then(work).catch((error: unknown) => {
+  #enqueue(work: () => Promise<void>): void {
+    this.#admissionWork = this.#admissionWork.then(work).catch((error: unknown) => {
       this.#options.logger.error({ err: error }, 'a gateway failed to drain, admit or move agents');
     });
   }

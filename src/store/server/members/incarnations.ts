@@ -49,7 +49,7 @@ export interface DiskOfIncarnation extends KnownIncarnation {
 }
 
 /** A server's disk as the server describes it when it opens a link. */
-type DiskPresence = Pick<PeerPresence, 'incarnation' | 'diskId' | 'lineage' | 'standing'>;
+type DiskPresence = Pick<PeerPresence, 'incarnation' | 'diskId' | 'lineage' | 'status'>;
 
 /** Whether an incarnation belongs to a disk's history. 'left out': unknown, because the incarnation may be missing from the shortened lineage. */
 type Finding = 'had' | 'left out' | 'not had';
@@ -203,7 +203,7 @@ export class PeerMemory {
     const isOneLine =
       remembered === undefined ||
       (remembered.isOneLine && findingOf(remembered.incarnation, presence) === 'had');
-    const missing = missingFrom(presence.standing, before);
+    const missing = missingFrom(presence.status, before);
     if (missing !== undefined) {
       const reason = `member ${member} has come back with an older copy of its data (${missing}): ${advice}`;
       return { reason, outdated: isOneLine };
@@ -317,7 +317,7 @@ const isAnother = (
 };
 
 /** What a disk lacks of what its server has acknowledged; undefined if nothing is missing. */
-const missingFrom = ({ term, lastIndex }: PeerPresence['standing'], told: Told): string | undefined => {
+const missingFrom = ({ term, lastIndex }: PeerPresence['status'], told: Told): string | undefined => {
   if (term < told.term) return `its term is ${term}, but it has sent messages in term ${told.term}`;
   const has = term === told.term ? Math.max(told.indexInTerm, told.applied) : told.applied;
   return lastIndex < has ? `its log ends at ${lastIndex}, but it has acknowledged ${has}` : undefined;

@@ -184,8 +184,8 @@ export class Membership {
    * An unknown server that begins a cluster belongs to another one: the founders of this cluster are known, and a server that
    * is added begins no cluster.
    */
-  #isFounderOfAnother({ standing }: PeerPresence): boolean {
-    return standing.founds === true && this.#configuration.voters.length > 0;
+  #isFounderOfAnother({ status }: PeerPresence): boolean {
+    return status.founds === true && this.#configuration.voters.length > 0;
   }
 
   #takeProvisionally(member: number, { introduction }: PeerPresence): boolean {

@@ -27,7 +27,7 @@ import type {
   GatewayRequest,
   OpenedSession,
   ServerIdentity,
-  ServerStanding,
+  LocalStatus,
 } from '../port.ts';
 import type { PolicyChecks } from './policy-checks.ts';
 import type { Reads } from './reads.ts';
@@ -35,7 +35,7 @@ import { Requests, type AttachedSession, type InFlight } from './in-flight.ts';
 import type { SnapshotViews } from '../state/snapshot-views.ts';
 import type { OwnAwaits } from './own-awaits.ts';
 import type { WaitsRequests } from './waits-requests.ts';
-import { GatewayStanding } from './gateway-standing.ts';
+import { GatewayStatus } from './gateway-status.ts';
 import { timedOut } from './timed-out.ts';
 
 /** Part of `connectionNumber`, by which the log names a connection of any gateway. */
@@ -65,7 +65,7 @@ export interface GatewaysOptions {
   readonly views: SnapshotViews;
   /** Since when no leader is known, by the monotonic clock. undefined if there is one. */
   readonly leaderlessSinceMs: () => number | undefined;
-  readonly leading: () => ServerStanding['leading'];
+  readonly leading: () => LocalStatus['leading'];
   /** Whether a majority of the voters was heard since then. */
   readonly hasHeardMajoritySince: (sinceMs: number) => boolean;
   readonly electionTimeoutMs: number;
@@ -90,14 +90,14 @@ export class Gateways {
   readonly #options: GatewaysOptions;
   readonly #requests = new Requests();
   readonly #attached: Attached[] = [];
-  readonly #standings: GatewayStanding;
+  readonly #statuses: GatewayStatus;
   #deadlineTimer: { readonly timer: Timer; readonly atMs: number } | undefined;
   readonly #due: DueReads;
   #late: { readonly inFlight: InFlight; readonly body: AnswerBody }[] = [];
 
   constructor(options: GatewaysOptions) {
     this.#options = options;
-    this.#standings = new GatewayStanding(options);
+    this.#statuses = new GatewayStatus(options);
     this.#due = new DueReads(options.environment);
   }
 
@@ -117,7 +117,7 @@ export class Gateways {
     return {
       submit: (requests) => guard(() => this.#submit(number, requests)),
       notify: (notices) => guard(() => this.#notify(number, notices)),
-      standing: this.#standings.now(),
+      status: this.#statuses.now(),
     };
   }
 
@@ -286,9 +286,9 @@ export class Gateways {
 
   /** Called at each tick of the server. */
   tick(): void {
-    const standing = this.#standings.takeChanged();
-    if (standing === undefined) return;
-    for (const { events } of this.#attached) events.push({ kind: 'standing', standing });
+    const status = this.#statuses.takeChanged();
+    if (status === undefined) return;
+    for (const { events } of this.#attached) events.push({ kind: 'status', status });
     this.#options.schedule();
   }
 

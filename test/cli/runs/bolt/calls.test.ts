@@ -8,12 +8,12 @@ import type { CommandClient } from '../../../../src/cli/index.ts';
 import type { Client } from '../../../../src/client/index.ts';
 import {
   jsonText,
-  nodeCardKey,
+  nodeRecordKey,
   orderResultKey,
-  readNodeCard,
+  readNodeRecord,
   readTaskJson,
 } from '../../../../src/orchestration/plans/index.ts';
-import type { NodeCard } from '../../../../src/orchestration/plans/index.ts';
+import type { NodeRecord } from '../../../../src/orchestration/plans/index.ts';
 import { encryptCatalog } from '../../../../src/orchestration/work/index.ts';
 import { Node } from '../../../relay/support/orders.ts';
 import { Site } from '../../../relay/support/site.ts';
@@ -25,7 +25,7 @@ import type { Result } from './calls.ts';
 let site: Site;
 let node: Node;
 let store: Client;
-let card: NodeCard;
+let nodeRecord: NodeRecord;
 let project: string;
 
 const write = (name: string, text: string, mode = 0o644): void => {
@@ -50,9 +50,9 @@ beforeAll(async () => {
   // With modules here, the command does not ask this machine's Puppet for its own.
   mkdirSync(join(project, 'modules'));
   await site.relay(node.with({ settings: { ...node.settings, take: ['script', 'task'] } }));
-  const read = readNodeCard((await store.await(nodeCardKey('web1'))).value ?? new Uint8Array());
+  const read = readNodeRecord((await store.await(nodeRecordKey('web1'))).value ?? new Uint8Array());
   if (!read.ok) throw new Error(read.problem);
-  card = read.value;
+  nodeRecord = read.value;
 });
 afterAll(async () => {
   await node.idle();
@@ -63,7 +63,7 @@ const isForNode = (key: string | undefined): boolean => /^(?:nodes|shared)\//.te
 
 /** Plans are in memory. What is for the node goes to the real store. */
 const client = (): Partial<CommandClient> => {
-  const cluster = new FakeCluster({ web1: card }, () => undefined);
+  const cluster = new FakeCluster({ web1: nodeRecord }, () => undefined);
   const fake = cluster.client as CommandClient;
   return {
     ...fake,
@@ -71,7 +71,7 @@ const client = (): Partial<CommandClient> => {
     batch: (operations, options) => (isForNode(operations[0]?.key) ? store : fake).batch(operations, options),
     await: (wanted, options) => (isForNode(wanted.anyOf[0]?.[0]) ? store : fake).await(wanted, options),
     sealPackage: (content) =>
-      encryptCatalog(Buffer.from(content).toString(), new Map([['web1', card.catalogKey ?? {}]])),
+      encryptCatalog(Buffer.from(content).toString(), new Map([['web1', nodeRecord.catalogKey ?? {}]])),
     async *subscribe(patterns, options) {
       for (const { key, value = new Uint8Array() } of cluster.matching('nodes/web1/orders/*/*')) {
         const inTime = Buffer.from(value)

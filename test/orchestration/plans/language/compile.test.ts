@@ -1,17 +1,22 @@
 import { describe, expect, test } from 'vitest';
 import { compilePlan, planOfWork, planProblemText } from '../../../../src/orchestration/plans/index.ts';
-import type { KnownNode, NodeCard, ParameterValue, Plan } from '../../../../src/orchestration/plans/index.ts';
+import type {
+  KnownNode,
+  NodeRecord,
+  ParameterValue,
+  Plan,
+} from '../../../../src/orchestration/plans/index.ts';
 import { ModelRun } from '../engine/support/model.ts';
 
-const card = (variables: Record<string, string>): NodeCard => ({
+const nodeRecord = (variables: Record<string, string>): NodeRecord => ({
   version: '1',
   takes: ['apply', 'agent', 'restart', 'command', 'reboot'],
   variables,
   start: 's',
 });
 const nodes: readonly KnownNode[] = [
-  ...['web1', 'web2', 'web3', 'web10'].map((name) => ({ name, card: card({ role: 'web' }) })),
-  ...['db1', 'db2'].map((name) => ({ name, card: card({ role: 'db' }) })),
+  ...['web1', 'web2', 'web3', 'web10'].map((name) => ({ name, nodeRecord: nodeRecord({ role: 'web' }) })),
+  ...['db1', 'db2'].map((name) => ({ name, nodeRecord: nodeRecord({ role: 'db' }) })),
   { name: 'mon1' },
 ];
 

@@ -9,7 +9,13 @@ const node = (
   facts?: Readonly<Record<string, string>>,
 ): KnownNode => ({
   name,
-  card: { version: '1', takes: ['apply'], variables, start: 's', ...(facts !== undefined && { facts }) },
+  nodeRecord: {
+    version: '1',
+    takes: ['apply'],
+    variables,
+    start: 's',
+    ...(facts !== undefined && { facts }),
+  },
 });
 const debian = { 'os.family': 'Debian', 'os.release.major': '12' };
 const redHat = { 'os.family': 'RedHat', 'os.release.major': '9' };
@@ -193,15 +199,15 @@ test('if not leaves nobody, the mistake names the nodes that have not told', () 
   ]);
 });
 
-test('not does not guess a fact that a card does not have, unless it says that the node lacks it', () => {
+test('not does not guess a fact that a node record does not have, unless it says that the node lacks it', () => {
   const relay = { version: '1', takes: ['agent'], variables: {}, start: 's' } as const;
-  const card = { ...relay, facts: debian, ownSchedule: {} };
+  const nodeRecord = { ...relay, facts: debian, ownSchedule: {} };
   const all = [
     node('web1', {}, { ...redHat, site: 'oslo' }),
-    { name: 'web2', card: { ...relay, facts: redHat, lacks: ['site'] } },
+    { name: 'web2', nodeRecord: { ...relay, facts: redHat, lacks: ['site'] } },
     // Its profile does not name the fact yet.
     node('web3', {}, redHat),
-    { name: 'plain', card },
+    { name: 'plain', nodeRecord },
   ];
   expect(selectNodes('facts.site!=oslo', all)).toEqual({
     ok: true,
@@ -290,7 +296,7 @@ describe('an exclusion', () => {
 describe('facts of every shape', () => {
   const withFacts = (name: string, values: Readonly<Record<string, unknown>>): KnownNode => ({
     name,
-    card: { version: '1', takes: [], variables: {}, start: 's', ...publishedFacts(values) },
+    nodeRecord: { version: '1', takes: [], variables: {}, start: 's', ...publishedFacts(values) },
   });
   const all = [
     withFacts('a', {

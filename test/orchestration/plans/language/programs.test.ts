@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { compilePlan, stepText } from '../../../../src/orchestration/plans/index.ts';
-import type { KnownNode, NodeCard, PlanSources } from '../../../../src/orchestration/plans/index.ts';
+import type { KnownNode, NodeRecord, PlanSources } from '../../../../src/orchestration/plans/index.ts';
 
 const sum = 'a'.repeat(64);
 
-const card = (rest: Partial<NodeCard> = {}): NodeCard => ({
+const nodeRecord = (rest: Partial<NodeRecord> = {}): NodeRecord => ({
   version: '1',
   takes: ['apply', 'command', 'script'],
   knows: ['apply', 'command', 'script'],
@@ -13,7 +13,10 @@ const card = (rest: Partial<NodeCard> = {}): NodeCard => ({
   ...rest,
 });
 
-const compiled = (steps: string, nodes: readonly KnownNode[] = [{ name: 'web1', card: card() }]) => {
+const compiled = (
+  steps: string,
+  nodes: readonly KnownNode[] = [{ name: 'web1', nodeRecord: nodeRecord() }],
+) => {
   const sources: PlanSources = {
     read: (name) => ({ file: `${name}.yaml`, content: Buffer.from(`steps:\n${steps}`) }),
     script: (file, plan) =>
@@ -49,7 +52,7 @@ test('a step has run_as and env_vars, and its check has them too unless it sets 
     `
   - { name: a, command: a, run_as: app, env_vars: { V: 2, L: [x], N: null }, targets: web1, check: { command: b, env_vars: { V: c } } }
   - { name: b, script: bin/check.sh, run_as: app, targets: web1, check: { command: b, run_as: root } }`,
-    [{ name: 'web1', card: card({ knows: ['command', 'script', 'run_as', 'env_vars'] }) }],
+    [{ name: 'web1', nodeRecord: nodeRecord({ knows: ['command', 'script', 'run_as', 'env_vars'] }) }],
   );
   expect(steps.map(stepText)).toEqual([
     String.raw`run a (as app, V="2", L="[\"x\"]"); then check: run b (as app, V="c", L="[\"x\"]")`,
@@ -64,7 +67,10 @@ steps:
   - { name: b, command: id, targets: web1 }`;
   const namesIn = (text: string): unknown => {
     const sources = { read: () => ({ file: 'p.yaml', content: Buffer.from(text) }) };
-    const result = compilePlan(sources, 'p', { parameters: {}, nodes: [{ name: 'web1', card: card() }] });
+    const result = compilePlan(sources, 'p', {
+      parameters: {},
+      nodes: [{ name: 'web1', nodeRecord: nodeRecord() }],
+    });
     return result.ok
       ? result.plan.steps.map(({ name }) => name)
       : result.problems.map(({ message }) => message);
@@ -82,7 +88,7 @@ test('a machine restarts as a step, or after the work of another one', () => {
   - { name: b, command: id, reboot: if_required, targets: web1 }
   - { name: c, reboot: { message: a new kernel, back_within: 20m, if_required: true }, targets: web1 }
   - { name: d, command: id, reboot: false, check: { command: null, tries: 3 }, targets: web1 }`,
-    [{ name: 'web1', card: card({ takes }) }],
+    [{ name: 'web1', nodeRecord: nodeRecord({ takes }) }],
   );
   const minuteMs = 60_000;
   const reboot = { kind: 'reboot', backWithinMs: 10 * minuteMs };

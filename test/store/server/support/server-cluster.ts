@@ -12,12 +12,12 @@ import {
   type MemberDescription,
   type OpenedSession,
   type Server,
-  type ServerStanding,
+  type LocalStatus,
   type ServerStatus,
   type Subject,
 } from '../../../../src/store/server/index.ts';
 import { MemoryDisk, openMemoryStorage } from '../../../../src/store/disk/index.ts';
-import { FakeAgentsDoor } from './agents-door.ts';
+import { FakeAgentAdmission } from './agent-admission.ts';
 import { VirtualNetwork } from './virtual-network.ts';
 import { VirtualTime, type ProcessClock } from './virtual-time.ts';
 
@@ -124,16 +124,16 @@ class TestGateway implements Gateway {
   readonly port: GatewayPort;
   readonly ticketKeys: Uint8Array[] = [];
   /** The last standing, and when it was told. */
-  standing: ServerStanding;
-  standingAtMs: number;
+  status: LocalStatus;
+  statusAtMs: number;
   readonly #nowMs: () => number;
   readonly sessionsOpened: OpenedSession[] = [];
 
   constructor(server: Server, nowMs: () => number) {
     this.#nowMs = nowMs;
     this.port = server.attachGateway(this);
-    this.standing = this.port.standing;
-    this.standingAtMs = nowMs();
+    this.status = this.port.status;
+    this.statusAtMs = nowMs();
   }
 
   get connections(): number {
@@ -153,9 +153,9 @@ class TestGateway implements Gateway {
         this.access.push(event);
         for (const agent of this.agents.values()) agent.accessAt.push(agent.log.length);
       } else if (event.kind === 'ticket_keys') this.ticketKeys.push(event.keys);
-      else if (event.kind === 'standing') {
-        this.standing = event.standing;
-        this.standingAtMs = this.#nowMs();
+      else if (event.kind === 'status') {
+        this.status = event.status;
+        this.statusAtMs = this.#nowMs();
       } else if (event.kind === 'progress') {
         for (const connection of event.connections) this.agents.get(connection)?.received(event);
       } else if (event.kind === 'sessions_opened') this.sessionsOpened.push(...event.sessions);
@@ -169,7 +169,7 @@ interface Running {
   readonly server: Server;
   readonly gateway: TestGateway;
   readonly presence: PeerPresence;
-  readonly door: FakeAgentsDoor;
+  readonly admission: FakeAgentAdmission;
 }
 
 export interface StartOptions {
@@ -233,7 +233,7 @@ export class ServerCluster {
     const named = new Set(file ?? this.ids).add(id);
     const storage = await openMemoryStorage({ identity: { clusterId, member: id }, disk });
     const { diskId } = storage.recovered;
-    const door = new FakeAgentsDoor();
+    const admission = new FakeAgentAdmission();
     let presence: PeerPresence | undefined;
     const { name, peersAddress: address } = describeMember(id);
     const server = await startServer({
@@ -260,17 +260,17 @@ export class ServerCluster {
         this.#running.delete(id);
       },
       onRemoved: () => this.removed.add(id),
-      agentsDoor: door,
+      agentAdmission: admission,
       storage,
-      transport: (acceptPeer, incarnation, standing, lineage) => {
-        presence = { incarnation, diskId, standing: standing(), lineage, introduction: { name, address } };
+      transport: (acceptPeer, incarnation, status, lineage) => {
+        presence = { incarnation, diskId, status: status(), lineage, introduction: { name, address } };
         const takesUp = (work: () => void): void => this.time.takeUp(clock, work);
         return this.network.transport(id, { presence, acceptPeer, takesUp });
       },
     });
     if (presence === undefined) throw new Error(`server ${id} has made no transport`);
     const gateway = new TestGateway(server, () => this.time.nowMs);
-    this.#running.set(id, { server, gateway, presence, door });
+    this.#running.set(id, { server, gateway, presence, admission });
   }
 
   status(id: number): ServerStatus {
@@ -283,12 +283,12 @@ export class ServerCluster {
   }
 
   /** The server's standing as its gateway knows it. */
-  standing(id: number): ServerStanding {
-    const { standing, standingAtMs } = this.#get(id).gateway;
-    const { leaderlessMs } = standing;
+  localStatus(id: number): LocalStatus {
+    const { status, statusAtMs } = this.#get(id).gateway;
+    const { leaderlessMs } = status;
     return {
-      ...standing,
-      leaderlessMs: leaderlessMs === 0 ? 0 : leaderlessMs + this.time.nowMs - standingAtMs,
+      ...status,
+      leaderlessMs: leaderlessMs === 0 ? 0 : leaderlessMs + this.time.nowMs - statusAtMs,
     };
   }
 
@@ -331,8 +331,8 @@ export class ServerCluster {
   }
 
   /** What the server has told its gateways to do with the agents. */
-  door(id: number): FakeAgentsDoor {
-    return this.#get(id).door;
+  admission(id: number): FakeAgentAdmission {
+    return this.#get(id).admission;
   }
 
   /** The policies and revocations that the gateway was told, in order. */

@@ -1,4 +1,4 @@
-/** Rules broken in src/store/server, which connects the other rooms. */
+/** Rules broken in src/store/server, which connects the other modules. */
 import type { Mutation } from '../mutation.ts';
 
 export const serverMutations: readonly Mutation[] = [

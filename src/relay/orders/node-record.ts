@@ -1,9 +1,9 @@
 /** What a relay publishes about its node: the node record, the certificate, and the connection status. */
 import { declareOperation, resolveOperation } from '../../client/index.ts';
-import { recordContentType, writeNodeCard } from '../../orchestration/plans/index.ts';
-import type { NodeCard } from '../../orchestration/plans/index.ts';
+import { recordContentType, writeNodeRecord } from '../../orchestration/plans/index.ts';
+import type { NodeRecord } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
-import { certificateKey, connectionKey, nodeCardKey } from '../../protocol/keys/index.ts';
+import { certificateKey, connectionKey, nodeRecordKey } from '../../protocol/keys/index.ts';
 import { Bell, until } from '../bell.ts';
 import type { Connected, Uplink } from '../uplink.ts';
 import { systemTimers } from '../timers.ts';
@@ -17,8 +17,8 @@ const retryMs = 60_000;
 const pauseMaxMs = 3600 * 1000;
 
 const dayMs = 24 * 3600 * 1000;
-/** A node that is away for so long has no card any more, so it is none of `web*`. When it comes back, it writes a new one. */
-const cardTtlMs = 7 * dayMs;
+/** A node that is away for so long has no node record any more, so it is none of `web*`. When it comes back, it writes a new one. */
+const nodeRecordTtlMs = 7 * dayMs;
 
 type Told = Pick<Connected, 'principal' | 'variables'>;
 
@@ -31,14 +31,14 @@ interface ToldOf {
 
 type Write = (operation: Operation) => Promise<{ readonly state: string }>;
 
-/** Writes the card after the start, whenever it has changed, and once a day. Ends only with the signal. */
-export const keepCard = (
+/** Writes the node record after the start, whenever it has changed, and once a day. Ends only with the signal. */
+export const keepNodeRecord = (
   uplink: ToldOf,
   write: Write,
-  about: () => Omit<NodeCard, 'variables'>,
+  about: () => Omit<NodeRecord, 'variables'>,
   signal: AbortSignal,
   keeping: Keeping = {},
-): Promise<never> => keepWritten(uplink, write, (told) => cardOf(told, about()), signal, keeping);
+): Promise<never> => keepWritten(uplink, write, (told) => nodeRecordOf(told, about()), signal, keeping);
 
 /**
  * The same for the certificate, for which others seal values. It is nobody's secret, and nobody has to trust the store with it: whoever
@@ -133,11 +133,11 @@ export const keepConnection = async (
   }
 };
 
-const cardOf = ({ principal, variables = {} }: Told, about: Omit<NodeCard, 'variables'>): Operation =>
-  resolveOperation(nodeCardKey(nodeOf(principal)), writeNodeCard({ ...about, variables }), {
+const nodeRecordOf = ({ principal, variables = {} }: Told, about: Omit<NodeRecord, 'variables'>): Operation =>
+  resolveOperation(nodeRecordKey(nodeOf(principal)), writeNodeRecord({ ...about, variables }), {
     contentType: recordContentType,
     supersede: true,
-    ttlMs: cardTtlMs,
+    ttlMs: nodeRecordTtlMs,
   });
 
 const certificateOf = ({ principal }: Told, certificate: string | undefined): Operation | undefined =>
@@ -146,5 +146,5 @@ const certificateOf = ({ principal }: Told, certificate: string | undefined): Op
     : resolveOperation(certificateKey(nodeOf(principal)), certificate, {
         contentType: 'application/pem-certificate-chain',
         supersede: true,
-        ttlMs: cardTtlMs,
+        ttlMs: nodeRecordTtlMs,
       });

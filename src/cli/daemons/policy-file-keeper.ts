@@ -9,8 +9,8 @@ import type { PolicyChange, PolicyDocument } from '../../protocol/scopes/index.t
 import { FuturestoreError, type AnswerBody } from '../../protocol/index.ts';
 import { fileReader, type RunningMember } from '../../store/index.ts';
 import type { ServerConfiguration } from '../configuration/server-configuration.ts';
-import { policyProblem, readPolicies, readText } from '../daemons/server-files.ts';
-import { driftWarningStart } from './drift.ts';
+import { policyProblem, readPolicies, readText } from './server-files.ts';
+import { driftWarningStart } from '../access/drift.ts';
 
 /** The first line of a file that configuration management writes. The second form is that of older Puppet modules. */
 const managedPattern = /^# (Managed by |Puppet writes this file\. `)/;

@@ -2,7 +2,7 @@
 import type { WorkKind } from './work.ts';
 
 /** What a relay says about its node, so that an operator can choose nodes and see which take orders. */
-export interface NodeCard {
+export interface NodeRecord {
   readonly version: string;
   /** The kinds of orders that it takes. */
   readonly takes: readonly WorkKind[];
@@ -35,15 +35,15 @@ export interface NodeCard {
   readonly ownSchedule?: OwnSchedule;
 }
 
-/** Those on a card if nobody has chosen others. */
+/** Those on a node record if nobody has chosen others. */
 export const usualFacts = ['os.family', 'os.name', 'os.release.major'] as const;
 
 /** The first relays did not say it. */
 const firstKinds: readonly string[] = ['apply', 'agent', 'restart', 'update'];
 
 /** Whether the version of the relay is new enough for such orders. */
-export const knowsKind = (card: NodeCard | undefined, kind: WorkKind): boolean =>
-  (card?.knows ?? firstKinds).includes(kind);
+export const knowsKind = (nodeRecord: NodeRecord | undefined, kind: WorkKind): boolean =>
+  (nodeRecord?.knows ?? firstKinds).includes(kind);
 
 /** The node's own modules, or those of its site's Puppet server. */
 export const classSources = ['node', 'server'] as const;

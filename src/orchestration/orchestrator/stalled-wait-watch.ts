@@ -3,7 +3,7 @@
  * its planned work without declaring the key. Outside a plan a producer may still appear, so such a wait is only reported.
  */
 import { nodeKeysPattern, nodeOfKey, nodeRunKey } from '../../protocol/keys/index.ts';
-import { nearestKey, type MayKnow, type VainWait } from '../waits/index.ts';
+import { nearestKey, type MayKnow, type StalledWait } from '../waits/index.ts';
 import type { Tools } from './part.ts';
 import type { CircleWatch } from './circle-watch.ts';
 import type { RunAtWork } from './run-at-work.ts';
@@ -11,15 +11,15 @@ import type { RunAtWork } from './run-at-work.ts';
 /** Between two searches. A producer may end just after its last value, so there is no hurry. */
 const lookEachMs = 500;
 
-export interface VainWaitWatchOptions extends Tools {
-  readonly waits: () => Pick<CircleWatch, 'vainWaits' | 'fail'>;
+export interface StalledWaitWatchOptions extends Tools {
+  readonly waits: () => Pick<CircleWatch, 'stalledWaits' | 'fail'>;
   /** The runs of plans that go on. */
   readonly runs: () => readonly Pick<RunAtWork, 'plan' | 'workFor'>[];
 }
 
 /** The plan for which the waiter works, if the node of the key takes part in it and no plan has anything left for that node. */
 const planDoneBy = (
-  runs: ReturnType<VainWaitWatchOptions['runs']>,
+  runs: ReturnType<StalledWaitWatchOptions['runs']>,
   key: string,
   record: string,
 ): string | undefined => {
@@ -35,11 +35,11 @@ const planDoneBy = (
   return plan;
 };
 
-export class VainWaitWatch {
-  readonly #options: VainWaitWatchOptions;
+export class StalledWaitWatch {
+  readonly #options: StalledWaitWatchOptions;
   #isAwake = false;
 
-  constructor(options: VainWaitWatchOptions) {
+  constructor(options: StalledWaitWatchOptions) {
     this.#options = options;
   }
 
@@ -58,19 +58,19 @@ export class VainWaitWatch {
     this.#isAwake = runs.length > 0;
     if (!this.#isAwake) return;
     const isLost = (key: string, record: string): boolean => planDoneBy(runs, key, record) !== undefined;
-    const found = [...this.#options.waits().vainWaits(isLost)];
+    const found = [...this.#options.waits().stalledWaits(isLost)];
     const next = (): void => {
-      const vain = found.pop();
-      if (vain === undefined) this.#lookLater();
-      else this.#check(vain, next);
+      const stalled = found.pop();
+      if (stalled === undefined) this.#lookLater();
+      else this.#check(stalled, next);
     };
     next();
   }
 
   /** The node may have announced the key in the meantime, or have begun another run by itself. */
-  #check(vain: VainWait, done: () => void): void {
+  #check(stalled: StalledWait, done: () => void): void {
     const { client, waits, runs } = this.#options;
-    const { key, record } = vain;
+    const { key, record } = stalled;
     const node = nodeOfKey(key) ?? '';
     client.list(nodeRunKey(node, '*'), (ownRuns) => {
       client.list(nodeKeysPattern(node), (announced) => {
@@ -78,7 +78,7 @@ export class VainWaitWatch {
           const plan = planDoneBy(runs(), key, record);
           const isAtRest = ownRuns?.every(({ state }) => state !== 'pending') === true;
           if (plan !== undefined && isAtRest && found?.length === 0)
-            waits().fail(vain, (mayKnow) => vainText({ key, node, plan, announced, mayKnow }));
+            waits().fail(stalled, (mayKnow) => stalledText({ key, node, plan, announced, mayKnow }));
           done();
         });
       });
@@ -86,7 +86,7 @@ export class VainWaitWatch {
   }
 }
 
-interface Vain {
+interface StalledKey {
   readonly key: string;
   readonly node: string;
   readonly plan: string;
@@ -94,7 +94,7 @@ interface Vain {
   readonly mayKnow: MayKnow;
 }
 
-const vainText = ({ key, node, plan, announced = [], mayKnow }: Vain): string => {
+const stalledText = ({ key, node, plan, announced = [], mayKnow }: StalledKey): string => {
   const nearest = nearestKey(
     key,
     announced.map((future) => future.key).filter((one) => mayKnow(one)),

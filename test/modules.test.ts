@@ -15,7 +15,7 @@ const protocol = [
   'protocol/waiting',
 ];
 
-/** Which rooms each room may import. */
+/** Which modules each module may import. */
 const mayImport: Record<string, readonly string[]> = {
   'lib/admission': [],
   'lib/certificates': ['lib/text'],
@@ -112,8 +112,8 @@ const mayImport: Record<string, readonly string[]> = {
   ],
 };
 
-/** Which packages and parts of Node a pure room may use. */
-const pureRooms: Record<string, readonly string[]> = {
+/** Which packages and parts of Node a pure module may use. */
+const pureModules: Record<string, readonly string[]> = {
   'store/raft': [],
   'protocol/scopes': [],
   'protocol/keys': [],
@@ -138,15 +138,15 @@ const wingMayImport: Record<string, readonly string[]> = {
   cli: ['client', 'dashboard', 'lib', 'orchestration', 'protocol', 'relay', 'store'],
 };
 
-const wingOf = (room: string): string => room.split('/')[0] ?? '';
+const wingOf = (module: string): string => module.split('/')[0] ?? '';
 
-/** The innermost room: protocol/scopes is one of its own inside protocol. */
-const roomOf = (path: string): string =>
+/** The innermost module: protocol/scopes is one of its own inside protocol. */
+const moduleOf = (path: string): string =>
   Object.keys(mayImport)
-    .filter((room) => path.startsWith(`${room}/`))
+    .filter((module) => path.startsWith(`${module}/`))
     .sort((one, other) => other.length - one.length)[0] ?? path;
 
-/** What would let time, chance or I/O into a pure room. */
+/** What would let time, chance or I/O into a pure module. */
 const impure: readonly (readonly [string, RegExp])[] = [
   ['await', /\bawait\b(?!'|\()/],
   ['async', /\basync\b/],
@@ -167,7 +167,7 @@ const filesBelow = (directory: string): string[] =>
 
 interface SourceFile {
   readonly path: string;
-  readonly room: string;
+  readonly module: string;
   readonly text: string;
   readonly code: string;
   readonly imports: readonly string[];
@@ -187,10 +187,10 @@ const importsIn = (text: string): string[] =>
 const files: readonly SourceFile[] = filesBelow(source).map((file) => {
   const path = relative(source, file).split(sep).join('/');
   const text = readFileSync(file, 'utf8');
-  return { path, room: roomOf(path), text, code: codeOf(text), imports: importsIn(text) };
+  return { path, module: moduleOf(path), text, code: codeOf(text), imports: importsIn(text) };
 });
 
-const importsOfRooms = files.flatMap((file) =>
+const importsOfModules = files.flatMap((file) =>
   file.imports
     .filter((target) => target.startsWith('.'))
     .map((target) => ({
@@ -201,52 +201,54 @@ const importsOfRooms = files.flatMap((file) =>
     })),
 );
 
-describe('the rooms', () => {
+describe('the modules', () => {
   test('are all seen by these tests', () => {
     expect(files.length).toBeGreaterThan(80);
-    expect(importsOfRooms.length).toBeGreaterThan(200);
-    expect([...new Set(files.map((file) => file.room))].sort()).toEqual(Object.keys(mayImport).sort());
+    expect(importsOfModules.length).toBeGreaterThan(200);
+    expect([...new Set(files.map((file) => file.module))].sort()).toEqual(Object.keys(mayImport).sort());
   });
 
   test('are described in ARCHITECTURE.md, with the same imports', () => {
     const page = readFileSync(join(source, '..', 'ARCHITECTURE.md'), 'utf8');
     const described = [...page.matchAll(/^\| `([\w/]+)` \|[^|]*\|([^|]*)\|$/gm)].map(
-      ([, room = '', rooms = '']) => [room, rooms.trim()],
+      ([, module = '', modules = '']) => [module, modules.trim()],
     );
-    // Outside of protocol, the page says only of the rooms that import nothing at all that they don't import protocol.
-    const imports = Object.entries(mayImport).map(([room, allowed]) => {
-      const others = ['lib', 'protocol'].includes(wingOf(room))
+    // Outside of protocol, the page says only of the modules that import nothing at all that they don't import protocol.
+    const imports = Object.entries(mayImport).map(([module, allowed]) => {
+      const others = ['lib', 'protocol'].includes(wingOf(module))
         ? allowed
         : allowed.filter((other) => !protocol.includes(other));
-      return [room, allowed.length === 0 ? 'nothing' : others.map((other) => `\`${other}\``).join(', ')];
+      return [module, allowed.length === 0 ? 'nothing' : others.map((other) => `\`${other}\``).join(', ')];
     });
     expect(described).toEqual(imports);
   });
 
-  test('import only the rooms that they may know', () => {
-    const wrong = importsOfRooms
-      .map(({ file, target }) => ({ from: file.path, room: file.room, to: roomOf(target) }))
-      .filter(({ room, to }) => to !== room && !(mayImport[room] ?? []).includes(to))
+  test('import only the modules that they may know', () => {
+    const wrong = importsOfModules
+      .map(({ file, target }) => ({ from: file.path, module: file.module, to: moduleOf(target) }))
+      .filter(({ module, to }) => to !== module && !(mayImport[module] ?? []).includes(to))
       .map(({ from, to }) => `${from} imports ${to}`);
     expect(wrong).toEqual([]);
   });
 
   test('keep the relay out of the command, except to run it and to check its settings', () => {
-    const importers = importsOfRooms
-      .filter(({ file, target }) => file.room !== 'relay' && roomOf(target) === 'relay')
+    const importers = importsOfModules
+      .filter(({ file, target }) => file.module !== 'relay' && moduleOf(target) === 'relay')
       .map(({ file }) => file.path);
     expect(importers).toContain('cli/daemons/serve-relay.ts');
     expect(importers.filter((path) => !/^cli\/(daemons|configuration\/check)\//.test(path))).toEqual([]);
   });
 
-  test('are entered by their doors', () => {
-    const wrong = importsOfRooms
-      .filter(({ file, target }) => roomOf(target) !== file.room && target !== `${roomOf(target)}/index.ts`)
-      .map(({ file, target }) => `${file.path} imports ${target} past the door`);
+  test('are entered by their entry points', () => {
+    const wrong = importsOfModules
+      .filter(
+        ({ file, target }) => moduleOf(target) !== file.module && target !== `${moduleOf(target)}/index.ts`,
+      )
+      .map(({ file, target }) => `${file.path} imports ${target} past the entry point`);
     expect(wrong).toEqual([]);
   });
 
-  test('are entered by their doors in the simulation, too', () => {
+  test('are entered by their entry points in the simulation, too', () => {
     const simulation = filesBelow(join(source, '..', 'test', 'simulation'));
     const wrong = simulation.flatMap((file) =>
       importsIn(readFileSync(file, 'utf8'))
@@ -255,23 +257,23 @@ describe('the rooms', () => {
             .split(sep)
             .join('/'),
         )
-        .filter((target) => !target.startsWith('..') && target !== `${roomOf(target)}/index.ts`)
-        .map((target) => `${relative(source, file)} imports ${target} past the door`),
+        .filter((target) => !target.startsWith('..') && target !== `${moduleOf(target)}/index.ts`)
+        .map((target) => `${relative(source, file)} imports ${target} past the entry point`),
     );
     expect(simulation.length).toBeGreaterThan(50);
     expect(wrong).toEqual([]);
   });
 
-  test('have a door with a head comment', () => {
-    const doors = files.filter((file) => file.path === `${file.room}/index.ts`);
-    expect(doors.map((file) => file.room).sort()).toEqual(Object.keys(mayImport).sort());
-    expect(doors.filter((file) => !file.text.startsWith('/**')).map((file) => file.path)).toEqual([]);
+  test('have an entry point with a head comment', () => {
+    const entryPoints = files.filter((file) => file.path === `${file.module}/index.ts`);
+    expect(entryPoints.map((file) => file.module).sort()).toEqual(Object.keys(mayImport).sort());
+    expect(entryPoints.filter((file) => !file.text.startsWith('/**')).map((file) => file.path)).toEqual([]);
   });
 
-  test.each(Object.entries(pureRooms))(
+  test.each(Object.entries(pureModules))(
     '%s is pure: no clock, chance, timer, I/O or await',
-    (room, allowed) => {
-      const own = files.filter((file) => file.room === room);
+    (module, allowed) => {
+      const own = files.filter((file) => file.module === module);
       expect(own.length).toBeGreaterThan(2);
       const wrong = own.flatMap((file) => [
         ...impure
@@ -303,11 +305,11 @@ describe('the wings', () => {
   });
 
   test('import only what the map shows', () => {
-    const wrong = Object.entries(mayImport).flatMap(([room, allowed]) =>
+    const wrong = Object.entries(mayImport).flatMap(([module, allowed]) =>
       allowed
-        .filter((other) => wingOf(other) !== wingOf(room))
-        .filter((other) => !(wingMayImport[wingOf(room)] ?? []).includes(wingOf(other)))
-        .map((other) => `${room}: ${other}`),
+        .filter((other) => wingOf(other) !== wingOf(module))
+        .filter((other) => !(wingMayImport[wingOf(module)] ?? []).includes(wingOf(other)))
+        .map((other) => `${module}: ${other}`),
     );
     expect(wrong).toEqual([]);
   });

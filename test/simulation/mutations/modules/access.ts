@@ -1,4 +1,4 @@
-/** Rules about policies and revocations, in whichever room the code is. */
+/** Rules about policies and revocations, in whichever module the code is. */
 import type { Mutation } from '../mutation.ts';
 
 export const accessMutations: readonly Mutation[] = [

@@ -1,7 +1,7 @@
-import type { AgentsDoor, AgentsMove } from '../../../../src/store/server/index.ts';
+import type { AgentAdmission, AgentsMove } from '../../../../src/store/server/index.ts';
 
 /** A replacement for the gateways of a process, which records what the server tells them. */
-export class FakeAgentsDoor implements AgentsDoor {
+export class FakeAgentAdmission implements AgentAdmission {
   readonly calls: string[] = [];
   readonly moves: (readonly AgentsMove[])[] = [];
   /** If set, the server cannot accept agents again after a drain, for this reason. */

@@ -5,7 +5,7 @@ import { type Wait } from '../../../src/protocol/waiting/index.ts';
 import { allOf, pendingOf, recordKey, waiting } from './support/facts.ts';
 
 /** What is in vain if node b has nothing left to do. */
-const vainOf = (
+const stalledOf = (
   waits: readonly Wait[],
   isLost: IsLost = (key) => key.startsWith('nodes/b/'),
 ): readonly string[] => {
@@ -15,9 +15,9 @@ const vainOf = (
   graph.setFuture('nodes/b/there', 2, pendingOf('b'));
   graph.setFuture('nodes/b/refused', 2, { state: 'rejected', generation: 1, producer: 'puppet:b' });
   const found: string[] = [];
-  for (const vain of graph.vainWaits(isLost)) {
-    expect(vain).toMatchObject({ record: recordKey('a'), revision: 3 });
-    found.push(`${vain.wait} ${vain.key}`);
+  for (const stalled of graph.stalledWaits(isLost)) {
+    expect(stalled).toMatchObject({ record: recordKey('a'), revision: 3 });
+    found.push(`${stalled.wait} ${stalled.key}`);
   }
   return found;
 };
@@ -30,31 +30,31 @@ const anyOf = (atLeast: number | undefined, ...sets: readonly (readonly string[]
 
 describe('a wait is in vain', () => {
   test('if it needs a key that nobody will announce', () => {
-    expect(vainOf([allOf('nodes/b/there'), allOf('nodes/b/there', 'nodes/b/typo')])).toEqual([
+    expect(stalledOf([allOf('nodes/b/there'), allOf('nodes/b/there', 'nodes/b/typo')])).toEqual([
       '1 nodes/b/typo',
     ]);
   });
 
   test('if too few of its sets are left', () => {
-    expect(vainOf([anyOf(2, ['nodes/b/typo'], ['nodes/b/there'], ['nodes/b/other'])])).toEqual([
+    expect(stalledOf([anyOf(2, ['nodes/b/typo'], ['nodes/b/there'], ['nodes/b/other'])])).toEqual([
       '0 nodes/b/typo',
       '0 nodes/b/other',
     ]);
   });
 
   test('only for those for whom the key is lost', () => {
-    expect(vainOf([allOf('nodes/b/typo')], (_, record) => record !== recordKey('a'))).toEqual([]);
+    expect(stalledOf([allOf('nodes/b/typo')], (_, record) => record !== recordKey('a'))).toEqual([]);
   });
 });
 
 describe('a wait is not in vain', () => {
   test('if somebody may still announce the key, or nothing is known of it', () => {
-    expect(vainOf([allOf('nodes/c/later'), allOf('nodes/b/unknown')])).toEqual([]);
+    expect(stalledOf([allOf('nodes/c/later'), allOf('nodes/b/unknown')])).toEqual([]);
   });
 
   test('if another set can be met, or has a rejected key, which ends the wait', () => {
-    expect(vainOf([anyOf(undefined, ['nodes/b/typo'], ['nodes/b/there'])])).toEqual([]);
-    expect(vainOf([anyOf(1, ['nodes/b/typo'], ['nodes/b/there'])])).toEqual([]);
-    expect(vainOf([anyOf(undefined, ['nodes/b/typo'], ['nodes/b/refused'])])).toEqual([]);
+    expect(stalledOf([anyOf(undefined, ['nodes/b/typo'], ['nodes/b/there'])])).toEqual([]);
+    expect(stalledOf([anyOf(1, ['nodes/b/typo'], ['nodes/b/there'])])).toEqual([]);
+    expect(stalledOf([anyOf(undefined, ['nodes/b/typo'], ['nodes/b/refused'])])).toEqual([]);
   });
 });

@@ -1,18 +1,18 @@
 /** The node records for nodes without a relay, so that plans can select them. */
 import { deleteOperation, resolveOperation } from '../../client/index.ts';
-import { nodeCardKey } from '../../protocol/keys/index.ts';
-import { recordContentType, usualFacts, writeNodeCard } from '../plans/index.ts';
+import { nodeRecordKey } from '../../protocol/keys/index.ts';
+import { recordContentType, usualFacts, writeNodeRecord } from '../plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { isSegment } from '../../protocol/scopes/index.ts';
 import type { AgentFacts, KnownAgent } from './answers.ts';
-import type { SeenCard } from './store-view.ts';
+import type { SeenNodeRecord } from './store-view.ts';
 
-export interface CardFacts {
+export interface RecordedFacts {
   /** The nodes that PuppetDB knows. */
   readonly agents: readonly (KnownAgent & Partial<AgentFacts>)[];
   /** Whether this bridge is to care for a node with this name. */
   readonly isMeant: (node: string) => boolean;
-  readonly cards: ReadonlyMap<string, SeenCard>;
+  readonly nodeRecords: ReadonlyMap<string, SeenNodeRecord>;
   /** This bridge. */
   readonly principal: string;
   /** How far PuppetDB's clock is ahead of the cluster's. */
@@ -21,30 +21,33 @@ export interface CardFacts {
 }
 
 /** A machine that is merely switched off has not reported since either, and must not become known again. */
-const hasOutlivedRelay = ({ expiredAtMs = Infinity }: SeenCard, lastMs = 0): boolean => lastMs > expiredAtMs;
+const hasOutlivedRelay = ({ expiredAtMs = Infinity }: SeenNodeRecord, lastMs = 0): boolean =>
+  lastMs > expiredAtMs;
 
-/** Never touches the card of a relay before it has expired. */
-export const cardOperations = ({
+/** Never touches the node record of a relay before it has expired. */
+export const nodeRecordOperations = ({
   agents,
   isMeant,
-  cards,
+  nodeRecords,
   principal,
   aheadMs,
   version,
-}: CardFacts): readonly Operation[] => {
+}: RecordedFacts): readonly Operation[] => {
   const operations: Operation[] = [];
   const known = new Set<string>();
   for (const { name, lastReportMs, facts = {} } of agents) {
     known.add(name);
-    const card = cards.get(name);
+    const nodeRecord = nodeRecords.get(name);
     const lastMs = lastReportMs === undefined ? undefined : Math.max(0, Math.round(lastReportMs - aheadMs));
     if (!isSegment(name)) continue;
-    if (card !== undefined) {
+    if (nodeRecord !== undefined) {
       const stays =
-        card.producer === principal ? isUpToDate(card, lastMs, facts) : !hasOutlivedRelay(card, lastMs);
+        nodeRecord.producer === principal
+          ? isUpToDate(nodeRecord, lastMs, facts)
+          : !hasOutlivedRelay(nodeRecord, lastMs);
       if (stays) continue;
     }
-    const value = writeNodeCard({
+    const value = writeNodeRecord({
       version,
       takes: ['agent'],
       variables: {},
@@ -53,14 +56,14 @@ export const cardOperations = ({
       ownSchedule: lastMs === undefined ? {} : { lastReportMs: lastMs },
     });
     const condition =
-      card === undefined ? { ifAbsent: true } : { ifRevision: card.revision, supersede: true };
+      nodeRecord === undefined ? { ifAbsent: true } : { ifRevision: nodeRecord.revision, supersede: true };
     operations.push(
-      resolveOperation(nodeCardKey(name), value, { contentType: recordContentType, ...condition }),
+      resolveOperation(nodeRecordKey(name), value, { contentType: recordContentType, ...condition }),
     );
   }
-  for (const [node, { producer, revision }] of cards)
+  for (const [node, { producer, revision }] of nodeRecords)
     if (producer === principal && isMeant(node) && !known.has(node))
-      operations.push(deleteOperation(nodeCardKey(node), { ifRevision: revision }));
+      operations.push(deleteOperation(nodeRecordKey(node), { ifRevision: revision }));
   return operations;
 };
 
@@ -69,8 +72,12 @@ const sameMs = 1_000;
 /** A last report that is earlier by more than this comes from a node whose clock was set back. */
 const setBackMs = 60_000;
 
-const isUpToDate = (card: SeenCard, lastMs: number | undefined, facts: AgentFacts['facts']): boolean => {
-  const laterMs = (lastMs ?? 0) - (card.ownSchedule?.lastReportMs ?? 0);
-  const hasFacts = usualFacts.every((name) => card.facts?.[name] === facts[name]);
+const isUpToDate = (
+  nodeRecord: SeenNodeRecord,
+  lastMs: number | undefined,
+  facts: AgentFacts['facts'],
+): boolean => {
+  const laterMs = (lastMs ?? 0) - (nodeRecord.ownSchedule?.lastReportMs ?? 0);
+  const hasFacts = usualFacts.every((name) => nodeRecord.facts?.[name] === facts[name]);
   return laterMs <= sameMs && laterMs >= -setBackMs && hasFacts;
 };

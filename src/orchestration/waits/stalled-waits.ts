@@ -2,7 +2,7 @@
 import { NamedKey } from './graph-subjects.ts';
 import type { WaitFacts } from './wait-facts.ts';
 
-export interface VainWait {
+export interface StalledWait {
   /** The key of the waiting record. */
   readonly record: string;
   readonly revision: number;
@@ -15,7 +15,7 @@ export interface VainWait {
 /** Whether nobody is left who could announce the key, for the waiter with this record. Only asked about keys that are not there. */
 export type IsLost = (key: string, record: string) => boolean;
 
-export function* vainWaits(facts: WaitFacts, isLost: IsLost): Generator<VainWait> {
+export function* stalledWaits(facts: WaitFacts, isLost: IsLost): Generator<StalledWait> {
   const { graph } = facts;
   for (const key of facts.keys.values()) {
     if (!isAbsent(key)) continue;

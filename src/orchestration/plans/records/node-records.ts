@@ -9,14 +9,14 @@ import {
   text,
 } from '../../../protocol/schemas/index.ts';
 import type { Read, Schema } from '../../../protocol/schemas/index.ts';
-import type { NodeCard } from '../node-card.ts';
+import type { NodeRecord } from '../node-record.ts';
 import { workKinds } from '../work.ts';
 import { fromZero, readJson, written } from './json.ts';
 
 const names = optional(list(text));
 const strings = dictionary(text);
 
-const nodeCard: Schema<NodeCard> = converted(
+const nodeRecordSchema: Schema<NodeRecord> = converted(
   object({
     version: text,
     takes: converted(list(text), (kinds) => workKinds.filter((kind) => kinds.includes(kind))),
@@ -33,14 +33,15 @@ const nodeCard: Schema<NodeCard> = converted(
     catalogKey: optional(strings),
     ownSchedule: optional(object({ lastReportMs: optional(fromZero) })),
   }),
-  (card) => {
-    const { classes, ...rest } = card;
-    return classes === 'server' ? { ...card, classes } : rest;
+  (nodeRecord) => {
+    const { classes, ...rest } = nodeRecord;
+    return classes === 'server' ? { ...nodeRecord, classes } : rest;
   },
 );
 
-/** Newer versions may add fields to a card, and kinds of orders. What is unknown is ignored. */
-export const readNodeCard = (value: Uint8Array): Read<NodeCard> =>
-  readJson(value, 'the node record', nodeCard);
+/** Newer versions may add fields to a node record, and kinds of orders. What is unknown is ignored. */
+export const readNodeRecord = (value: Uint8Array): Read<NodeRecord> =>
+  readJson(value, 'the node record', nodeRecordSchema);
 
-export const writeNodeCard = (card: NodeCard): Uint8Array => written('card', card, readNodeCard);
+export const writeNodeRecord = (nodeRecord: NodeRecord): Uint8Array =>
+  written('nodeRecord', nodeRecord, readNodeRecord);

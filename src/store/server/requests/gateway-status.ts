@@ -1,15 +1,15 @@
 /** Notifies the gateways whenever their server's status changes. */
 import type { Store } from '../../state/index.ts';
 import type { Environment } from '../environment.ts';
-import type { ServerIdentity, ServerStanding } from '../port.ts';
+import type { ServerIdentity, LocalStatus } from '../port.ts';
 
-export interface GatewayStandingOptions {
+export interface GatewayStatusOptions {
   readonly environment: Environment;
   readonly store: () => Store;
   readonly identity: () => ServerIdentity;
   readonly leaderlessSinceMs: () => number | undefined;
-  /** See `ServerStanding`. */
-  readonly leading: () => ServerStanding['leading'];
+  /** See `LocalStatus`. */
+  readonly leading: () => LocalStatus['leading'];
   readonly hasHeardMajoritySince: (sinceMs: number) => boolean;
   readonly electionTimeoutMs: number;
 }
@@ -20,21 +20,21 @@ interface Told {
   readonly epoch: number;
   readonly endpoints: readonly string[];
   readonly leaderlessSinceMs: number | undefined;
-  readonly leading: ServerStanding['leading'];
+  readonly leading: LocalStatus['leading'];
   readonly cutOff: boolean;
 }
 
-export class GatewayStanding {
-  readonly #options: GatewayStandingOptions;
+export class GatewayStatus {
+  readonly #options: GatewayStatusOptions;
   #told: Told | undefined;
   /** Before the first leader is known, the cluster is probably just being started. */
   #hadLeader = false;
 
-  constructor(options: GatewayStandingOptions) {
+  constructor(options: GatewayStatusOptions) {
     this.#options = options;
   }
 
-  now(): ServerStanding {
+  now(): LocalStatus {
     const { environment, store, identity, leaderlessSinceMs } = this.#options;
     const sinceMs = leaderlessSinceMs();
     const leading = this.#options.leading();
@@ -55,10 +55,10 @@ export class GatewayStanding {
   }
 
   /** Returns undefined if nothing has changed since the last call. */
-  takeChanged(): ServerStanding | undefined {
+  takeChanged(): LocalStatus | undefined {
     if (this.#options.leaderlessSinceMs() === undefined) this.#hadLeader = true;
-    const standing = this.now();
-    const { revision, identity, leading, cutOff } = standing;
+    const status = this.now();
+    const { revision, identity, leading, cutOff } = status;
     const { epoch, endpoints } = identity;
     const leaderlessSinceMs = this.#options.leaderlessSinceMs();
     const told = this.#told;
@@ -74,6 +74,6 @@ export class GatewayStanding {
     )
       return undefined;
     this.#told = { revision, epoch, endpoints, leaderlessSinceMs, leading, cutOff };
-    return standing;
+    return status;
   }
 }
