@@ -55,7 +55,7 @@ export function incomingOptional(value: number | null | undefined, field: string
 export function describeNumber(value: number): string {
   return value === Number.POSITIVE_INFINITY
     ? 'larger than 2^53-1'
-    : `${value}, not a whole number, 0..2^53-1`;
+    : `${value}, which is not an integer from 0 to 2^53-1`;
 }
 
 export function malformed(field: string, problem: string): FuturestoreError {

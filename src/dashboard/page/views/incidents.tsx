@@ -98,7 +98,7 @@ const Incident = ({
   return (
     <>
       <Heading title="Incident">Incident not found</Heading>
-      <Empty title="It is no longer active, and has no record">
+      <Empty title="This incident is not active, and is not in the history">
         <p>
           Incidents are kept for a week. <To place={{ kind: 'incidents' }}>View the history</To>
         </p>

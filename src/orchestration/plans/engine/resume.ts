@@ -80,8 +80,8 @@ const dueAfter = ({ plan, resumes }: PlanRun, result: PlanResult): NonNullable<R
 
 /** For results of older servers, which lack `due`. A run that ends early gives its own outcome to targets that have had no order. */
 const orderedIn = ({ leftOut }: StepResult, { outcome }: PlanResult): readonly string[] => {
-  const withoutOrder: readonly Outcome[] = ['skipped', outcome === 'timed_out' ? outcome : 'cancelled'];
-  return Object.entries(leftOut).flatMap(([node, end]) => (withoutOrder.includes(end.outcome) ? [] : node));
+  const withoutOrder = new Set<Outcome>(['skipped', outcome === 'timed_out' ? outcome : 'cancelled']);
+  return Object.entries(leftOut).flatMap(([node, end]) => (withoutOrder.has(end.outcome) ? [] : node));
 };
 
 /** `neverBegun` describes only the last order, which may be a retry, the reboot or the check. */

@@ -58,7 +58,7 @@ const checkSpeaker = (asking: Part, { content }: Item, other: Item): void => {
   const stranger = targets.find((node) => !speaker.targets.includes(node));
   if (speaker.targets.length > 1 && stranger !== undefined)
     asking.problem(
-      `${shown(stranger)} is not a target of step ${other.name}, which has results from ${speaker.targets.length} nodes: add this node to that step, or run that step on one node only`,
+      `${shown(stranger)} has no result in step ${other.name}, which runs on ${speaker.targets.length} other nodes: add it to that step's targets, or run that step on one node, whose result all nodes then use`,
     );
 };
 

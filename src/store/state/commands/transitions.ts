@@ -97,7 +97,7 @@ export const operate = (slot: Slot, operation: Operation, at: Circumstances): Ou
   if (violated !== undefined) {
     return failed(
       'PRECONDITION_FAILED',
-      `${violated} does not hold for ${operation.key}: read it and decide anew`,
+      `${violated} does not hold for ${operation.key}: read the key again before you retry`,
     );
   }
   switch (operation.kind) {

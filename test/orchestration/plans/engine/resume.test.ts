@@ -164,7 +164,7 @@ describe('a comparison that was true', () => {
 
   test('is inferred from the failed nodes in the result of an older server', () => {
     const first = start([step('status'), update], { ...old, 'a/status': 'running', 'b/update': 'failed' });
-    const steps = first.result.steps.map(({ due: _, ...rest }) => rest);
+    const steps = first.result.steps.map(({ due: _due, ...rest }) => rest);
     expect(workIn(resume({ ...first, result: { ...first.result, steps } }, updated))).toEqual(['b/update']);
   });
 });
