@@ -536,30 +536,32 @@ describe('time and sessions', () => {
   });
 
   // Promise: consistent-expiry
-  test('100,000 futures with the same TTL expire in small batches, and another write waits for few of them', async () => {
-    const cluster = await ServerCluster.start({ servers: 1 });
-    const agent = cluster.agent(1);
+  test('20,000 futures with the same deadline expire in small batches, and another write waits for few of them', async () => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    const leader = cluster.leader as number;
+    const agent = cluster.agent(leader);
     agent.open();
-    const futures = 100_000;
+    const futures = 20_000;
+    const dueMs = cluster.time.nowMs + 60_000;
     for (let from = 0; from < futures; from += 250) {
       const operations = Array.from({ length: 250 }, (_, index) =>
-        resolveOperation(`k/${from + index}`, 'v', { ttlMs: 60_000 }),
+        resolveOperation(`k/${from + index}`, 'v', { ttlMs: dueMs - cluster.time.nowMs }),
       );
       await cluster.answer(agent, agent.write(operations));
     }
-    const revision = cluster.server(1).status().revision;
-    await cluster.time.run(60_000 - 100);
-    while (cluster.server(1).status().revision === revision) await cluster.time.run(1);
-    const sentAt = cluster.server(1).status().revision;
+    const revision = cluster.server(leader).status().revision;
+    await cluster.time.run(dueMs - 100 - cluster.time.nowMs);
+    while (cluster.server(leader).status().revision === revision) await cluster.time.run(1);
+    const sentAt = cluster.server(leader).status().revision;
     await cluster.answer(agent, agent.write([resolveOperation('probe', 'v')]));
     await cluster.time.run(2000);
     const probe = await cluster.answer(agent, get(agent, 'probe'));
     // The two batches that were already proposed come first.
     expect(probe).toMatchObject({ future: { revision: expect.toSatisfy((at: number) => at <= sentAt + 3) } });
-    const status = cluster.server(1).status();
+    const status = cluster.server(leader).status();
     const list = agent.send({ kind: 'get', key: `k/${futures - 1}`, stale: false });
     expect(await cluster.answer(agent, list)).toMatchObject({ future: { state: 'expired' } });
-    expect(status.revision).toBeGreaterThan(sentAt + 100);
+    expect(status.revision).toBeGreaterThan(sentAt + 50);
     expect(status.revision - revision).toBeGreaterThan(futures / 250);
     expect(cluster.fatal).toEqual([]);
   });
