@@ -54,6 +54,12 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
     `file { '${work(name, title)}': ensure => file, content => ${value}, ${more} }\n`;
   const errorOf = (output: string, resource: string): string =>
     output.split('\n').find((line) => line.startsWith('Error: ') && line.includes(resource)) ?? '';
+  /** In one write, because the relay would refuse an order that it saw without a result. */
+  const orderInProgress = (run: string, sections: readonly object[]): Promise<unknown> =>
+    admin.batch((batch) => {
+      batch.declare(`nodes/c/orders/${run}/shop/result`);
+      batch.resolve(`nodes/c/orders/${run}/shop`, { json: { work: { kind: 'apply', sections } } });
+    });
   /** Until it has nothing left to do but wait. */
   const waits = async (application: Application): Promise<void> => {
     const said = (): Promise<boolean> =>
@@ -438,8 +444,7 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
 
   test('an ordered class gets its parameters also if its name begins with ::', async () => {
     const sections = [{ kind: 'class', name: '::shop', parameters: { version: '2' } }];
-    await admin.resolve('nodes/c/orders/r1/shop', { json: { work: { kind: 'apply', sections } } });
-    await admin.declare('nodes/c/orders/r1/shop/result');
+    await orderInProgress('r1', sections);
     // Only a Puppet server gets as far in futurestore::orders().
     const compile = `require "${agents.modules}/futurestore/lib/puppet_x/futurestore/ordered_class"
       PuppetX::Futurestore::OrderedClass.compile(scope.compiler, "r1/shop/1", nil)`;
@@ -453,8 +458,7 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
 
   test('an ordered class can use the defaults of site.pp that name other resources', async () => {
     const sections = [{ kind: 'class', name: 'shop', parameters: {} }];
-    await admin.resolve('nodes/c/orders/r2/shop', { json: { work: { kind: 'apply', sections } } });
-    await admin.declare('nodes/c/orders/r2/shop/result');
+    await orderInProgress('r2', sections);
     writeFileSync(work('c', 'shop.conf'), 'old');
     const compile = `require "${agents.modules}/futurestore/lib/puppet_x/futurestore/ordered_class"
       PuppetX::Futurestore::OrderedClass.compile(scope.compiler, "r2/shop/1", nil)`;
@@ -487,8 +491,7 @@ describe.skipIf(!puppetVersion)(`runs of Puppet ${puppetVersion}`, () => {
 
   test('an ordered class may have its own filebucket, schedule or stage with a name of site.pp', async () => {
     const sections = [{ kind: 'class', name: 'shop', parameters: {} }];
-    await admin.resolve('nodes/c/orders/r3/shop', { json: { work: { kind: 'apply', sections } } });
-    await admin.declare('nodes/c/orders/r3/shop/result');
+    await orderInProgress('r3', sections);
     const compile = `require "${agents.modules}/futurestore/lib/puppet_x/futurestore/ordered_class"
       PuppetX::Futurestore::OrderedClass.compile(scope.compiler, "r3/shop/1", nil)`;
     const { code, output } = await agents.apply(
