@@ -119,7 +119,7 @@ const troubleReporter = (environment: CommandEnvironment, { turn, relayPatienceM
   let outage: { readonly sinceMs: number; readonly lastMs: number } | undefined;
   let said = '';
   return (error: Error): void => {
-    if (error.message !== said) say(`${error.message}; retrying`);
+    if (error.message !== said) say(`${error.message}; the request will be tried again`);
     said = error.message;
     if (!(error instanceof SocketError)) return;
     const nowMs = environment.now();

@@ -27,7 +27,7 @@ export const gatewayMutations: readonly Mutation[] = [
     name: 'older-connection-stays',
     rule: 'If a principal may have only one connection, a newer one at another server ends the older one.',
     file: 'store/gateway/quotas/sole-connections.ts',
-    find: 'return standing.session !== session && (newerThan === undefined || standing.session === newerThan);',
+    find: 'return status.session !== session && (newerThan === undefined || status.session === newerThan);',
     replace: 'return false;',
   },
   {

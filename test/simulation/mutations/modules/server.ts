@@ -134,7 +134,7 @@ export const serverMutations: readonly Mutation[] = [
     name: 'copy-of-the-same-start-welcome',
     rule: 'A member that comes back without data that it had reported to its peers is refused.',
     file: 'store/server/members/incarnations.ts',
-    find: 'const missing = missingFrom(presence.standing, before);',
+    find: 'const missing = missingFrom(presence.status, before);',
     replace: 'const missing = undefined;',
   },
   {
