@@ -237,7 +237,9 @@ const main = async (): Promise<void> => {
   } else {
     await runInProcesses(options, ({ seed, statistics, failure }) => {
       totals.add(seed, statistics);
-      if (failure !== undefined) failed.push(seed);
+      if (failure === undefined) return;
+      failed.push(seed);
+      console.log(`seed ${seed} failed (${failure.check}); details follow at the end`);
     });
     for (const seed of failed) {
       const plan = planOf(seed, options);

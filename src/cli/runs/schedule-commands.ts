@@ -107,7 +107,7 @@ const add = async (
     if (options.json === true) return writeStatus(environment, context, name, nowMs);
     const nextMs = nextTime(schedule, nowMs) ?? nowMs;
     environment.stdout.write(
-      `${visible(name)} will run ${visible(schedule.plan)} on ${timeText(nextMs, zone)}, in ${roughly(nextMs - nowMs)}\n`,
+      `${visible(name)}: the next run of ${visible(schedule.plan)} begins on ${timeText(nextMs, zone)}, in ${roughly(nextMs - nowMs)}\n`,
     );
   });
 };
