@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { orderResultKey, takenBack } from '../../src/orchestration/plans/index.ts';
 import type { Work } from '../../src/orchestration/plans/index.ts';
-import type { Operation } from '../../src/protocol/index.ts';
+import { FuturestoreError, type Operation } from '../../src/protocol/index.ts';
 import { mayHaveStarted } from '../../src/relay/orders/results.ts';
 import { classOf, Node } from './support/orders.ts';
 import { Site } from './support/site.ts';
@@ -115,6 +115,44 @@ test('an order is not started on an old confirmation, if it has timed out since'
   });
   await node.result(await node.give(classOf('changes')));
   expect(started).toHaveBeenCalledTimes(1);
+});
+
+describe.each([false, true])('if the outcome of a write is unknown (applied: %s)', (isApplied) => {
+  const relayThatLoses = (kind: Operation['kind']): ReturnType<Site['relay']> => {
+    let isFirst = true;
+    return site.relay({
+      ...node.options,
+      makeClient: (options) => {
+        const client = site.connect(options);
+        const batch = client.batch.bind(client);
+        vi.spyOn(client, 'batch').mockImplementation(async (...given: Parameters<Client['batch']>) => {
+          const [operation] = Array.isArray(given[0]) ? (given[0] as Operation[]) : [];
+          if (!isFirst || operation?.kind !== kind || !operation.key.endsWith('/result'))
+            return batch(...given);
+          isFirst = false;
+          if (isApplied) await batch(...given);
+          throw new FuturestoreError('OUTCOME_UNKNOWN', 'the session ended');
+        });
+        return client;
+      },
+    });
+  };
+
+  test.each(['declare', 'resolve'] as const)(
+    'an order still runs once and gets its result: %s',
+    async (kind) => {
+      await relayThatLoses(kind);
+      expect(await node.result(await node.give(classOf('changes')))).toMatchObject({ outcome: 'changed' });
+      expect(node.runs).toHaveLength(1);
+    },
+  );
+
+  test('a refused order still gets its result', async () => {
+    await relayThatLoses('resolve');
+    const order = await node.give(classOf('changes'), { beginByMs: 1 });
+    expect(await node.result(order)).toMatchObject({ outcome: 'timed_out' });
+    expect(node.runs).toEqual([]);
+  });
 });
 
 // Promise: orders-run-at-most-once

@@ -54,9 +54,11 @@ export class Results {
     { isAgain, tied }: { readonly isAgain: boolean; readonly tied: boolean },
   ): Promise<number | undefined> {
     const key = orderResultKey(order);
-    const outcome = await this.write(declareOperation(key, { ifAbsent: true, tied }));
+    const { outcome, wasRepeated } = await this.#writeUntilKnown(
+      declareOperation(key, { ifAbsent: true, tied }),
+    );
     if (outcome.state === 'committed' && !outcome.result.unchanged) return outcome.result.revision;
-    const mayBeOurs = isAgain || outcome.state === 'committed' || outcome.error.code === 'OUTCOME_UNKNOWN';
+    const mayBeOurs = isAgain || wasRepeated || outcome.state === 'committed';
     return mayBeOurs ? this.#claimedRevision(order) : undefined;
   }
 
@@ -93,14 +95,14 @@ export class Results {
 
   /** Does nothing if somebody else has settled it. */
   async settle(order: string, revision: number, result: OrderResult): Promise<void> {
-    await this.write(this.#resolve(order, result, { ifRevision: revision }));
+    await this.#writeUntilKnown(this.#resolve(order, result, { ifRevision: revision }));
   }
 
   /** For an order that is not carried out. An earlier process may have declared the result already. */
   async refuse(order: string, outcome: OrderResult['outcome'], cause: string): Promise<void> {
     const result = { outcome, cause, runs: [] };
-    const { state } = await this.write(this.#resolve(order, result, { ifAbsent: true }));
-    const revision = state === 'failed' ? await this.#claimedRevision(order) : undefined;
+    const written = await this.#writeUntilKnown(this.#resolve(order, result, { ifAbsent: true }));
+    const revision = written.outcome.state === 'failed' ? await this.#claimedRevision(order) : undefined;
     if (revision !== undefined) await this.settle(order, revision, result);
   }
 
@@ -115,6 +117,18 @@ export class Results {
       } catch (error) {
         if (!(error instanceof FuturestoreError) || error.code !== 'QUEUE_FULL') throw error;
       }
+      await this.#timers.sleep(retryMs, this.#stopping);
+    }
+  }
+
+  /** The queue does not resend a write whose session ended before the response. A conditional write is safe to repeat. */
+  async #writeUntilKnown(
+    conditional: Operation,
+  ): Promise<{ readonly outcome: Outcome; readonly wasRepeated: boolean }> {
+    for (let wasRepeated = false; ; wasRepeated = true) {
+      const outcome = await this.write(conditional);
+      if (outcome.state === 'committed' || outcome.error.code !== 'OUTCOME_UNKNOWN')
+        return { outcome, wasRepeated };
       await this.#timers.sleep(retryMs, this.#stopping);
     }
   }
