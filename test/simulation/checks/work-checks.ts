@@ -71,7 +71,8 @@ export class WorkChecks implements WorkObserver {
   readonly #results = new Map<string, Future>();
   /** When orders were given, in simulated time. Only those of a cluster that could notice dead nodes before. */
   readonly #orderedInCalm = new Map<string, number>();
-  readonly #claimed = new Set<string>();
+  /** When orders were claimed, in simulated time. */
+  readonly #claimed = new Map<string, number>();
   readonly #running = new Set<Work>();
   /** Since this cluster time the servers have had no fault and no election. */
   #calm = { term: 0, sinceMs: 0 };
@@ -171,7 +172,7 @@ export class WorkChecks implements WorkObserver {
   /** What a healthy node has done in time never counts as timed out, or it would be done again. */
   #resultStored(key: string, future: Future): void {
     this.#results.set(key, future);
-    if (future.state === 'pending') this.#claimed.add(key);
+    if (future.state === 'pending' && !this.#claimed.has(key)) this.#claimed.set(key, this.#world.time.nowMs);
     const work = this.#done.get(key)?.work;
     const said = this.#outcomeInStore(key);
     if (work === undefined || said === undefined) return;
@@ -287,7 +288,24 @@ export class WorkChecks implements WorkObserver {
     const isInvisible = step.work.kind === 'restart' && step.work.service === undefined;
     const isChecked =
       !withCheck || step.check === undefined || ok.some(({ key }) => /\.check\.\d+$/.test(key));
-    return (isInvisible || ok.some(({ isMain }) => isMain)) && isChecked;
+    return (
+      (isInvisible || ok.some(({ isMain }) => isMain) || this.#hasLostPower(run, step, node)) && isChecked
+    );
+  }
+
+  /** A machine that loses power before its reboot command runs has restarted all the same. */
+  #hasLostPower(run: Run, step: Step, node: string): boolean {
+    if (step.work.kind !== 'reboot') return false;
+    const prefix = `nodes/${node}/orders/${run.id}/${step.name}.`;
+    const wentDownAtMs = this.#nodes.get(node)?.wentDownAtMs ?? -Infinity;
+    return [...this.#claimed].some(
+      ([key, atMs]) =>
+        key.startsWith(prefix) &&
+        /^\d+$/.test(key.slice(prefix.length)) &&
+        !this.#done.has(key) &&
+        this.#outcomeInStore(key) === 'changed' &&
+        atMs <= wentDownAtMs,
+    );
   }
 
   /** A node that the run has given up as lost or timed out loses its place in `concurrency`. It keeps its turn. */

@@ -69,6 +69,7 @@ export class FleetNode {
   troubledUntilMs = -Infinity;
   /** Undefined while the machine is on. */
   offSinceMs: number | undefined;
+  wentDownAtMs = -Infinity;
   /** How often its relay has lost its session or its state directory. */
   losses = 0;
   /** The relay has written a record of an order. */
@@ -157,6 +158,7 @@ export class FleetNode {
     this.#boot.life.alive = false;
     this.#boot = undefined;
     this.offSinceMs = time.nowMs;
+    this.wentDownAtMs = time.nowMs;
     this.#endRelay(true);
     this.runners.machineDown();
     for (const program of this.#programs.values()) program.exit();
