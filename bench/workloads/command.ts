@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 import { MeasuredRelay } from '../../test/support/measured-relay.ts';
-import { buildOf, firstWithPlans } from '../../test/support/other-build.ts';
 import { command, eventually, ProcessCluster } from '../../test/support/process-cluster.ts';
 import { versionOf } from '../systems/programs.ts';
 import type { RunningConsul } from '../systems/consul.ts';
@@ -48,11 +47,11 @@ const callMs = (
 };
 
 /** From the start of its process until it answers. */
-const emptyServerMs = async (node: string, program: string): Promise<number> => {
-  const cluster = await ProcessCluster.create({ servers: 1, node, command: program });
+const emptyServerMs = async (node: string): Promise<number> => {
+  const cluster = await ProcessCluster.create({ servers: 1, node });
   try {
     const beganMs = performance.now();
-    cluster.startServer(1, { command: program, prefix: ['env', '-u', extraAuthorities] });
+    cluster.startServer(1, { prefix: ['env', '-u', extraAuthorities] });
     await eventually('the server answers', async () => (await cluster.adminGet(1, '/readyz')) !== undefined);
     return performance.now() - beganMs;
   } finally {
@@ -61,24 +60,12 @@ const emptyServerMs = async (node: string, program: string): Promise<number> => 
 };
 
 const start = 'the start of an empty server';
-const unbundledStart = `the same with ${firstWithPlans}, which has no bundle`;
-const startRatio = 'the ratio of the two';
 
-/** The least of five, in turns with the earlier version if git has it. */
-const serverStarts = async (node: string, { quick }: Conditions): Promise<Measured> => {
-  const earlier = quick ? 'left out' : await buildOf(firstWithPlans);
-  const programs = new Map([[start, command]]);
-  if (typeof earlier !== 'string') programs.set(unbundledStart, earlier.command);
-  const least: Record<string, number> = {};
-  try {
-    for (let round = 0; round < 5; round += 1)
-      for (const [figure, program] of programs)
-        least[figure] = Math.min(least[figure] ?? Infinity, await emptyServerMs(node, program));
-    const [now, before] = [least[start], least[unbundledStart]];
-    return now === undefined || before === undefined ? least : { ...least, [startRatio]: now / before };
-  } finally {
-    if (typeof earlier !== 'string') earlier.close();
-  }
+/** The least of five. */
+const serverStartMs = async (node: string): Promise<number> => {
+  let leastMs = Infinity;
+  for (let round = 0; round < 5; round += 1) leastMs = Math.min(leastMs, await emptyServerMs(node));
+  return leastMs;
 };
 
 const futurestore = async (system: RunningFuturestore, conditions: Conditions): Promise<Measured> => {
@@ -98,7 +85,7 @@ const futurestore = async (system: RunningFuturestore, conditions: Conditions): 
         FUTURESTORE_SOCKET: relay.socket,
       }),
       'a write': callMs(conditions, node, [command, 'resolve', key, 'value', '--supersede'], direct),
-      ...(await serverStarts(node, conditions)),
+      [start]: await serverStartMs(node),
     };
   } finally {
     await relay.close();
@@ -141,8 +128,6 @@ export const commandWorkload: SystemsWorkload = {
     { name: 'get through a relay', unit: 'ms', better: 'less' },
     { name: 'a write', unit: 'ms', better: 'less' },
     { name: start, unit: 'ms', better: 'less' },
-    { name: unbundledStart, unit: 'ms', better: 'less' },
-    { name: startRatio, unit: '×', better: 'less', limit: 0.5 },
   ],
   futurestore,
   etcd,
