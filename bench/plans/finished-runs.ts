@@ -1,22 +1,20 @@
 /** What finished runs cost: commands on 1,000 of 5,000 nodes, each of which prints 4 KB. */
 import { resolveOperation, type Client } from '../../src/client/index.ts';
 import {
-  nodeRecordKey,
   orderResultKey,
   planOfWork,
   planResultKey,
   planRunKey,
   readPlanResult,
   runPartOf,
-  workKinds,
-  writeNodeRecord,
   writeOrderResult,
   writePlanRun,
 } from '../../src/orchestration/plans/index.ts';
-import { limits, type Operation } from '../../src/protocol/index.ts';
+import type { Operation } from '../../src/protocol/index.ts';
 import { processorSeconds, residentBytes } from '../machine.ts';
 import { percentile } from '../statistics.ts';
 import type { RunningFuturestore } from '../systems/futurestore.ts';
+import { registerNodes } from './register-nodes.ts';
 
 const nodes = Array.from({ length: 5000 }, (_, index) => `web${index}.example.com`);
 const targetsEach = 1000;
@@ -53,16 +51,7 @@ export class FinishedRuns {
   }
 
   async start(): Promise<void> {
-    const nodeRecord = writeNodeRecord({
-      version: '1',
-      takes: workKinds,
-      knows: workKinds,
-      variables: {},
-      start: '1',
-    });
-    const nodeRecords = nodes.map((node) => resolveOperation(nodeRecordKey(node), nodeRecord, {}));
-    while (nodeRecords.length > 0)
-      await this.#client.batch(nodeRecords.splice(0, limits.operationsPerWriteMax), patient);
+    await registerNodes(this.#client, nodes, patient);
     this.#working = this.#carryOutOrders().catch((error: unknown) => {
       if (!this.#stopped.signal.aborted) throw error;
     });

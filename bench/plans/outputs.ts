@@ -2,17 +2,10 @@
 import { spawn } from 'node:child_process';
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { resolveOperation, type Client } from '../../src/client/index.ts';
-import {
-  nodeRecordKey,
-  orderResultKey,
-  runPartOf,
-  workKinds,
-  writeNodeRecord,
-  writeOrderResult,
-} from '../../src/orchestration/plans/index.ts';
-import { limits } from '../../src/protocol/index.ts';
+import type { Client } from '../../src/client/index.ts';
+import { orderResultKey, runPartOf, writeOrderResult } from '../../src/orchestration/plans/index.ts';
 import { command } from '../../test/support/process-cluster.ts';
+import { registerNodes } from './register-nodes.ts';
 
 const linesEach = 10;
 
@@ -26,15 +19,7 @@ export const measureOutputs = async (
   nodes: readonly string[],
   workMs: number,
 ): Promise<number> => {
-  const nodeRecord = writeNodeRecord({
-    version: '1',
-    takes: workKinds,
-    knows: workKinds,
-    variables: {},
-    start: '1',
-  });
-  const nodeRecords = nodes.map((node) => resolveOperation(nodeRecordKey(node), nodeRecord, {}));
-  while (nodeRecords.length > 0) await client.batch(nodeRecords.splice(0, limits.operationsPerWriteMax));
+  await registerNodes(client, nodes);
   let lastMs = 0;
   const carryOut = async (key: string): Promise<void> => {
     await sleep(Math.random() * workMs);

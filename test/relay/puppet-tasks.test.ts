@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { OrderResult, ParameterValue, TaskWork } from '../../src/orchestration/plans/index.ts';
 import { programText, taskWorkOf, WholeFloat, writeOrder } from '../../src/orchestration/plans/index.ts';
-import { makeOperatorKey, signWork, sumOf, TaskLibrary } from '../../src/orchestration/work/index.ts';
+import { makeOperatorKey, signWork, checksumOf, TaskLibrary } from '../../src/orchestration/work/index.ts';
 import { programFor } from '../../src/relay/orders/programs.ts';
 import { Node } from './support/orders.ts';
 import { Site } from './support/site.ts';
@@ -231,7 +231,11 @@ describe('a task', () => {
       const work = { ...taskWorkOf(found, {}), sums: { 'futurestore/tasks/patch.sh': 'a'.repeat(64) } };
       expect((await node.result(await node.give(work))).output?.text).toBe('own\n');
       const programs = work.programs.map((program) => ({ ...program, file: 'futurestore/tasks/other.sh' }));
-      const other = { ...work, programs, sums: { 'futurestore/tasks/other.sh': sumOf(Buffer.from('')) } };
+      const other = {
+        ...work,
+        programs,
+        sums: { 'futurestore/tasks/other.sh': checksumOf(Buffer.from('')) },
+      };
       expect((await node.result(await node.give(other))).cause).toMatch(/^this node has a different version/);
     },
   );
@@ -281,7 +285,7 @@ describe('a task that brings its files', () => {
     name: 'shop',
     parameters: {},
     programs: [{ file: 'shop/tasks/init.sh', needs: [], input: 'both', files: [] }],
-    sums: { 'shop/tasks/init.sh': sumOf(Buffer.from(script)) },
+    sums: { 'shop/tasks/init.sh': checksumOf(Buffer.from(script)) },
     sent: await node.send({ 'shop/tasks/init.sh': script }),
   });
 
@@ -310,7 +314,7 @@ describe('a task that brings its files', () => {
   test.each(['shop/../../x', 'shop/\n/../../../x', 'shop/\r/../../../x', 'shop/\u2028/../../../x'])(
     'has none outside its modules: %j',
     async (name) => {
-      const work = { ...(await bringing('true')), sums: { [name]: sumOf(Buffer.from('')) } };
+      const work = { ...(await bringing('true')), sums: { [name]: checksumOf(Buffer.from('')) } };
       expect(() => writeOrder({ work, noop: false, beginByMs: 0, timeoutMs: 1, purpose: '' })).toThrow(
         'must be a module file',
       );

@@ -85,8 +85,8 @@ export interface MissingKey {
   /** Somebody waits for it, and nobody is at work on it. */
   readonly isStalled: boolean;
   /**
-   * When the trouble began: the loss of the connection, the wait that closed a circle, or the moment since which somebody has waited and
-   * nobody has been at work. It means nothing if the wait isn't stalled.
+   * When the trouble began: the loss of the connection, the wait that closed a circle, or the time since which there has been a waiter but
+   * no active producer. Only meaningful if the wait is stalled.
    */
   readonly troubleSinceMs: number;
   /** Who has announced or published the value where the story ends, as `realm:name`. */

@@ -9,7 +9,7 @@
  * - The same module files give the same task description on every machine.
  */
 export { encryptCatalog } from './catalog-encryption.ts';
-export { sumOf } from './checksums.ts';
+export { checksumOf } from './checksums.ts';
 export { manifestOf } from './puppet-literals.ts';
 export { puppetErrorsIn, puppetPath } from './puppet-program.ts';
 export { checkOperatorKey, checkSigned, makeOperatorKey, signWork } from './signatures.ts';

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
 import { aliasesFor, knownTaskOf, nearestName, readTask, taskPlace, tasksAmong } from '../plans/index.ts';
 import type { KnownTask, ListedTask, TaskDescription } from '../plans/index.ts';
-import { sumOf } from './checksums.ts';
+import { checksumOf } from './checksums.ts';
 import { isDirectory, namesIn } from './task-places.ts';
 import type { TaskPlaces } from './task-places.ts';
 
@@ -91,7 +91,7 @@ export class TaskLibrary {
         return `the task ${name} needs ${missing}, and there is no such file in ${this.#directories.join(', ')}`;
       for (const file of [program.file, ...needed]) found.set(file, readFileSync(this.#pathOf(file)));
     }
-    const sums = Object.fromEntries([...found].map(([file, content]) => [file, sumOf(content)]));
+    const sums = Object.fromEntries([...found].map(([file, content]) => [file, checksumOf(content)]));
     const modes = new Map([...found.keys()].map((file) => [file, statSync(this.#pathOf(file)).mode & 0o777]));
     const description = this.withAliases(wanted, {
       files,

@@ -17,7 +17,7 @@ const retryMs = 60_000;
 const pauseMaxMs = 3600 * 1000;
 
 const dayMs = 24 * 3600 * 1000;
-/** A node that is away for so long has no node record any more, so it is none of `web*`. When it comes back, it writes a new one. */
+/** After this long offline, a node's record expires and selectors such as `web*` no longer match it, until it reconnects. */
 const nodeRecordTtlMs = 7 * dayMs;
 
 type Told = Pick<Connected, 'principal' | 'variables'>;

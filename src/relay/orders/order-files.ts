@@ -12,7 +12,7 @@ import {
   taskWorkOf,
 } from '../../orchestration/plans/index.ts';
 import type { KnownTask, Order, ScriptWork, Sent, TaskWork } from '../../orchestration/plans/index.ts';
-import { inOwnModule, sumOf } from '../../orchestration/work/index.ts';
+import { inOwnModule, checksumOf } from '../../orchestration/work/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { NodeTasks } from './node-tasks.ts';
 import type { ModuleFile } from './puppet-server.ts';
@@ -117,7 +117,7 @@ export const filesOf = async (
           },
         ]
       : (await Promise.all(paths.map(fileAt))).flat();
-    const right = found.find(({ content }) => sumOf(content) === sum);
+    const right = found.find(({ content }) => checksumOf(content) === sum);
     if (right !== undefined) keep(name, right);
     else {
       missing.add(name);
@@ -130,7 +130,7 @@ export const filesOf = async (
   }
   if (work.kind === 'task' && missing.size > 0)
     for (const [name, file] of await tasks.files(work.name, missing, signal))
-      if (sumOf(file.content) === sums[name]) {
+      if (checksumOf(file.content) === sums[name]) {
         keep(name, file);
         missing.delete(name);
       }

@@ -11,7 +11,7 @@ import type {
   TaskDescription,
   TaskWork,
 } from '../../plans/index.ts';
-import { sumOf } from '../../work/index.ts';
+import { checksumOf } from '../../work/index.ts';
 import type { OfflineContext, OperationContext } from '../context.ts';
 import { InvalidPlanError } from '../errors.ts';
 import { knownNodes, refuseUnfitNodes } from '../nodes/known-nodes.ts';
@@ -61,7 +61,7 @@ const recordingSources = (
       const read = opened.script(path, planFile);
       if (typeof read === 'string') return read;
       const content = forNodes(read);
-      const sum = sumOf(content);
+      const sum = checksumOf(content);
       files.set(sum, content);
       return { name: basename(path), sum };
     },
@@ -70,7 +70,7 @@ const recordingSources = (
       if (typeof asked === 'object') return knownTaskOf(wanted, library().withAliases(wanted, asked));
       const found = library().find(wanted);
       if (typeof found !== 'string') {
-        for (const content of found.files.values()) files.set(sumOf(content), content);
+        for (const content of found.files.values()) files.set(checksumOf(content), content);
         for (const [path, mode] of found.modes) modes.set(path, mode);
         return found;
       }

@@ -2,7 +2,7 @@
 import { amountOfBytes } from '../../../lib/text/index.ts';
 import { jsonText, namesOf, sentBytesMax, sentModesName } from '../../plans/index.ts';
 import type { CatalogKey, Plan, ScriptWork, Sent, Step, TaskWork } from '../../plans/index.ts';
-import { sumOf } from '../../work/index.ts';
+import { checksumOf } from '../../work/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import type { Targets } from '../nodes/targets.ts';
@@ -33,7 +33,7 @@ export const scriptWork = (
 ): Packed<ScriptWork> => {
   const content = forNodes(script);
   return {
-    work: { kind: 'script', name, arguments: given, sum: sumOf(content) },
+    work: { kind: 'script', name, arguments: given, sum: checksumOf(content) },
     luggage: { files: new Map([[name, content]]) },
   };
 };

@@ -49,7 +49,7 @@ export class OwnAwaits {
     this.#options = options;
   }
 
-  /** Whether another iteration would go on with a search. */
+  /** Whether a search has work left for another iteration. */
   get pending(): boolean {
     return this.#searches.length > 0;
   }
@@ -68,7 +68,7 @@ export class OwnAwaits {
     this.#searches.push({ search, done });
   }
 
-  /** Goes on with one search. To be called once in an iteration. */
+  /** Advances one search. Call it once per iteration. */
   run(): void {
     const first = this.#searches.shift();
     if (first === undefined) return;

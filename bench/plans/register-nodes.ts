@@ -1,0 +1,20 @@
+/** Registers nodes that have no relay, so that a benchmark can answer their orders itself. */
+import { resolveOperation, type Client } from '../../src/client/index.ts';
+import { nodeRecordKey, workKinds, writeNodeRecord } from '../../src/orchestration/plans/index.ts';
+import { limits } from '../../src/protocol/index.ts';
+
+export const registerNodes = async (
+  client: Client,
+  nodes: readonly string[],
+  options: { readonly timeoutMs?: number } = {},
+): Promise<void> => {
+  const record = writeNodeRecord({
+    version: '1',
+    takes: workKinds,
+    knows: workKinds,
+    variables: {},
+    start: '1',
+  });
+  const writes = nodes.map((node) => resolveOperation(nodeRecordKey(node), record, {}));
+  while (writes.length > 0) await client.batch(writes.splice(0, limits.operationsPerWriteMax), options);
+};
