@@ -431,6 +431,7 @@ export const closeCodes = {
   noPong: 4008,
   /** The server cannot check at present whether the client is revoked. */
   identityUnavailable: 4011,
+  sessionDetached: 4012,
   slowConsumer: 4029,
   tooManyConnections: 4031,
   protocolError: 4500,

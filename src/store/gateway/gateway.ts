@@ -205,6 +205,9 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
           ))
             replace(connection);
           break;
+        case 'session_detached':
+          this.#connections.get(event.connection)?.sessionDetached(event.session);
+          break;
         case 'progress':
           for (const id of event.connections) {
             const connection = this.#connections.get(id);

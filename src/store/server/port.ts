@@ -98,6 +98,8 @@ export type GatewayEvent =
    * attached again by itself, for example because the cluster had wrongly considered that server lost.
    */
   | { readonly kind: 'sessions_opened'; readonly sessions: readonly OpenedSession[] }
+  /** The connection's session was attached to another connection since, and is now detached. Repeated until the connection closes. */
+  | { readonly kind: 'session_detached'; readonly connection: ConnectionId; readonly session: string }
   /** Somebody asks who waits, and the server does not know names. The gateway answers with `named`. */
   | {
       readonly kind: 'names_wanted';

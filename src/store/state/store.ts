@@ -305,6 +305,17 @@ export class Store {
     return found?.member === member && found.incarnation === incarnation && found.connection === connection;
   }
 
+  /** Whether the session is detached, and its last connection was not this one. */
+  isDetachedFromOther(session: string, { member, incarnation, connection }: Attachment): boolean {
+    const found = this.#tables.sessions.find(session);
+    if (found === undefined || found.member !== 0 || found.lastMember === 0) return false;
+    return (
+      found.lastMember !== member ||
+      found.lastIncarnation !== incarnation ||
+      found.lastConnection !== connection
+    );
+  }
+
   /**
    * The principal's session at another server with the newest connection, if that connection is newer than this
    * session's.

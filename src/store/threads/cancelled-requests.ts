@@ -38,6 +38,7 @@ export class CancelledRequests {
       case 'access':
       case 'progress':
       case 'sessions_opened':
+      case 'session_detached':
       case 'status':
       case 'names_wanted':
       case 'ticket_keys':

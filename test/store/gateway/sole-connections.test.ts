@@ -155,6 +155,19 @@ describe('a principal that may have only one connection', () => {
     expect(await agent.closed).toEqual(replaced);
   });
 
+  test('is asked to reconnect if its session was detached, unless it is still opening it', async () => {
+    await start();
+    const agent = await asking();
+    const connection = rig.port.requests.find(({ kind }) => kind === 'session_open')?.connection ?? 0;
+    rig.gateway.deliver([{ kind: 'session_detached', connection, session }]);
+    expect(await isServed(agent)).toBe(true);
+    answerOpening();
+    rig.gateway.deliver([{ kind: 'session_detached', connection, session: other }]);
+    expect(await isServed(agent)).toBe(true);
+    rig.gateway.deliver([{ kind: 'session_detached', connection, session }]);
+    expect(await agent.closed).toMatchObject({ code: 4012 });
+  });
+
   test('loses its connection later, too, but only while it has the session that was replaced', async () => {
     await start();
     const agent = await asking();

@@ -111,6 +111,20 @@ describe('a command to open a session that is twice in the log', () => {
     expect(told(cluster, at)).toEqual([second.session]);
   });
 
+  test('makes the server of the current connection close it, if it has left the session detached', async () => {
+    const cluster = await ServerCluster.start({ servers: 3 });
+    const { other, agent, again } = await openTwice(cluster);
+    const moved = cluster.agent(other, agent.session);
+    expect(await cluster.answer(moved, moved.open(true))).toEqual(opened);
+    agent.close();
+    const isDetached = (): boolean => moved.log.some(({ kind }) => kind === 'session_detached');
+    await cluster.time.run(1000);
+    expect(isDetached()).toBe(false);
+    await again();
+    await cluster.time.run(800);
+    expect(isDetached()).toBe(true);
+  });
+
   test('does not attach the session again if its connection has closed in between', async () => {
     const cluster = await ServerCluster.start({ servers: 3 });
     const { agent, again } = await openTwice(cluster);

@@ -268,6 +268,17 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.close(code, problem);
   }
 
+  /** The log has detached the session although this connection is open. If the client is still there, it reconnects and resumes it. */
+  sessionDetached(session: string): void {
+    const { status } = this;
+    // An opening that is under way attaches the session again.
+    if (status.kind === 'opened' && status.session === session)
+      this.close(
+        closeCodes.sessionDetached,
+        'another connection has detached the session: reconnect and resume it',
+      );
+  }
+
   /** The principal has as many connections as it may have. */
   turnAwayForCount(problem: string): void {
     const code = closeCodes.tooManyConnections;

@@ -1,5 +1,5 @@
 /**
- * Finds the sessions of this server whose principals have newer sessions at other servers.
+ * Finds the connections of this server that the log has replaced: by a newer session of the principal, or by another connection of the session.
  *
  * If policies allow a principal only one connection, the gateway closes the older one. It is told about newer sessions when
  * they come through the log. That is not enough: the policy may be applied later, and sessions that came with a snapshot were
@@ -73,7 +73,11 @@ export class RivalSessions {
 
   #look({ gateway, session, principal, connection }: SessionHere, nowMs: number): void {
     const { member, incarnation, store, gateways } = this.#options;
-    if (!store().isAttachedTo(session, { member, incarnation, connection })) return;
+    const attachment = { member, incarnation, connection };
+    // The request of an abandoned connection can reach the log after this one's. The session would then expire under a connected client.
+    if (store().isDetachedFromOther(session, attachment))
+      return gateways().sessionDetached(gateway, connection, session);
+    if (!store().isAttachedTo(session, attachment)) return;
     const newer = store().newerElsewhere(session);
     if (newer === undefined) return;
     const before = this.#before.get(session);

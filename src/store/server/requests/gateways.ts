@@ -240,6 +240,16 @@ export class Gateways {
     this.#options.schedule();
   }
 
+  /** `connection`: its number in the log. */
+  sessionDetached(gateway: number, connection: number, session: string): void {
+    this.#emit(gateway, {
+      kind: 'session_detached',
+      connection: Math.floor(connection / gatewaysMax),
+      session,
+    });
+    this.#options.schedule();
+  }
+
   /** Detaches a session that was opened for a connection that is gone. */
   detachIfGone({ session, connection }: { readonly session: string; readonly connection: number }): void {
     const [gateway, id] = [connection % gatewaysMax, Math.floor(connection / gatewaysMax)];
