@@ -69,10 +69,13 @@ const ended: TurnOutcome = { kind: 'ended' };
 const write = (...operations: readonly Operation[]): TurnStep =>
   operations.length === 0 ? ended : { kind: 'write', operations };
 
+/** Written by a relay that has seen the holder's processes exit. The store uses the same code for a lost session, which proves no exit. */
 export const holderLost: Rejection = {
   code: rejectionCodes.producerLost,
   message: 'The program that held the turn has exited.',
 };
+
+const isExit = (rejection: Rejection | undefined): boolean => rejection?.message === holderLost.message;
 
 /** A rejection's message has a limit in bytes. */
 const reasonCharactersMax = 1000;
@@ -149,7 +152,7 @@ export const turnStatus = (view: NodeTurn, isRunning: IsRunning): 'free' | 'kept
   return view.plan === undefined ? 'free' : 'busy';
 };
 
-type Progress = Pick<TurnHolder, 'phase' | 'earlier' | 'generation'>;
+type Progress = Pick<TurnHolder, 'phase' | 'earlier' | 'generation' | 'planFailure'>;
 
 const recorded = (view: NodeTurn, { id, request, processes }: TurnProgram, progress: Progress): Operation =>
   replaced(
@@ -226,9 +229,12 @@ const end = (own: OwnTurn, ending: TurnEnding, processes?: TurnProcesses): reado
   if (ending.kind === 'keep') {
     const generation = atWork.generation + (atWork.state === 'pending' ? 0 : 1);
     const lingering = ending.lingers === true ? { ...holder, generation, processes } : undefined;
-    const isDone = lingering !== undefined && atWork.rejection?.code === ending.rejection.code;
-    return isDone ? [] : kept(own, granted, ending.rejection, lingering);
+    const { rejection } = ending;
+    const isStored =
+      atWork.rejection?.code === rejection.code && isExit(atWork.rejection) === isExit(rejection);
+    return lingering !== undefined && isStored ? [] : kept(own, granted, rejection, lingering);
   }
+  if (holder.planFailure !== undefined) return kept(own, granted, turnFailure(holder.planFailure));
   const hasWorked = ending.kind === 'release' && holder.phase === 'started';
   if (!hasWorked && holder.earlier !== undefined) return kept(own, granted, holder.earlier);
   return withdrawn(own, !isPlanGrant(granted), hasWorked);
@@ -267,6 +273,15 @@ const tidy = ({ request, granted, atWork }: NodeTurn, { id }: TurnProgram): Turn
   return isUnused && request !== undefined && readTurnHolder(request.value)?.id === id
     ? write(deleted(request))
     : ended;
+};
+
+/** The holder, if it has started and lost its session, and nobody has reported its end. Its work may still be running, or may have failed. */
+export const unreportedHolder = (view: NodeTurn): TurnHolder | undefined => {
+  const holder = holderOf(view);
+  const { atWork } = view;
+  return holder?.phase === 'started' && atWork?.state !== 'pending' && !isExit(atWork?.rejection)
+    ? holder
+    : undefined;
 };
 
 /** Whether the holder has lost its session before it started. It has then done nothing. */

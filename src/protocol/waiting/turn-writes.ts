@@ -3,8 +3,15 @@ import { defaultContentType, rejectionCodes, resolveTo } from '../index.ts';
 import type { Operation } from '../index.ts';
 import { turnAtWorkKey, turnGrantedKey, turnKey, turnPlanKey, turnWhyKey } from '../keys/index.ts';
 import { declared, deleted, guard, rejected, removed, replaced, unchangedSince } from './turn-operations.ts';
-import { isAbandoned, notReleased, turnFailure } from './turn-steps.ts';
-import { holderOf, turnMissed, turnReleased, writePlanTurn, writeTurnRequest } from './turns.ts';
+import { isAbandoned, notReleased, turnFailure, unreportedHolder } from './turn-steps.ts';
+import {
+  holderOf,
+  readTurnRequest,
+  turnMissed,
+  turnReleased,
+  writePlanTurn,
+  writeTurnRequest,
+} from './turns.ts';
 import type { NodeTurn, PlanTurn, TurnFuture, TurnRequest } from './turns.ts';
 
 /** A node that is queued, holds the turn, or has lost it. */
@@ -82,10 +89,15 @@ export const planKeeps = (view: AskedTurn, reason?: string): readonly Operation[
   if (granted.state !== 'resolved') return [keeps, ...planEnds];
   if (reason === undefined && atWork !== undefined) return [keeps, guard(atWork), ...planEnds];
   const rejection = reason === undefined ? notReleased : turnFailure(reason);
+  // It stays the holder, so that the node's next program waits for its processes.
+  const running = unreportedHolder(view);
+  const holder = running &&
+    atWork && { ...running, generation: atWork.generation + 1, planFailure: rejection.message };
+  const request = holder ? writeTurnRequest(readTurnRequest(plan?.value), holder) : plan?.value;
   return [
     keeps,
     rejected(turnAtWorkKey(node, turn), atWork, rejection),
-    ...(plan?.value === undefined ? [] : [replaced(turnKey(node, turn), plan.value)]),
+    ...(request === undefined ? [] : [replaced(turnKey(node, turn), request)]),
     ...planEnds,
   ];
 };

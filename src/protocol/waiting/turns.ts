@@ -48,6 +48,8 @@ export interface TurnHolder {
   readonly phase: 'claimed' | 'queued' | 'started';
   /** Why the node had kept the turn before this holder came. */
   readonly earlier?: Rejection | undefined;
+  /** Why a plan's step has failed on the node while this holder was working. The holder's success does not repair that. */
+  readonly planFailure?: string | undefined;
 }
 
 export type TurnFuture = Pick<
@@ -99,6 +101,7 @@ export const writeTurnRequest = ({ atMost, what, run, step }: TurnRequest, holde
         relayed: holder.processes?.isRelayed,
         earlier_code: holder.earlier?.code,
         earlier_message: holder.earlier?.message,
+        plan_failure: holder.planFailure,
       },
     }),
   );
@@ -114,6 +117,7 @@ export const readTurnHolder = (value: Uint8Array | undefined): TurnHolder | unde
     return typeof found === 'string' ? found : undefined;
   };
   const [id, scope, code] = [text('id'), text('scope'), text('earlier_code')];
+  const planFailure = text('plan_failure');
   const phase = phases.find((one) => one === text('phase'));
   if (id === undefined || phase === undefined) return undefined;
   const generation = Number(fields.get('generation'));
@@ -129,6 +133,7 @@ export const readTurnHolder = (value: Uint8Array | undefined): TurnHolder | unde
     ...(Number.isSafeInteger(generation) && { generation }),
     ...(scope !== undefined && { processes: { scope, ids, ...flags } }),
     ...(code !== undefined && { earlier: { code, message: text('earlier_message') ?? '' } }),
+    ...(planFailure !== undefined && { planFailure }),
   };
 };
 

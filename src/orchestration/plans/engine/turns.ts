@@ -3,7 +3,7 @@
  * `protocol/waiting/turns.ts`), so a target joins the same queue and starts when its node holds the turn.
  */
 import { orderKey } from '../../../protocol/keys/index.ts';
-import { isAbandoned, type PlanTurn } from '../../../protocol/waiting/index.ts';
+import { holderOf, isAbandoned, unreportedHolder, type PlanTurn } from '../../../protocol/waiting/index.ts';
 import {
   hasTurn,
   inLine,
@@ -169,17 +169,26 @@ interface Ended {
   readonly orders: readonly OrderFacts[];
 }
 
-/** Only a node that is as healthy as before, or that the step has made healthy, gives its turn back. */
-const endOf = (
+/** Only a node that is as healthy as before, or that the step has made healthy, releases its turn. */
+const endOf = (facts: RunFacts, step: Step, ended: Ended): TurnMove => {
+  const { seeker } = ended;
+  const { granted, atWork, futures } = seeker;
+  if (granted.state === 'pending') return { kind: 'give_back', seeker };
+  const move = endOfStep(facts, step, ended);
+  // A holder can still release the turn, so the step's failure must be recorded.
+  if (move.kind === 'keep' && holderOf(futures) !== undefined) return move;
+  const hasProgramFailed = atWork !== undefined && atWork.revision > granted.revision;
+  return hasProgramFailed || unreportedHolder(futures) !== undefined ? { kind: 'keep', seeker } : move;
+};
+
+/** By the step's own work alone. */
+const endOfStep = (
   { run, result, id }: RunFacts,
   { name }: Step,
   { seeker, target, orders }: Ended,
 ): TurnMove => {
-  const { node, granted, plan, atWork } = seeker;
+  const { node, plan, atWork } = seeker;
   const giveBack = { kind: 'give_back', seeker } as const;
-  if (granted.state === 'pending') return giveBack;
-  // Another program of the node has failed in the same turn.
-  if (atWork !== undefined && atWork.revision > granted.revision) return { kind: 'keep', seeker };
   const keep = (cause = result?.cause): TurnMove => ({
     kind: 'keep',
     seeker,

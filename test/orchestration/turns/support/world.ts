@@ -10,6 +10,7 @@ import type { Operation } from '../../../../src/protocol/index.ts';
 import {
   detachRestored,
   grantTurn,
+  holderLost,
   holderOf,
   missTurn,
   reclaimTurn,
@@ -179,11 +180,25 @@ const nextSteps = (world: World, id: string, name: string): readonly Move[] => {
   return moves.map((move) => (move.fault === undefined ? { name, world: eagerly(move.world, id) } : move));
 };
 
+/** What a relay writes for a program whose processes have exited. It can come arbitrarily late, so programs without a relay are covered too. */
+const exitReports = (world: World, id: string): readonly Move[] => {
+  const view = viewOf(world, nodeOf(id));
+  if (holderOf(view)?.phase !== 'started') return [];
+  const ending = { kind: 'keep', rejection: holderLost, lingers: true } as const;
+  const step = turnStep(view, { id, request: { atMost: 1 } }, ending, () => false);
+  if (step.kind !== 'write') return [];
+  const write = { operations: step.operations, writer: { principal: nodeOf(id) } };
+  return [{ name: `the exit of ${id} is reported`, world: applied(world, write) }];
+};
+
 const programMoves = (world: World, id: string, phase: Phase): readonly Move[] => {
   if (phase === 'done' || phase === 'killed')
-    return hasTied(world, id)
-      ? [{ name: `the session of ${id} expires`, world: withoutSession(world, id) }]
-      : [];
+    return [
+      ...(hasTied(world, id)
+        ? [{ name: `the session of ${id} expires`, world: withoutSession(world, id) }]
+        : []),
+      ...(phase === 'killed' ? exitReports(world, id) : []),
+    ];
   return [
     ...nextSteps(world, id, `${id} makes a step for '${phase}'`),
     ...(phase === 'working'
@@ -323,13 +338,9 @@ const planMoves = (world: World): readonly Move[] => {
 };
 
 const orderMoves = (world: World, node: string): readonly Move[] => {
-  // The relay that sends an order's result has claimed the turn again for a program whose session was lost.
-  const isDetached = working(world).some(
-    (work) => world.programs[work] && nodeOf(work) === node && !hasTied(world, work),
-  );
   if (world.orders[node] === 'ordered')
     return [{ name: `${node} starts its order`, world: withOrder(world, node, 'working') }];
-  if (world.orders[node] !== 'working' || isDetached) return [];
+  if (world.orders[node] !== 'working') return [];
   return [
     { name: `the order of ${node} succeeds`, world: withOrder(succeeded(world, `${node}.plan`), node, 'ok') },
     {
