@@ -21,6 +21,7 @@ import {
 } from '../../../src/orchestration/waits/index.ts';
 import type { Future } from '../../../src/protocol/index.ts';
 import {
+  holderLost,
   turnAtWorkKey,
   turnGrantedKey,
   turnKey,
@@ -324,6 +325,36 @@ test('a program of the node works in the turn of the plan, which ends after both
   await remove(atWork);
   expect(await seekers()).toEqual(['web9 has']);
 });
+
+test.for([
+  { why: holderLost, left: [] },
+  {
+    why: { code: 'PRODUCER_LOST', message: 'The session has expired.' },
+    left: ['web1 keeps: its process was killed or lost its connection'],
+  },
+])(
+  'a step releases the turn of a lost program only if its exit is known: $why.message',
+  async ({ why, left }) => {
+    await programAsks('web1');
+    expect(await seekers()).toEqual(['web1 has']);
+    const request = writeTurnRequest({ atMost: 1 }, { id: 'a', phase: 'started', generation: 1 });
+    await remove(turnKey('web1', 'etcd'));
+    await cluster.write([
+      resolveOperation(turnKey('web1', 'etcd'), textOf(request)),
+      {
+        kind: 'reject',
+        key: turnAtWorkKey('web1', 'etcd'),
+        preconditions: {},
+        rejection: why,
+        supersede: false,
+      },
+    ]);
+    await cluster.start(runOf(planOf(patching({ targets: ['web1'] }))));
+    await cluster.end();
+    expect(cluster.nodes.orders).toEqual(['web1/patch.1']);
+    expect(await seekers()).toEqual(left);
+  },
+);
 
 test('turns go on under each new leader', async () => {
   const check = { work: work('ok'), tries: 1, trySleepMs: 0 };
