@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { eventually, ProcessCluster, sleep } from '../support/process-cluster.ts';
+import { shortOrLong } from '../support/length.ts';
 
 let cluster: ProcessCluster | undefined;
 afterEach(async () => {
@@ -72,11 +73,12 @@ const expectAllThere = async (
 
 describe('what was acknowledged is there afterwards, once', () => {
   // Promise: durable-writes
-  test('while the leader is killed and restarted ten times under the load of 20 clients', async () => {
+  test('while the leader is killed and restarted repeatedly under the load of 20 clients', async () => {
     cluster = await ProcessCluster.start();
     const writers = await startWriters(cluster);
+    const rounds = shortOrLong(4, 10);
     let before = 0;
-    for (let round = 0; round < 10; round += 1) {
+    for (let round = 0; round < rounds; round += 1) {
       const leader = await cluster.someLeader();
       await cluster.kill(leader);
       before = writers.acknowledged.size;
@@ -87,7 +89,7 @@ describe('what was acknowledged is there afterwards, once', () => {
     }
     await writers.stop();
     expect(writers.failures).toEqual([]);
-    expect(writers.acknowledged.size).toBeGreaterThan(500);
+    expect(writers.acknowledged.size).toBeGreaterThan(50 * rounds);
     await expectAllThere(cluster, writers.acknowledged);
   });
 

@@ -71,7 +71,8 @@ const planTimeoutMs = 900_000;
 describe.concurrent('Plans change real services', () => {
   test.skipIf(!possible.has('release'))(
     'a shop is built at once, and a bad version is taken back while no request fails',
-    async () => {
+    async ({ skip }) => {
+      skip(!isLong, onlyInLongRuns);
       const said = await runRelease({ web: 2, versions: ['1', '3'], output: 'ignore' });
       expect(said).toContain('no request failed. The home page is now: The shop, version 1');
     },

@@ -6,6 +6,7 @@ import process from 'node:process';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
 import { command, ProcessCluster, run } from '../support/process-cluster.ts';
+import { isLong, onlyInLongRuns } from '../support/length.ts';
 import { PuppetAgents, puppetVersion } from '../support/puppet-agents.ts';
 
 let cluster: ProcessCluster;
@@ -544,7 +545,8 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect(notes, output).toEqual(['restart', 'one', 'reload', 'two']);
   });
 
-  test('two turns of one restart are not taken again once a failed check has passed', async () => {
+  test('two turns of one restart are not taken again once a failed check has passed', async ({ skip }) => {
+    skip(!isLong, onlyInLongRuns);
     const { note, apply, sicken, repair } = scene('upper');
     const rest = `${note('restart')} ${note('one')} ${note('two')}
       futurestore_turn { 'upper': until => Exec['one'] } ~> futurestore_turn { 'lower': until => Exec['two'] }
@@ -600,7 +602,8 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
   /** A run as the relay starts it for an order, whose catalog is only a part of the node's own. */
   const ordered = (part: string) => agents.apply('db1', part, { env: { FUTURESTORE_RUN: 'order' } }).ended;
 
-  test('an ordered class that lacks the turn leaves a restart due', async () => {
+  test('an ordered class that lacks the turn leaves a restart due', async ({ skip }) => {
+    skip(!isLong, onlyInLongRuns);
     const { note, apply, sicken, repair } = scene('lacking');
     const rest = `${note('prepare', "before => Exec['restart']")} ${note('restart')}
       futurestore_turn { 'lacking': } ~> Exec['restart']`;
@@ -612,7 +615,10 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect(output).toMatch(/acquired the turn.*Exec\[restart\]: Triggered/s);
   });
 
-  test('a restart that has failed stays due in a run that does not learn of the kept turn', async () => {
+  test('a restart that has failed stays due in a run that does not learn of the kept turn', async ({
+    skip,
+  }) => {
+    skip(!isLong, onlyInLongRuns);
     const { note, apply, sicken, repair } = scene('unknown');
     const rest = `${note('restart')} ${note('healthy')}
       futurestore_turn { 'unknown': until => Exec['healthy'] } ~> Exec['restart']`;
@@ -627,7 +633,8 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect(notes, output).toEqual(['restart', 'healthy']);
   });
 
-  test('an ordered class that lacks the failed restart does not give the turn back', async () => {
+  test('an ordered class that lacks the failed restart does not give the turn back', async ({ skip }) => {
+    skip(!isLong, onlyInLongRuns);
     const { note, apply, sicken, repair, isKept } = scene('part');
     const turn = "futurestore_turn { 'part': }";
     const rest = `${note('restart')} ${turn} ~> Exec['restart']`;
