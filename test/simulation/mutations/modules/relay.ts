@@ -23,6 +23,15 @@ export const relayMutations: readonly Mutation[] = [
     likelySeed: 6,
   },
   {
+    name: 'reboot-reported-without-a-boot',
+    rule: 'A reboot order succeeds only if the machine has restarted.',
+    file: 'relay/orders/claimed-orders.ts',
+    find: '    this.#relay.outputs.begin(group.keys(), directory);',
+    replace:
+      'if (rebootsSinceMs !== undefined) { runners.end(directory); return void (await this.ended(group, await this.#isBack(rebootsSinceMs))); }',
+    relays: true,
+  },
+  {
     name: 'wrong-boot-clock-never-corrected',
     rule: 'No node starts after the window because a clock was wrong when the cluster started.',
     file: 'store/server/server.ts',
