@@ -9,6 +9,7 @@ const lib = ['lib/admission', 'lib/certificates', 'lib/collections', 'lib/issuin
 const protocol = [
   ...lib,
   'protocol',
+  'protocol/events',
   'protocol/keys',
   'protocol/schemas',
   'protocol/scopes',
@@ -26,6 +27,7 @@ const mayImport: Record<string, readonly string[]> = {
   'protocol/scopes': [],
   'protocol/schemas': ['protocol', 'protocol/scopes'],
   'protocol/keys': [],
+  'protocol/events': ['protocol', 'protocol/keys'],
   'protocol/waiting': ['protocol', 'protocol/keys', 'protocol/schemas', 'protocol/scopes'],
   'store/raft': [],
   'store/state': protocol,
@@ -117,6 +119,7 @@ const pureModules: Record<string, readonly string[]> = {
   'store/raft': [],
   'protocol/scopes': [],
   'protocol/keys': [],
+  'protocol/events': [],
   'protocol/schemas': ['valibot'],
   'protocol/waiting': ['valibot'],
   'store/state': ['node:assert/strict', 'node:crypto', 'protobufjs/minimal.js'],

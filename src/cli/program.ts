@@ -56,6 +56,7 @@ export const commandModules: readonly CommandModule[] = [
   { names: ['turn', 'turns'], load: async () => (await import('./turns/turn-commands.ts')).addTurnCommands },
   { names: ['nodes'], load: async () => (await import('./nodes/node-commands.ts')).addNodeCommands },
   { names: ['group'], load: async () => (await import('./runs/group-commands.ts')).addGroupCommands },
+  { names: ['events'], load: async () => (await import('./runs/event-commands.ts')).addEventCommands },
   { names: ['plan'], load: async () => (await import('./runs/plan-commands.ts')).addPlanCommands },
   {
     names: ['schedule'],

@@ -17,8 +17,12 @@ export type {
   TaskResult,
 } from './orchestration.ts';
 export { InvalidPlanError, OrchestrationError, planDirectory, planTexts } from './operations/index.ts';
+export type { RunEvent } from '../protocol/events/index.ts';
 export type {
+  ApprovalPreview,
   CancelledRun,
+  EventsPage,
+  EventsRequest,
   ListedRun,
   Notice,
   OrderOutput,

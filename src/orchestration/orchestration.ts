@@ -10,10 +10,12 @@ import {
   clusterTime,
   findRun,
   findSchedule,
+  listEvents,
   listPlanRuns,
   listSchedules,
   listTurns,
   loadRun,
+  openQuestions,
   pauseSchedule,
   planTexts,
   readOutput,
@@ -31,9 +33,12 @@ import {
   watchRun,
 } from './operations/index.ts';
 import type {
+  ApprovalPreview,
   CancelledRun,
   CheckReport,
   CheckRequest,
+  EventsPage,
+  EventsRequest,
   FetchedResult,
   ListedRun,
   Notice,
@@ -148,9 +153,22 @@ export class Orchestration {
     return listPlanRuns(this.#context, plan);
   }
 
-  /** Returns the name of the step, which can be omitted if only one asks. */
-  async approve(run: RunReference, { step }: { readonly step?: string } = {}): Promise<string> {
-    return answerStep(this.#context, await this.#find(run), { step });
+  /** Who has started, approved, refused or cancelled runs. */
+  events(request: EventsRequest = {}): Promise<EventsPage> {
+    return listEvents(this.#context, request);
+  }
+
+  /** The approvals with a rule that wait for answers, each with all that the run does. */
+  async questions(run: RunReference): Promise<readonly ApprovalPreview[]> {
+    return openQuestions(this.#context, await this.#find(run));
+  }
+
+  /** Returns the name of the step, which can be omitted if only one asks. `question` ties the answer to a result of `questions`. */
+  async approve(
+    run: RunReference,
+    { step, question }: { readonly step?: string; readonly question?: number } = {},
+  ): Promise<string> {
+    return (await answerStep(this.#context, await this.#find(run), { step, question })).step;
   }
 
   /** The step fails. Returns its name. */
@@ -158,7 +176,7 @@ export class Orchestration {
     run: RunReference,
     { step, reason = '' }: { readonly step?: string; readonly reason?: string } = {},
   ): Promise<string> {
-    return answerStep(this.#context, await this.#find(run), { step, refusal: reason });
+    return (await answerStep(this.#context, await this.#find(run), { step, refusal: reason })).step;
   }
 
   async cancel(run: RunReference, { reason }: { readonly reason?: string } = {}): Promise<CancelledRun> {

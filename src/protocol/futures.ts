@@ -128,7 +128,7 @@ export const limits = {
   keySegmentsMax: 16,
   segmentBytesMax: 128,
   valueBytesMax: 1024 * 1024,
-  /** Small, because nobody has identified the client yet. */
+  /** Small, because nobody has identified the client yet. A server that accepts tokens adds `tokenBytesMax`. */
   frameBytesBeforeHelloMax: 16 * 1024,
   /** Room for the largest value, its key, and the rest of its request. */
   frameBytesMax: 1024 * 1024 + 64 * 1024,
@@ -153,8 +153,8 @@ export const limits = {
   sessionGraceMsMin: 1000,
   sessionGraceMsMax: 24 * 3600 * 1000,
   clientNameBytesMax: 128,
-  /** Half of a first frame. Usual tokens have one or two KiB. */
-  tokenBytesMax: 8 * 1024,
+  /** Usual tokens have one or two KiB, and one with 200 groups 11 to 25 KiB. */
+  tokenBytesMax: 32 * 1024,
   memberIdMax: 2 ** 31,
   /** The longest time over which agents leave a server: an operator waits for it. */
   departureGraceMsMax: 3600 * 1000,

@@ -13,6 +13,7 @@ import {
   compilePolicies,
   parsePrincipal,
   parseSerial,
+  parseVariableSource,
   policyChanges,
   upgradedPolicies,
 } from '../../protocol/scopes/index.ts';
@@ -286,14 +287,24 @@ interface CheckOptions extends PolicySource {
   readonly var?: readonly string[];
 }
 
-const variablesOf = (texts: readonly string[]): Readonly<Record<string, string>> =>
-  Object.fromEntries(
-    texts.map((text) => {
-      const at = text.indexOf('=');
-      if (at < 1) throw new UsageError(`--var ${JSON.stringify(text)} is not a variable: use name=value`);
-      return [text.slice(0, at), text.slice(at + 1)];
-    }),
-  );
+/** A list collects its values. For any other variable, the last one applies. */
+const variablesOf = (
+  texts: readonly string[],
+  { realms }: PolicyDocument,
+): Readonly<Record<string, string | readonly string[]>> => {
+  const variables = new Map<string, string | readonly string[]>();
+  for (const text of texts) {
+    const at = text.indexOf('=');
+    if (at < 1) throw new UsageError(`--var ${JSON.stringify(text)} is not a variable: use name=value`);
+    const [name, value] = [text.slice(0, at), text.slice(at + 1)];
+    const isList = Object.values(realms).some(
+      ({ vars }) => parseVariableSource(String(vars?.[name]))?.kind === 'list',
+    );
+    const earlier = isList ? variables.get(name) : undefined;
+    variables.set(name, earlier === undefined ? value : [earlier, value].flat());
+  }
+  return Object.fromEntries(variables);
+};
 
 const reasonOf = ({ allowed, rule }: Decision): string => {
   if (rule === undefined) return 'no policy allows it';
@@ -307,8 +318,8 @@ const check = async (
   on: string | undefined,
   options: CheckOptions,
 ): Promise<void> => {
-  const variables = variablesOf(options.var ?? []);
   const policies = await policiesFor(environment, options);
+  const variables = variablesOf(options.var ?? [], policies.document);
   let results;
   try {
     const expectation = { as: options.as, variables, verb, expect: 'allow' as const };
@@ -318,14 +329,16 @@ const check = async (
     throw new UsageError(error.problems.map(({ problem }) => problem).join('; '));
   }
   const decision = results[0]?.decision ?? { allowed: false };
+  const bound = results[0]?.policies;
   if (options.json === true) {
-    await writeJson(environment, { ...decision });
+    await writeJson(environment, { ...decision, ...(bound && { policies: bound }) });
     return;
   }
   const what = on === undefined ? verb : `${verb} ${on}`;
   environment.stdout.write(
     `${options.as} ${decision.allowed ? 'may' : 'may not'} ${what}: ${reasonOf(decision)}\n`,
   );
+  if (bound !== undefined) environment.stdout.write(`Its policies: ${visible(bound.join(', ')) || 'none'}\n`);
 };
 
 const test = async (environment: CommandEnvironment, file: string, options: PolicySource): Promise<void> => {
@@ -566,7 +579,7 @@ export const addAclCommands = (program: Command, environment: CommandEnvironment
   withPolicy(clientCommand(acl, 'check'))
     .description('print whether a principal may do something, and which rule decides')
     .requiredOption('--as <principal>', 'the principal: realm:name')
-    .option('--var <name=value>', 'a variable of the principal; can be repeated', collect)
+    .option('--var <name=value>', 'a variable of the principal; repeat a name for a list', collect)
     .argument('<verb>', 'get, await, list, …')
     .argument('[key]', 'the key or pattern, if the verb is about keys')
     .action((verb: string, key: string | undefined, options: CheckOptions) =>

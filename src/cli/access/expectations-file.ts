@@ -11,7 +11,12 @@ const text = v.pipe(v.string(), v.nonEmpty('must not be empty'));
 const expectationsSchema = v.array(
   v.strictObject({
     as: text,
-    variables: v.exactOptional(v.record(v.string(), v.string())),
+    variables: v.exactOptional(
+      v.record(
+        v.string(),
+        v.union([v.string(), v.array(v.string())], 'must be a string or a list of strings'),
+      ),
+    ),
     verb: text,
     on: v.exactOptional(text),
     expect: v.picklist(['allow', 'deny'], 'must be allow or deny'),

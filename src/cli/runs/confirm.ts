@@ -12,16 +12,20 @@ const firstLine = async (input: AsyncIterable<Uint8Array>): Promise<string> => {
   return text.split('\n', 1)[0]?.trim() ?? '';
 };
 
+export const canAsk = ({ stdin, stderr }: Pick<CommandEnvironment, 'stdin' | 'stderr'>): boolean =>
+  stdin.isTTY === true && stderr.isTTY === true;
+
 /** Standard output is left to the run. Ends the command if the answer isn't yes. */
 export const confirm = async (
   { stdin, stderr }: Pick<CommandEnvironment, 'stdin' | 'stderr'>,
   lines: readonly string[],
   isSure: boolean,
+  declined = 'Nothing was started.',
 ): Promise<void> => {
   for (const line of lines) stderr.write(`${visible(line)}\n`);
-  if (isSure || stdin.isTTY !== true || stderr.isTTY !== true) return;
+  if (isSure || !canAsk({ stdin, stderr })) return;
   stderr.write('Continue? [y/N] ');
   if (/^y(?:es)?$/i.test(await firstLine(stdin))) return;
-  stderr.write('Nothing was started.\n');
+  stderr.write(`${declined}\n`);
   throw new EndedWith(exitCodes.other);
 };

@@ -1,7 +1,6 @@
 /** The `plan` command: runs plan files, and shows, cancels, resumes and approves their runs. */
 import type { Command } from 'commander';
 import {
-  answerStep,
   cancelRun,
   clusterTime,
   findRun,
@@ -22,6 +21,7 @@ import {
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { roughly, Table, visible } from '../command/output.ts';
+import { addAnswerCommands } from './answer-commands.ts';
 import { addCheckCommands, parametersOf, planHelp, runHelp } from './check-commands.ts';
 import { confirm } from './confirm.ts';
 import { followRun, showRun, showStartedRun } from './follow-command.ts';
@@ -143,32 +143,6 @@ const resume = async (
   });
 };
 
-interface RefuseOptions extends ClientOptions {
-  readonly reason?: string;
-}
-
-const answer = async (
-  environment: CommandEnvironment,
-  verdict: 'approve' | 'refuse',
-  [text, step]: readonly [string, string | undefined],
-  options: RefuseOptions,
-): Promise<void> => {
-  const timeoutMs = await timeoutOf(options);
-  await withOperations(environment, options, timeoutMs, async (context) => {
-    const found = await findRun(context, text);
-    const refusal = verdict === 'refuse' ? (options.reason ?? '') : undefined;
-    const answered = await answerStep(context, found, { step, refusal });
-    if (options.json === true)
-      return writeJson(environment, {
-        plan: found.plan,
-        run: found.run,
-        step: answered,
-        approved: verdict === 'approve',
-      });
-    environment.stdout.write(`${visible(answered)} was ${verdict === 'refuse' ? 'refused' : 'approved'}\n`);
-  });
-};
-
 const beginning = (command: Command): Command =>
   command
     .option('--window <duration>', 'start no more nodes after this duration, such as 2h')
@@ -215,19 +189,5 @@ export const addPlanCommands = (program: Command, environment: CommandEnvironmen
     .argument('<run>', runHelp)
     .option('--yes', 'do not ask for confirmation, even if another user started the run')
     .action((text: string, options: ResumeOptions) => resume(environment, text, options));
-  clientCommand(plan, 'approve')
-    .description('approve a step that is waiting for approval')
-    .argument('<run>', runHelp)
-    .argument('[step]', 'required if several steps are waiting for approval')
-    .action((text: string, step: string | undefined, options: ClientOptions) =>
-      answer(environment, 'approve', [text, step], options),
-    );
-  clientCommand(plan, 'refuse')
-    .description('refuse a step that is waiting for approval, so that it fails')
-    .argument('<run>', runHelp)
-    .argument('[step]', 'required if several steps are waiting for approval')
-    .option('--reason <text>', 'the reason, recorded with the run')
-    .action((text: string, step: string | undefined, options: RefuseOptions) =>
-      answer(environment, 'refuse', [text, step], options),
-    );
+  addAnswerCommands(plan, environment);
 };

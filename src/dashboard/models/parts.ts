@@ -46,7 +46,14 @@ export type ActionRequest =
   | { readonly name: 'take-back-note'; readonly incident: string }
   | { readonly name: 'name-cluster'; readonly text: string }
   | { readonly name: 'cancel' | 'resume'; readonly plan: string; readonly run: string }
-  | { readonly name: 'approve'; readonly plan: string; readonly run: string; readonly step: string }
+  /** `question`: for a step with a rule, the id of what the page has shown. */
+  | {
+      readonly name: 'approve';
+      readonly plan: string;
+      readonly run: string;
+      readonly step: string;
+      readonly question?: number;
+    }
   | {
       readonly name: 'refuse';
       readonly plan: string;

@@ -64,7 +64,13 @@ const request = v.variant('name', [
   v.strictObject({ name: v.literal('take-back-note'), incident: segment }),
   v.strictObject({ name: v.literal('name-cluster'), text }),
   v.strictObject({ name: v.picklist(['cancel', 'resume']), plan: segment, run: segment }),
-  v.strictObject({ name: v.literal('approve'), plan: segment, run: segment, step: segment }),
+  v.strictObject({
+    name: v.literal('approve'),
+    plan: segment,
+    run: segment,
+    step: segment,
+    question: v.exactOptional(v.pipe(v.number(), v.safeInteger())),
+  }),
   v.strictObject({ name: v.literal('refuse'), plan: segment, run: segment, step: segment, reason: text }),
 ]);
 

@@ -11,6 +11,8 @@ export const refusalCodes = {
   nothing_to_resume: 'INVALID_ARGUMENT',
   run_changed: 'INVALID_ARGUMENT',
   no_question: 'INVALID_ARGUMENT',
+  approval_required: 'INVALID_ARGUMENT',
+  answer_ignored: 'PERMISSION_DENIED',
   name_taken: 'INVALID_ARGUMENT',
   node_connected: 'INVALID_ARGUMENT',
   turn_in_use: 'INVALID_ARGUMENT',

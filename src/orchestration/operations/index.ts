@@ -21,6 +21,8 @@ export type {
 } from './context.ts';
 export { checkPositive, InvalidPlanError, NoQuestionError, OrchestrationError } from './errors.ts';
 export type { RefusalReason } from './errors.ts';
+export { listEvents } from './events.ts';
+export type { EventsPage, EventsRequest } from './events.ts';
 export { ifAllowed, inParallel, listAll, statesOf } from './reads.ts';
 export { listTurns, releaseTurn } from './turns.ts';
 export type { TurnEntry } from './turns.ts';
@@ -42,6 +44,9 @@ export { preparePlan } from './plans/compile.ts';
 export { namedPlans, planDirectory } from './plans/plan-directory.ts';
 export { planTexts } from './plans/plan-source.ts';
 export type { PlanSource } from './plans/plan-source.ts';
+export { openQuestions } from './runs/answer-control.ts';
+export { approvalPreview, previewLines } from './runs/approval-preview.ts';
+export type { ApprovalPreview } from './runs/approval-preview.ts';
 export { answerStep } from './runs/approve.ts';
 export { cancelOrders, cancelRun, nodesToCancel } from './runs/cancel.ts';
 export type { CancelledRun } from './runs/cancel.ts';

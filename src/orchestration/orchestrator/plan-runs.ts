@@ -1,7 +1,6 @@
 /** Follows all runs, and advances each of them. */
-import { nodeOfKey } from '../../protocol/keys/index.ts';
+import { approvalsPattern, nodeOfKey } from '../../protocol/keys/index.ts';
 import {
-  approvalKey,
   nodeRecordKey,
   orderKey,
   orderResultKey,
@@ -11,7 +10,7 @@ import {
 } from '../plans/index.ts';
 import { timerMsMax } from '../../protocol/index.ts';
 import type { AnswerBody, Change, Future, Operation } from '../../protocol/index.ts';
-import type { Policies } from '../../protocol/scopes/index.ts';
+import { principalOf, type Policies } from '../../protocol/scopes/index.ts';
 import {
   deleted,
   planAbandons,
@@ -59,7 +58,7 @@ export class PlanRuns implements Work {
   readonly patterns = [
     planRunsPattern,
     resultKeyOfRun(planRunsPattern),
-    approvalKey('*', '*', '*'),
+    approvalsPattern,
     anyOrder,
     orderResultKey(anyOrder),
     ...turnPatterns(),
@@ -89,6 +88,7 @@ export class PlanRuns implements Work {
       write: (producer, operations, done) => this.#write(producer, operations, done),
       endForNodes: (operations, done) => this.#endForNodes(operations, done),
       missingRight: (producer, facts) => missingRight(policies(), producer, facts),
+      rolesOf: (author) => policies().boundTo(principalOf(policies(), author)),
       limitRefusal: (producer, targets) => this.#limitRefusal(producer, targets),
       wakeAfter: (run, delayMs) => this.#wakeAfter(run, delayMs),
       isResting: () => this.#isResting,

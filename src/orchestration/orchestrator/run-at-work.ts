@@ -11,6 +11,7 @@ import {
   runPartOf,
   workLeftOf,
   writeOrderResult,
+  type Panel,
   type PlanResult,
   type RunFacts,
   type RunPart,
@@ -26,6 +27,7 @@ import {
   type Operation,
   type Preconditions,
 } from '../../protocol/index.ts';
+import { questionWrites } from './question-writes.ts';
 import { targetsOf } from './run-limits.ts';
 import { actorOf } from './run-rights.ts';
 import { catalogRemoval, copyWrite, endsAfter, resultWrite, writesOf, type RunWrite } from './run-writes.ts';
@@ -43,6 +45,7 @@ export interface RunPort {
   readonly endForNodes: (operations: readonly Operation[], done: () => void) => void;
   /** Why the run may not give its orders. */
   readonly missingRight: (producer: string, facts: RunFacts) => string | undefined;
+  readonly rolesOf: Panel['rolesOf'];
   /** Why no further run with this many targets is accepted now. */
   readonly limitRefusal: (producer: string, targets: number) => string | undefined;
   /** Has `decide` called after this time, and not at an earlier one. Undefined: only after a change. */
@@ -98,6 +101,7 @@ export class RunAtWork {
   #resultRevision = 0;
   #hasRights = false;
   #hasRemovedCatalogs = false;
+  #mayWriteNotices = true;
   #warned = false;
   #isOver = false;
   /** Set when the run is accepted. */
@@ -222,9 +226,15 @@ export class RunAtWork {
       const { wakeAtMs, result } = decision;
       this.#port.wakeAfter(this, wakeAtMs && Math.max(1, wakeAtMs - nowMs));
       const refusal = result === undefined && !this.hasEnded ? this.#missingRight(facts) : undefined;
-      return refusal === undefined
-        ? writesOf(this.#resultKey, facts, decision)
-        : this.#end(failedResult(facts, refusal));
+      if (refusal !== undefined) return this.#end(failedResult(facts, refusal));
+      const questions = questionWrites(
+        { records: this.records, facts, rolesOf: this.#port.rolesOf },
+        decision.asking ?? [],
+      );
+      return [
+        ...questions.filter(({ kind }) => kind !== 'notice' || this.#mayWriteNotices),
+        ...writesOf(this.#resultKey, facts, decision),
+      ];
     } catch (error) {
       return this.#giveUp(error);
     }
@@ -302,7 +312,7 @@ export class RunAtWork {
    * given after the end, and of two servers that believe to lead, one has to look again.
    */
   #guarded({ kind, operations }: RunWrite): readonly Operation[] {
-    if (kind === 'ends' || kind === 'turn' || kind === 'copy') return operations;
+    if (kind === 'ends' || kind === 'turn' || kind === 'copy' || kind === 'notice') return operations;
     const preconditions: Preconditions =
       this.#resultRevision === 0 ? { ifAbsent: true } : { ifRevision: this.#resultRevision };
     if (kind === 'result') return operations.map((operation) => ({ ...operation, preconditions }));
@@ -332,6 +342,10 @@ export class RunAtWork {
       this.#port.wakeAfter(this, retryRefusedMs);
       this.#port.endForNodes(this.#ownEnds(write), () => this.#goOn(false));
       return true;
+    }
+    if (write.kind === 'notice' && !isConflict && !mayPass.has(code)) {
+      this.#mayWriteNotices = false;
+      return false;
     }
     this.#writes = [];
     if (isConflict || mayPass.has(code)) this.#port.wakeAfter(this, retryMs);

@@ -7,8 +7,8 @@ import { visitAll, type ListingTools } from './listing.ts';
 /** What a future uses in a server beside its key and its value, rounded up. */
 const futureOverheadBytes = 256;
 
-const sizeOf = ({ key, value, rejection }: Future): number =>
-  futureOverheadBytes + key.length + (value?.length ?? 0) + (rejection?.message.length ?? 0);
+const sizeOf = ({ key, value, rejection, author = '' }: Future): number =>
+  futureOverheadBytes + key.length + author.length + (value?.length ?? 0) + (rejection?.message.length ?? 0);
 
 const withoutValue = (future: Future): Future => {
   const { value: _value, ...rest } = future;

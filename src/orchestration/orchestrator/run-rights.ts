@@ -4,8 +4,8 @@ import { denied, writeRefusal, type Failure, type Future, type Operation } from 
 import {
   decodeAuthor,
   encodeAuthor,
+  hasUnknownVariables,
   parsePrincipal,
-  parseVariableSource,
   principalOf,
   scopeOf,
   type KeyVerb,
@@ -36,11 +36,6 @@ interface Rights {
   readonly hint: string;
 }
 
-const hasClaims = ({ document }: Policies, { realm }: Principal): boolean =>
-  Object.values(document.realms[realm]?.vars ?? {}).some(
-    (source) => parseVariableSource(source)?.kind !== 'name',
-  );
-
 const unknownClaimsHint =
   ". An older server accepted this run or schedule without recording its author's claims or certificate extensions, so all deny rules that depend on them apply and such allow rules do not: upgrade all servers, then start the run or add the schedule again";
 
@@ -49,7 +44,7 @@ const rightsOf = (policies: Policies, actor: Actor): Rights | undefined => {
   const author = actor.startsWith('{') ? decodeAuthor(actor) : undefined;
   const subject = author === undefined ? parsePrincipal(actor) : principalOf(policies, author);
   if (subject === undefined) return undefined;
-  const isUnknown = author !== undefined && author.attributes === undefined && hasClaims(policies, subject);
+  const isUnknown = author !== undefined && hasUnknownVariables(policies, author);
   return {
     name: `${subject.realm}:${subject.name}`,
     subject,

@@ -26,9 +26,9 @@ export interface RunWrite {
   /**
    * `orders` are written only if the run has not ended, and if nobody else has given orders since the decision. `ends` are those of
    * orders, some of which may have ended in the meantime. `turn` gives back a turn, or leaves it to its node. `copy` ends a run that has
-   * copied the id of this one.
+   * copied the id of this one. `notice` announces a confirmation, which also works without it.
    */
-  readonly kind: 'orders' | 'ends' | 'turn' | 'result' | 'copy';
+  readonly kind: 'orders' | 'ends' | 'turn' | 'result' | 'copy' | 'notice';
   readonly operations: readonly Operation[];
   /** If it is not whoever has started the run. */
   readonly producer?: string;

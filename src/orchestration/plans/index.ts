@@ -13,6 +13,9 @@
  * plan's possible outcomes, and drawing/ turns them into a Petri net.
  */
 export { answerGiven, answerTo } from './answers.ts';
+export * from './approvals/questions.ts';
+export * from './approvals/rule.ts';
+export * from './approvals/tally.ts';
 export { defaultBackWithinMs } from './default-limits.ts';
 export { decide, type Decision, type EndedOrder, type GivenOrder } from './engine/decide.ts';
 export type { BegunTurn, TurnMove } from './engine/turns.ts';
@@ -64,7 +67,8 @@ export * from './order.ts';
 export { ownScheduleText } from './own-schedule.ts';
 export { jsonText, LongNumber, WholeFloat, WrittenNumber, type ParameterValue } from './parameter-values.ts';
 export * from './plan.ts';
-export { isUnchanged, lastStepOf, orchestratorName } from './repeat.ts';
+export { isUnchanged, lastStepOf } from './repeat.ts';
+export { orchestratorName } from '../../protocol/events/index.ts';
 export { isRunId, runIdAt } from './run-id.ts';
 export { startRunWrite } from './run-start.ts';
 export { isAdHoc, runTitle, shownCause, withSelectors } from './run-title.ts';
@@ -87,7 +91,7 @@ export { planNet } from './drawing/plan-net.ts';
 export type { PlanNet } from './drawing/net-builder.ts';
 export { readCatalog } from './check/catalog-values.ts';
 export type { CatalogValues, ReadCatalog } from './check/catalog-values.ts';
-export { soundnessOfPlan, uncheckedText } from './check/soundness.ts';
+export { failureEffects, soundnessOfPlan, uncheckedText } from './check/soundness.ts';
 export type { PlanSoundness } from './check/soundness.ts';
 export { heldUpByKeptTurns } from './check/turns.ts';
 export type { KnownValues } from './check/values.ts';

@@ -54,13 +54,24 @@ export interface StepTurn {
   readonly atMost: number;
 }
 
+/** Makes an approval a control: only these answers count, and no option skips it. */
+export interface ApprovalRule {
+  /** 'realm:name'. Without users and roles, anyone who may write an answer is eligible. */
+  readonly users: readonly string[];
+  /** Names of policies. A person is eligible if one of them is bound to that person. */
+  readonly roles: readonly string[];
+  /** How many different people must approve. */
+  readonly count: number;
+  readonly requesterMayAnswer: boolean;
+}
+
 export interface Step {
   /** Unique in the plan, and one segment of a key. A step of a sub-plan begins with the name of that step: `undo.stop`. */
   readonly name: string;
   /** Where it stands in its file, for messages. */
   readonly line: number;
   /** What each target does. Or what a person is asked; such a step has no targets. */
-  readonly work: Work | { readonly kind: 'approve'; readonly text: string };
+  readonly work: Work | { readonly kind: 'approve'; readonly text: string; readonly rule?: ApprovalRule };
   readonly targets: readonly string[];
   /**
    * Steps that must be ok before. If a required step has the same target, the target goes on as soon as it is itself ok there.
@@ -116,6 +127,8 @@ export interface PlanRun {
   /** Steps that are left out because the operator said so. */
   readonly skip: readonly string[];
   readonly resumes?: Resumes;
+  /** Who started the runs that this one resumes, as 'realm:name'. Only if an approval has a rule, for which they are requesters too. */
+  readonly requesters?: readonly string[];
   /** Its window closes at this cluster time, in milliseconds since 1970: no other node begins then. Absent: it has none. */
   readonly untilMs?: number;
 }

@@ -4,12 +4,10 @@
  * carried out is considered.
  */
 import type { Future } from '../../protocol/index.ts';
+import { orchestratorName } from '../../protocol/events/index.ts';
 import { orderKey } from '../../protocol/keys/index.ts';
 import type { RunFacts } from './engine/facts.ts';
 import type { Step } from './plan.ts';
-
-/** The name under which the orchestrator's sessions are in the store. It is the producer of whatever they write. */
-export const orchestratorName = 'system:orchestrator';
 
 export interface EndedRun {
   readonly facts: Pick<RunFacts, 'id' | 'run' | 'result'>;

@@ -1,4 +1,5 @@
 /** Describes work for people. */
+import { ruleText } from './approvals/rule.ts';
 import { jsonText } from './parameter-values.ts';
 import type { Step } from './plan.ts';
 import type { CatalogSection, ClassSection, ProgramSettings, Work } from './work.ts';
@@ -48,7 +49,7 @@ export const workText = (work: Step['work'] | Work, isWhole = false): string => 
     case 'task':
       return `run the task ${withParameters(work, isWhole)}${settingsText(work, isWhole)}`;
     case 'approve':
-      return `ask: ${work.text}`;
+      return `ask: ${work.text}${work.rule === undefined ? '' : ` (${ruleText(work.rule)})`}`;
     default:
       return work satisfies never;
   }

@@ -18,21 +18,48 @@ export const resultKeyOfRun = (run: string): string => `${run}/result`;
 export const approvalKey = (plan: string, run: string, step: string): string =>
   `${planRunKey(plan, run)}/approvals/${step}`;
 
+/** The orchestrator writes it when the step asks, and records in it which answers count. */
+export const questionKey = (plan: string, run: string, step: string): string =>
+  `${approvalKey(plan, run, step)}/question`;
+
+/** One person's answer to an approval with a rule. `by` is 'realm:name'. */
+export const answerKey = (plan: string, run: string, step: string, by: string): string =>
+  `${approvalKey(plan, run, step)}/${by.replace(':', '/')}`;
+
+/** Matches the approvals, questions and answers of all runs. */
+export const approvalsPattern = 'plans/*/runs/*/approvals/**';
+
 /** Matches all runs, with their results and approvals. */
 export const runRecordsPattern = 'plans/*/runs/**';
 
 export type PlanPart =
   | { readonly kind: 'run'; readonly plan: string; readonly run: string }
   | { readonly kind: 'result'; readonly plan: string; readonly run: string }
-  | { readonly kind: 'approval'; readonly plan: string; readonly run: string; readonly step: string };
+  | {
+      readonly kind: 'approval' | 'question';
+      readonly plan: string;
+      readonly run: string;
+      readonly step: string;
+    }
+  | {
+      readonly kind: 'answer';
+      readonly plan: string;
+      readonly run: string;
+      readonly step: string;
+      readonly by: string;
+    };
 
 /** The reverse. Undefined for all other keys. */
 export const planPartOf = (key: string): PlanPart | undefined => {
-  const [root, plan = '', folder, run = '', part, step, more] = key.split('/', 7);
+  const [root, plan = '', folder, run = '', part, step, realm, name, more] = key.split('/', 9);
   if (root !== 'plans' || folder !== 'runs' || run === '' || more !== undefined) return undefined;
   if (part === undefined) return { kind: 'run', plan, run };
   if (part === 'result' && step === undefined) return { kind: 'result', plan, run };
-  return part === 'approvals' && step !== undefined ? { kind: 'approval', plan, run, step } : undefined;
+  if (part !== 'approvals' || step === undefined) return undefined;
+  if (realm === undefined) return { kind: 'approval', plan, run, step };
+  if (name === undefined) return realm === 'question' ? { kind: 'question', plan, run, step } : undefined;
+  // No realm has a colon, so each principal has one key.
+  return realm.includes(':') ? undefined : { kind: 'answer', plan, run, step, by: `${realm}:${name}` };
 };
 
 /** What a key has to do with the run of a plan. */

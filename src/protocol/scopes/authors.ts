@@ -6,7 +6,7 @@ import { canonicalJson } from './canonical-json.ts';
 import type { BindingDocument, PolicyDocument } from './document.ts';
 import { compilePolicies } from './policies.ts';
 import type { Policies, Principal, Scope } from './scope.ts';
-import { parseVariableSource } from './variable-sources.ts';
+import { parseVariableSource, type VariableSource } from './variable-sources.ts';
 
 export interface Author {
   readonly realm: string;
@@ -19,45 +19,92 @@ export interface Author {
     readonly claims: Readonly<Record<string, string>>;
     /** By OID. */
     readonly extensions: Readonly<Record<string, string>>;
+    /** The claims that are lists. Absent if they are unknown, because an older server accepted the write. */
+    readonly lists?: Readonly<Record<string, readonly string[]>>;
   };
 }
 
 const authoredKey = /^(plans\/[^/]+\/runs|schedules)\/[^/]+$/;
 
+/** One person's answer to an approval with a rule. The author's roles decide whether it counts. */
+const answerKey = /^plans\/[^/]+\/runs\/[^/]+\/approvals\/[^/]+\/[^/]+\/[^/]+$/;
+
 /** Whether the store keeps the author of this key's value. */
-export const keepsAuthor = (key: string): boolean => authoredKey.test(key);
+export const keepsAuthor = (key: string): boolean => authoredKey.test(key) || answerKey.test(key);
 
 export const encodeAuthor = (author: Author): string => canonicalJson(author);
 
 /** `text` comes from `encodeAuthor`. */
 export const decodeAuthor = (text: string): Author => JSON.parse(text) as Author;
 
-/** The author with the variables that these policies define. */
+const own = <T>(values: Readonly<Record<string, T>> = {}, key: string): T | undefined =>
+  Object.hasOwn(values, key) ? values[key] : undefined;
+
+/**
+ * The author with the variables that these policies define. Lists have only the values that bindings name, because the principal goes
+ * into the log with each write of a run.
+ */
 export const principalOf = ({ document }: Policies, { realm, name, attributes }: Author): Principal => {
-  const variables = Object.entries(document.realms[realm]?.vars ?? {}).flatMap(([variable, text]) => {
+  const variables: [string, string][] = [];
+  const lists: [string, readonly string[]][] = [];
+  for (const [variable, text] of Object.entries(document.realms[realm]?.vars ?? {})) {
     const source = parseVariableSource(text);
-    if (attributes === undefined || source === undefined || source.kind === 'name') return [];
-    const [values, key] =
-      source.kind === 'claim' ? [attributes.claims, source.name] : [attributes.extensions, source.oid];
-    return Object.hasOwn(values, key) ? [[variable, values[key] ?? ''] as const] : [];
-  });
-  return { realm, name, ...(variables.length > 0 && { variables: Object.fromEntries(variables) }) };
+    if (attributes === undefined || source === undefined || source.kind === 'name') continue;
+    const value =
+      source.kind === 'extension'
+        ? own(attributes.extensions, source.oid)
+        : own(attributes.claims, source.name);
+    if (source.kind === 'list') {
+      const named = new Set(document.bindings.map(({ where }) => own(where, variable)));
+      const values = own(attributes.lists, source.name) ?? (value === undefined ? [] : [value]);
+      lists.push([variable, values.filter((one) => named.has(one))]);
+    } else if (value !== undefined) variables.push([variable, value]);
+  }
+  return {
+    realm,
+    name,
+    ...(variables.length > 0 && { variables: Object.fromEntries(variables) }),
+    ...(lists.length > 0 && { lists: Object.fromEntries(lists) }),
+  };
 };
 
-/** If the attributes are unknown, a binding that depends on them allows nothing, but its denies apply. */
+type SourceKind = VariableSource['kind'];
+
+const noneUnknown: readonly SourceKind[] = [];
+const listsUnknown: readonly SourceKind[] = ['list'];
+const allUnknown: readonly SourceKind[] = ['extension', 'claim', 'list'];
+
+const unknownKinds = ({ attributes }: Author): readonly SourceKind[] => {
+  if (attributes === undefined) return allUnknown;
+  return attributes.lists === undefined ? listsUnknown : noneUnknown;
+};
+
+const isOfKind = (source: string, kinds: readonly SourceKind[]): boolean =>
+  kinds.includes(parseVariableSource(source)?.kind ?? 'name');
+
+/** Whether the author's realm has a variable whose value was not recorded. */
+export const hasUnknownVariables = ({ document }: Policies, author: Author): boolean =>
+  Object.values(document.realms[author.realm]?.vars ?? {}).some((source) =>
+    isOfKind(source, unknownKinds(author)),
+  );
+
+/** A binding that depends on an unknown attribute allows nothing, but its denies apply. */
 export const scopeOf = (policies: Policies, author: Author): Scope =>
-  (author.attributes === undefined ? cautious(policies) : policies).scopeFor(principalOf(policies, author));
+  (hasUnknownVariables(policies, author) ? cautious(policies, unknownKinds(author)) : policies).scopeFor(
+    principalOf(policies, author),
+  );
 
-const cautiousPolicies = new WeakMap<Policies, Policies>();
+const cautiousPolicies = new WeakMap<Policies, Map<readonly SourceKind[], Policies>>();
 
-const cautious = (policies: Policies): Policies => {
-  const made = cautiousPolicies.get(policies) ?? compilePolicies(withPossibleDenies(policies.document));
-  cautiousPolicies.set(policies, made);
+const cautious = (policies: Policies, unknown: readonly SourceKind[]): Policies => {
+  const known = cautiousPolicies.get(policies) ?? new Map<readonly SourceKind[], Policies>();
+  const made = known.get(unknown) ?? compilePolicies(withPossibleDenies(policies.document, unknown));
+  cautiousPolicies.set(policies, known.set(unknown, made));
   return made;
 };
 
-/** Adds, for each binding that depends on an attribute, one that has only its denies and lacks that condition. */
-const withPossibleDenies = (document: PolicyDocument): PolicyDocument => {
+/** Adds, for each binding that depends on an unknown attribute, one that has only its denies and lacks that condition. */
+const withPossibleDenies = (document: PolicyDocument, unknown: readonly SourceKind[]): PolicyDocument => {
   const policies = { ...document.policies };
   const deniesOf = (policy: string): string => {
     let name = `${policy}-denies`;
@@ -71,7 +118,7 @@ const withPossibleDenies = (document: PolicyDocument): PolicyDocument => {
       // A binding never applies in a realm that lacks one of its variables.
       if ((binding.realm ?? realm) !== realm || conditions.some(([name]) => !Object.hasOwn(vars, name)))
         return [];
-      const known = conditions.filter(([name]) => parseVariableSource(vars[name] ?? '')?.kind === 'name');
+      const known = conditions.filter(([name]) => !isOfKind(vars[name] ?? '', unknown));
       if (known.length === conditions.length) return [];
       const rest = known.length > 0 && { where: Object.fromEntries(known) };
       return [{ ...binding, realm, ...rest, policies: binding.policies.map(deniesOf) }];

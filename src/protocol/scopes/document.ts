@@ -63,7 +63,16 @@ export interface JwtRealmDocument {
   readonly keys: string;
   /** The claim that is the principal's name: 'sub'. */
   readonly identity: string;
+  /** Names for values of that claim, such as subjects that are no key segments. */
+  readonly names?: Readonly<Record<string, string>>;
+  /** For values that `names` does not list. Default: 'keep'. */
+  readonly other_names?: OtherNames;
+  /** With the identity 'email', a token without the claim `email_verified` is refused too. */
+  readonly require_verified_email?: boolean;
 }
+
+export const otherNames = ['keep', 'encode', 'refuse'] as const;
+export type OtherNames = (typeof otherNames)[number];
 
 /** Signatures with a public key only: a shared secret would let each server make tokens. */
 export const jwtAlgorithms = [
@@ -123,7 +132,7 @@ export interface BindingDocument {
   readonly realm?: string;
   /** The name of one principal, without its realm. Absent for all principals. */
   readonly principal?: string;
-  /** Only principals whose variables have exactly these values. */
+  /** Only principals whose variables have exactly these values. A list must contain its value. */
   readonly where?: Readonly<Record<string, string>>;
   readonly policies: readonly string[];
 }

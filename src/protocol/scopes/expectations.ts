@@ -18,7 +18,7 @@ export interface Expectation {
   /** The principal, as 'realm:name'. */
   readonly as: string;
   /** Values for the realm's variables. A variable that holds the principal's name takes its value from `as`. */
-  readonly variables?: Readonly<Record<string, string>>;
+  readonly variables?: Readonly<Record<string, string | readonly string[]>>;
   readonly verb: string;
   /** A key or a pattern; absent for a verb of the cluster. */
   readonly on?: string;
@@ -29,6 +29,8 @@ export interface ExpectationResult {
   readonly expectation: Expectation;
   readonly met: boolean;
   readonly decision: Decision;
+  /** Only if the principal has a list: the policies that are bound to it. */
+  readonly policies?: readonly string[];
 }
 
 interface Question {
@@ -54,7 +56,8 @@ export function checkExpectations(
   if (problems.length > 0) throw new PolicyError(problems);
   return questions.map(({ expectation, principal, verb, on }) => {
     const decision = policies.scopeFor(principal).explain(verb, on);
-    return { expectation, met: decision.allowed === (expectation.expect === 'allow'), decision };
+    const met = decision.allowed === (expectation.expect === 'allow');
+    return { expectation, met, decision, ...(principal.lists && { policies: policies.boundTo(principal) }) };
   });
 }
 
@@ -95,7 +98,9 @@ function principalOf(
     report(`${place}.as`, `there is no realm '${principal.realm}' under realms`);
     return principal;
   }
-  for (const name of Object.keys(variables)) {
+  const single: [string, string][] = [];
+  const lists: [string, readonly string[]][] = [];
+  for (const [name, given] of Object.entries(variables)) {
     const source = Object.hasOwn(realm.vars ?? {}, name) ? realm.vars?.[name] : undefined;
     if (source === undefined) {
       report(
@@ -107,7 +112,13 @@ function principalOf(
         `${place}.variables.${name}`,
         `the variable '${name}' is the principal's name: set it only in 'as'`,
       );
-    }
+    } else if (parseVariableSource(source)?.kind === 'list') lists.push([name, [given].flat()]);
+    else if (typeof given === 'string') single.push([name, given]);
+    else report(`${place}.variables.${name}`, `the variable '${name}' is not a list: give it one value`);
   }
-  return { ...principal, variables };
+  return {
+    ...principal,
+    variables: Object.fromEntries(single),
+    ...(lists.length > 0 && { lists: Object.fromEntries(lists) }),
+  };
 }

@@ -26,4 +26,5 @@ export * from './revocations.ts';
 export * from './roles.ts';
 export * from './scope.ts';
 export * from './segment-trie.ts';
+export * from './token-names.ts';
 export * from './variable-sources.ts';

@@ -28,6 +28,7 @@ import {
 import { allowed, ask, denied, RuleTrie, type VariableValues } from './rule-trie.ts';
 import { compileRules, type Report, type Rule } from './rules.ts';
 import type { Decision, Policies, Principal, Scope, ScopeLimits } from './scope.ts';
+import { checkTokenNames } from './token-names.ts';
 import { parseVariableSource, type VariableSource } from './variable-sources.ts';
 
 type Variables = ReadonlyMap<string, VariableSource>;
@@ -36,6 +37,13 @@ interface Binding {
   readonly realm: string | undefined;
   readonly where: readonly (readonly [variable: string, value: string])[];
   readonly policies: readonly string[];
+}
+
+/** A principal's variables, and the names of its policies: from bindings without a principal, and from its own. */
+interface Bound {
+  readonly values: Readonly<Record<string, string>>;
+  readonly common: ReadonlySet<string>;
+  readonly own: ReadonlySet<string>;
 }
 
 /** Throws PolicyError with all problems of the document. */
@@ -57,6 +65,7 @@ export function compilePolicies(document: PolicyDocument): Policies {
   for (const [name, rules] of Object.entries(document.policies)) {
     policies.set(name, compileRules(name, rules, variables, report));
   }
+  checkListsInPatterns(realms, policies, report);
   for (const [index, binding] of document.bindings.entries()) {
     checkBinding(`bindings[${index}]`, binding, realms, policies, report);
   }
@@ -72,6 +81,7 @@ function checkAuthorities(place: string, { tls, jwt }: RealmDocument, report: Re
   for (const setting of ['issuer', 'audience', 'keys', 'identity'] as const) {
     if (jwt[setting] === '') report(`${place}.jwt.${setting}`, 'is empty');
   }
+  checkTokenNames(`${place}.jwt`, jwt, report);
   if (jwt.algorithms.length === 0) report(`${place}.jwt.algorithms`, 'must list at least one algorithm');
   for (const [index, algorithm] of jwt.algorithms.entries()) {
     if (jwtAlgorithms.some((known) => known === algorithm)) continue;
@@ -96,7 +106,7 @@ function compileVariables(place: string, realm: RealmDocument, report: Report): 
     if (source === undefined) {
       report(
         `${place}.${name}`,
-        `'${text}' is not a valid source: use cn, dns, extension:pp_role (or another Puppet extension), oid:1.3.6.1…, or claim:NAME`,
+        `'${text}' is not a valid source: use cn, dns, extension:pp_role (or another Puppet extension), oid:1.3.6.1…, claim:NAME, or list:NAME`,
       );
       continue;
     }
@@ -104,7 +114,7 @@ function compileVariables(place: string, realm: RealmDocument, report: Report): 
       report(`${place}.${name}`, `'${text}' is not this realm's source of names: use ${identity}`);
     if (source.kind === 'extension' && realm.tls === undefined)
       report(`${place}.${name}`, `'${text}' is part of a certificate, but the realm has no tls`);
-    if (source.kind === 'claim' && realm.jwt === undefined)
+    if ((source.kind === 'claim' || source.kind === 'list') && realm.jwt === undefined)
       report(`${place}.${name}`, `'${text}' is part of a token, but the realm has no jwt`);
     variables.set(name, source);
   }
@@ -113,6 +123,23 @@ function compileVariables(place: string, realm: RealmDocument, report: Report): 
   if (identity === 'dns' && ![...variables.values()].some(({ kind }) => kind === 'name'))
     report(place, 'has no variable for the name: add one, for example node: dns');
   return variables;
+}
+
+/** A list has no single value, so an allow with it would match nothing, and a deny everything. */
+function checkListsInPatterns(
+  realms: ReadonlyMap<string, Variables>,
+  policies: ReadonlyMap<string, readonly Rule[]>,
+  report: Report,
+): void {
+  const isList = (name: string): boolean =>
+    [...realms.values()].some((vars) => vars.get(name)?.kind === 'list');
+  for (const { policy, index, patterns } of [...policies.values()].flat())
+    for (const segment of patterns.flatMap(({ segments }) => segments))
+      if (segment.kind === 'variable' && isList(segment.name))
+        report(
+          `policies.${policy}[${index}].on`,
+          `the variable '${segment.name}' is a list, which a pattern cannot use: bind a policy to each value with where`,
+        );
 }
 
 function checkBinding(
@@ -190,23 +217,35 @@ class CompiledPolicies implements Policies {
   }
 
   scopeFor(principal: Principal): Scope {
-    const variables = this.#realms.get(principal.realm);
-    if (variables === undefined) return new BoundScope([], [], {});
-    const values: Record<string, string> = {};
-    for (const [name, source] of variables) {
-      const value = source.kind === 'name' ? principal.name : ownValue(principal.variables, name);
-      if (value !== undefined) values[name] = value;
-    }
-    const common = boundPolicies(this.#common, principal.realm, values);
-    const own = boundPolicies(
-      this.#own.get(`${principal.realm} ${principal.name}`) ?? [],
-      principal.realm,
-      values,
-    );
-    for (const policy of common) own.delete(policy);
+    if (!this.#realms.has(principal.realm)) return new BoundScope([], [], {});
+    const { values, common, own } = this.#bound(principal);
     // The common policies have a trie of their own, so that many principals can share it. The principal's own trie is small.
     const ruleSets = [common, own].filter(({ size }) => size > 0).map((names) => this.#ruleSetOf(names));
     return new BoundScope(ruleSets, this.#numbered(values), values);
+  }
+
+  boundTo(principal: Principal): readonly string[] {
+    if (!this.#realms.has(principal.realm)) return [];
+    const { common, own } = this.#bound(principal);
+    return [...common, ...own];
+  }
+
+  #bound(principal: Principal): Bound {
+    const { realm } = principal;
+    const variables = this.#realms.get(realm);
+    const values: Record<string, string> = {};
+    for (const [name, { kind }] of variables ?? []) {
+      const value = kind === 'name' ? principal.name : ownValue(principal.variables, name);
+      if (value !== undefined && kind !== 'list') values[name] = value;
+    }
+    const has = (name: string, value: string): boolean =>
+      variables?.get(name)?.kind === 'list'
+        ? ownValue(principal.lists, name)?.includes(value) === true
+        : ownValue(values, name) === value;
+    const common = boundPolicies(this.#common, realm, has);
+    const own = boundPolicies(this.#own.get(`${realm} ${principal.name}`) ?? [], realm, has);
+    for (const policy of common) own.delete(policy);
+    return { values, common, own };
   }
 
   #numbered(values: Readonly<Record<string, string>>): VariableValues {
@@ -231,19 +270,19 @@ class CompiledPolicies implements Policies {
   }
 }
 
-const ownValue = (values: Readonly<Record<string, string>> | undefined, name: string): string | undefined =>
+const ownValue = <T>(values: Readonly<Record<string, T>> | undefined, name: string): T | undefined =>
   values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
 
 /** The names of the policies that apply to a principal of the realm with these values, in the order of the bindings. */
 function boundPolicies(
   bindings: readonly Binding[],
   realm: string,
-  values: Readonly<Record<string, string>>,
+  has: (variable: string, value: string) => boolean,
 ): Set<string> {
   const names = new Set<string>();
   for (const binding of bindings) {
     if (binding.realm !== undefined && binding.realm !== realm) continue;
-    if (!binding.where.every(([variable, value]) => ownValue(values, variable) === value)) continue;
+    if (!binding.where.every(([variable, value]) => has(variable, value))) continue;
     for (const name of binding.policies) names.add(name);
   }
   return names;

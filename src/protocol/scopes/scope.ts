@@ -7,6 +7,8 @@ export interface Principal {
   readonly name: string;
   /** Values of the realm's variables. Those with the source 'cn' or 'dns' take their value from `name` instead. */
   readonly variables?: Readonly<Record<string, string>>;
+  /** Values of the variables with the source 'list:'. */
+  readonly lists?: Readonly<Record<string, readonly string[]>>;
 }
 
 /** `Infinity` means that the policies set no such limit. */
@@ -76,6 +78,8 @@ export interface Scope {
 export interface Policies {
   /** Cheap enough to call for every connection. The scope never changes. */
   scopeFor(principal: Principal): Scope;
+  /** The names of the principal's policies. Approval rules call them roles. */
+  boundTo(principal: Principal): readonly string[];
   readonly document: PolicyDocument;
 }
 

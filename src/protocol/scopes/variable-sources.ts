@@ -8,7 +8,9 @@ export type VariableSource =
   /** 'extension:pp_role' or 'oid:1.3.6.1.4.1.34380.1.1.13': an extension of the certificate. */
   | { readonly kind: 'extension'; readonly oid: string }
   /** 'claim:department': a claim of the token. */
-  | { readonly kind: 'claim'; readonly name: string };
+  | { readonly kind: 'claim'; readonly name: string }
+  /** 'list:groups': a claim of the token that has any number of values. Only bindings can use it. */
+  | { readonly kind: 'list'; readonly name: string };
 
 const registered = '1.3.6.1.4.1.34380.1.1';
 const authorization = '1.3.6.1.4.1.34380.1.3';
@@ -65,6 +67,8 @@ export function parseVariableSource(text: string): VariableSource | undefined {
       return oidPattern.test(rest) ? { kind: 'extension', oid: rest } : undefined;
     case 'claim':
       return claimPattern.test(rest) ? { kind: 'claim', name: rest } : undefined;
+    case 'list':
+      return claimPattern.test(rest) ? { kind: 'list', name: rest } : undefined;
     default:
       return undefined;
   }

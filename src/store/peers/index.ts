@@ -22,6 +22,8 @@ export { lengthBytes } from './framing.ts';
 export { decodeFrame, encodeBatch, lineageMax } from './peer-codec.ts';
 export {
   authorsSince,
+  eventsSince,
+  listClaimsSince,
   orchestratorSince,
   peerProtocolVersion,
   peerProtocolVersionLeast,

@@ -9,7 +9,7 @@ import type { TLSSocket } from 'node:tls';
 
 /** The version of the first release, and so the oldest that any server speaks. */
 export const peerProtocolVersionLeast = 7;
-export const peerProtocolVersion = 9;
+export const peerProtocolVersion = 10;
 
 /**
  * From this version on, a server tells its peers the time of its own clock, and the warnings for its operators, in its
@@ -28,6 +28,12 @@ export const orchestratorSince = 8;
 
 /** From this version on, a server keeps the authors of plan runs and schedules. */
 export const authorsSince = 9;
+
+/** From this version on, a server knows claims that are lists, and the settings for the names in tokens. */
+export const listClaimsSince = 10;
+
+/** From this version on, a server records events. */
+export const eventsSince = 10;
 
 /** From this version on, a server confirms new policies, and accepts those that a server applies by itself. */
 export const policyChecksSince = 9;

@@ -50,4 +50,5 @@ export type {
   StateWrite,
   StoreOptions,
   Subject,
+  WriteEvents,
 } from './types.ts';

@@ -1,5 +1,6 @@
 import type { Change, Future, Operation } from '../../protocol/index.ts';
 import { assert } from './assert.ts';
+import { lastEventOf } from './commands/events.ts';
 import { runCommand } from './commands/run-command.ts';
 import { changesAfter, list } from './queries.ts';
 import { dropServer } from './commands/server-commands.ts';
@@ -77,6 +78,11 @@ export class Store {
   /** Deletions up to this revision are forgotten. A reader that has seen less cannot learn of them and must begin again. */
   get forgottenUpTo(): number {
     return this.#tables.counters.forgottenUpTo;
+  }
+
+  /** The number of the last event. 0 if there is none. */
+  get lastEvent(): number {
+    return lastEventOf(this.#tables);
   }
 
   /** How many keys have a future. */

@@ -8,6 +8,7 @@ import type {
   RevocationRecord,
   WriteResult,
 } from '../../protocol/index.ts';
+import type { EventNote } from '../../protocol/events/index.ts';
 import type { Credential, Pattern, Policies, Principal, Revocation } from '../../protocol/scopes/index.ts';
 
 /** 16 random bytes as 32 lower-case hex digits. */
@@ -52,6 +53,7 @@ export type CommandBody =
       readonly answeredBelow: number;
       readonly operations: readonly Operation[];
       readonly authorship?: Authorship;
+      readonly events?: WriteEvents;
     }
   /** Attaches the session to (origin.member, origin.incarnation, connection). */
   | {
@@ -109,6 +111,13 @@ export type CommandBody =
 export interface Authorship {
   readonly author: string;
   readonly keys: readonly string[];
+}
+
+/** The events that a write leaves. The state does not look into the notes. */
+export interface WriteEvents {
+  /** Of the last event that the proposing server has. A server that has skipped events catches up with it. */
+  readonly lastNumber: number;
+  readonly notes: readonly EventNote[];
 }
 
 /** Who asked for a change of members. */

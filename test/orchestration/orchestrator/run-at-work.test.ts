@@ -22,6 +22,7 @@ test('a run goes on if a node says how it went just when its time is over', () =
     write: (_, operations, done) => void writes.push({ operations, done }),
     endForNodes: () => undefined,
     missingRight: () => undefined,
+    rolesOf: () => [],
     limitRefusal: () => undefined,
     wakeAfter: (_, delayMs) => (wakeAfterMs = delayMs),
     isResting: () => false,

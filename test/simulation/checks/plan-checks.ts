@@ -89,7 +89,8 @@ export class PlanChecks {
       part === undefined ? step.tries : part === '.check' ? (step.check?.tries ?? 0) : 1,
     );
     for (const earlier of run.plan.steps.filter((one) => step.require.includes(one.name))) {
-      const asks = earlier.work.kind === 'approve' && earlier.when.length === 0 && !earlier.noop && !run.noop;
+      const isConfirmation = earlier.work.kind === 'approve' && earlier.work.rule === undefined;
+      const asks = isConfirmation && earlier.when.length === 0 && !earlier.noop && !run.noop;
       if (asks && this.#futures.get(`${run.key}/approvals/${earlier.name}`)?.state !== 'resolved')
         violated(check, `${key} came before ${earlier.name} was approved`);
     }

@@ -7,6 +7,8 @@ import { crc32 } from 'node:zlib';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import type { Command, CommandResult } from '../../../src/store/state/index.ts';
 import { AccessChecks } from './access-checks.ts';
+import { ApprovalChecks } from './approval-checks.ts';
+import { EventChecks } from './event-checks.ts';
 import { PlanChecks } from './plan-checks.ts';
 import { changesOfCommands, QuotaChecks } from './quota-checks.ts';
 import { SessionChecks } from './session-checks.ts';
@@ -64,6 +66,8 @@ export class StateChecks {
   readonly access = new AccessChecks();
   readonly #quotas = new QuotaChecks();
   readonly #plans = new PlanChecks();
+  readonly #approvals = new ApprovalChecks();
+  readonly #events = new EventChecks();
   /** Whether nothing has been applied since `converged`. */
   #isIdle = false;
   /** The effects of each entry, by the first member that applied it. */
@@ -146,6 +150,7 @@ export class StateChecks {
     }
     this.#passAccess(accessRevisions, Infinity);
     this.#plans.applied(entry.changes);
+    this.#approvals.applied(entry.changes);
     const { ofEach, certain } = changesOfCommands(entry.commands, entry.results, entry.changes);
     for (const [position, command] of entry.commands.entries()) {
       const result = entry.results[position];
@@ -153,6 +158,10 @@ export class StateChecks {
       this.sessions.applied(command, result, this.#timeMs);
       this.access.applied(command, result);
       const isFirst = command.kind === 'write' && result !== undefined && this.#executed(command, result);
+      if (isFirst && result.kind === 'written' && result.result.results.some(({ unchanged }) => !unchanged)) {
+        const own = entry.changes.filter(({ revision }) => revision === result.result.revision);
+        this.#events.written(command.principal, own);
+      }
       if (isFirst && certain) this.#judgeQuotas(command, result, changes);
       else this.#quotas.applied(command, result, changes);
     }

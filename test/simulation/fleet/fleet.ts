@@ -3,6 +3,7 @@ import type { Command } from '../../../src/store/state/index.ts';
 import { WorkChecks, type AppliedChanges } from '../checks/work-checks.ts';
 import type { FleetPlan } from '../plan.ts';
 import type { TurnTakers } from '../turn-takers.ts';
+import { ControlledRuns } from './controlled-runs.ts';
 import { NodeFaults, type NodeFaultWorld } from './node-faults.ts';
 import { FleetNode } from './node.ts';
 import { OrdinaryRuns } from './ordinary-runs.ts';
@@ -15,6 +16,7 @@ import type { WorkObserver } from './work.ts';
 export class Fleet {
   readonly plannedRuns: PlannedRuns;
   readonly #checks: WorkChecks;
+  readonly #controlledRuns: ControlledRuns | undefined;
   readonly #faults: NodeFaults;
   readonly #ordinaryRuns: readonly OrdinaryRuns[];
   readonly #nodes: readonly FleetNode[];
@@ -42,6 +44,8 @@ export class Fleet {
     this.#producers = nodes.map((node) => new Producers(world, node));
     this.#scheduledRuns = plan.hasSchedule ? new ScheduledRuns(world) : undefined;
     this.#scheduledRuns?.start(names);
+    const hasControls = plan.workload === undefined && world.random('approvals').chance(0.4);
+    this.#controlledRuns = hasControls ? new ControlledRuns(world, names[0] ?? '') : undefined;
     this.plannedRuns = new PlannedRuns(world, names);
     this.plannedRuns.start();
   }
@@ -66,6 +70,7 @@ export class Fleet {
     this.#faults.heal();
     this.plannedRuns.rest();
     this.#scheduledRuns?.rest();
+    this.#controlledRuns?.rest();
     for (const programs of [...this.#ordinaryRuns, ...this.#producers]) programs.quiet = true;
   }
 
@@ -86,6 +91,7 @@ export class Fleet {
     return (
       this.plannedRuns.unrest ??
       this.#scheduledRuns?.unrest ??
+      this.#controlledRuns?.unrest ??
       [this.#checks, ...this.#ordinaryRuns, ...this.#producers].flatMap(({ unrest }) => unrest ?? [])[0]
     );
   }

@@ -4,6 +4,7 @@
  */
 import type { Mutation } from './mutation.ts';
 import { accessMutations } from './modules/access.ts';
+import { approvalMutations } from './modules/approvals.ts';
 import { clientMutations } from './modules/client.ts';
 import { feedMutations } from './modules/feed.ts';
 import { gatewayMutations } from './modules/gateway.ts';
@@ -29,6 +30,7 @@ export const mutations: readonly Mutation[] = [
   ...clientMutations,
   ...accessMutations,
   ...orchestrationMutations,
+  ...approvalMutations,
   ...relayMutations,
   ...turnMutations,
 ];

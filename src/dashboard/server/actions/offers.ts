@@ -1,17 +1,20 @@
 /** The actions that the page offers, each with its confirmation text and its equivalent command. */
 import type { MemberStatus } from '../../../client/index.ts';
-import { canRepeat } from '../../../orchestration/operations/index.ts';
+import { approvalPreview, canRepeat, previewLines } from '../../../orchestration/operations/index.ts';
 import {
   approvalKey,
+  hasControl,
   nodeRecordKey,
   orderKey,
   planOfWork,
   planResultKey,
   planRunKey,
+  ruleOf,
   stepText,
   unfitNodesProblem,
 } from '../../../orchestration/plans/index.ts';
 import { connectionKey } from '../../../orchestration/waits/index.ts';
+import { answerKey } from '../../../protocol/keys/index.ts';
 import { turnAtWorkKey, turnGrantedKey } from '../../../protocol/waiting/index.ts';
 import { argument, type Action } from '../../models/index.ts';
 import type { NodeFacts } from '../facts/facts.ts';
@@ -111,6 +114,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
     const last = lastWorkOf(plans, node);
     if (last === undefined || !canRepeat([last.step], nodeRecords) || !mayRun('rerun', [node])) return [];
     const { run, step } = last;
+    if (hasControl(run.facts.run.plan)) return [];
     return [
       {
         request: { name: 'rerun', node, run: run.facts.id, step: step.name },
@@ -137,6 +141,37 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
       },
     ];
   };
+  /** The work is never shortened here: the approval is for exactly what the dialog shows. */
+  const forControl = ({ facts, requester }: RunState, step: string, asks: string): readonly Action[] => {
+    const { plan, id } = facts;
+    if (rights.principal === undefined || !rights.may('resolve', answerKey(plan, id, step, rights.principal)))
+      return [];
+    const preview = approvalPreview(facts, { step, startedBy: requester, now: Date.now });
+    if (preview === undefined) return [];
+    const answer = { plan, run: id, step };
+    return [
+      {
+        request: { name: 'approve', ...answer, question: preview.question },
+        label: 'Approve',
+        question: `${asks} You approve this work:`,
+        work: previewLines(preview),
+        command: command('plan', 'approve', id, step),
+        isFinal: true,
+      },
+      refusal(answer, asks),
+    ];
+  };
+  const refusal = (
+    answer: { readonly plan: string; readonly run: string; readonly step: string },
+    asks: string,
+  ): Action => ({
+    request: { name: 'refuse', ...answer, reason: '' },
+    label: 'Refuse',
+    question: `${asks} If you refuse, the step fails with your reason.`,
+    command: command('plan', 'refuse', answer.run, answer.step),
+    text: { label: 'Reason', option: '--reason', isNeeded: true },
+    isFinal: true,
+  });
   return {
     revoked: rights.revoked,
     toRun: (nodes, plans, { runs, nodeRecords }) => {
@@ -249,7 +284,10 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
             },
           ]
         : [],
-    forQuestion: ({ facts: { plan, id } }, step, asks) => {
+    forQuestion: (state, step, asks) => {
+      const { plan, id, run } = state.facts;
+      if (run.plan.steps.some((one) => one.name === step && ruleOf(one) !== undefined))
+        return forControl(state, step, asks);
       const key = approvalKey(plan, id, step);
       const answer = { plan, run: id, step };
       return [
@@ -264,18 +302,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
               },
             ]
           : []),
-        ...(rights.may('reject', key)
-          ? [
-              {
-                request: { name: 'refuse' as const, ...answer, reason: '' },
-                label: 'Refuse',
-                question: `${asks} If you refuse, the step fails with your reason.`,
-                command: command('plan', 'refuse', id, step),
-                text: { label: 'Reason', option: '--reason', isNeeded: true },
-                isFinal: true,
-              },
-            ]
-          : []),
+        ...(rights.may('reject', key) ? [refusal(answer, asks)] : []),
       ];
     },
   };

@@ -89,9 +89,20 @@ export const answerAction = async (
 ): Promise<string> => {
   const { run, step } = request;
   const refusal = request.name === 'refuse' ? request.reason : undefined;
-  await answerStep(context, addressOf(plans, run), { step, refusal }).catch((error: unknown) => {
+  const question = request.name === 'approve' ? request.question : undefined;
+  const confirm = (): void => {
+    if (refusal === undefined && question === undefined)
+      throw new Error(`Step ${step} has a rule: review it again.`);
+  };
+  const { missing } = await answerStep(context, addressOf(plans, run), {
+    step,
+    refusal,
+    question,
+    confirm,
+  }).catch((error: unknown) => {
     const earlier = error instanceof NoQuestionError ? error.earlierAnswer : '';
     return refusedAs({ no_question: `Step ${step} is not waiting for approval${earlier}.` })(error);
   });
+  if (missing > 0) return `Step ${step} has your approval, and needs ${missing} more.`;
   return `Step ${step} was ${refusal === undefined ? 'approved' : 'refused'}.`;
 };

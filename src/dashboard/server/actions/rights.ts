@@ -11,6 +11,8 @@ import {
 export interface Rights {
   /** The viewer's name, without the realm. */
   readonly name: string;
+  /** The viewer as `realm:name`. */
+  readonly principal?: string;
   /** `on`: a key, or '' for a verb of the cluster. */
   readonly may: (verb: Verb, on?: string) => boolean;
   /** Principals whose access is revoked, as `realm:name`. Empty if the viewer may not know. */
@@ -37,7 +39,8 @@ export class RightsReader {
     const may = scopeIn(document, principal);
     const revoked = may('acl.get') ? revokedIn(await this.#client.access({ timeoutMs })) : [];
     const text = JSON.stringify([principal, Buffer.from(document).toString(), revoked]);
-    if (text !== this.#text) this.#rights = { name: nameOf(principal), may, revoked: new Set(revoked) };
+    if (text !== this.#text)
+      this.#rights = { name: nameOf(principal), principal, may, revoked: new Set(revoked) };
     this.#text = text;
     return this.#rights;
   }

@@ -4,6 +4,7 @@ import { nameOf, type TurnLines } from '../../../orchestration/waits/index.ts';
 import {
   lastStepOf,
   planView,
+  ruleOf,
   runTitle,
   shownCause,
   type PlanView,
@@ -26,6 +27,8 @@ export interface Answer {
 export interface RunState {
   readonly facts: RunFacts;
   readonly startedBy: string;
+  /** The same as `realm:name`. */
+  readonly requester: string;
   /** 'running', or the outcome. */
   readonly status: string;
   readonly tone: Tone;
@@ -91,20 +94,32 @@ const stateOf = (records: RunRecords, turns: TurnLines, nowMs: number): RunState
   return {
     facts,
     startedBy: nameOf(run.producer),
+    requester: run.producer,
     status,
     tone: tones[status] ?? 'bad',
     title: runTitle(facts.run.plan),
     cause: shownCause(facts.run.plan, facts.result?.cause ?? ''),
-    answers: new Map(records.approvals.flatMap(answerIn)),
+    answers: new Map(records.approvals.flatMap((future) => answerIn(future, facts))),
     view: () => (view ??= planView(facts, nowMs)),
     lastStepOf: (node) => lastStepOf({ facts, run, result, orders }, node),
     isResumable: () => (resumable ??= isResumable(facts.id, run, result)),
   };
 };
 
-const answerIn = ({ key, state, producer, changedAtMs: atMs }: Future): readonly [string, Answer][] => {
+const answerIn = (
+  { key, state, producer, changedAtMs: atMs }: Future,
+  facts: RunFacts,
+): readonly [string, Answer][] => {
   const part = planPartOf(key);
-  if (part?.kind !== 'approval' || (state !== 'resolved' && state !== 'rejected')) return [];
+  if (part?.kind !== 'approval' && part?.kind !== 'question') return [];
+  if (facts.run.plan.steps.some((step) => step.name === part.step && ruleOf(step) !== undefined)) {
+    const question = facts.questions?.get(part.step);
+    if (part.kind !== 'question' || question === undefined || !facts.approvals.has(part.step)) return [];
+    const { approvedBy, refusal } = question;
+    const who = (refusal === undefined ? approvedBy : [refusal.by]).map(nameOf).join(', ');
+    return [[part.step, { who, atMs, isApproved: refusal === undefined }]];
+  }
+  if (part.kind !== 'approval' || (state !== 'resolved' && state !== 'rejected')) return [];
   return [[part.step, { who: nameOf(producer), atMs, isApproved: state === 'resolved' }]];
 };
 

@@ -2,6 +2,7 @@
 import { visible } from '../../../lib/text/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import {
+  hasControl,
   isAdHoc,
   lastStepOf,
   orderKey,
@@ -27,6 +28,8 @@ export interface LastWork extends RunAddress {
   readonly step: Step;
   readonly startedBy: string;
   readonly isAdHoc: boolean;
+  /** Its run has an approval with a rule. */
+  readonly isControlled: boolean;
 }
 
 /** With more nodes, the orders of all nodes are listed at once. */
@@ -75,6 +78,7 @@ const lastWorkOf = async (
         run: id,
         startedBy: nameOf(run.producer),
         isAdHoc: isAdHoc(read.value.plan),
+        isControlled: hasControl(read.value.plan),
         step: { ...step, targets: [...before, node] },
       });
     }
@@ -103,6 +107,12 @@ export const rerunNodes = async (
       `no earlier work to repeat was found for ${without.join(', ')}: use futurestore run`,
     );
   refuseSigned(steps);
+  const controlled = works.find(({ isControlled }) => isControlled);
+  if (controlled !== undefined)
+    throw new OrchestrationError(
+      'approval_required',
+      `step ${controlled.step.name} belongs to run ${controlled.run}, which needs approval: resume that run, or start the plan ${controlled.plan} again`,
+    );
   const run = { plan: withSelectors(planOfSteps('rerun', steps, limits), selectors), noop: false, skip: [] };
   return launchRun(context, run, { known, beforeStart: () => confirm?.(works) });
 };

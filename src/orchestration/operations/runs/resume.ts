@@ -108,7 +108,7 @@ export const resumeRun = async (
   ]);
   const { value, result, producer } = finishedRun(run, began, ended);
   refuseSigned(value.plan.steps);
-  const resumed = resumedRun(value, run, result);
+  const resumed = resumedRun(value, run, result, producer);
   const left = value.plan.steps.flatMap((step) => {
     const ok = new Set(resumed.resumes?.done[step.name]);
     const targets = step.targets.filter((node) => !ok.has(node));

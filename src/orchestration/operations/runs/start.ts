@@ -1,6 +1,13 @@
 /** Starts runs. All other operations that start one end in `launchRun`. */
 import { randomBytes } from 'node:crypto';
-import { planOfWork, runIdAt, runTitle, startRunWrite, withSelectors } from '../../plans/index.ts';
+import {
+  bypassProblem,
+  planOfWork,
+  runIdAt,
+  runTitle,
+  startRunWrite,
+  withSelectors,
+} from '../../plans/index.ts';
 import type { KnownNode, Plan, PlanRun, Work, WorkLimits } from '../../plans/index.ts';
 import { clusterTime } from '../context.ts';
 import type { OperationContext } from '../context.ts';
@@ -83,6 +90,8 @@ export const startPlan = async (context: OperationContext, request: StartRequest
   const { noop = false, windowMs } = request;
   const prepared = await preparePlan(context, request);
   const skip = skippedSteps(prepared.plan, request);
+  const bypass = bypassProblem({ plan: prepared.plan, skip });
+  if (bypass !== undefined) throw new OrchestrationError('approval_required', bypass);
   const plan = await withLuggage(context, prepared);
   return launchRun(context, { plan, noop, skip }, { known: prepared.known, windowMs });
 };

@@ -69,6 +69,21 @@ export const soundnessOfPlan = (
   return { isSound: neverRun.length > 0 ? false : found.isDone ? true : undefined, neverRun, ...rest };
 };
 
+/** Only the effect of each failure, which needs no search. */
+export const failureEffects = (
+  plan: Plan,
+  isTimeOver: () => boolean,
+): Pick<PlanSoundness, 'ifFails' | 'untried'> => {
+  const steps = plan.steps.map((step) => ({ ...step, ...withTurnAsLimit(step) }));
+  const folded = foldedPlan({ ...plan, steps }, new Map());
+  const { ifFails, untried } = tryFailures(
+    new Play(folded.plan, folded.known),
+    folded.plan.steps,
+    isTimeOver,
+  );
+  return { ifFails, untried };
+};
+
 /** These steps, and all others that can make a difference for them. */
 const sliceOf = (plan: Plan, values: PlanValues, names: readonly string[]): Plan => {
   const steps = new Map(plan.steps.map((step) => [step.name, step]));

@@ -1,4 +1,5 @@
 /** The names of a step's places and transitions, and the outcomes that later steps can test. */
+import { ruleOf, ruleText } from '../approvals/rule.ts';
 import { isOk } from '../order.ts';
 import type { Step } from '../plan.ts';
 import { limitsOf, type StepEnd } from '../engine/rules.ts';
@@ -45,7 +46,14 @@ export class StepParts {
   /** A target is at work. */
   working(node: string): Tokens {
     const subject = this.#subject(node);
-    return [this.builder.place(this.id(node, 'working'), `${subject}: at work`), 1];
+    const rule = ruleOf(this.step);
+    return [
+      this.builder.place(
+        this.id(node, 'working'),
+        `${subject}: ${rule === undefined ? 'at work' : ruleText(rule)}`,
+      ),
+      1,
+    ];
   }
 
   #subject(node: string): string {

@@ -17,6 +17,8 @@ export interface Decision {
   readonly turns: readonly TurnMove[];
   /** Orders that are over, whatever their nodes do. The key is that of the order, not of its result. */
   readonly end: readonly EndedOrder[];
+  /** The approval steps that wait for answers. Absent if there are none. */
+  readonly asking?: readonly Step[];
   /** The run has ended like this. */
   readonly result?: PlanResult;
   /** The cluster time at which there is something to decide even if nothing happens until then. */
@@ -175,7 +177,8 @@ const next = (
     if (atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, atMs);
     else end.push({ key, ...ended });
   }
-  return { orders, end, turns: turnMoves(facts, steps), wakeAtMs };
+  const asking = steps.flatMap(({ step, asks }) => (asks === undefined ? [] : step));
+  return { orders, end, turns: turnMoves(facts, steps), wakeAtMs, ...(asking.length > 0 && { asking }) };
 };
 
 /** Of targets that take places for which others wait. Only the first order of a target is taken back for that. */

@@ -1,5 +1,6 @@
 /** What is in the store about one run of a plan. Everything else about the run follows from it. */
 import type { TurnLines } from '../../waits/index.ts';
+import type { Question } from '../approvals/questions.ts';
 import type { Order, OrderResult } from '../order.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
 
@@ -18,6 +19,8 @@ export interface RunFacts {
   readonly orders: ReadonlyMap<string, OrderFacts>;
   /** By step. */
   readonly approvals: ReadonlyMap<string, Approval>;
+  /** By step. Absent if none has been asked. */
+  readonly questions?: ReadonlyMap<string, Question>;
   /** Who has the turns that its steps take, and who waits for them. Absent if the reader does not know it. */
   readonly turns?: Pick<TurnLines, 'get'>;
   /** The nodes whose relays are disconnected. Only the orchestrator needs it, to probe the members of rolling steps. */
@@ -25,7 +28,7 @@ export interface RunFacts {
 }
 
 /** What the state of a run follows from: the least that the engine needs. `plan check` makes such facts up. */
-export interface StateFacts extends Pick<RunFacts, 'run' | 'id' | 'turns' | 'offline'> {
+export interface StateFacts extends Pick<RunFacts, 'run' | 'id' | 'turns' | 'offline' | 'questions'> {
   /** Absent: the run has no window, or it is open. */
   readonly window?: ClosedWindow | undefined;
   readonly orders: Pick<RunFacts['orders'], 'get'>;
@@ -35,7 +38,7 @@ export interface StateFacts extends Pick<RunFacts, 'run' | 'id' | 'turns' | 'off
 /** `closing`: nodes that are at work go on until they are done. `closed`: none is, so all others are left out. */
 export type ClosedWindow = 'closing' | 'closed';
 
-export type Approval = 'approved' | { readonly refused: string };
+export type Approval = 'approved' | { readonly refused: string; readonly by?: string };
 
 export interface OrderFacts {
   /** Absent if it was deleted or can't be read. Then `result` says so. */

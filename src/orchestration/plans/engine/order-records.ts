@@ -1,9 +1,9 @@
 /** The orders of one run, read from their futures. */
+import { orchestratorName } from '../../../protocol/events/index.ts';
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
 import type { Read } from '../../../protocol/schemas/index.ts';
 import { interruptsRelay, isTakenBack, type Order, type OrderResult } from '../order.ts';
 import { readOrder, readOrderResult } from '../records/orders.ts';
-import { orchestratorName } from '../repeat.ts';
 import type { OrderFacts } from './facts.ts';
 import * as words from './words.ts';
 

@@ -1,6 +1,7 @@
 /** What is constant throughout a run, and whether its plan can run at all. */
-import { approvalKey, orderKey } from '../../../protocol/keys/index.ts';
+import { orderKey, questionKey } from '../../../protocol/keys/index.ts';
 import { isSegment, keyProblem } from '../../../protocol/scopes/index.ts';
+import { bypassProblem } from '../approvals/rule.ts';
 import type { Plan, PlanRun, Step } from '../plan.ts';
 import { impliedNeedsOf } from './needs.ts';
 import { needsOf, type Need } from './rules.ts';
@@ -42,7 +43,7 @@ const prepared = new WeakMap<PlanRun, PreparedRun>();
 export const preparedRun = (run: PlanRun, id: string): PreparedRun => {
   const known = prepared.get(run);
   if (known !== undefined) return known;
-  const problem = planProblem(run.plan, id);
+  const problem = planProblem(run.plan, id) ?? bypassProblem(run);
   const made = problem === undefined ? { steps: stepsOf(run, id) } : { steps: [], problem };
   prepared.set(run, made);
   return made;
@@ -55,7 +56,7 @@ const planProblem = ({ name, steps }: Plan, id: string): string | undefined => {
   const names = new Set(steps.map((step) => step.name));
   const earlier = new Set<string>();
   for (const step of steps) {
-    const problem = stepProblem(step, names, earlier) ?? keyProblem(approvalKey(name, id, step.name));
+    const problem = stepProblem(step, names, earlier) ?? keyProblem(questionKey(name, id, step.name));
     if (problem !== undefined) return `step ${step.name}: ${problem}`;
     earlier.add(step.name);
   }

@@ -1,4 +1,5 @@
 /** What a resumed run inherits from the earlier one: the work that succeeded, and what its conditions had found. */
+import { hasControl } from '../approvals/rule.ts';
 import { isOk, type Outcome } from '../order.ts';
 import type { PlanResult, PlanRun, Resumes, Step, StepResult } from '../plan.ts';
 import { isForTrouble } from './rules.ts';
@@ -8,9 +9,9 @@ import type { TargetState } from './target-state.ts';
 
 /**
  * The run that continues this one, without the work that succeeded. A node on which a step has handled a failure, such as a rollback,
- * repeats everything, because its earlier steps may have been undone.
+ * repeats everything, because its earlier steps may have been undone. `startedBy` is the producer of the earlier run.
  */
-export const resumedRun = (run: PlanRun, id: string, result: PlanResult): PlanRun => {
+export const resumedRun = (run: PlanRun, id: string, result: PlanResult, startedBy?: string): PlanRun => {
   const changed = changedSteps(run, result);
   const due = dueAfter(run, result);
   const resumes: Resumes = {
@@ -21,7 +22,8 @@ export const resumedRun = (run: PlanRun, id: string, result: PlanResult): PlanRu
   };
   // The window was that of the earlier run.
   const { untilMs: _, ...rest } = run;
-  return { ...rest, resumes };
+  if (startedBy === undefined || !hasControl(run.plan)) return { ...rest, resumes };
+  return { ...rest, resumes, requesters: [...new Set([...(run.requesters ?? []), startedBy])] };
 };
 
 const doneAfter = ({ plan, resumes }: PlanRun, { steps }: PlanResult): Resumes['done'] => {

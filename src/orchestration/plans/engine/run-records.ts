@@ -1,6 +1,9 @@
 import { rejectionCodes, type Future } from '../../../protocol/index.ts';
 import { planPartOf, type RunPart, runPartOf } from '../../../protocol/keys/index.ts';
 import type { Read } from '../../../protocol/schemas/index.ts';
+import { readQuestion, type Question } from '../approvals/questions.ts';
+import { ruleOf } from '../approvals/rule.ts';
+import { approvalBy } from '../approvals/tally.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
 import { readPlanResult, readPlanRun } from '../records/plans.ts';
 import type { Approval, RunFacts } from './facts.ts';
@@ -22,9 +25,12 @@ interface PlanFutures {
   readonly plan: string;
   run?: Future | undefined;
   result?: Future | undefined;
-  /** By step. */
+  /** Confirmations, questions and answers, by `approvalId`. */
   readonly approvals: Map<string, Future>;
 }
+
+const approvalId = (part: { readonly kind: string; readonly step: string; readonly by?: string }): string =>
+  `${part.step} ${part.by ?? part.kind}`;
 
 export interface CopiedRun {
   readonly run: Future;
@@ -54,8 +60,8 @@ export class RunRecords {
     this.#plans.set(plan, futures);
     if (part.kind === 'result') futures.result = future;
     else if (part.kind === 'run') futures.run = future;
-    else if (future === undefined) futures.approvals.delete(part.step);
-    else futures.approvals.set(part.step, future);
+    else if (future === undefined) futures.approvals.delete(approvalId(part));
+    else futures.approvals.set(approvalId(part), future);
     if (futures.run === undefined && futures.result === undefined && futures.approvals.size === 0)
       this.#plans.delete(plan);
     if (part.kind === 'run') {
@@ -74,8 +80,21 @@ export class RunRecords {
     return this.#own?.result;
   }
 
+  /** With questions and answers. */
   get approvals(): readonly Future[] {
     return [...(this.#own?.approvals.values() ?? [])];
+  }
+
+  /** The future under the key of the step's question, also if it is void. */
+  questionOf(step: string): Future | undefined {
+    return this.#own?.approvals.get(approvalId({ kind: 'question', step }));
+  }
+
+  answersTo(step: string): readonly { readonly by: string; readonly future: Future }[] {
+    return this.approvals.flatMap((future) => {
+      const part = planPartOf(future.key);
+      return part?.kind === 'answer' && part.step === step ? { by: part.by, future } : [];
+    });
   }
 
   /** The keys of all orders, with their own futures and those of their results. */
@@ -102,11 +121,6 @@ export class RunRecords {
     const { run, plan = '', result } = this.#own ?? {};
     const read = this.#readRun();
     if (run === undefined || read?.ok !== true) return undefined;
-    const approvals = new Map<string, Approval>();
-    for (const [step, future] of this.#own?.approvals ?? []) {
-      const approval = approvalOf(future);
-      if (approval !== undefined) approvals.set(step, approval);
-    }
     return {
       run: read.value,
       plan,
@@ -114,8 +128,26 @@ export class RunRecords {
       startedAtMs: run.changedAtMs,
       ...(this.#end ??= endOf(result)),
       orders: this.#orders.facts,
-      approvals,
+      ...this.#approvalFacts(run, read.value),
     };
+  }
+
+  #approvalFacts(run: Future, { plan }: PlanRun): Pick<RunFacts, 'approvals' | 'questions'> {
+    const approvals = new Map<string, Approval>();
+    const questions = new Map<string, Question>();
+    for (const future of this.approvals) {
+      const part = planPartOf(future.key);
+      if (part?.kind !== 'approval' && part?.kind !== 'question') continue;
+      const step = plan.steps.find(({ name }) => name === part.step);
+      const rule = step && ruleOf(step);
+      const question = part.kind === 'question' ? readQuestion(future, run) : undefined;
+      if (question !== undefined) questions.set(part.step, question);
+      // Whatever is written to the key of a confirmation, a control depends only on its question.
+      const confirmation = part.kind === 'approval' ? approvalOf(future) : undefined;
+      const approval = rule === undefined ? confirmation : question && approvalBy(rule, question);
+      if (approval !== undefined) approvals.set(part.step, approval);
+    }
+    return { approvals, ...(questions.size > 0 && { questions }) };
   }
 
   /** The run's plan, without the cost of `facts`. */

@@ -3,6 +3,8 @@
  * and the rules. Both decisions and views come from it, so they cannot contradict each other.
  */
 import assert from 'node:assert/strict';
+import { ruleOf } from '../approvals/rule.ts';
+import { tallyText } from '../approvals/tally.ts';
 import { isOk, type Outcome } from '../order.ts';
 import type { Condition, Step } from '../plan.ts';
 import type { StateFacts } from './facts.ts';
@@ -218,7 +220,7 @@ const gateAfterTarget = (
 };
 
 const answerTo = (
-  { run, approvals, window }: StateFacts,
+  { run, approvals, questions, window }: StateFacts,
   step: Step,
   text: string,
   gate: Gate,
@@ -233,11 +235,16 @@ const answerTo = (
       ...(window === 'closed' && { outcome: 'skipped' }),
     };
   if (gate.kind === 'waits') return { hasBegun: false, reason: gate.reason };
-  // Nothing is changed, so nobody has to be asked.
-  if (approval === 'approved' || run.noop || step.noop) return { hasBegun: true, outcome: 'unchanged' };
-  if (approval === undefined) return { hasBegun: false, reason: words.waitsForApproval(text), asks: text };
+  const rule = ruleOf(step);
+  // A dry run needs no confirmation. But nodes run code in it too, so a control still applies.
+  const isWaived = rule === undefined && (run.noop || step.noop);
+  if (approval === 'approved' || isWaived) return { hasBegun: true, outcome: 'unchanged' };
+  if (approval === undefined) {
+    const asks = rule === undefined ? text : `${text} (${tallyText(rule, questions?.get(step.name))})`;
+    return { hasBegun: false, reason: words.waitsForApproval(asks), asks };
+  }
   const outcome = outcomeOfStep(step, { hasChanged: false, bad: new Map([['failed', 1]]) });
-  return { hasBegun: true, outcome, reason: words.refused(approval.refused) };
+  return { hasBegun: true, outcome, reason: words.refused(approval.refused, approval.by) };
 };
 
 /** The targets that have begun are at work or have ended. The others begin in the order of the list, as far as the rules let them. */

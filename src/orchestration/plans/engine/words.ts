@@ -107,8 +107,10 @@ export const turnUsedByPlan = ({ run, step }: PlanTurn): string =>
 export const aboutToBegin = 'about to start';
 export const waitsForApproval = (text: string): string =>
   `waiting for approval: ${sentence(text, 'skipped')}`;
-export const refused = (reason: string): string =>
-  reason.trim() === '' ? 'refused without a reason' : `refused: ${sentence(reason, 'failed')}`;
+export const refused = (reason: string, by?: string): string => {
+  const verdict = by === undefined ? 'refused' : `refused by ${by}`;
+  return reason.trim() === '' ? `${verdict} without a reason` : `${verdict}: ${sentence(reason, 'failed')}`;
+};
 
 export const leftOutByOperator = "skipped at the operator's request";
 export const leftOutByCondition = (condition: Condition): string => {

@@ -1,5 +1,6 @@
 /** From the text of a plan to a plan that is ready to run. */
 import { FuturestoreError } from '../../../protocol/index.ts';
+import { bypassProblem } from '../approvals/rule.ts';
 import type { ParameterValue } from '../parameter-values.ts';
 import type { Plan, Step } from '../plan.ts';
 import { writePlanRun } from '../records/plans.ts';
@@ -57,6 +58,8 @@ export const compilePlan = (
     const message = 'the plan has nothing to do, because none of its commands has a value';
     return { ok: false, problems: [{ file, message }], wanted };
   }
+  const bypass = bypassProblem({ plan, skip: [] });
+  if (bypass !== undefined) return { ok: false, problems: [{ file, message: bypass }], wanted };
   // Patterns are no names, so such a plan can't be stored anyway.
   if (nodes === nodesAsNamed) return { ok: true, plan, warnings, secrets };
   try {

@@ -6,6 +6,7 @@ import { takesMembersDown } from '../engine/rolling.ts';
 import { knowsKind } from '../node-record.ts';
 import type { Check, Comparison, Condition, GivenValue, Step, StepTurn } from '../plan.ts';
 import { settingNames, settingsUsedBy, type ProgramSettings, type Work } from '../work.ts';
+import { approvalWork } from './approval.ts';
 import { stepKeywords } from './keywords.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { saidPath } from './parameters.ts';
@@ -110,10 +111,9 @@ export const draftOf = (
     catchErrors: step.field('catch_errors')?.flag() ?? false,
   };
   if (kind === 'approve') {
-    const text = step.field('approve')?.text();
-    if (text === undefined) return undefined;
-    const work = { kind, text } as const;
-    return { work, targets: [], ...limitOf({ work }), ...rest };
+    const approve = step.field('approve');
+    const work = approve && approvalWork(approve);
+    return work && { work, targets: [], ...limitOf({ work }), ...rest };
   }
   const values: GivenValue[] = [];
   const settings = settingsOf(step);

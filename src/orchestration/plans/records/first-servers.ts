@@ -21,6 +21,7 @@ const isKnownStep = ({
 }: Step): boolean =>
   knownKinds.has(work.kind) &&
   (work.kind !== 'apply' || work.environment === undefined) &&
+  (work.kind !== 'approve' || work.rule === undefined) &&
   knownKinds.has(check?.work.kind ?? 'apply') &&
   when.every((condition) => !('withCaught' in condition)) &&
   [reboot, turn, waitForAll, repeatOnResume, only, values].every((word) => word === undefined);

@@ -26,7 +26,13 @@ import { fromStoredResumes, toStoredResumes } from './resumes.ts';
 import { work } from './work.ts';
 
 const names = list(segment);
-const question = strictObject({ kind: oneOf(['approve']), text });
+const rule = strictObject({
+  users: list(text),
+  roles: list(text),
+  count: fromOne,
+  requesterMayAnswer: yesOrNo,
+});
+const question = strictObject({ kind: oneOf(['approve']), text, rule: optional(rule) });
 const valuePath = { step: segment, path: list(text) };
 
 const condition = strictObject({
@@ -97,6 +103,7 @@ const planRun = strictObject({
   noop: yesOrNo,
   skip: names,
   resumes: optional(strictObject({ run: segment, done: dictionary(names) })),
+  requesters: optional(list(text)),
   untilMs: optional(fromZero),
 });
 

@@ -4,6 +4,7 @@
  */
 import { denied, requestKinds, writeRefusal } from '../../../protocol/index.ts';
 import type { Refusal, RequestBody, RequestOf } from '../../../protocol/index.ts';
+import { reservedKeyRefusal } from '../../../protocol/events/index.ts';
 import { overlaps, parsePattern, type ClusterVerb, type Scope } from '../../../protocol/scopes/index.ts';
 
 /** Undefined if the request is allowed. */
@@ -22,7 +23,9 @@ export const refusalOf = (body: RequestBody, scope: Scope, principal: string): R
     case 'waits':
       return mayList(body.pattern, scope) ? undefined : waitsDenied(body.pattern, principal);
     case 'write':
-      return writeRefusal(body.operations, scope, principal);
+      return (
+        writeRefusal(body.operations, scope, principal) ?? reservedKeyRefusal(body.operations, principal)
+      );
     default: {
       const { permission } = requestKinds[body.kind];
       return permission === 'none' ? undefined : clusterRefusal(permission, scope, principal);

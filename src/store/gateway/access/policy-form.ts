@@ -3,7 +3,12 @@ import * as v from 'valibot';
 import { nearestName, placeOfPath } from '../../../lib/text/index.ts';
 import { FuturestoreError } from '../../../protocol/index.ts';
 import type { YamlFile } from '../../../lib/text/index.ts';
-import { problemsText, tlsIdentities, type PolicyDocument } from '../../../protocol/scopes/index.ts';
+import {
+  otherNames,
+  problemsText,
+  tlsIdentities,
+  type PolicyDocument,
+} from '../../../protocol/scopes/index.ts';
 
 const text = v.pipe(v.string(), v.nonEmpty('must not be empty'));
 const names = v.array(text);
@@ -29,6 +34,9 @@ const jwtSchema = v.strictObject({
   algorithms: v.array(algorithm),
   keys: text,
   identity: text,
+  names: v.exactOptional(v.record(v.string(), text)),
+  other_names: v.exactOptional(v.picklist(otherNames)),
+  require_verified_email: v.exactOptional(v.boolean()),
 });
 
 const realmSchema = v.strictObject({
@@ -120,6 +128,7 @@ function describeValue(issue: v.BaseIssue<unknown>): string {
   const expected: Readonly<Record<string, string>> = {
     string: 'a string',
     number: 'a number',
+    boolean: 'true or false',
     Array: 'a list',
     Object: 'a mapping',
   };

@@ -2,7 +2,7 @@
  * The beginning of a connection: its first frame brings the hello, and is answered with the welcome. Until then little may be
  * sent, and frames wait while the token is verified or the gateway has not admitted the connection yet.
  */
-import { closeCodes } from '../../../protocol/index.ts';
+import { closeCodes, limits as protocolLimits } from '../../../protocol/index.ts';
 import type { Hello, ReceivedClientFrame } from '../../../protocol/index.ts';
 import type { ConnectionId, LocalStatus } from '../../server/index.ts';
 import type { Authentication } from '../identity/authentication.ts';
@@ -107,7 +107,7 @@ export class Greeting {
 
   /** Closes the connection if a message of this size may not come yet. Returns whether it may. */
   allows(bytes: number): boolean {
-    if (this.#isDone || bytes <= this.#parts.setup.limits.frameBytesBeforeHelloMax) return true;
+    if (this.#isDone || bytes <= this.#bytesMax) return true;
     this.#refuseLarge();
     return false;
   }
@@ -136,15 +136,21 @@ export class Greeting {
   readonly #count = (chunk: Uint8Array): void => {
     if (this.#isDone) return;
     this.#rawBytes += chunk.length;
-    const { frameBytesBeforeHelloMax } = this.#parts.setup.limits;
-    if (this.#rawBytes > frameBytesBeforeHelloMax + framingSlackBytes) this.#refuseLarge();
+    if (this.#rawBytes > this.#bytesMax + framingSlackBytes) this.#refuseLarge();
   };
 
+  get #bytesMax(): number {
+    const { setup, authentication } = this.#parts;
+    return (
+      setup.limits.frameBytesBeforeHelloMax +
+      (authentication.acceptsTokens ? protocolLimits.tokenBytesMax : 0)
+    );
+  }
+
   #refuseLarge(): void {
-    const { owner, setup } = this.#parts;
-    owner.close(
+    this.#parts.owner.close(
       closeCodes.frameTooLarge,
-      `the first frame may have at most ${setup.limits.frameBytesBeforeHelloMax} bytes: send the hello alone, then the rest`,
+      `the first frame may have at most ${this.#bytesMax} bytes: send the hello alone, then the rest`,
     );
   }
 

@@ -63,6 +63,10 @@ export class Authentication {
     return this.#identity;
   }
 
+  get acceptsTokens(): boolean {
+    return this.#judge.takesTokens === true;
+  }
+
   /** 'realm:name', or 'nobody' before the agent is identified. */
   get principal(): string {
     return this.#identity === undefined ? 'nobody' : principalText(this.#identity);

@@ -7,12 +7,13 @@ import type { X509Certificate } from 'node:crypto';
 import type { PathProblem } from '../../../lib/certificates/index.ts';
 import { isIssuedBy, pathProblems } from '../../../lib/certificates/index.ts';
 import { closeCodes, FuturestoreError } from '../../../protocol/index.ts';
-import { encodeAuthor, parseVariableSource } from '../../../protocol/scopes/index.ts';
+import { canonicalJson, encodeAuthor, parseVariableSource } from '../../../protocol/scopes/index.ts';
 import type { Credential, Principal, RealmDocument } from '../../../protocol/scopes/index.ts';
 import { parseAuthorities, refuseSharedKeys } from './authorities.ts';
 import type { PinnedAuthority } from './authorities.ts';
 import { readCertificate } from './certificates.ts';
 import type { CertificateFacts } from './certificates.ts';
+import { listOf } from './claims.ts';
 import { listsIn, newerOfEach, readRevocationLists, revokedText } from './revocation-lists.ts';
 import type { RevocationLists } from './revocation-lists.ts';
 import { tokenIssuer, TokenRealm } from './tokens.ts';
@@ -223,7 +224,7 @@ export class Realms {
     }
     const refusal =
       (certificate && this.#certificateRefusal(realm, certificate, wallMs, lists)) ??
-      (token && tokenRefusal(realm, token, wallMs)) ??
+      (token && (tokenRefusal(realm, token, wallMs) ?? omissionRefusal(realm.document, token))) ??
       (certificate && token && disagreement(certificate, token));
     if (refusal !== undefined) return ofPrincipal(certificate ?? token, refusal);
     const name = certificate?.name ?? token?.name ?? '';
@@ -231,8 +232,14 @@ export class Realms {
       ...(certificate && { certificate }),
       ...(token && { token }),
     });
+    const listed = token && listsOf(realm.document, token);
     const identity: Identity = {
-      principal: { realm: realm.name, name, ...(variables && { variables }) },
+      principal: {
+        realm: realm.name,
+        name,
+        ...(variables && { variables }),
+        ...(listed && { lists: listed }),
+      },
       credential: {
         realm: realm.name,
         name,
@@ -255,7 +262,8 @@ export class Realms {
     if (!verdict.ok) return verdict;
     const same =
       verdict.identity.expiresAtMs === identity.expiresAtMs &&
-      sameVariables(verdict.identity.principal.variables, identity.principal.variables);
+      sameVariables(verdict.identity.principal.variables, identity.principal.variables) &&
+      canonicalJson(verdict.identity.principal.lists ?? {}) === canonicalJson(identity.principal.lists ?? {});
     return same ? { ok: true, identity } : verdict;
   }
 
@@ -336,6 +344,7 @@ export const authorOf = ({ principal: { realm, name }, proof }: Identity): strin
     attributes: {
       claims: Object.fromEntries(proof.token?.claims ?? []),
       extensions: Object.fromEntries(proof.certificate?.extensions ?? []),
+      lists: Object.fromEntries(proof.token?.lists ?? []),
     },
   });
 
@@ -423,6 +432,29 @@ const variablesOf = (
   return found.length === 0 ? undefined : Object.fromEntries(found);
 };
 
+/** The variables that are lists, each with its claim. */
+const listVariables = ({
+  vars = {},
+}: RealmDocument): readonly (readonly [variable: string, claim: string])[] =>
+  Object.entries(vars).flatMap(([variable, text]) => {
+    const source = parseVariableSource(text);
+    return source?.kind === 'list' ? [[variable, source.name] as const] : [];
+  });
+
+const listsOf = (document: RealmDocument, token: ProvenToken): Principal['lists'] => {
+  const found = listVariables(document).map(([variable, claim]) => [variable, listOf(token, claim)] as const);
+  return found.length === 0 ? undefined : Object.fromEntries(found);
+};
+
+/** An omitted list is not an empty one: a deny may depend on it. */
+const omissionRefusal = (document: RealmDocument, { omitted }: ProvenToken): RefusedIdentity | undefined => {
+  const [, claim] = listVariables(document).find(([, one]) => omitted.includes(one)) ?? [];
+  if (claim === undefined) return undefined;
+  return refused(
+    `the issuer omitted the claim ${claim}, which is too long: have it send only the values that this application needs`,
+  );
+};
+
 const sameVariables = (
   a: Readonly<Record<string, string>> | undefined,
   b: Readonly<Record<string, string>> | undefined,
@@ -442,6 +474,7 @@ const valueOf = (
       return certificate?.extensions.get(parsed.oid);
     case 'claim':
       return token?.claims.get(parsed.name);
+    case 'list':
     case 'name':
     case undefined:
       return undefined;

@@ -6,12 +6,13 @@ import { createHash } from 'node:crypto';
 import { createLocalJWKSet, decodeJwt, errors, jwtVerify } from 'jose';
 import type { JSONWebKeySet, JWK, JWTPayload, JWTVerifyGetKey } from 'jose';
 import { FuturestoreError, limits } from '../../../protocol/index.ts';
-import { jwtAlgorithms } from '../../../protocol/scopes/index.ts';
-import type { JwtRealmDocument } from '../../../protocol/scopes/index.ts';
+import { jwtAlgorithms, tokenNamer } from '../../../protocol/scopes/index.ts';
+import type { JwtRealmDocument, TokenName } from '../../../protocol/scopes/index.ts';
 import { segmentProblem } from './certificates.ts';
+import { claimsOf, isEmailVerified, type Claims } from './claims.ts';
 
 /** What a verified token says. */
-export interface ProvenToken {
+export interface ProvenToken extends Claims {
   readonly realm: string;
   readonly name: string;
   /** The claim `jti`. */
@@ -19,8 +20,6 @@ export interface ProvenToken {
   /** Milliseconds since 1970. 0 if the token does not say it: then it counts as older than anything. */
   readonly issuedAtMs: number;
   readonly expiresAtMs: number;
-  /** Claims that are texts, numbers or booleans. Variables can be taken from them. */
-  readonly claims: ReadonlyMap<string, string>;
   /** Identifies the keys and settings that verified the token. If they change, the token must be verified again. */
   readonly verifiedWith: string;
 }
@@ -40,11 +39,8 @@ const known: ReadonlySet<string> = new Set(jwtAlgorithms);
 /** The clocks of issuers and servers may differ by this much. */
 const skewSeconds = 30;
 const keysMax = 64;
-const claimLengthMax = 128;
 /** The last instant that a Date can hold. */
 const instantMsMax = 8_640_000_000_000_000;
-/** Half of a surrogate pair cannot be sent or stored. */
-const halfCharacter = /\p{Surrogate}/u;
 const printableAscii = /^[\x20-\x7e]+$/;
 
 export class TokenRealm {
@@ -55,6 +51,8 @@ export class TokenRealm {
   readonly verifiedWith: string;
   readonly #algorithms: string[];
   readonly #keys: JWTVerifyGetKey;
+  readonly #nameOf: (subject: string) => TokenName;
+  readonly #requiresVerifiedEmail: boolean;
 
   /** Throws CONFIGURATION_INVALID. */
   constructor(realm: string, settings: JwtRealmDocument) {
@@ -62,6 +60,8 @@ export class TokenRealm {
     this.issuer = settings.issuer;
     this.audience = settings.audience;
     this.identity = settings.identity;
+    this.#nameOf = tokenNamer(settings);
+    this.#requiresVerifiedEmail = settings.require_verified_email ?? false;
     const { algorithms } = settings;
     const weak = algorithms.find((algorithm) => !known.has(algorithm));
     if (weak !== undefined || algorithms.length === 0) {
@@ -93,20 +93,35 @@ export class TokenRealm {
     } catch (error) {
       if (error instanceof errors.JWTExpired) {
         const problem = `the token expired at ${instantOf(error.payload.exp)}: get a new one`;
-        const name = error.payload[this.identity];
-        const isName = typeof name === 'string' && segmentProblem('', name) === undefined;
-        return { ok: false, problem, expired: true, ...(isName && { name }) };
+        const named = this.#named(error.payload);
+        return { ok: false, problem, expired: true, ...('name' in named && named) };
       }
       return refused(problemOf(error, this));
     }
   }
 
+  #named(payload: JWTPayload): { readonly name: string } | { readonly problem: string } {
+    const subject = payload[this.identity];
+    const claim = `token's claim ${this.identity}`;
+    if (typeof subject !== 'string') return { problem: `the ${claim} is not a string: it must be a name` };
+    if (this.identity === 'email' && !(isEmailVerified(payload) ?? !this.#requiresVerifiedEmail))
+      return {
+        problem: "the token's email address is not verified (email_verified): verify it at the issuer",
+      };
+    const named = this.#nameOf(subject);
+    const remedy = `add it to jwt.names of realm ${this.realm}`;
+    if ('problem' in named) {
+      const why = named.problem === 'taken' ? 'is the name of another subject' : 'has no name';
+      return { problem: `the ${claim} ${JSON.stringify(subject.slice(0, 40))} ${why}: ${remedy}` };
+    }
+    const unfit = segmentProblem(claim, named.name);
+    return unfit === undefined ? named : { problem: `${unfit.problem}; or ${remedy}` };
+  }
+
   #read(payload: JWTPayload): TokenVerdict {
-    const name = payload[this.identity];
-    if (typeof name !== 'string')
-      return refused(`the token's claim ${this.identity} is not a string: it must be a name`);
-    const unfit = segmentProblem(`token's claim ${this.identity}`, name);
-    if (unfit !== undefined) return refused(unfit.problem);
+    const named = this.#named(payload);
+    if ('problem' in named) return refused(named.problem);
+    const { name } = named;
     const { exp, iat, jti } = payload;
     if (exp === undefined) return refused('the token has no exp claim: an expiry time is required');
     // The library accepts any number here, also fractions and huge ones, and this one goes into the log.
@@ -124,7 +139,7 @@ export class TokenRealm {
       issuedAtMs,
       // A token within the tolerance stays valid until the end of it.
       expiresAtMs: Math.min(Math.floor((exp + skewSeconds) * 1000), instantMsMax),
-      claims: plainClaims(payload),
+      ...claimsOf(payload),
       verifiedWith: this.verifiedWith,
     };
     return { ok: true, token };
@@ -168,17 +183,6 @@ const problemOf = (error: unknown, { issuer, audience, realm }: TokenRealm): str
   if (!(error instanceof errors.JOSEError))
     return `the key of ${of} for this token is damaged or too short: fix the realm's keys`;
   return 'the token cannot be verified as a JWT: get a new one from its issuer';
-};
-
-const plainClaims = (payload: JWTPayload): ReadonlyMap<string, string> => {
-  const claims = new Map<string, string>();
-  for (const [claim, value] of Object.entries(payload)) {
-    if (typeof value !== 'string' && typeof value !== 'number' && typeof value !== 'boolean') continue;
-    const text = String(value);
-    // Longer texts are no segment of a key, so they cannot be variables.
-    if (text.length <= claimLengthMax && !halfCharacter.test(text)) claims.set(claim, text);
-  }
-  return claims;
 };
 
 const parseKeys = (realm: string, text: string): JWTVerifyGetKey => {

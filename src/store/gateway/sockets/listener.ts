@@ -48,6 +48,7 @@ export type Identify = (token: string) => Promise<IdentityVerdict>;
 export interface IdentityJudge {
   /** Changes whenever all connections must be judged again. */
   readonly version: number;
+  readonly takesTokens?: boolean;
   /** Returns the same identity if nothing about it has changed. */
   judgeAgain(identity: Identity, wallMs: number): IdentityVerdict;
 }

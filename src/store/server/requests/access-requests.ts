@@ -3,9 +3,16 @@
  * on every server at the same place in it.
  */
 import type { AccessState, Failure, Operation } from '../../../protocol/index.ts';
-import { keepsAuthor, type PolicyDocument } from '../../../protocol/scopes/index.ts';
-import type { AccessCommand, Authorship, Store } from '../../state/index.ts';
-import { authorsSince, peerProtocolVersionLeast, policyChecksSince } from '../../peers/index.ts';
+import { notesOf } from '../../../protocol/events/index.ts';
+import { keepsAuthor, parseVariableSource, type PolicyDocument } from '../../../protocol/scopes/index.ts';
+import type { AccessCommand, Authorship, Store, WriteEvents } from '../../state/index.ts';
+import {
+  authorsSince,
+  eventsSince,
+  listClaimsSince,
+  peerProtocolVersionLeast,
+  policyChecksSince,
+} from '../../peers/index.ts';
 import { memberBehind, olderMember, type KnownVersionsOptions } from '../members/known-versions.ts';
 import type { GatewayEvent, GatewayRequest } from '../port.ts';
 
@@ -21,12 +28,22 @@ interface AccessRequestsOptions extends KnownVersionsOptions {
 /**
  * The parts of a policy document that older servers do not know, each with the first version of the protocol between
  * servers that does. A document with such a part is accepted only when all servers know it: an older one would refuse
- * the whole document. There are none so far.
+ * the whole document.
  */
 const documentParts: readonly {
   readonly since: number;
   readonly isIn: (document: PolicyDocument) => boolean;
-}[] = [];
+}[] = [
+  {
+    since: listClaimsSince,
+    isIn: ({ realms }) =>
+      Object.values(realms).some(
+        ({ jwt, vars = {} }) =>
+          (jwt?.names ?? jwt?.other_names ?? jwt?.require_verified_email) !== undefined ||
+          Object.values(vars).some((source) => parseVariableSource(source)?.kind === 'list'),
+      ),
+  },
+];
 
 export class AccessRequests {
   readonly #options: AccessRequestsOptions;
@@ -45,14 +62,14 @@ export class AccessRequests {
   #versionFor(request: AccessChangeRequest): number {
     if (request.kind !== 'acl_apply') return peerProtocolVersionLeast;
     // An older server would refuse the command, and then have other policies than the rest.
-    if (request.byServer === true) return policyChecksSince;
+    const least = request.byServer === true ? policyChecksSince : peerProtocolVersionLeast;
     const asked = documentOf(request.document);
     const present = this.#options.store().access?.policies?.document;
     // If the present document has a part already, every member of the cluster knows it.
     const added = documentParts.filter(
       ({ isIn }) => isIn(asked) && (present === undefined || !isIn(present)),
     );
-    return Math.max(peerProtocolVersionLeast, ...added.map(({ since }) => since));
+    return Math.max(least, ...added.map(({ since }) => since));
   }
 
   /**
@@ -64,6 +81,17 @@ export class AccessRequests {
     return keys.length === 0 || olderMember(this.#options, authorsSince) !== undefined
       ? undefined
       : { author, keys };
+  }
+
+  /**
+   * undefined while a server is known to be too old for events. A server that is down does not hold this up: if it is too old, it lacks
+   * these events, and nothing else in the state depends on them.
+   */
+  events(principal: string, operations: readonly Operation[]): WriteEvents | undefined {
+    const notes = notesOf(principal, operations);
+    return notes === undefined || olderMember(this.#options, eventsSince) !== undefined
+      ? undefined
+      : { lastNumber: this.#options.store().lastEvent, notes };
   }
 
   state(): AccessState {

@@ -389,7 +389,9 @@ export class Gateways {
         const write = { kind: 'write', session, principal, sequence, answeredBelow, operations } as const;
         const authorship =
           author === undefined ? undefined : this.#options.access.authorship(author, operations);
-        this.#send(authorship === undefined ? write : { ...write, authorship }, inFlight);
+        const authored = authorship === undefined ? write : { ...write, authorship };
+        const events = this.#options.access.events(principal, operations);
+        this.#send(events === undefined ? authored : { ...authored, events }, inFlight);
         return;
       }
       case 'get':

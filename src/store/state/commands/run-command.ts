@@ -4,6 +4,7 @@ import { limits } from '../../../protocol/index.ts';
 import { unreachable } from '../assert.ts';
 import type { ExpiryGroup } from '../records/expiry-groups.ts';
 import { instantOf } from '../records/key-record.ts';
+import { recordEvents } from './events.ts';
 import { requestHash } from './request-hash.ts';
 import { done, failed } from './results.ts';
 import { changeAccess, changeMembers, loseServer, startServer } from './server-commands.ts';
@@ -115,6 +116,8 @@ const writeOfSession = (tables: Tables, command: CommandOf<'write'>, changes: Ch
     authorship: command.authorship,
   };
   const answer = write(tables.futures, generationFloor, command.operations, at, revision, changes, quota);
+  if (command.events !== undefined && answer.kind === 'written')
+    recordEvents(tables, command.events, answer.result, changes);
   tables.sessions.remember(session, sequence, answer, hash);
   return answer;
 };

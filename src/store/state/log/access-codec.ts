@@ -27,6 +27,9 @@ export const subjectToMessage = ({ principal, credential }: Subject): SubjectMes
     variables: Object.entries(principal.variables ?? {})
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, value]) => ({ name, value })),
+    lists: Object.entries(principal.lists ?? {})
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([name, values]) => ({ name, values: [...values] })),
     serial: certificate?.serial ?? '',
     certificateIssuedAtMs: outgoing(Math.max(0, certificate?.issuedAtMs ?? 0)),
     hasToken: token !== undefined,
@@ -42,6 +45,7 @@ export const subjectFromMessage = (message: SubjectMessage | null | undefined, f
   if (message === null || message === undefined || realm === '' || name === '')
     throw new FuturestoreError('PROTOCOL_ERROR', `${field} has no principal`);
   const variables = message.variables ?? [];
+  const lists = message.lists ?? [];
   const credential: Credential = {
     realm,
     name,
@@ -65,6 +69,9 @@ export const subjectFromMessage = (message: SubjectMessage | null | undefined, f
       name,
       ...(variables.length > 0 && {
         variables: Object.fromEntries(variables.map((one) => [one.name ?? '', one.value ?? ''])),
+      }),
+      ...(lists.length > 0 && {
+        lists: Object.fromEntries(lists.map((one) => [one.name ?? '', one.values ?? []])),
       }),
     },
     credential,

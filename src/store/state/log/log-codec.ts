@@ -113,7 +113,7 @@ const decoded = <T>(bytes: Uint8Array, decode: (reader: StrictReader) => T): T =
 // ---- writes: nearly all commands are writes, so they are coded by hand. The bytes are those of the generated code ----
 
 const writeCommand = (writer: PlainWriter, command: Command): void => {
-  if (command.kind !== 'write' || command.authorship !== undefined) {
+  if (command.kind !== 'write' || command.authorship !== undefined || command.events !== undefined) {
     messages.log.Command.encode(commandToMessage(command), writer);
     return;
   }
@@ -222,6 +222,9 @@ const bodyToMessage = (command: CommandBody): CommandBodyMessage => {
           ...(command.authorship && {
             authorship: { ...command.authorship, keys: [...command.authorship.keys] },
           }),
+          ...(command.events && {
+            events: { lastNumber: outgoing(command.events.lastNumber), notes: [...command.events.notes] },
+          }),
         },
       };
     case 'session_open':
@@ -316,6 +319,15 @@ const bodyFromMessage = (message: CommandBodyMessage): CommandBody => {
       operations: (write.operations ?? []).map(operationFromMessage),
       ...(isGiven(write.authorship) && {
         authorship: { author: write.authorship.author ?? '', keys: write.authorship.keys ?? [] },
+      }),
+      ...(isGiven(write.events) && {
+        events: {
+          lastNumber: incoming(write.events.lastNumber, 'write.events.last_number'),
+          notes: (write.events.notes ?? []).map(({ operation, fields }) => ({
+            operation: operation ?? 0,
+            fields: fields ?? '',
+          })),
+        },
       }),
     };
   }

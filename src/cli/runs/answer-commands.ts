@@ -1,0 +1,82 @@
+/** `plan approve` and `plan refuse`. */
+import type { Command } from 'commander';
+import { answerStep, findRun, previewLines } from '../../orchestration/operations/index.ts';
+import type { ApprovalPreview } from '../../orchestration/operations/index.ts';
+import { clientCommand, timeoutOf, wholeNumber, writeJson } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { visible } from '../command/output.ts';
+import { runHelp } from './check-commands.ts';
+import { canAsk, confirm } from './confirm.ts';
+import { withOperations } from './with-operations.ts';
+
+interface AnswerOptions extends ClientOptions {
+  readonly reason?: string;
+  readonly question?: string;
+}
+
+/** Without a terminal, the second command carries the id of what the first one has shown. */
+const review = async (environment: CommandEnvironment, preview: ApprovalPreview): Promise<void> => {
+  const { step, text, needs, question } = preview;
+  const lines = [...previewLines(preview), `${step} asks: ${text} (${needs})`];
+  await confirm(environment, lines, false, 'Nothing was approved.');
+  if (!canAsk(environment))
+    throw new UsageError(
+      `nothing was approved yet: to approve this, repeat the command with --question ${question}`,
+    );
+};
+
+const answer = async (
+  environment: CommandEnvironment,
+  verdict: 'approve' | 'refuse',
+  [text, wanted]: readonly [string, string | undefined],
+  options: AnswerOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const question =
+    options.question === undefined ? undefined : wholeNumber('--question', options.question, 1);
+  const approved = verdict === 'approve';
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const { plan, run } = await findRun(context, text);
+    const { step, missing } = await answerStep(
+      context,
+      { plan, run },
+      {
+        step: wanted,
+        refusal: approved ? undefined : (options.reason ?? ''),
+        question,
+        confirm: approved && question === undefined ? (preview) => review(environment, preview) : undefined,
+      },
+    );
+    if (options.json === true)
+      return writeJson(environment, { plan, run, step, approved, ...(missing > 0 && { missing }) });
+    const result =
+      missing > 0
+        ? `has your approval, and needs ${missing} more`
+        : `was ${approved ? 'approved' : 'refused'}`;
+    environment.stdout.write(`${visible(step)} ${result}\n`);
+  });
+};
+
+export const addAnswerCommands = (plan: Command, environment: CommandEnvironment): void => {
+  clientCommand(plan, 'approve')
+    .description('approve a step that is waiting for approval')
+    .argument('<run>', runHelp)
+    .argument('[step]', 'required if several steps are waiting for approval')
+    .option(
+      '--question <id>',
+      'for a step with a rule, without a terminal: approve what this command has shown',
+    )
+    .action((text: string, step: string | undefined, options: AnswerOptions) =>
+      answer(environment, 'approve', [text, step], options),
+    );
+  clientCommand(plan, 'refuse')
+    .description('refuse a step that is waiting for approval, so that it fails')
+    .argument('<run>', runHelp)
+    .argument('[step]', 'required if several steps are waiting for approval')
+    .option('--reason <text>', 'the reason, recorded with the run')
+    .action((text: string, step: string | undefined, options: AnswerOptions) =>
+      answer(environment, 'refuse', [text, step], options),
+    );
+};

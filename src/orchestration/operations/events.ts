@@ -1,0 +1,109 @@
+/** Lists the events of runs, and reports those that the servers no longer have. */
+import {
+  eventKey,
+  eventsKept,
+  eventsPattern,
+  eventsProducer,
+  lastEventKey,
+} from '../../protocol/events/index.ts';
+import type { RunEvent } from '../../protocol/events/index.ts';
+import type { Future } from '../../protocol/index.ts';
+import type { OperationContext, StorePage } from './context.ts';
+import { checkPositive, OrchestrationError } from './errors.ts';
+import { pageFuturesMax } from './reads.ts';
+
+export interface EventsRequest {
+  /** The id of the last event that the caller has, or 'start' for the oldest ones. Absent: the newest events. */
+  readonly after?: string | undefined;
+  /** Default: 100. */
+  readonly limit?: number | undefined;
+}
+
+export interface EventsPage {
+  /** The oldest first. */
+  readonly events: readonly RunEvent[];
+  /** How many events after `after` are gone, and should have come before or among these. */
+  readonly missed: number;
+  /** The cluster no longer has the history that `after` is from, for example after a restore. The numbers may repeat. */
+  readonly isRewound: boolean;
+}
+
+type Place = readonly [epoch: number, revision: number, number: number];
+
+const placeOf = (id: string): Place | undefined => {
+  const [, epoch, revision, number] = /^(\d{1,15})-(\d{1,15})-(\d{1,15})$/.exec(id) ?? [];
+  return number === undefined ? undefined : [Number(epoch), Number(revision), Number(number)];
+};
+
+const isLater = ({ id }: RunEvent, than: Place): boolean => {
+  const differences = (placeOf(id) ?? than).map((part, index) => part - (than[index] ?? 0));
+  return (differences.find((difference) => difference !== 0) ?? 0) > 0;
+};
+
+/** Only the servers write under this name, so the value needs no check. */
+const jsonOf = (future: Future | undefined): unknown =>
+  future?.producer === eventsProducer && future.value !== undefined
+    ? JSON.parse(new TextDecoder().decode(future.value))
+    : undefined;
+
+const eventOf = (future: Future | undefined): RunEvent | undefined => jsonOf(future) as RunEvent | undefined;
+
+/** The events with these numbers, as far as they are still there. */
+async function* eventsBetween(
+  { client, timeoutMs }: OperationContext,
+  first: number,
+  last: number,
+): AsyncGenerator<RunEvent, void, undefined> {
+  for (let from = first; from <= last;) {
+    const slot = from % eventsKept;
+    // A page ends where the ring starts over.
+    const count = Math.min(last - from + 1, eventsKept - slot, pageFuturesMax);
+    const end = eventKey(from + count - 1);
+    let after: string | undefined = slot === 0 ? '' : eventKey(from - 1);
+    while (after !== undefined && after < end) {
+      const page: StorePage = await client.list(eventsPattern, {
+        timeoutMs,
+        after,
+        limit: count,
+        values: true,
+      });
+      for (const event of page.futures.map(eventOf))
+        if (event !== undefined && event.number >= from && event.number < from + count) yield event;
+      after = page.next;
+    }
+    from += count;
+  }
+}
+
+export const listEvents = async (
+  context: OperationContext,
+  { after, limit = 100 }: EventsRequest = {},
+): Promise<EventsPage> => {
+  const { client, timeoutMs } = context;
+  checkPositive('limit', limit);
+  const place = after === undefined || after === 'start' ? undefined : placeOf(after);
+  if (place === undefined && after !== undefined && after !== 'start')
+    throw new OrchestrationError(
+      'invalid_request',
+      `${after} is not the id of an event: use one such as 1-5120-17, or start`,
+    );
+  const last = Number(jsonOf(await client.get(lastEventKey, { timeoutMs })) ?? 0);
+  const oldest = Math.max(1, last - eventsKept + 1);
+  const [, , seen = after === undefined ? Math.max(0, last - limit) : 0] = place ?? [];
+  const isKept = place !== undefined && seen >= oldest;
+  const kept = isKept ? eventOf(await client.get(eventKey(seen), { timeoutMs })) : undefined;
+  // A later number means that it has just been overwritten.
+  const isRewound = isKept && kept?.id !== after && (kept?.number ?? 0) <= seen;
+  const events: RunEvent[] = [];
+  for await (const event of eventsBetween(context, isRewound ? oldest : Math.max(oldest, seen + 1), last)) {
+    if (place === undefined || isLater(event, place)) events.push(event);
+    if (events.length === limit) break;
+  }
+  const [first] = events;
+  const expected = isRewound ? (first?.number ?? 1) - 1 : seen;
+  return {
+    events,
+    missed: first === undefined ? 0 : (events.at(-1)?.number ?? 0) - expected - events.length,
+    isRewound,
+  };
+};

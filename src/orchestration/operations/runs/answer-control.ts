@@ -1,0 +1,102 @@
+/** Answers an approval with a rule, and waits until the orchestrator has judged the answer. */
+import { FuturestoreError, type Future } from '../../../protocol/index.ts';
+import { answerKey, planResultKey, planRunKey, questionKey } from '../../../protocol/keys/index.ts';
+import { answerWrite, readRunFacts, ruleOf } from '../../plans/index.ts';
+import type { RunFacts } from '../../plans/index.ts';
+import type { OperationContext } from '../context.ts';
+import { NoQuestionError, OrchestrationError } from '../errors.ts';
+import { listAll } from '../reads.ts';
+import { approvalPreview, type ApprovalPreview } from './approval-preview.ts';
+import type { RunAddress } from './followed-run.ts';
+
+/** The approvals with a rule that wait for answers. */
+export const openQuestions = async (
+  { client, timeoutMs, now }: OperationContext,
+  { plan, run }: RunAddress,
+): Promise<readonly ApprovalPreview[]> => {
+  const key = planRunKey(plan, run);
+  const [began, others] = await Promise.all([
+    client.get(key, { timeoutMs }),
+    listAll(client, `${key}/**`, { timeoutMs, values: true }),
+  ]);
+  const facts = began && readRunFacts(new Map([began, ...others].map((future) => [future.key, future])));
+  if (began === undefined || facts === undefined)
+    throw new OrchestrationError('not_found', `there is no run ${run}`);
+  return [...(facts.questions?.keys() ?? [])].flatMap(
+    (step) => approvalPreview(facts, { step, startedBy: began.producer, now }) ?? [],
+  );
+};
+
+/** The facts once the answer with this revision is judged, or will never be. */
+const factsAfter = async (
+  { client, timeoutMs }: OperationContext,
+  { plan, run, step, question }: ApprovalPreview,
+  revision: number,
+): Promise<RunFacts | undefined> => {
+  const keys = [planRunKey(plan, run), planResultKey(plan, run), questionKey(plan, run, step)];
+  const stop = new AbortController();
+  const timer = setTimeout(() => stop.abort(), timeoutMs);
+  const futures = new Map<string, Future>();
+  let isCurrent = false;
+  try {
+    for await (const event of client.subscribe(keys, { from: 'present', signal: stop.signal })) {
+      if (event.kind === 'future') futures.set(event.key, event.future);
+      else if (event.kind === 'deleted') futures.delete(event.key);
+      else isCurrent = event.kind === 'caught_up';
+      if (event.kind === 'reset') futures.clear();
+      if (!isCurrent) continue;
+      const facts = readRunFacts(futures);
+      const asked = facts?.questions?.get(step);
+      const isOpen =
+        asked?.id === question && facts?.result === undefined && facts?.approvals.has(step) === false;
+      if (!isOpen || asked.judgedUpTo >= revision) return facts;
+    }
+  } catch (error) {
+    if (!stop.signal.aborted) throw error;
+  } finally {
+    clearTimeout(timer);
+    stop.abort();
+  }
+  throw new FuturestoreError(
+    'TIMED_OUT',
+    `your answer is stored, but the servers have not judged it yet: see futurestore plan status ${run}`,
+  );
+};
+
+/** Returns how many approvals are still missing. Throws unless the answer counts. */
+export const answerControl = async (
+  context: OperationContext,
+  preview: ApprovalPreview,
+  refusal: string | undefined,
+): Promise<number> => {
+  const { client, timeoutMs } = context;
+  const { plan, run, step, question } = preview;
+  const by = client.state.server?.principal ?? (await client.identify?.());
+  if (by === undefined)
+    throw new FuturestoreError('UNAVAILABLE', 'the connection to the servers was lost: answer again');
+  const before = await client.get(answerKey(plan, run, step, by), { timeoutMs });
+  const answer = { question, ...(refusal !== undefined && { refusal }) };
+  const { revision } = await client.batch([answerWrite({ plan, run, step, by }, answer, before)], {
+    timeoutMs,
+  });
+  const facts = await factsAfter(context, preview, revision);
+  const judged = facts?.questions?.get(step);
+  if (facts === undefined || judged?.id !== question || judged.judgedUpTo < revision)
+    throw new NoQuestionError(
+      `step ${step} is no longer waiting for approval, so your answer does not count`,
+      '',
+    );
+  const ignored = judged.ignored.find((one) => one.by === by);
+  if (
+    ignored !== undefined ||
+    !(refusal === undefined ? judged.approvedBy.includes(by) : judged.refusal?.by === by)
+  )
+    throw new OrchestrationError(
+      'answer_ignored',
+      `your answer does not count${ignored === undefined ? '' : `: ${ignored.reason}`}`,
+    );
+  const count =
+    facts.run.plan.steps.map((one) => (one.name === step ? ruleOf(one) : undefined)).find(Boolean)?.count ??
+    0;
+  return refusal === undefined ? Math.max(0, count - judged.approvedBy.length) : 0;
+};

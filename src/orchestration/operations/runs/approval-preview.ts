@@ -1,0 +1,137 @@
+/** What a person sees before answering an approval with a rule: all that the run does. */
+import { formatDuration } from '../../../protocol/index.ts';
+import {
+  concurrencyOf,
+  failureEffects,
+  ruleOf,
+  stepsNamedBy,
+  stepText,
+  tallyText,
+} from '../../plans/index.ts';
+import type { PlanRun, RunFacts, Step } from '../../plans/index.ts';
+
+export interface PreviewedStep {
+  readonly name: string;
+  /** All of them, without those that a resumed run has finished. */
+  readonly targets: readonly string[];
+  /** With all parameters. */
+  readonly work: string;
+  /** When it runs, and its limits. */
+  readonly terms: readonly string[];
+  /** What its failure leads to. Absent if that could not be worked out in time, or if the step never runs. */
+  readonly ifFails?: string;
+}
+
+export interface ApprovalPreview {
+  readonly plan: string;
+  readonly run: string;
+  readonly step: string;
+  /** An answer with this id applies to exactly this preview. */
+  readonly question: number;
+  readonly text: string;
+  /** The rule, and who has approved so far. */
+  readonly needs: string;
+  /** 'realm:name'. */
+  readonly startedBy: string;
+  /** What applies to the whole run. */
+  readonly terms: readonly string[];
+  readonly steps: readonly PreviewedStep[];
+}
+
+const effectsMsMax = 2000;
+
+const knownEffects = new WeakMap<PlanRun, ReadonlyMap<string, string>>();
+
+const effectsOf = (run: PlanRun, now: () => number): ReadonlyMap<string, string> => {
+  const known = knownEffects.get(run);
+  if (known !== undefined) return known;
+  const untilMs = now() + effectsMsMax;
+  const { ifFails } = failureEffects(run.plan, () => now() > untilMs);
+  const effects = new Map(ifFails.map(({ step, effect }) => [step, effect]));
+  knownEffects.set(run, effects);
+  return effects;
+};
+
+const resultText = ({ step, path }: { readonly step: string; readonly path: readonly string[] }): string =>
+  path.length === 0 ? `${step}.output` : `${step}.data.${path.join('.')}`;
+
+const termsOfStep = (step: Step): readonly string[] => {
+  const { require, after, when, only = [], values = [], turn, maxFailures, tries, targets } = step;
+  const earlier = [...new Set([...require, ...after])];
+  return [
+    ...(earlier.length === 0 ? [] : [`after ${earlier.join(', ')}`]),
+    ...when.map((condition) => `if ${stepsNamedBy(condition).join(', ')} is ${condition.is}`),
+    ...only.map((one) => `where ${resultText(one)} ${one.isEqual ? '==' : '!='} ${one.text}`),
+    ...values.map((one) => `with ${one.parameter} from ${resultText(one)}`),
+    ...(concurrencyOf(step) < targets.length ? [`${concurrencyOf(step)} at a time`] : []),
+    ...(turn === undefined ? [] : [`holding turn ${turn.name}`]),
+    ...(maxFailures === undefined ? [] : [`at most ${maxFailures} may fail`]),
+    ...(tries > 1 ? [`up to ${tries} tries`] : []),
+  ];
+};
+
+const termsOfRun = ({ plan, noop, skip, resumes, untilMs }: PlanRun): readonly string[] => [
+  ...(noop ? ['it only reports what would change'] : []),
+  ...(skip.length === 0 ? [] : [`it skips ${skip.join(', ')}`]),
+  ...(resumes === undefined ? [] : [`it resumes run ${resumes.run}`]),
+  ...(untilMs === undefined
+    ? []
+    : [`no node starts after ${new Date(Math.min(untilMs, 8.64e15)).toISOString()}`]),
+  `it times out after ${formatDuration(plan.timeoutMs)}`,
+];
+
+/** undefined unless the step has a rule, has been asked, and lacks answers. It needs no orders, so an approver need not read those. */
+export const approvalPreview = (
+  facts: RunFacts,
+  {
+    step: name,
+    startedBy,
+    now,
+  }: { readonly step: string; readonly startedBy: string; readonly now: () => number },
+): ApprovalPreview | undefined => {
+  const { run } = facts;
+  const asking = run.plan.steps.find((step) => step.name === name);
+  const rule = asking && ruleOf(asking);
+  const question = facts.questions?.get(name);
+  if (asking?.work.kind !== 'approve' || rule === undefined || question === undefined) return undefined;
+  if (facts.result !== undefined || facts.approvals.has(name)) return undefined;
+  const effects = effectsOf(run, now);
+  const done = new Map(Object.entries(run.resumes?.done ?? {}));
+  const steps = run.plan.steps.flatMap((step): readonly PreviewedStep[] => {
+    const finished = new Set(done.get(step.name));
+    const targets = step.targets.filter((node) => !finished.has(node));
+    if (run.skip.includes(step.name) || (targets.length === 0 && step.targets.length > 0)) return [];
+    const ifFails = effects.get(step.name);
+    return [
+      {
+        name: step.name,
+        targets,
+        work: stepText(step),
+        terms: termsOfStep(step),
+        ...(ifFails !== undefined && { ifFails }),
+      },
+    ];
+  });
+  return {
+    plan: facts.plan,
+    run: facts.id,
+    step: name,
+    question: question.id,
+    text: asking.work.text,
+    needs: tallyText(rule, question),
+    startedBy,
+    terms: termsOfRun(run),
+    steps,
+  };
+};
+
+/** For the command and the dashboard. Nothing is shortened. */
+export const previewLines = ({ plan, run, startedBy, terms, steps }: ApprovalPreview): readonly string[] => [
+  `${startedBy} started run ${run} of ${plan}; ${terms.join('; ')}.`,
+  ...steps.flatMap(({ name, targets, work, terms: own, ifFails = 'unknown' }) => [
+    `${name}: ${work}`,
+    ...(targets.length === 0 ? [] : [`  ${name} runs on: ${targets.join(', ')}`]),
+    ...(own.length === 0 ? [] : [`  ${name} runs ${own.join('; ')}`]),
+    `  if ${name} ${targets.length === 0 ? 'is refused' : 'fails'}: ${ifFails}`,
+  ]),
+];

@@ -1,0 +1,33 @@
+/** Asks the questions of a run, and records which answers count. */
+import { questionKey } from '../../protocol/keys/index.ts';
+import { questionWrite, ruleOf, withNextAnswer } from '../plans/index.ts';
+import type { Panel, RunFacts, RunRecords, Step, StoredQuestion } from '../plans/index.ts';
+import type { RunWrite } from './run-writes.ts';
+
+interface AskingRun {
+  readonly records: RunRecords;
+  readonly facts: RunFacts;
+  readonly rolesOf: Panel['rolesOf'];
+}
+
+/** The next version of the step's question, if one is due. */
+const nextQuestion = ({ records, facts, rolesOf }: AskingRun, step: Step): StoredQuestion | undefined => {
+  const { run } = records;
+  if (run === undefined) return undefined;
+  const question = facts.questions?.get(step.name);
+  if (question === undefined)
+    return { news: { kind: 'asked' }, runGeneration: run.generation, approvedBy: [], ignored: [] };
+  const rule = ruleOf(step);
+  const requesters = [run.producer, ...(facts.run.requesters ?? [])];
+  return rule && withNextAnswer(question, records.answersTo(step.name), { rule, requesters, rolesOf });
+};
+
+/** A control's question is guarded like orders, so no answer counts after the end of the run. */
+export const questionWrites = (run: AskingRun, asking: readonly Step[]): readonly RunWrite[] =>
+  asking.flatMap((step) => {
+    const next = nextQuestion(run, step);
+    if (next === undefined) return [];
+    const key = questionKey(run.facts.plan, run.facts.id, step.name);
+    const operations = [questionWrite(key, run.records.questionOf(step.name), next)];
+    return { kind: ruleOf(step) === undefined ? 'notice' : 'orders', operations };
+  });

@@ -1,0 +1,115 @@
+/** The stored question of an approval step, and people's answers to it. */
+import { orchestratorName } from '../../../protocol/events/index.ts';
+import { resolveTo, type Future, type Operation } from '../../../protocol/index.ts';
+import { answerKey } from '../../../protocol/keys/index.ts';
+import { list, object, oneOf, optional, text } from '../../../protocol/schemas/index.ts';
+import type { Read } from '../../../protocol/schemas/index.ts';
+import { fromOne, readJson, written } from '../records/json.ts';
+import { recordContentType } from '../records/orders.ts';
+
+export interface Verdict {
+  /** 'realm:name'. */
+  readonly by: string;
+  readonly reason: string;
+}
+
+/** Only the orchestrator writes it. So all readers agree on which answers count, though only servers know people's roles. */
+export interface Question {
+  /** The revision at which it was asked. An answer must name it. */
+  readonly id: number;
+  /** Of the run's future. A question is void if its run has been replaced. */
+  readonly runGeneration: number;
+  /** All answers up to this revision are judged. */
+  readonly judgedUpTo: number;
+  readonly approvedBy: readonly string[];
+  readonly refusal?: Verdict;
+  /** The latest answers that did not count. */
+  readonly ignored: readonly Verdict[];
+}
+
+/** A version of a question as it is stored. The first one does not know its own revision, so it lacks `id` and `judgedUpTo`. */
+export type StoredQuestion = Omit<Question, 'id' | 'judgedUpTo'> &
+  Partial<Question> & {
+    readonly news: { readonly kind: 'asked' | 'approved' | 'refused' | 'ignored'; readonly by?: string };
+  };
+
+const verdict = object({ by: text, reason: text });
+
+const question = object({
+  news: object({ kind: oneOf(['asked', 'approved', 'refused', 'ignored']), by: optional(text) }),
+  id: optional(fromOne),
+  runGeneration: fromOne,
+  judgedUpTo: optional(fromOne),
+  approvedBy: list(text),
+  refusal: optional(verdict),
+  ignored: list(verdict),
+});
+
+const readStored = (value: Uint8Array): Read<StoredQuestion> => readJson(value, 'the question', question);
+
+/** undefined unless the orchestrator has written it for this run. */
+export const readQuestion = ({ value, producer, revision }: Future, run: Future): Question | undefined => {
+  const read = value === undefined || producer !== orchestratorName ? undefined : readStored(value);
+  if (read?.ok !== true || read.value.runGeneration !== run.generation) return undefined;
+  const { news: _news, id = revision, judgedUpTo = revision, ...rest } = read.value;
+  return { id, judgedUpTo, ...rest };
+};
+
+/** `news` comes first, because the write's event is taken from it. `replaces` makes each version differ from the one before. */
+export const questionWrite = (
+  key: string,
+  before: Future | undefined,
+  { news, ...rest }: StoredQuestion,
+): Operation =>
+  resolveTo(
+    key,
+    written('question', { news, ...rest, ...(before && { replaces: before.revision }) }, readStored),
+    {
+      contentType: recordContentType,
+      supersede: true,
+      preconditions: before === undefined ? { ifAbsent: true } : { ifRevision: before.revision },
+    },
+  );
+
+export interface GivenAnswer {
+  /** The id of the question that the person has seen. */
+  readonly question: number;
+  /** The reason for refusing. Absent: the person approves. */
+  readonly refusal?: string;
+}
+
+const answer = object({ question: fromOne, answer: oneOf(['approve', 'refuse']), reason: optional(text) });
+
+export const readAnswer = ({ value = new Uint8Array(0) }: Future): GivenAnswer | undefined => {
+  const read = readJson(value, 'the answer', answer);
+  if (!read.ok) return undefined;
+  const { question: id, reason = '' } = read.value;
+  return read.value.answer === 'approve' ? { question: id } : { question: id, refusal: reason };
+};
+
+export interface AnswerAddress {
+  readonly plan: string;
+  readonly run: string;
+  readonly step: string;
+  /** The writer itself: the servers refuse an answer under another name. */
+  readonly by: string;
+}
+
+/** A refusal is a value too, because the store keeps the author only with a value. `before` is the person's earlier answer. */
+export const answerWrite = (
+  { plan, run, step, by }: AnswerAddress,
+  { question: id, refusal }: GivenAnswer,
+  before?: Future,
+): Operation => {
+  // The same value again would change nothing, and so would not be judged.
+  const record = {
+    question: id,
+    answer: refusal === undefined ? 'approve' : 'refuse',
+    reason: refusal,
+    replaces: before?.revision,
+  };
+  return resolveTo(answerKey(plan, run, step, by), new TextEncoder().encode(JSON.stringify(record)), {
+    contentType: recordContentType,
+    supersede: true,
+  });
+};

@@ -1,0 +1,39 @@
+/** Approvals with a rule, which are controls. An approval without one is only a confirmation. */
+import type { ApprovalRule, Plan, PlanRun, Step } from '../plan.ts';
+
+export const ruleOf = ({ work }: Pick<Step, 'work'>): ApprovalRule | undefined =>
+  work.kind === 'approve' ? work.rule : undefined;
+
+export const hasControl = ({ steps }: Pick<Plan, 'steps'>): boolean =>
+  steps.some((step) => ruleOf(step) !== undefined);
+
+/** 'sso:alice or role dba'. Empty if the rule names nobody. */
+export const eligibleText = ({ users, roles }: ApprovalRule): string =>
+  [...users, ...roles.map((role) => `role ${role}`)].join(' or ');
+
+/** 'needs 2 approvals from role dba, not from the requester'. */
+export const ruleText = (rule: ApprovalRule): string => {
+  const { count, requesterMayAnswer } = rule;
+  const eligible = eligibleText(rule);
+  const from = eligible === '' ? '' : ` from ${eligible}`;
+  return `needs ${count} ${count === 1 ? 'approval' : 'approvals'}${from}${requesterMayAnswer ? '' : ', not from the requester'}`;
+};
+
+/** How the run would get past a control without its approvals. */
+export const bypassProblem = ({ plan, skip }: Pick<PlanRun, 'plan' | 'skip'>): string | undefined => {
+  let skipped: string | undefined;
+  for (const step of plan.steps) {
+    const { name, catchErrors, when } = step;
+    const isSkipped = skip.includes(name);
+    if (ruleOf(step) !== undefined) {
+      const control = `step ${name} is an approval with a rule`;
+      if (isSkipped) return `${control}, so it cannot be skipped`;
+      if (catchErrors) return `${control}, so neither it nor a sub-plan around it can have catch_errors`;
+      // The condition could become false, which would leave the approval out.
+      if (when.length > 0 && skipped !== undefined)
+        return `${control} and a condition, so the earlier step ${skipped} cannot be skipped`;
+    }
+    if (isSkipped) skipped = name;
+  }
+  return undefined;
+};

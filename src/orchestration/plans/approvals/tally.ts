@@ -1,0 +1,94 @@
+/** Decides which answers to an approval with a rule count. */
+import type { Future } from '../../../protocol/index.ts';
+import { decodeAuthor, decodedName, type Author } from '../../../protocol/scopes/index.ts';
+import { nameOf } from '../../waits/index.ts';
+import type { Approval } from '../engine/facts.ts';
+import { shortened } from '../engine/words.ts';
+import type { ApprovalRule } from '../plan.ts';
+import { readAnswer, type Question, type StoredQuestion } from './questions.ts';
+import { eligibleText, ruleText } from './rule.ts';
+
+/**
+ * Names that may be one person have the same result: whatever their realm, case, mail domain and `+tag`. Taking two people for one
+ * only costs a further approval.
+ */
+const personOf = (principal: string): string =>
+  decodedName(principal.slice(principal.indexOf(':') + 1))
+    .normalize('NFKC')
+    .toLowerCase()
+    .replace(/^(.+?)(?:\+[^@]*)?@.*$/s, '$1');
+
+export interface Panel {
+  readonly rule: ApprovalRule;
+  /** Who started the run, or a run that it resumes. */
+  readonly requesters: readonly string[];
+  readonly rolesOf: (author: Author) => readonly string[];
+}
+
+const ignoredKept = 20;
+const reasonLengthMax = 500;
+
+/** Why the person's answer does not count. */
+const objectionTo = (author: Author, { rule, requesters, rolesOf }: Panel): string | undefined => {
+  const by = `${author.realm}:${author.name}`;
+  const requester = requesters.find((one) => personOf(one) === personOf(by));
+  if (requester !== undefined && !rule.requesterMayAnswer)
+    return `${requester} requested this run, and the requester may not answer`;
+  const isOpen = rule.users.length + rule.roles.length === 0;
+  if (isOpen || rule.users.includes(by) || rolesOf(author).some((role) => rule.roles.includes(role)))
+    return undefined;
+  return `only ${eligibleText(rule)} may answer`;
+};
+
+/** The question after the oldest answer that is not judged yet. undefined if there is none. Answers from before the question never are. */
+export const withNextAnswer = (
+  question: Question,
+  answers: readonly { readonly by: string; readonly future: Future }[],
+  panel: Panel,
+): StoredQuestion | undefined => {
+  const [next] = answers
+    .filter(({ future }) => future.revision > question.judgedUpTo)
+    .toSorted((one, other) => one.future.revision - other.future.revision);
+  if (next === undefined) return undefined;
+  const { by, future } = next;
+  const ignored = question.ignored.filter((one) => one.by !== by);
+  const judged = { ...question, judgedUpTo: future.revision, ignored };
+  const ignore = (reason: string): StoredQuestion => ({
+    ...judged,
+    news: { kind: 'ignored', by },
+    ignored: [...ignored, { by, reason: shortened(reason, reasonLengthMax) }].slice(-ignoredKept),
+  });
+  const author = future.author === undefined ? undefined : decodeAuthor(future.author);
+  if (author === undefined || `${author.realm}:${author.name}` !== by)
+    return ignore(
+      'an older server accepted it without recording its author: upgrade all servers, and answer again',
+    );
+  const answer = readAnswer(future);
+  if (answer?.question !== question.id) return ignore('it is not an answer to the current question');
+  const objection = objectionTo(author, panel);
+  if (objection !== undefined) return ignore(objection);
+  if (answer.refusal !== undefined)
+    return {
+      ...judged,
+      news: { kind: 'refused', by },
+      refusal: { by, reason: shortened(answer.refusal, reasonLengthMax) },
+    };
+  const same = question.approvedBy.find((one) => personOf(one) === personOf(by));
+  if (same !== undefined) return ignore(`${same} has already approved, and each person counts once`);
+  return { ...judged, news: { kind: 'approved', by }, approvedBy: [...question.approvedBy, by] };
+};
+
+/** undefined while answers are missing. */
+export const approvalBy = (
+  { count }: ApprovalRule,
+  { approvedBy, refusal }: Question,
+): Approval | undefined => {
+  if (refusal !== undefined) return { refused: refusal.reason, by: nameOf(refusal.by) };
+  return approvedBy.length >= count ? 'approved' : undefined;
+};
+
+/** The rule, and who has approved so far. */
+export const tallyText = (rule: ApprovalRule, question: Question | undefined): string => {
+  const names = question?.approvedBy.map(nameOf).join(', ') ?? '';
+  return names === '' ? ruleText(rule) : `${ruleText(rule)}; approved by ${names}`;
+};

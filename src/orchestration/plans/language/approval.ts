@@ -1,0 +1,45 @@
+/** Reads the keyword `approve`: a question, or a map that adds a rule to it. */
+import { isSegment, parsePrincipal } from '../../../protocol/scopes/index.ts';
+import type { Step } from '../plan.ts';
+import { isMap, type Part } from './parts.ts';
+import { shown } from './problems.ts';
+
+/** An empty list, or an optional parameter without a value, must not open the approval to everyone. */
+const namesOf = (approve: Part, keyword: string): readonly Part[] => {
+  const items = approve.field(keyword)?.items() ?? [];
+  if (items.length === 0 && isMap(approve.value) && Object.hasOwn(approve.value, keyword))
+    approve.problem(`${keyword} is empty: list at least one, or omit it`);
+  return items;
+};
+
+const userOf = (item: Part): string | undefined => {
+  const text = item.text();
+  if (text === undefined || isSegment(parsePrincipal(text)?.name ?? '')) return text;
+  return item.problem(`${shown(text)} is not a user: write REALM:NAME, such as agents:alice`);
+};
+
+export const approvalWork = (approve: Part): Step['work'] | undefined => {
+  if (!isMap(approve.value)) {
+    const text = approve.text();
+    return text === undefined ? undefined : { kind: 'approve', text };
+  }
+  approve.only(['question', 'users', 'roles', 'count', 'requester'], (name) =>
+    name === 'groups' ? 'bind a policy to the group, and list that policy under roles' : undefined,
+  );
+  const users = [...new Set(namesOf(approve, 'users').flatMap((item) => userOf(item) ?? []))];
+  const roles = [...new Set(namesOf(approve, 'roles').flatMap((item) => item.text() ?? []))];
+  const count = approve.field('count')?.count(1) ?? 1;
+  const requesterMayAnswer = approve.field('requester')?.flag() ?? false;
+  if (roles.length === 0 && users.length > 0 && count > users.length)
+    approve
+      .field('count')
+      ?.problem(`is ${count}, but only ${users.length} may answer: lower it, or add users`);
+  const question = approve.field('question');
+  const text =
+    question === undefined
+      ? approve.problem('has no question: add one, such as question: Deploy?')
+      : question.text();
+  return text === undefined
+    ? undefined
+    : { kind: 'approve', text, rule: { users, roles, count, requesterMayAnswer } };
+};

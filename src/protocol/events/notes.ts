@@ -1,0 +1,93 @@
+/** Which events a write leaves. */
+import type { Operation } from '../index.ts';
+import { orderPartOf, planPartOf, planRunKey, type PlanPart } from '../keys/index.ts';
+import type { EventFields } from './event.ts';
+
+/** Becomes an event if its operation changes the key. */
+export interface EventNote {
+  /** Its index in the write. */
+  readonly operation: number;
+  /** The members of a JSON object, without the braces. */
+  readonly fields: string;
+}
+
+/** The name under which the orchestrator's sessions are in the store. It is the producer of whatever they write. */
+export const orchestratorName = 'system:orchestrator';
+
+type Said = Pick<EventFields, 'kind' | 'outcome'> & { readonly by?: string };
+
+/** The start of a value. The orchestrator writes the members that events need first, so that a large result need not be parsed. */
+const startOf = (operation: Operation): string =>
+  operation.kind === 'resolve' ? String.fromCharCode(...operation.value.subarray(0, 320)) : '';
+
+const outcomeOf = (operation: Operation): string | undefined =>
+  /^\{"outcome":"([a-z_]{1,16})"/.exec(startOf(operation))?.[1];
+
+const ended = (operation: Operation): Said => ({
+  kind: 'ended',
+  outcome: ['ok', 'timed_out', 'cancelled'].find((one) => one === outcomeOf(operation)) ?? 'failed',
+});
+
+/** Each version of a question starts with what is new in it. */
+const questionNews = (operation: Operation): Said | undefined => {
+  const [, kind, by] =
+    /^\{"news":\{"kind":"(asked|approved|refused)"(?:,"by":"([^"]+)")?/.exec(startOf(operation)) ?? [];
+  if (kind === 'asked') return { kind };
+  return (kind === 'approved' || kind === 'refused') && by !== undefined ? { kind, by } : undefined;
+};
+
+const byOrchestrator = ({ kind }: PlanPart, operation: Operation): Said | undefined => {
+  if (operation.kind !== 'resolve') return undefined;
+  if (kind === 'run') return { kind: 'started' };
+  if (kind === 'result') return ended(operation);
+  return kind === 'question' ? questionNews(operation) : undefined;
+};
+
+const byPerson = (part: PlanPart, operation: Operation, all: readonly Operation[]): Said => {
+  const { kind } = operation;
+  if (kind !== 'resolve' && kind !== 'reject') return { kind: 'altered' };
+  if (part.kind === 'approval') return { kind: kind === 'resolve' ? 'approved' : 'refused' };
+  if (part.kind === 'answer') return { kind: 'answered' };
+  if (part.kind !== 'result')
+    return { kind: part.kind === 'run' && kind === 'resolve' ? 'started' : 'altered' };
+  // A schedule whose plan cannot start writes the run together with its failure.
+  const runKey = planRunKey(part.plan, part.run);
+  const isNew = all.some(
+    (one) => one.key === runKey && one.kind === 'resolve' && one.preconditions.ifAbsent === true,
+  );
+  return isNew ? ended(operation) : { kind: 'cancelled' };
+};
+
+const ofRun = (by: string, operation: Operation, all: readonly Operation[]): EventFields | undefined => {
+  const part = planPartOf(operation.key);
+  if (part === undefined) return undefined;
+  const said = by === orchestratorName ? byOrchestrator(part, operation) : byPerson(part, operation, all);
+  return said && { by, ...said, plan: part.plan, run: part.run, ...('step' in part && { step: part.step }) };
+};
+
+/** Nodes, and the PuppetDB bridge on their behalf, report results too. */
+const ofOrder = (by: string, operation: Operation): EventFields | undefined => {
+  const part =
+    operation.kind === 'resolve' || operation.kind === 'reject' ? orderPartOf(operation.key) : undefined;
+  // A run with a tilde is a viewer's request for output.
+  if (part?.kind !== 'order_result' || part.run.includes('~')) return undefined;
+  const isReport =
+    by.slice(by.indexOf(':') + 1) === part.node || (outcomeOf(operation) ?? 'cancelled') !== 'cancelled';
+  return isReport ? undefined : { by, kind: 'cancelled', run: part.run, node: part.node };
+};
+
+/** `by` is the write's principal. undefined for nearly all writes. */
+export const notesOf = (by: string, operations: readonly Operation[]): readonly EventNote[] | undefined => {
+  let notes: EventNote[] | undefined;
+  let index = 0;
+  for (const operation of operations) {
+    const { key } = operation;
+    let fields: EventFields | undefined;
+    if (key.startsWith('plans/')) fields = ofRun(by, operation, operations);
+    else if (key.endsWith('/result') && by !== orchestratorName) fields = ofOrder(by, operation);
+    if (fields !== undefined)
+      (notes ??= []).push({ operation: index, fields: JSON.stringify(fields).slice(1, -1) });
+    index += 1;
+  }
+  return notes;
+};

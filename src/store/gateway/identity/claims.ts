@@ -1,0 +1,49 @@
+/** The claims of a verified token, as far as policies can use them. */
+import type { JWTPayload } from 'jose';
+
+export interface Claims {
+  /** Strings, numbers and booleans that fit into a key segment. */
+  readonly claims: ReadonlyMap<string, string>;
+  /** Lists of them, of any length. A longer string is a list of one, because issuers send a single group without brackets. */
+  readonly lists: ReadonlyMap<string, readonly string[]>;
+  /** Claims that the issuer has replaced by a reference, as Entra does with more than 200 groups. */
+  readonly omitted: readonly string[];
+}
+
+const claimLengthMax = 128;
+/** Half of a surrogate pair cannot be sent or stored. */
+const halfCharacter = /\p{Surrogate}/u;
+
+const textOf = (value: unknown): string | undefined => {
+  if (typeof value !== 'string' && typeof value !== 'number' && typeof value !== 'boolean') return undefined;
+  return halfCharacter.test(String(value)) ? undefined : String(value);
+};
+
+/** undefined if the token does not say. Some issuers send the flag as a string. */
+export const isEmailVerified = ({ email_verified: flag }: JWTPayload): boolean | undefined =>
+  flag === undefined ? undefined : flag === true || flag === 'true';
+
+export const claimsOf = (payload: JWTPayload): Claims => {
+  const claims = new Map<string, string>();
+  const lists = new Map<string, readonly string[]>();
+  for (const [claim, value] of Object.entries(payload)) {
+    // Anybody can enter any address, so it must not bind a policy.
+    if (claim === 'email' && isEmailVerified(payload) === false) continue;
+    const text = textOf(value);
+    if (text !== undefined && text.length <= claimLengthMax) claims.set(claim, text);
+    else if (text !== undefined) lists.set(claim, [text]);
+    else if (Array.isArray(value))
+      lists.set(claim, [...new Set(value.flatMap((item) => textOf(item) ?? []))]);
+  }
+  const { _claim_names: references } = payload;
+  const omitted = typeof references === 'object' && references !== null ? Object.keys(references) : [];
+  // Entra's other way to say it, for tokens that travel in a URL.
+  if (payload['hasgroups'] === true) omitted.push('groups');
+  return { claims, lists, omitted: omitted.filter((claim) => !Object.hasOwn(payload, claim)) };
+};
+
+/** A claim that is missing is an empty list. */
+export const listOf = ({ claims, lists }: Claims, claim: string): readonly string[] => {
+  const single = claims.get(claim);
+  return lists.get(claim) ?? (single === undefined ? [] : [single]);
+};

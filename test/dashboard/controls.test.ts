@@ -1,0 +1,84 @@
+/** Approvals with a rule in the dashboard. */
+import { expect, test } from 'vitest';
+import type { Client } from '../../src/client/index.ts';
+import { act } from '../../src/dashboard/server/actions/act.ts';
+import { offersFor } from '../../src/dashboard/server/actions/offers.ts';
+import { plansPicture } from '../../src/dashboard/server/views/plans-picture.ts';
+import { orchestratorName, planRunKey, writePlanRun } from '../../src/orchestration/plans/index.ts';
+import { questionKey } from '../../src/protocol/keys/index.ts';
+import { FakeCluster, nodeRecordOf } from '../cli/runs/support.ts';
+import { approvalOf, planOf, runOf, stepOf } from '../orchestration/plans/engine/support/plans.ts';
+import { FakeFacts, nowMs } from './support/fake-facts.ts';
+
+const targets = Array.from({ length: 300 }, (_, at) => `web${at}`);
+const rule = { users: [], roles: ['dba'], count: 2, requesterMayAnswer: false };
+const plan = planOf(
+  approvalOf('gate', { work: { kind: 'approve', text: 'Deploy?', rule } }),
+  stepOf('web', { work: { kind: 'command', command: 'deploy 2.4' }, targets, require: ['gate'] }),
+  stepOf('undo', { when: [{ steps: ['web'], is: 'failed' }] }),
+);
+
+const asking = (tally: object) => {
+  const [cluster, facts] = [new FakeCluster({ web1: nodeRecordOf() }), new FakeFacts()];
+  cluster.resolve(planRunKey('release', 'r1'), writePlanRun(runOf(plan)), { producer: 'sso:ann' });
+  const question = {
+    news: { kind: 'asked' },
+    id: 77,
+    runGeneration: 1,
+    approvedBy: [],
+    ignored: [],
+    ...tally,
+  };
+  cluster.resolve(questionKey('release', 'r1', 'gate'), Buffer.from(JSON.stringify(question)), {
+    producer: orchestratorName,
+  });
+  for (const future of cluster.matching('plans/**')) facts.addPlanPart(future);
+  const picture = plansPicture(facts.plans);
+  const [state] = picture.runs;
+  if (state === undefined) throw new Error('there is no run');
+  return { cluster, picture, state };
+};
+
+test('the dialog shows all nodes, the parameters and the effect of failures, and its answer names the question', async () => {
+  const { cluster, picture, state } = asking({ approvedBy: ['sso:bob'] });
+  const asks = state.view().steps[0]?.asks ?? '';
+  expect(asks).toBe('Deploy? (needs 2 approvals from role dba, not from the requester; approved by bob)');
+  const actionsOf = (principal: string) =>
+    offersFor({
+      name: '',
+      principal,
+      revoked: new Set(),
+      may: (_, key) => key?.endsWith('/gate/sso/carol') === true,
+    }).forQuestion(state, 'gate', asks);
+  expect(actionsOf('sso:eve')).toEqual([]);
+  const [approve, refuse] = actionsOf('sso:carol');
+  expect([approve?.request, refuse?.label]).toEqual([
+    { name: 'approve', plan: 'release', run: 'r1', step: 'gate', question: 77 },
+    'Refuse',
+  ]);
+  expect(approve?.work).toEqual(
+    expect.arrayContaining([
+      'web: run deploy 2.4',
+      `  web runs on: ${targets.join(', ')}`,
+      '  if web fails: undo runs; the plan fails',
+    ]),
+  );
+
+  const actor = { client: cluster.client as Client, principal: 'sso:carol', nowMs: () => nowMs };
+  const request = { name: 'approve', plan: 'release', run: 'r1', step: 'gate' } as const;
+  await expect(act(actor, picture, { ...request, question: 76 })).rejects.toThrow(
+    'is not asking question 76',
+  );
+  await expect(act(actor, picture, request)).rejects.toThrow('review it again');
+  expect(cluster.matching('plans/**')).toHaveLength(2);
+});
+
+test('a decided step names the people whose answers counted', () => {
+  expect(asking({ approvedBy: ['sso:bob', 'sso:dan'] }).state.answers.get('gate')).toMatchObject({
+    who: 'bob, dan',
+    isApproved: true,
+  });
+  expect(
+    asking({ approvedBy: ['sso:bob'], refusal: { by: 'sso:dan', reason: '' } }).state.answers.get('gate'),
+  ).toMatchObject({ who: 'dan', isApproved: false });
+});
