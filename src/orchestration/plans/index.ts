@@ -102,3 +102,5 @@ export { netOfRun } from './drawing/marking.ts';
 export { withValuesThere } from './check/values.ts';
 export { namedMax, namesOf, recordsOf, unfitNodesProblem } from './unfit-nodes.ts';
 export type { NodeRecords } from './unfit-nodes.ts';
+export { provePlan, type PlanProof } from './proof/prove.ts';
+export { proofLines } from './proof/report.ts';

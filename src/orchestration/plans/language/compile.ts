@@ -9,7 +9,7 @@ import { flatten } from './flatten.ts';
 import { nodesAsNamed } from './nodes.ts';
 import type { FurtherFacts, KnownNode, Wanted } from './nodes.ts';
 import { defaultPlanTimeoutMs, PlanReader } from './plan-reader.ts';
-import type { PlanSources } from './plan-reader.ts';
+import type { PlanSources, ReaderHooks } from './plan-reader.ts';
 import { planProblemText } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
 
@@ -18,6 +18,7 @@ export interface PlanContext {
   readonly parameters: Readonly<Record<string, ParameterValue>>;
   readonly nodes: readonly KnownNode[];
   readonly further?: FurtherFacts;
+  readonly hooks?: ReaderHooks;
 }
 
 export type CompiledPlan =
@@ -35,9 +36,9 @@ export type CompiledPlan =
 export const compilePlan = (
   sources: PlanSources,
   name: string,
-  { parameters, nodes, further }: PlanContext,
+  { parameters, nodes, further, hooks }: PlanContext,
 ): CompiledPlan => {
-  const reader = new PlanReader(sources, nodes, further);
+  const reader = new PlanReader(sources, nodes, further, hooks);
   const given = { values: new Map(Object.entries(parameters)) };
   const found = reader.plan(name, given, []);
   const steps = flatten(found?.items ?? []);

@@ -102,8 +102,8 @@ const withOrigins = (value: unknown, given: Part | undefined): unknown => {
   );
 };
 
-/** The values of all parameters. What is missing or wrong is reported, and has no value. */
-export const valuesOf = (plan: Part, given: Given): Values => {
+/** The values of all parameters. What is missing or wrong is reported, and has no value. `isUnknown`: see `ReaderHooks`. */
+export const valuesOf = (plan: Part, given: Given, isUnknown?: (value: unknown) => boolean): Values => {
   const part = plan.field('parameters');
   const declared = part === undefined ? new Map<string, Declared>() : declaredBy(part);
   const values = new Map<string, unknown>();
@@ -117,7 +117,9 @@ export const valuesOf = (plan: Part, given: Given): Values => {
     const about = given.part === undefined ? '' : `parameter ${name} `;
     const one = given.values.get(name);
     let value: ParameterValue | undefined;
-    if (one instanceof Part) value = valueFor(type, one);
+    if (isUnknown?.(one instanceof Part ? one.raw : one) === true)
+      value = one instanceof Part ? one.data(true) : one;
+    else if (one instanceof Part) value = valueFor(type, one);
     else if (one !== undefined) value = valueOfCommand(type, one, told);
     else if (byDefault !== undefined) ({ value } = byDefault);
     else if (type.isOptional) value = null;

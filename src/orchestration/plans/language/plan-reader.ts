@@ -14,7 +14,7 @@ import { isMap, missing, Part, readUnquoted } from './parts.ts';
 import { shown } from './problems.ts';
 import type { PlanProblem } from './problems.ts';
 import { draftOf, kindOfStep, noValues, questionsOf, stepName } from './step.ts';
-import type { StepKind } from './step.ts';
+import type { Draft, StepKind } from './step.ts';
 import type { Programs } from './work.ts';
 
 /** A file with a plan, as it is on the disk. */
@@ -31,6 +31,18 @@ export interface PlanSources {
   readonly script?: (file: string, plan: string) => ReturnType<Programs['scriptOf']>;
   /** Absent: there are no tasks. */
   readonly task?: Programs['taskOf'];
+}
+
+/** For those who compile a plan without running it: the proof of a published plan, and a node that checks an order against a signed one. */
+export interface ReaderHooks {
+  /** Replaces the selection of nodes. */
+  readonly select?: (selectors: readonly string[]) => SelectedNodes;
+  /** Whether the value of a parameter stands for one that is not known yet. Its type is not checked. */
+  readonly isUnknown?: (value: unknown) => boolean;
+  /** Gets each step with its parameters filled in, and returns what is read instead. */
+  readonly step?: (step: Part) => Part;
+  /** Gets what was read of each step that is no sub-plan. */
+  readonly draft?: (step: Part, draft: Draft) => void;
 }
 
 export const defaultPlanTimeoutMs = 86_400_000;
@@ -55,12 +67,24 @@ export class PlanReader {
   readonly #further: FurtherFacts | undefined;
   /** By the name of the plan. Undefined: it can't be read. */
   readonly #files = new Map<string, Part | undefined>();
+  readonly #hooks: ReaderHooks;
   #steps = 0;
 
-  constructor(sources: PlanSources, nodes: readonly KnownNode[], further: FurtherFacts | undefined) {
+  constructor(
+    sources: PlanSources,
+    nodes: readonly KnownNode[],
+    further: FurtherFacts | undefined,
+    hooks: ReaderHooks = {},
+  ) {
+    this.#hooks = hooks;
     this.#sources = sources;
     this.#nodes = nodes;
     this.#further = further;
+  }
+
+  /** The plan as it is written. Undefined if it can't be read. */
+  root(name: string): Part | undefined {
+    return this.#file(name, undefined);
   }
 
   /** Undefined if there is no such plan, or if its file can't be read. `outer`: the plans that this one is a part of. */
@@ -70,7 +94,7 @@ export class PlanReader {
     root.only(planKeywords, (word) => (word === 'return' ? noValues : undefined));
     const description = root.field('description')?.text();
     const timeoutMs = root.field('timeout')?.duration(1);
-    const values = valuesOf(root, given);
+    const values = valuesOf(root, given, this.#hooks.isUnknown);
     const declared = namesDeclared(root);
     const steps = root.field('steps');
     const parts = steps?.items() ?? [];
@@ -83,7 +107,8 @@ export class PlanReader {
       const step = part.as({ where: `step ${typeof called === 'string' ? shown(called) : index + 1}` });
       if (!isMap(step.value)) return step.problem('must be a map with a name, such as - name: web') ?? [];
       warnOfEmptyWords(step);
-      const ready = step.as({ value: filled(step, values, declared, names) });
+      const withValues = step.as({ value: filled(step, values, declared, names) });
+      const ready = this.#hooks.step?.(withValues) ?? withValues;
       const item = hasNoCommand(step, ready)
         ? emptyItem(ready, index)
         : this.#item(ready, index, timeoutMs ?? defaultPlanTimeoutMs, [...outer, name]);
@@ -172,11 +197,12 @@ export class PlanReader {
       taskOf: (name) => this.#sources.task?.(name) ?? `there is no task ${shown(name)}`,
       keepSecret: (work, parameters) => this.secrets.set(work, parameters),
     });
+    if (draft !== undefined) this.#hooks.draft?.(step, draft);
     return draft && { kind: 'step', draft };
   }
 
   #select(targets: readonly string[]): SelectedNodes {
-    const selected = selectNodes(targets, this.#nodes, this.#further);
+    const selected = this.#hooks.select?.(targets) ?? selectNodes(targets, this.#nodes, this.#further);
     if (!selected.ok) this.wanted.push(...selected.wanted);
     return selected;
   }

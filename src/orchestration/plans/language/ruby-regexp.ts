@@ -97,7 +97,7 @@ const characterClass = (text: string, ignoresCase: boolean): string => {
 };
 
 /** Node.js 20 has no inline options such as `(?i:…)`, so they are applied here. */
-const translate = (ruby: string): string => {
+export const javaScriptSource = (ruby: string): string => {
   const outer: string[] = [];
   let options = '';
   let isComment = false;
@@ -130,7 +130,7 @@ const translate = (ruby: string): string => {
 /** Returns a test for strings, or the construct that JavaScript lacks. */
 export const rubyMatcher = (ruby: string): ((text: string) => boolean) | string => {
   try {
-    const source = translate(ruby);
+    const source = javaScriptSource(ruby);
     const unicode = new RegExp(source, 'u');
     // V8 can fall back to its linear-time engine only without the `u` flag.
     const plain = /\\[pP]\{/.test(source) ? unicode : new RegExp(source);

@@ -1,0 +1,179 @@
+/** A requester's value may reach a program only as a plain word that is an argument, and never as an option. */
+import { shown } from '../language/problems.ts';
+import type { Domain } from './domains.ts';
+import { hasPlaceholder, parametersIn, placeholder, withNames } from './placeholders.ts';
+import { useEnum } from './review.ts';
+import type { Handover, Review } from './review.ts';
+import { isCodeOption, isInterpreter, isLauncher, isRunner } from './runners.ts';
+import { shellCommands, unknown } from './shell-commands.ts';
+import type { SimpleCommand } from './shell-commands.ts';
+
+export interface Fault {
+  readonly parameter: string;
+  readonly problem: string;
+  readonly fix: string;
+}
+
+const wordType = String.raw`Pattern[/\A[0-9a-z][0-9a-z._-]*\z/]`;
+const usePattern = `declare it as ${wordType} or as an Enum`;
+const useScript = `call the program directly in a simple command, or ${useEnum}`;
+
+/** No shell gives these a meaning, in any context. */
+const plainCharacter = /[\w@%+=:,./-]/;
+const firstCharacter = /[\w./]/;
+
+const characterText = (character: string): string =>
+  character > '\x7f' ? 'characters that are not ASCII' : JSON.stringify(character);
+
+/** Why the values are not all plain words. */
+export const wordFault = (parameter: string, { text, isUnanchored }: Domain): Fault | undefined => {
+  const special = [...text.characters].filter((character) => !plainCharacter.test(character));
+  if (isUnanchored)
+    return {
+      parameter,
+      problem:
+        'can be any text, because its pattern matches a part of the string, and ^ and $ match at every line',
+      fix: String.raw`start the pattern with \A and end it with \z`,
+    };
+  const example = special.includes(';') ? ';' : special[0];
+  if (example !== undefined)
+    return { parameter, problem: `can contain ${characterText(example)}`, fix: usePattern };
+  return text.canBeEmpty ? { parameter, problem: 'can be empty', fix: usePattern } : undefined;
+};
+
+/** For one argument of a program, whose placeholders are plain words. */
+export const optionFaults = (argument: string, review: Review): readonly Fault[] =>
+  [...argument.matchAll(placeholder)].flatMap(({ 1: parameter = '', index }) => {
+    const before = argument.slice(0, index).split(/\s/).at(-1)?.replaceAll(unknown, '') ?? '';
+    if (/^[-+][\w-]*$/.test(before))
+      return {
+        parameter,
+        problem: 'could choose an option',
+        fix: 'write it behind = or as an argument of its own',
+      };
+    const { text, kinds } = review.domainOf(parameter);
+    const special = [...text.first].filter((character) => !firstCharacter.test(character));
+    const first = special.includes('-') ? '-' : special[0];
+    if (before !== '' || first === undefined) return [];
+    return {
+      parameter,
+      problem: `can start with ${characterText(first)}, so the program could read it as an option`,
+      fix: kinds.has('string') ? usePattern : 'give it a minimum, such as Integer[0]',
+    };
+  });
+
+const assignment = /^[A-Za-z_]\w*\+?=/;
+
+const fromProgramOn = ({ words }: SimpleCommand): readonly string[] => {
+  const at = words.findIndex((word) => !assignment.test(word));
+  return at < 0 ? [] : words.slice(at);
+};
+
+/** `sh /opt/deploy.sh VALUE` passes the value to the script. */
+const withoutInterpreter = (words: readonly string[]): readonly string[] => {
+  const [program = '', script = ''] = words;
+  const isScriptFile = /^(?!\/dev\/|\/proc\/)(?=.*[./])[\w./][\w./-]*$/.test(script);
+  return isInterpreter(program) && isScriptFile ? words.slice(1) : words;
+};
+
+/** The program or option of the command that could run the words behind it. */
+const runnerIn = (words: readonly string[]): string | undefined => {
+  const [program = '', ...rest] = words;
+  return isRunner(program) ? program : rest.flatMap((word) => word.split(/[\s=]/)).find(isLauncher);
+};
+
+const faultsAt = (where: unknown, problem: string, fix = useScript): readonly Fault[] =>
+  parametersIn(where).map((parameter) => ({ parameter, problem, fix }));
+
+const faultsOfCommand = (command: SimpleCommand, review: Review): readonly Fault[] => {
+  const all = fromProgramOn(command);
+  const words = withoutInterpreter(all);
+  const assignments = command.words.slice(0, command.words.length - all.length);
+  const argumentFaults = words.slice(1).flatMap((word, at) => {
+    if (!hasPlaceholder(word)) return [];
+    const runner = runnerIn(words.slice(0, at + 2));
+    if (runner !== undefined) {
+      const hint = /(?:^|\/)(?:sudo|su|doas|runuser)$/.test(runner) ? 'use run_as instead' : useScript;
+      return faultsAt(word, `is given to ${shown(withNames(runner))}, which could run it or act on it`, hint);
+    }
+    const option = [words[at] ?? '', ...word.split(/[\s=]/)].find(isCodeOption);
+    if (option !== undefined)
+      return faultsAt(word, `is given to the option ${option}, which could run it`, useEnum);
+    return optionFaults(word, review);
+  });
+  return [
+    ...faultsAt(command.files, 'could choose the file of a redirection', useEnum),
+    ...faultsAt(assignments, 'is assigned to a shell variable', 'pass it in env_vars'),
+    ...faultsAt(words[0], 'could choose the program', useEnum),
+    ...argumentFaults,
+  ];
+};
+
+/** What one command prints can be run by any command behind a pipe, also from a loop or a condition. */
+const pipeFaults = (commands: readonly SimpleCommand[]): readonly Fault[] => {
+  const lastFed = commands.findLastIndex(({ feedsPipe }) => feedsPipe);
+  const firstFed = commands.findIndex(({ feedsPipe }) => feedsPipe);
+  const runner = commands
+    .slice(firstFed + 1)
+    .map((command) => runnerIn(withoutInterpreter(fromProgramOn(command))))
+    .find((found) => found !== undefined);
+  return firstFed < 0 || runner === undefined
+    ? []
+    : faultsAt(
+        commands.slice(0, lastFed + 1),
+        `can reach ${shown(withNames(runner))} through a pipe, which could run it`,
+      );
+};
+
+export interface CheckedLine {
+  readonly faults: readonly Fault[];
+  readonly handovers: readonly Handover[];
+}
+
+/** `variables`: the environment variables that have a placeholder. One that the line does not mention may have any value. */
+export const checkLine = (
+  line: string,
+  variables: ReadonlyMap<string, string>,
+  review: Review,
+): CheckedLine => {
+  const mentions = (name: string): number => line.split(new RegExp(`(?<!\\w)${name}(?!\\w)`)).length - 1;
+  const used = [...variables].filter(([name]) => mentions(name) > 0);
+  const parameters = parametersIn([line, used]);
+  const refused = (faults: readonly Fault[]): CheckedLine => ({ faults, handovers: [] });
+  const wordFaults = parameters.flatMap((parameter) => {
+    const domain = review.domainOf(parameter);
+    const isScalar = !domain.kinds.has('null') && !domain.kinds.has('collection');
+    const fault =
+      wordFault(parameter, domain) ??
+      (isScalar ? undefined : { parameter, problem: 'can be absent, a list or a map', fix: usePattern });
+    return fault === undefined ? [] : { ...fault, problem: `reaches a shell, and ${fault.problem}` };
+  });
+  if (wordFaults.length > 0) return refused(wordFaults);
+  const everywhere = [line, [...variables]];
+  const parsed = shellCommands(line, variables);
+  if (typeof parsed === 'string') {
+    const where = shown(withNames(parsed).slice(0, 20));
+    return refused(faultsAt(everywhere, `is in a command whose syntax cannot be analysed, at ${where}`));
+  }
+  const { commands } = parsed;
+  const hidden = used.filter(
+    ([name]) => mentions(name) > parsed.variables.filter((one) => one === name).length,
+  );
+  if (hidden.length > 0)
+    return refused(faultsAt(hidden, 'is in a variable that the command passes to other code by its name'));
+  const programs = commands.flatMap((command) => withoutInterpreter(fromProgramOn(command))[0] ?? []);
+  if (programs.some((program) => program.includes(unknown)))
+    return refused(faultsAt(everywhere, 'is in a command whose program is known only on the node'));
+  const inherited = parametersIn([...variables]);
+  return {
+    faults: [...commands.flatMap((command) => faultsOfCommand(command, review)), ...pipeFaults(commands)],
+    handovers: commands.flatMap((command, at) => {
+      const [program] = withoutInterpreter(fromProgramOn(command));
+      const isFed = commands[at - 1]?.feedsPipe === true;
+      const given = [...inherited, ...parametersIn(isFed ? commands.slice(0, at + 1) : command)];
+      return program === undefined
+        ? []
+        : given.map((parameter) => ({ receiver: `the program ${program}`, parameter }));
+    }),
+  };
+};

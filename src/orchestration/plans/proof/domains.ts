@@ -1,0 +1,183 @@
+/** The values that a parameter's type allows. A type that is not known here allows anything. */
+import { typeSyntaxOf } from '../language/type-syntax.ts';
+import type { Syntax, TypeSyntax } from '../language/type-syntax.ts';
+import { parseType } from '../language/types.ts';
+import type { ParameterValue } from '../parameter-values.ts';
+import { anyText, eitherShape, shapeOfPattern, shapeOfText } from './patterns.ts';
+import type { TextShape } from './patterns.ts';
+
+export interface Domain {
+  /** All values, if there are few. The plan's author has written each of them. */
+  readonly choices: readonly ParameterValue[] | undefined;
+  /** Each string in a value is one that the author has written, as in `Array[Enum['a', 'b']]`. */
+  readonly isListed: boolean;
+  /** Of the strings, numbers and Booleans in a value. */
+  readonly text: TextShape;
+  readonly kinds: ReadonlySet<'null' | 'boolean' | 'number' | 'string' | 'collection'>;
+  /** The keys of the maps in a value. Undefined: the requester chooses them. */
+  readonly keys: readonly string[] | undefined;
+  /** The largest value, if all values are integers. */
+  readonly most: number | undefined;
+  /** It has a pattern that matches only a part of the string. */
+  readonly isUnanchored: boolean;
+}
+
+export const anyValue: Domain = {
+  choices: undefined,
+  isListed: false,
+  text: anyText,
+  kinds: new Set(['null', 'boolean', 'number', 'string', 'collection']),
+  keys: undefined,
+  most: undefined,
+  isUnanchored: false,
+};
+
+const anyString: Domain = { ...anyValue, kinds: new Set(['string']), keys: [] };
+
+/** A range of integers up to this size counts as a list of choices. */
+const rangeMax = 16;
+
+const listing = (choices: readonly (string | boolean | null)[]): Domain => ({
+  ...anyString,
+  choices,
+  isListed: true,
+  text: eitherShape(choices.flatMap((one) => (one === null ? [] : shapeOfText(String(one))))),
+  kinds: new Set(
+    choices.map((one) => (one === null ? 'null' : typeof one === 'string' ? 'string' : 'boolean')),
+  ),
+});
+
+const either = (domains: readonly Domain[]): Domain => {
+  const inAll = <T>(of: (domain: Domain) => readonly T[] | undefined): readonly T[] | undefined =>
+    domains.every((domain) => of(domain) !== undefined)
+      ? [...new Set(domains.flatMap((domain) => of(domain) ?? []))]
+      : undefined;
+  const maxima = inAll(({ most }) => (most === undefined ? undefined : [most]));
+  return {
+    choices: inAll(({ choices }) => choices),
+    isListed: domains.every(({ isListed }) => isListed),
+    text: eitherShape(domains.map(({ text }) => text)),
+    kinds: new Set(domains.flatMap(({ kinds }) => [...kinds])),
+    keys: inAll(({ keys }) => keys),
+    most: maxima && Math.max(...maxima),
+    isUnanchored: domains.some(({ isUnanchored }) => isUnanchored),
+  };
+};
+
+const collection = (members: readonly Domain[], ownKeys: readonly string[] | undefined): Domain => {
+  const inner = either(members.length === 0 ? [anyValue] : members);
+  return {
+    ...inner,
+    choices: undefined,
+    most: undefined,
+    kinds: new Set([...inner.kinds, 'collection' as const]),
+    keys: inner.keys && ownKeys && [...inner.keys, ...ownKeys],
+    isListed: inner.isListed && ownKeys !== undefined,
+  };
+};
+
+const boundOf = (syntax: Syntax | undefined, open: number): number =>
+  syntax?.kind === 'number' ? Number(syntax.value) : open;
+
+const number = ([from, to]: readonly Syntax[], isInteger: boolean): Domain => {
+  const [least, most] = [Math.ceil(boundOf(from, -Infinity)), Math.floor(boundOf(to, Infinity))];
+  const digits = [...Array.from('0123456789'), ...(boundOf(from, -Infinity) < 0 || !isInteger ? ['-'] : [])];
+  const isExact = isInteger && Number.isSafeInteger(most);
+  const isFew = isExact && most - least < rangeMax;
+  return {
+    ...anyString,
+    choices: isFew ? Array.from({ length: most - least + 1 }, (_, at) => least + at) : undefined,
+    isListed: isFew,
+    text: {
+      characters: new Set([...digits, ...(isInteger ? [] : Array.from('.eE+'))]),
+      first: new Set(digits.filter((digit) => digit !== '-' || boundOf(from, -Infinity) < 0)),
+      canBeEmpty: false,
+    },
+    kinds: new Set(['number']),
+    most: isExact ? most : undefined,
+  };
+};
+
+const textIn = (syntax: Syntax | undefined): string | undefined => {
+  if (syntax?.kind === 'type') return textIn(syntax.given[0]);
+  return syntax !== undefined && 'text' in syntax ? syntax.text : undefined;
+};
+
+const enumeration = (given: readonly Syntax[]): Domain => {
+  const last = given.at(-1);
+  // It ignores case, so the requester has many more values than are listed.
+  if (last?.kind === 'word' && last.text === 'true' && given.some(({ kind }) => kind === 'string'))
+    return anyString;
+  return listing(given.map((one) => textIn(one) ?? ''));
+};
+
+const pattern = (syntax: Syntax): Domain => {
+  const text = shapeOfPattern(textIn(syntax) ?? '');
+  return text === undefined ? { ...anyString, isUnanchored: true } : { ...anyString, text };
+};
+
+const inner = (syntax: Syntax | undefined): Domain => {
+  if (syntax === undefined) return anyValue;
+  return syntax.kind === 'type' ? domainOfSyntax(syntax) : enumeration([syntax]);
+};
+
+const domainOfSyntax = ({ name, given }: TypeSyntax): Domain => {
+  const types = (): readonly Domain[] => given.flatMap((one) => (one.kind === 'type' ? inner(one) : []));
+  const [first] = given;
+  switch (name.toLowerCase()) {
+    case 'boolean':
+      return listing([false, true]);
+    case 'undef':
+      return listing([null]);
+    case 'enum':
+      return enumeration(given);
+    case 'integer':
+      return number(given, true);
+    case 'float':
+    case 'numeric':
+      return number(given, false);
+    case 'string':
+      return anyString;
+    case 'pattern':
+      return first === undefined ? anyString : either(given.map(pattern));
+    case 'optional':
+      return either([listing([null]), inner(first)]);
+    case 'notundef':
+    case 'sensitive':
+      return inner(first);
+    case 'variant':
+      return either(types());
+    case 'array':
+    case 'tuple':
+      return collection(types(), []);
+    case 'targetspec':
+    case 'boltlib::targetspec':
+      return collection([anyString], []);
+    case 'hash': {
+      const [keys = anyValue, values = anyValue] = types();
+      return collection([values], keys.choices?.map(String));
+    }
+    case 'struct': {
+      const entries = first?.kind === 'hash' ? first.entries : [];
+      return collection(
+        entries.map(([, value]) => inner(value)),
+        entries.map(([key]) => textIn(key) ?? ''),
+      );
+    }
+    default:
+      return anyValue;
+  }
+};
+
+/** `type`: as it is written in the plan. */
+export const domainOf = (type: string): Domain => {
+  const [parsed, syntax] = [parseType(type), typeSyntaxOf(type)];
+  if (!parsed.ok || syntax === undefined) return anyValue;
+  const domain = domainOfSyntax(syntax);
+  const choices = domain.choices?.filter((choice) => parsed.type.fits(choice));
+  // Without a choice, the plan would not be compiled at all.
+  return choices?.length === 0 ? anyValue : { ...domain, choices };
+};
+
+export const isNumber = ({ kinds }: Domain): boolean =>
+  [...kinds].every((kind) => kind === 'number' || kind === 'null');

@@ -1,0 +1,122 @@
+/**
+ * What a requester's parameter may do at each keyword. The table is exhaustive, so a new keyword does not compile until it has a rule.
+ * A field inside a keyword that has no rule of its own can only have listed values.
+ */
+import type { Keyword } from '../language/keywords.ts';
+import { isList, isMap } from '../language/parts.ts';
+import type { Part } from '../language/parts.ts';
+import { hasPlaceholder, parametersIn, placeholderStart, wholeParameter } from './placeholders.ts';
+import { useEnum } from './review.ts';
+import type { Review } from './review.ts';
+
+/** Gets a value with a placeholder, and returns what the compiler reads instead. */
+type Rule = (part: Part, review: Review) => unknown;
+
+const applied = (rule: Rule, part: Part, review: Review): unknown =>
+  hasPlaceholder(part.raw) ? rule(part, review) : part.raw;
+
+/** The requester has no say. */
+const fixedOnly: Rule = (part, review) =>
+  parametersIn(part.raw)
+    .map((name) => review.refuse(part, name, 'must not decide this', 'write the value in the plan'))
+    .at(0);
+
+const listedOr =
+  (fix: string): Rule =>
+  (part, review) =>
+    parametersIn(part.raw)
+      .map((name) =>
+        review.domainOf(name).choices === undefined
+          ? review.refuse(part, name, 'could choose this freely', fix)
+          : review.split(name),
+      )
+      .at(0);
+
+/** The requester picks one of the values that the type lists, and the plan is analysed with each of them. */
+const listedOnly = listedOr(useEnum);
+
+/** It is only shown to people. */
+const anyText: Rule = ({ raw }) => raw;
+
+/** `work-checks.ts` checks it in the compiled work. In a sub-plan's parameters, it is checked where the sub-plan uses it. */
+const checkedLater: Rule = ({ raw }) => raw;
+
+/** A number with an upper bound. */
+const bounded: Rule = (part, review) => {
+  const name = wholeParameter(part.value);
+  const most = name === undefined ? undefined : review.domainOf(name).most;
+  return most ?? listedOr('give it bounds, such as Integer[1, 5]')(part, review);
+};
+
+const each =
+  (rule: Rule): Rule =>
+  (part, review) =>
+    isList(part.value) ? part.items().map((item) => applied(rule, item, review)) : rule(part, review);
+
+/** The plan must spell out the map, so that the requester chooses no keys. `whole` is for a value that is no map. */
+const fields =
+  (rules: Readonly<Record<string, Rule>>, others = listedOnly, whole = listedOnly): Rule =>
+  (part, review) => {
+    if (!isMap(part.value)) return whole(part, review);
+    const ruleOf = (name: string): Rule => (Object.hasOwn(rules, name) ? rules[name] : undefined) ?? others;
+    return Object.fromEntries(
+      part.fields().map(([name, field]) => [name, applied(ruleOf(name), field, review)]),
+    );
+  };
+
+const namedValues = fields({}, checkedLater, listedOr('name each key in the plan'));
+const classes = each(fields({}, namedValues));
+
+const command: Rule = (part, review) =>
+  (wholeParameter(part.value) === undefined ? checkedLater : listedOnly)(part, review);
+
+const comparisonStart = /^\s*[\w-]+\.(?:output|data(?:\.[\w-]+)+) *[=!]=/;
+
+/** The text that a result is compared with only decides whether a node has something to do. */
+const condition: Rule = (part, review) => {
+  const [before = ''] = typeof part.value === 'string' ? part.value.split(placeholderStart) : [];
+  return (comparisonStart.test(before) ? anyText : listedOnly)(part, review);
+};
+
+const targets: Rule = (part, review) => {
+  const isOpen = parametersIn(part.raw).some((name) => review.domainOf(name).choices === undefined);
+  if (isOpen && review.limitsNodes) return part.raw;
+  return listedOr(`limit the publication with --nodes, or ${useEnum}`)(part, review);
+};
+
+const rules: Readonly<Record<Exclude<Keyword, 'steps'>, Rule>> = {
+  name: fixedOnly,
+  description: anyText,
+  require: listedOnly,
+  when: each(condition),
+  catch_errors: listedOnly,
+  plan: listedOnly,
+  approve: fields({ question: anyText }, fixedOnly, anyText),
+  apply: classes,
+  agent: listedOnly,
+  restart: listedOnly,
+  reboot: fields({ message: anyText }),
+  command,
+  script: listedOnly,
+  task: listedOnly,
+  arguments: checkedLater,
+  parameters: namedValues,
+  env_vars: namedValues,
+  run_as: listedOnly,
+  check: fields({ apply: classes, parameters: namedValues, command, env_vars: namedValues, tries: bounded }),
+  targets,
+  turn: fields({ at_most: bounded }),
+  wait_for_all: listedOnly,
+  repeat_on_resume: listedOnly,
+  concurrency: bounded,
+  max_failures: bounded,
+  tries: bounded,
+  try_sleep: listedOnly,
+  timeout: listedOnly,
+  begin_within: listedOnly,
+  noop: listedOnly,
+};
+
+/** The step as the compiler is to read it. What a requester must not do is reported. */
+export const reviewedStep = (step: Part, review: Review): Part =>
+  step.as({ value: applied(fields(rules), step, review) });

@@ -1,0 +1,168 @@
+/**
+ * Proves what the requester of a published plan can do with any values of its parameters, or refuses the plan.
+ * docs/reference/published-plans.md states the rules.
+ */
+import { selectNodes } from '../language/nodes.ts';
+import type { FurtherFacts, KnownNode, SelectedNodes, Wanted } from '../language/nodes.ts';
+import type { Part } from '../language/parts.ts';
+import { PlanReader } from '../language/plan-reader.ts';
+import type { PlanSources } from '../language/plan-reader.ts';
+import type { PlanProblem } from '../language/problems.ts';
+import { anything, parseType } from '../language/types.ts';
+import type { ParameterValue } from '../parameter-values.ts';
+import { stepText } from '../work-text.ts';
+import { assumptionsOf } from './assumptions.ts';
+import { domainOf } from './domains.ts';
+import { hasPlaceholder, withNames } from './placeholders.ts';
+import { variantsOf } from './variants.ts';
+import type { Selection, VariantStep } from './variants.ts';
+
+export interface ProofContext {
+  /** The publisher's values. Strings are read as the types say. The requester chooses all other parameters. */
+  readonly fixed: Readonly<Record<string, ParameterValue>>;
+  /** Selectors for the nodes that the publication may touch. Absent: the plan's own targets are the limit. */
+  readonly allowed?: readonly string[] | undefined;
+  readonly nodes: readonly KnownNode[];
+  readonly further?: FurtherFacts | undefined;
+}
+
+interface RequestParameter {
+  readonly name: string;
+  /** As it is written in the plan. */
+  readonly type: string;
+  /** What a value must be, in words. */
+  readonly what: string;
+  readonly description?: string;
+  readonly default?: ParameterValue;
+  readonly isRequired: boolean;
+  /** The keywords that use it. */
+  readonly keywords: readonly string[];
+}
+
+interface ProvedStep {
+  readonly name: string;
+  readonly isApproval: boolean;
+  /** The alternatives. `<version>` stands for the requester's value. */
+  readonly work: readonly string[];
+  readonly nodes: readonly string[];
+  /** The approvals without which it changes nothing. */
+  readonly approvals: readonly string[];
+}
+
+/** Plain data. Nodes are those that the selectors choose today. */
+export interface PlanProof {
+  readonly plan: string;
+  readonly description?: string;
+  readonly nodes: readonly string[];
+  readonly parameters: readonly RequestParameter[];
+  readonly steps: readonly ProvedStep[];
+  /** Each list of selectors that a step can have, except those that a requester writes. */
+  readonly selections: readonly Selection[];
+  /** The requester can write selectors, and so choose any of `nodes` for some step. */
+  readonly hasOpenTargets: boolean;
+  readonly assumptions: readonly string[];
+}
+
+export type ProvedPlan =
+  | { readonly ok: true; readonly proof: PlanProof; readonly warnings: readonly PlanProblem[] }
+  /** There is at least one problem, unless something must be fetched first. */
+  | { readonly ok: false; readonly problems: readonly PlanProblem[]; readonly wanted: readonly Wanted[] };
+
+const unique = <T>(items: readonly T[]): readonly T[] => [
+  ...new Map(items.map((item) => [typeof item === 'string' ? item : JSON.stringify(item), item])).values(),
+];
+
+const parameterOf = (name: string, part: Part): Omit<RequestParameter, 'keywords'> => {
+  const written = part.field('type')?.text() ?? 'Any';
+  const parsed = parseType(written);
+  const { what, isOptional } = parsed.ok ? parsed.type : anything;
+  const [description, byDefault] = [part.field('description')?.text(), part.field('default')?.data(true)];
+  return {
+    name,
+    type: written,
+    what,
+    ...(description !== undefined && { description }),
+    ...(byDefault !== undefined && { default: byDefault }),
+    isRequired: byDefault === undefined && !isOptional,
+  };
+};
+
+/** `variants`: the same step with different values. */
+const provedStep = (name: string, variants: readonly VariantStep[]): ProvedStep => {
+  const real = variants.filter(({ step }) => !step.noop);
+  const [first, ...others] = real.length > 0 ? real : variants;
+  return {
+    name,
+    isApproval: variants.every(({ step }) => step.work.kind === 'approve'),
+    work: unique(variants.map(({ step }) => withNames(stepText(step)))),
+    nodes: unique([...new Set(variants.map(({ nodes }) => nodes))].flat()),
+    approvals: (first?.approvals ?? []).filter((one) =>
+      others.every(({ approvals }) => approvals.includes(one)),
+    ),
+  };
+};
+
+/** Returns the nodes that a step with the given selectors has at most. */
+const selectorWithin = (
+  limit: readonly string[] | undefined,
+  { nodes, further }: ProofContext,
+): ((selectors: readonly string[]) => SelectedNodes) => {
+  const within = new Set(limit);
+  // As a request is compiled.
+  const visible = limit === undefined ? nodes : nodes.filter(({ name }) => within.has(name));
+  const known = new Map<string, SelectedNodes>();
+  return (selectors) => {
+    if (hasPlaceholder(selectors)) return { ok: true, nodes: limit ?? [] };
+    const key = JSON.stringify(selectors);
+    const selected = known.get(key) ?? selectNodes(selectors, visible, further);
+    known.set(key, selected);
+    return selected;
+  };
+};
+
+/** Never throws for what a user can write. It reads every sub-plan, script and task that some value can reach. */
+export const provePlan = (sources: PlanSources, name: string, context: ProofContext): ProvedPlan => {
+  const { fixed, allowed, nodes, further } = context;
+  const root = new PlanReader(sources, [], undefined).root(name);
+  const file = root?.file ?? name;
+  const limit = allowed && selectNodes(allowed, nodes, further);
+  if (limit?.ok === false) {
+    const problems = limit.problems.map((problem) => ({ file, message: `the allowed nodes: ${problem}` }));
+    return { ok: false, problems, wanted: limit.wanted };
+  }
+  // The compiler reports what is wrong with the declarations.
+  const parameters = (root?.field('parameters')?.fields() ?? [])
+    .filter(([parameter]) => /^[a-z][a-z0-9_]*$/.test(parameter) && !Object.hasOwn(fixed, parameter))
+    .map(([parameter, part]) => parameterOf(parameter, part));
+  const domains = new Map(parameters.map((parameter) => [parameter.name, domainOf(parameter.type)]));
+  const select = selectorWithin(limit?.nodes, context);
+  const found = variantsOf({ sources, name, file, fixed, domains, limitsNodes: limit !== undefined, select });
+  const problems = found.problems.filter(({ isWarning }) => isWarning !== true);
+  if (problems.length > 0 || found.wanted.length > 0)
+    return { ok: false, problems, wanted: unique(found.wanted) };
+  const all = found.plans.flatMap(({ steps }) => steps);
+  const byName = new Map<string, VariantStep[]>();
+  for (const one of all) byName.set(one.step.name, [...(byName.get(one.step.name) ?? []), one]);
+  const steps = [...byName].map(([step, variants]) => provedStep(step, variants));
+  const selections = new Map(
+    all.map(({ selectors, nodes }) => [JSON.stringify(selectors), { selectors, nodes }]),
+  );
+  const description = found.plans[0]?.plan.description;
+  const proof: PlanProof = {
+    plan: name,
+    ...(description !== undefined && { description }),
+    nodes: unique(steps.flatMap((step) => step.nodes)),
+    parameters: parameters.map((one) => ({ ...one, keywords: [...(found.uses.get(one.name) ?? [])] })),
+    steps,
+    selections: [...selections.values()].filter(
+      ({ selectors }) => selectors.length > 0 && !hasPlaceholder(selectors),
+    ),
+    hasOpenTargets: all.some(({ selectors }) => hasPlaceholder(selectors)),
+    assumptions: assumptionsOf(
+      found.handovers,
+      domains,
+      allowed ?? all.flatMap(({ selectors }) => selectors),
+    ),
+  };
+  return { ok: true, proof, warnings: found.problems };
+};

@@ -1,0 +1,60 @@
+/** A proof for people. */
+import { withoutUnprintable } from '../../../lib/text/index.ts';
+import { jsonText } from '../parameter-values.ts';
+import type { PlanProof } from './prove.ts';
+
+const namedMax = 20;
+
+const nodesText = (nodes: readonly string[]): string => {
+  const more = nodes.length - namedMax;
+  return nodes.slice(0, namedMax).join(', ') + (more > 0 ? ` and ${more} more` : '') || 'no node';
+};
+
+/** Patterns and commands keep their backslashes. */
+const onOneLine = (text: string): string =>
+  withoutUnprintable(
+    text.trimEnd().replaceAll(/\p{Cc}/gu, (character) => JSON.stringify(character).slice(1, -1)),
+  );
+
+const approvalLines = ({ steps }: PlanProof): readonly string[] => {
+  const gates = steps.filter(({ isApproval }) => isApproval);
+  if (gates.length === 0) return ['There is no approval: every request runs at once.'];
+  const work = steps.filter(({ isApproval }) => !isApproval);
+  const namesOf = (some: typeof work): string => some.map(({ name }) => name).join(', ');
+  const free = work.filter(({ approvals }) => approvals.length === 0);
+  return [
+    ...gates.map(({ name }) => {
+      const guarded = work.filter(({ approvals }) => approvals.includes(name));
+      return guarded.length === 0
+        ? `The approval ${name} guards no step.`
+        : `No value or failure leads around the approval ${name} to: ${namesOf(guarded)}.`;
+    }),
+    ...(free.length === 0 ? [] : [`These steps run without an approval: ${namesOf(free)}.`]),
+  ];
+};
+
+const parameterLine = (parameter: PlanProof['parameters'][number]): string => {
+  const { name, what, default: byDefault, isRequired, keywords } = parameter;
+  const otherwise = byDefault === undefined ? 'optional' : `default ${jsonText(byDefault)}`;
+  const use = keywords.length === 0 ? 'not used' : `used in ${keywords.join(', ')}`;
+  return `  ${name}: ${what} (${isRequired ? '' : `${otherwise}; `}${use})`;
+};
+
+/** Safe for a terminal. */
+export const proofLines = (proof: PlanProof): readonly string[] => {
+  const { nodes, steps, parameters, assumptions } = proof;
+  return [
+    `Nodes, at most: ${nodesText(nodes)}`,
+    'Work:',
+    ...steps.flatMap(({ name, isApproval, work: [first = '', ...others], nodes: own }) => [
+      `  ${name}${isApproval ? '' : ` on ${nodesText(own)}`}: ${first}`,
+      ...others.map((other) => `    or: ${other}`),
+    ]),
+    ...(parameters.length === 0
+      ? ['The requester chooses no values.']
+      : ['The requester chooses:', ...parameters.map(parameterLine)]),
+    ...approvalLines(proof),
+    'This assumes that:',
+    ...assumptions.map((assumption) => `  ${assumption}`),
+  ].map(onOneLine);
+};

@@ -1,0 +1,54 @@
+/** What the rules find during one compilation of a plan with placeholders. */
+import { missing } from '../language/parts.ts';
+import type { Part } from '../language/parts.ts';
+import { anyValue } from './domains.ts';
+import type { Domain } from './domains.ts';
+
+/** A requester's value that is passed to code which the analysis cannot see. */
+export interface Handover {
+  /** Such as `the class profile::shop`. */
+  readonly receiver: string;
+  readonly parameter: string;
+  /** `parameter` is the name of a step, whose result the requester may have shaped. */
+  readonly isResult?: true;
+}
+
+export class Review {
+  /** The publication has its own limit for nodes. */
+  readonly limitsNodes: boolean;
+  readonly handovers: Handover[] = [];
+  /** The result of this compilation is void: the plan must be compiled for each choice of this parameter. */
+  splitOn: string | undefined;
+  readonly #domains: ReadonlyMap<string, Domain>;
+
+  constructor(domains: ReadonlyMap<string, Domain>, limitsNodes: boolean) {
+    this.#domains = domains;
+    this.limitsNodes = limitsNodes;
+  }
+
+  domainOf(parameter: string): Domain {
+    return this.#domains.get(parameter) ?? anyValue;
+  }
+
+  /** The parameters whose values the plan does not list. */
+  get openParameters(): readonly string[] {
+    return [...this.#domains].flatMap(([name, { isListed }]) => (isListed ? [] : name));
+  }
+
+  /** Both return a value about which the compiler reports nothing more. */
+  split(parameter: string): typeof missing {
+    this.splitOn ??= parameter;
+    return missing;
+  }
+
+  /** `problem` follows the parameter's name. `fix` is an imperative. */
+  refuse(part: Part, parameter: string, problem: string, fix?: string): typeof missing {
+    const otherwise = `publish the plan with a fixed value for ${parameter}`;
+    part.problem(
+      `the requester's $${parameter} ${problem}: ${fix === undefined ? '' : `${fix}, or `}${otherwise}`,
+    );
+    return missing;
+  }
+}
+
+export const useEnum = "declare it as an Enum, such as Enum['a', 'b']";

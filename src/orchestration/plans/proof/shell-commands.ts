@@ -1,0 +1,73 @@
+/**
+ * Splits a shell line into simple commands. It accepts only a subset on which all POSIX shells agree: words, quotes, variables,
+ * redirections to files, pipes, lists, `if` and `while`.
+ */
+import { placeholderStart } from './placeholders.ts';
+
+/** In a word: the shell puts something here that is not known in advance, or nothing. */
+export const unknown = '\0';
+
+export interface SimpleCommand {
+  /** Without their quotes, and without reserved words such as `if`. */
+  readonly words: readonly string[];
+  /** The targets of its redirections. */
+  readonly files: readonly string[];
+  /** A `|` follows it. */
+  readonly feedsPipe: boolean;
+}
+
+export interface ShellCommands {
+  readonly commands: readonly SimpleCommand[];
+  /** The name of each variable that is expanded, once for each place. */
+  readonly variables: readonly string[];
+}
+
+/** A placeholder directly behind a name would become a part of the name. */
+const variable = String.raw`\$(?:\{[A-Za-z]\w*\}|[A-Za-z]\w*(?![\w${placeholderStart}]|\\\n))`;
+const escape = String.raw`\\[^${placeholderStart}]`;
+const doubleQuoted = String.raw`"(?:[^"\x60$\\]|${escape}|${variable})*"`;
+const piece = [String.raw`[^ \t\n;&|<>()'"$\\\x60]`, "'[^']*'", doubleQuoted, escape, variable].join('|');
+const token = new RegExp(
+  String.raw`[ \t]+|\\\n|#[^\n]*|(&&|\|\||[;\n|])|(\d?(?:>>|>&|>|<(?!<)))|((?:${piece})+)`,
+  'y',
+);
+const reserved = /^(?:if|then|elif|else|fi|while|until|do|done|!)$/;
+
+/** `values`: the variables whose values are known. Returns the start of the unsupported syntax, if there is any. */
+export const shellCommands = (line: string, values: ReadonlyMap<string, string>): ShellCommands | string => {
+  const variables: string[] = [];
+  const expanded = (text: string): string => {
+    if (text.startsWith('\\')) return text === '\\\n' ? '' : text.slice(1);
+    const name = text.replaceAll(/\W/g, '');
+    variables.push(name);
+    return values.get(name) ?? unknown;
+  };
+  const withoutQuotes = (word: string): string =>
+    word.replaceAll(new RegExp(piece, 'g'), (text) => {
+      if (text.startsWith("'")) return text.slice(1, -1);
+      if (text.startsWith('"'))
+        return text.slice(1, -1).replaceAll(new RegExp(`${escape}|${variable}`, 'g'), expanded);
+      if (/^[$\\]/.test(text)) return expanded(text);
+      return /[*?[{~]/.test(text) && word !== '[' ? unknown : text;
+    });
+  const commands: SimpleCommand[] = [];
+  let [words, files]: [string[], string[]] = [[], []];
+  let isRedirected = false;
+  for (let at = 0; at < line.length; at = token.lastIndex) {
+    token.lastIndex = at;
+    const found = token.exec(line);
+    if (found === null) return line.slice(at);
+    const [, separator, redirection, word] = found;
+    if (separator !== undefined) {
+      if (isRedirected) return line.slice(at);
+      commands.push({ words, files, feedsPipe: separator === '|' });
+      [words, files] = [[], []];
+    } else if (redirection !== undefined) isRedirected = true;
+    else if (word !== undefined) {
+      if (isRedirected) files.push(withoutQuotes(word));
+      else if (words.length > 0 || !reserved.test(word)) words.push(withoutQuotes(word));
+      isRedirected = false;
+    }
+  }
+  return { commands: [...commands, { words, files, feedsPipe: false }], variables };
+};

@@ -1,0 +1,198 @@
+/** Compiles a plan with placeholders for the requester's parameters, once for each combination of the listed values that matter. */
+import { compilePlan } from '../language/compile.ts';
+import type { SelectedNodes, Wanted } from '../language/nodes.ts';
+import type { Part } from '../language/parts.ts';
+import type { PlanSources } from '../language/plan-reader.ts';
+import type { PlanProblem } from '../language/problems.ts';
+import { jsonText } from '../parameter-values.ts';
+import type { ParameterValue } from '../parameter-values.ts';
+import type { Plan, Step } from '../plan.ts';
+import type { KnownTask } from '../tasks.ts';
+import { stepsWithout } from './approval-paths.ts';
+import type { Domain } from './domains.ts';
+import { reviewedStep } from './keyword-rules.ts';
+import { hasPlaceholder, parametersIn, placeholderOf, withNames } from './placeholders.ts';
+import { Review } from './review.ts';
+import type { Handover } from './review.ts';
+import { checkWork } from './work-checks.ts';
+
+export interface Subject {
+  readonly sources: PlanSources;
+  readonly name: string;
+  /** Of the plan itself. */
+  readonly file: string;
+  readonly fixed: Readonly<Record<string, ParameterValue>>;
+  /** Of the parameters that the requester chooses. */
+  readonly domains: ReadonlyMap<string, Domain>;
+  readonly limitsNodes: boolean;
+  /** The nodes that a step with these selectors has at most. */
+  readonly select: (selectors: readonly string[]) => SelectedNodes;
+}
+
+export interface Selection {
+  readonly selectors: readonly string[];
+  readonly nodes: readonly string[];
+}
+
+export interface VariantStep extends Selection {
+  readonly step: Step;
+  /** The approvals without which it gives no order. */
+  readonly approvals: readonly string[];
+}
+
+export interface Variants {
+  readonly plans: { readonly plan: Plan; readonly steps: readonly VariantStep[] }[];
+  /** With the warnings. */
+  readonly problems: PlanProblem[];
+  readonly wanted: Wanted[];
+  readonly handovers: Handover[];
+  /** By parameter: the keywords that use it. */
+  readonly uses: Map<string, Set<string>>;
+}
+
+const variantsMax = 1024;
+
+const noSecrets =
+  'a published plan cannot pass sensitive parameters, because it is stored unencrypted: have the task read a file on the node, or get the value of a future';
+
+/** The task's types are checked when a request has the values. */
+const acceptingPlaceholders = (task: KnownTask): KnownTask => {
+  if (task.facts.parameters === undefined) return task;
+  const parameters = [...task.facts.parameters].map(([name, parameter]) => {
+    const take = (value: ParameterValue): ParameterValue | undefined =>
+      hasPlaceholder(value) ? value : parameter.type.take(value);
+    return [name, { ...parameter, type: { ...parameter.type, take } }] as const;
+  });
+  return { ...task, facts: { ...task.facts, parameters: new Map(parameters) } };
+};
+
+/** Each step is compiled with one target of its own, of which any percentage would be none. */
+const withTolerance = (step: Part): Part => {
+  const tolerated = step.field('max_failures')?.value;
+  return typeof tolerated === 'string' && /^0*[1-9]\d? ?%$|^100 ?%$/.test(tolerated.trim())
+    ? step.as({ value: { ...(step.value as object), max_failures: 1 } })
+    : step;
+};
+
+/** Reports each step that stands below an approval, and can start without it. */
+const approvalsOf = (
+  steps: readonly Step[],
+  report: (step: Step, message: string) => void,
+): readonly (readonly string[])[] => {
+  const approvals = steps.filter(({ work }) => work.kind === 'approve');
+  const unguarded = new Map(approvals.map((approval) => [approval, stepsWithout(approval, steps)]));
+  let last: Step | undefined;
+  return steps.map((step) => {
+    const guards = approvals.filter(
+      (approval) => approval !== step && unguarded.get(approval)?.has(step.name) === false,
+    );
+    if (step.work.kind === 'approve') last = step;
+    else if (last !== undefined && !step.noop && !guards.includes(last)) {
+      const fix =
+        last.when.length > 0 || last.noop || last.catchErrors
+          ? 'remove when, noop and catch_errors from the approval and its sub-plan'
+          : `add ${last.name.split('.')[0] ?? ''} to the step's require`;
+      report(
+        step,
+        `can run although ${last.name} was not approved: ${fix}, or move the step above the approval`,
+      );
+    }
+    return guards.map(({ name }) => name);
+  });
+};
+
+/** Returns the parameter for whose choices the plan must be compiled instead. */
+const compileOne = (
+  subject: Subject,
+  chosen: ReadonlyMap<string, ParameterValue>,
+  found: Variants,
+): string | undefined => {
+  const { sources, domains } = subject;
+  const review = new Review(domains, subject.limitsNodes);
+  const selections = new Map<string, Selection>();
+  /** By the target of a step. */
+  const parts = new Map<string, Part>();
+  const open = [...domains.keys()].map((name) => [name, placeholderOf(name)] as const);
+  const task: PlanSources['task'] = (name) => {
+    const known = sources.task?.(name) ?? `there is no task ${name}`;
+    return typeof known === 'string' ? known : acceptingPlaceholders(known);
+  };
+  const compiled = compilePlan({ ...sources, task }, subject.name, {
+    parameters: { ...Object.fromEntries([...open, ...chosen]), ...subject.fixed },
+    nodes: [],
+    hooks: {
+      isUnknown: hasPlaceholder,
+      step: (step) => {
+        for (const [keyword, { raw }] of step.fields())
+          for (const name of parametersIn(raw))
+            found.uses.set(name, (found.uses.get(name) ?? new Set()).add(keyword));
+        return withTolerance(reviewedStep(step, review));
+      },
+      draft: (step, draft) => {
+        parts.set(draft.targets[0] ?? '', step);
+        checkWork(step, draft, review);
+      },
+      // No two steps share a target. So the compiler omits no requirement that only shared targets would make redundant.
+      select: (selectors) => {
+        const selected = subject.select(selectors);
+        if (!selected.ok) return selected;
+        const target = `target${selections.size}`;
+        selections.set(target, { selectors, nodes: selected.nodes });
+        return { ...selected, nodes: [target] };
+      },
+    },
+  });
+  if (review.splitOn !== undefined) return review.splitOn;
+  const values = [...chosen].map(([name, value]) => `${name}=${jsonText(value)}`).join(', ');
+  const add = (problem: PlanProblem): void => {
+    const message = withNames(problem.message);
+    const isKnown = found.problems.some(
+      (one) => one.line === problem.line && one.file === problem.file && one.message.startsWith(message),
+    );
+    const example = values === '' || problem.isWarning === true ? '' : ` (with ${values})`;
+    if (!isKnown) found.problems.push({ ...problem, message: message + example });
+  };
+  for (const problem of compiled.ok ? compiled.warnings : compiled.problems) add(problem);
+  if (!compiled.ok) {
+    found.wanted.push(...compiled.wanted);
+    return undefined;
+  }
+  if (compiled.secrets.size > 0) add({ file: subject.file, message: noSecrets });
+  const { plan } = compiled;
+  const approvals = approvalsOf(plan.steps, ({ name, line, targets }, message) =>
+    add({
+      file: parts.get(targets[0] ?? '')?.file ?? subject.file,
+      line,
+      message: `step ${name}: ${message}`,
+    }),
+  );
+  const steps = plan.steps.map((step, at) => ({
+    step,
+    approvals: approvals[at] ?? [],
+    ...(selections.get(step.targets[0] ?? '') ?? { selectors: [], nodes: [] }),
+  }));
+  found.plans.push({ plan, steps });
+  found.handovers.push(...review.handovers);
+  return undefined;
+};
+
+export const variantsOf = (subject: Subject): Variants => {
+  const found: Variants = { plans: [], problems: [], wanted: [], handovers: [], uses: new Map() };
+  const queue: ReadonlyMap<string, ParameterValue>[] = [new Map()];
+  let variants = 1;
+  for (const chosen of queue) {
+    const name = compileOne(subject, chosen, found);
+    if (name === undefined) continue;
+    const choices = subject.domains.get(name)?.choices ?? [];
+    variants += choices.length - 1;
+    // Only a plan that contains a placeholder's characters itself can ask for the same parameter twice.
+    if (variants > variantsMax || chosen.has(name)) {
+      const names = [...chosen.keys(), name].join(', ');
+      const message = `the parameters ${names} have more than ${variantsMax} combinations, which is too many to check: publish the plan with fixed values for some of them`;
+      found.problems.push({ file: subject.file, message });
+      break;
+    }
+    for (const choice of choices) queue.push(new Map([...chosen, [name, choice]]));
+  }
+  return found;
+};

@@ -1,0 +1,160 @@
+/** Checks the placeholders that have arrived in compiled work. The switch is exhaustive, so a new kind of work needs a case. */
+import { isList, isMap } from '../language/parts.ts';
+import type { Part } from '../language/parts.ts';
+import { shown } from '../language/problems.ts';
+import type { Draft } from '../language/step.ts';
+import type { CommandWork, ProgramSettings, ScriptWork, Work } from '../work.ts';
+import { checkLine, optionFaults, wordFault } from './command-checks.ts';
+import type { Fault } from './command-checks.ts';
+import { isNumber } from './domains.ts';
+import { hasPlaceholder, parametersIn, placeholderOf } from './placeholders.ts';
+import { useEnum } from './review.ts';
+import type { Review } from './review.ts';
+import { isCodeModule, isCodeParameter, isCodeVariable } from './runners.ts';
+
+const openIn = (value: unknown, review: Review): readonly string[] =>
+  parametersIn(value).filter((parameter) => !review.domainOf(parameter).isListed);
+
+const handOver = (receiver: string, value: unknown, review: Review): void => {
+  for (const parameter of openIn(value, review)) review.handovers.push({ receiver, parameter });
+};
+
+const variableFaults = ({ envVars = {} }: ProgramSettings, review: Review): readonly Fault[] =>
+  Object.entries(envVars).flatMap(([name, value]) =>
+    (isCodeVariable(name) ? openIn(value, review) : []).map((parameter) => ({
+      parameter,
+      problem: `sets ${name}, which decides what code a program runs`,
+      fix: useEnum,
+    })),
+  );
+
+const commandFaults = (work: CommandWork, review: Review): readonly Fault[] => {
+  const { command, envVars = {} } = work;
+  if (openIn([command, envVars], review).length === 0) return [];
+  // A listed value can be a program or an option, and so change what an open one means.
+  const listed = parametersIn([command, envVars]).find((parameter) => {
+    const domain = review.domainOf(parameter);
+    return domain.choices !== undefined && !(isNumber(domain) && !domain.text.first.has('-'));
+  });
+  if (listed !== undefined) {
+    review.split(listed);
+    return [];
+  }
+  const variables = new Map(Object.entries(envVars).filter(([, value]) => hasPlaceholder(value)));
+  const { faults, handovers } = checkLine(command, variables, review);
+  for (const { receiver, parameter } of handovers) handOver(receiver, placeholderOf(parameter), review);
+  return [...variableFaults(work, review), ...faults];
+};
+
+/** No shell reads the arguments, but most scripts pass them to one. */
+const scriptFaults = (work: ScriptWork, review: Review): readonly Fault[] => {
+  handOver(`the script ${work.name}`, [work.arguments, work.envVars], review);
+  const open = openIn(work.arguments, review);
+  const words = open.flatMap((parameter) => wordFault(parameter, review.domainOf(parameter)) ?? []);
+  const faults = words.length > 0 ? words : work.arguments.flatMap((one) => optionFaults(one, review));
+  return [
+    ...variableFaults(work, review),
+    ...faults
+      .filter(({ parameter }) => open.includes(parameter))
+      .map((fault) => ({ ...fault, problem: `is an argument of a script, and ${fault.problem}` })),
+  ];
+};
+
+/** `path`: the parameter of the class or task, and the keys inside it. */
+const isCode = (owner: string, path: readonly string[]): boolean =>
+  path.some(isCodeParameter) || (isCodeModule(owner) && path.join() !== 'version');
+
+const valueFaults = (
+  owner: string,
+  path: readonly string[],
+  value: unknown,
+  review: Review,
+): readonly Fault[] => {
+  if (isList(value)) return value.flatMap((item) => valueFaults(owner, path, item, review));
+  if (isMap(value))
+    return Object.entries(value).flatMap(([key, one]) => valueFaults(owner, [...path, key], one, review));
+  return openIn(value, review).flatMap((parameter): readonly Fault[] => {
+    const domain = review.domainOf(parameter);
+    const place = `${shown(path.join('.'))} of ${owner}`;
+    if (domain.keys === undefined)
+      return [
+        {
+          parameter,
+          problem: `can be a map with any keys in ${place}`,
+          fix: 'declare a type such as String or Struct',
+        },
+      ];
+    if (isCode(owner, [...path, ...domain.keys]) && !isNumber(domain))
+      return [{ parameter, problem: `could choose what runs, through ${place}`, fix: useEnum }];
+    const fault = wordFault(parameter, domain) ?? optionFaults(String(value), review)[0];
+    return isCodeModule(owner) && fault !== undefined ? [fault] : [];
+  });
+};
+
+const faultsOf = (work: Work, review: Review): readonly Fault[] => {
+  switch (work.kind) {
+    case 'command':
+      return commandFaults(work, review);
+    case 'script':
+      return scriptFaults(work, review);
+    case 'task':
+      handOver(`the task ${work.name}`, work.parameters, review);
+      return valueFaults(work.name, [], work.parameters, review);
+    case 'apply':
+      return work.sections.flatMap((section) => {
+        if (section.kind !== 'class') return [];
+        handOver(`the class ${section.name}`, section.parameters, review);
+        return valueFaults(section.name, [], section.parameters, review);
+      });
+    // `keyword-rules.ts` lets no placeholder into these, except the message of a reboot.
+    case 'agent':
+    case 'restart':
+    case 'reboot':
+    case 'update':
+      return [];
+    default:
+      return work satisfies never;
+  }
+};
+
+/** A program can print a requester's value, or leave it on the node for a later one. So any result may be the requester's. */
+const checkResults = (step: Part, { work, values = [] }: Draft, review: Review): void => {
+  const [open] = review.openParameters;
+  const section = work.kind === 'apply' ? work.sections[0] : undefined;
+  const owner = work.kind === 'task' ? work.name : section?.kind === 'class' ? section.name : undefined;
+  if (open === undefined || owner === undefined) return;
+  for (const { parameter, step: source } of values) {
+    if (!isCodeModule(owner) && !isCodeParameter(parameter))
+      review.handovers.push({
+        receiver: `the ${section?.kind ?? 'task'} ${owner}`,
+        parameter: source,
+        isResult: true,
+      });
+    else
+      review.refuse(
+        step.field('parameters') ?? step,
+        open,
+        `could shape the result of step ${source}, and so choose what runs, through ${parameter} of ${owner}`,
+        useEnum,
+      );
+  }
+};
+
+/** `step`: where problems are reported. */
+export const checkWork = (step: Part, draft: Draft, review: Review): void => {
+  const report = (part: Part, work: Work): void => {
+    const place = ['command', 'arguments', 'parameters', 'apply', 'env_vars']
+      .map((keyword) => part.field(keyword))
+      .filter((field) => field !== undefined);
+    for (const { parameter, problem, fix } of faultsOf(work, review))
+      review.refuse(
+        place.find(({ raw }) => parametersIn(raw).includes(parameter)) ?? part,
+        parameter,
+        problem,
+        fix,
+      );
+  };
+  if (draft.work.kind !== 'approve') report(step, draft.work);
+  if (draft.check !== undefined) report(step.field('check') ?? step, draft.check.work);
+  checkResults(step, draft, review);
+};
