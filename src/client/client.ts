@@ -100,6 +100,7 @@ import type {
 } from './options.ts';
 import type { Resolve, SealedResult, SealPort, Seals } from './sealed/index.ts';
 import { readSnapshotParts, snapshotPartGiven } from './snapshot.ts';
+import type { Stream, StreamAcceptor, StreamRequest } from './streams/types.ts';
 import type { Subscription } from './subscription.ts';
 
 interface SealedWriteOptions extends RequestOptions {
@@ -348,6 +349,31 @@ export class Client {
   subscribe(patterns: string | readonly string[], options: SubscribeOptions = {}): Subscription {
     const list = typeof patterns === 'string' ? [patterns] : [...patterns];
     return this.#engine.subscribe(list, startOf(options.from), options.signal);
+  }
+
+  /**
+   * Opens a stream to the relay of an order's node, and resolves when the relay serves it. The stream resumes by itself after a lost
+   * connection. TIMED_OUT if the node is offline or its relay is too old, and VERSION_NOT_SUPPORTED if a server is.
+   */
+  async openStream(request: StreamRequest): Promise<Stream> {
+    const { timeoutMs = this.#timeoutMs, signal } = request;
+    const limits = { ...(timeoutMs !== undefined && { timeoutMs }), ...(signal && { signal }) };
+    return this.#engine.streams.open({ ...request, ...limits }, (secret, node) =>
+      this.sealPackage(secret, [node], limits),
+    );
+  }
+
+  /** Makes this client the other end of the streams for the node that has its name. */
+  acceptStreams(acceptor: StreamAcceptor): void {
+    this.#engine.streams.accept(acceptor);
+  }
+
+  /**
+   * The public key that an order must carry for this client to open its private streams. It follows from the certificate's private key.
+   * With only a token, it lasts as long as this object.
+   */
+  callerKey(): Promise<string> {
+    return this.#engine.streams.callerKey();
   }
 
   /**

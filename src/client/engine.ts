@@ -41,6 +41,7 @@ import {
 import type { Content, PendingOwner, WriteOptions } from './requests.ts';
 import { Session } from './session.ts';
 import type { LastingSession } from './session.ts';
+import { Streams } from './streams/streams.ts';
 import { Subscription } from './subscription.ts';
 import type { SubscriptionOwner } from './subscription.ts';
 import { Timers } from './timers.ts';
@@ -83,6 +84,7 @@ class Reminder implements Timed {
 type Closing = { readonly resolve: () => void; sessionRequest: number } | undefined;
 
 export class Engine implements PendingOwner, SubscriptionOwner {
+  readonly streams: Streams;
   readonly #environment: ClientEnvironment;
   readonly #options: EngineOptions;
   readonly #timers: Timers;
@@ -115,6 +117,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#environment = environment;
     this.#options = options;
     this.#timers = new Timers(environment);
+    this.streams = new Streams(environment, options.logger);
     const newId = (): string =>
       Buffer.from(environment.randomBytes(protocolLimits.sessionIdBytes)).toString('hex');
     this.#session = new Session(options.sessionGraceMs, newId, options.session?.id);
@@ -201,6 +204,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   /** Ends awaits and subscriptions at once, waits at most `graceMs` for other answers, then closes session and connection. */
   close(graceMs: number): Promise<void> {
     const error = clientClosed();
+    this.streams.fail(error);
     for (const subscription of this.#subscriptions) this.#endSubscription(subscription, undefined);
     for (const pending of this.#pending)
       if (pending.content.kind === 'await') this.#settleFailed(pending, error);
@@ -272,6 +276,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       this.#use(link);
     }
     this.#outbox.welcomed(server);
+    this.streams.linked(link, server);
     this.#scheduleFlush();
   }
 
@@ -284,6 +289,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   #leaveLink(): void {
     this.#link = undefined;
     this.#outbox.clear();
+    this.streams.unlinked();
     for (const subscription of this.#subscribed.values()) subscription.detach();
     this.#subscribed.clear();
     this.#timers.clear(this.#sessionRetry);
@@ -294,6 +300,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   /** The client will not connect again. */
   #failed(error: FuturestoreError): void {
     this.#finalError ??= error;
+    this.streams.fail(error);
     this.#leaveLink();
     for (const pending of this.#pending) this.#settleFailed(pending, this.#finalErrorFor(pending, error));
     for (const subscription of this.#subscriptions) this.#endSubscription(subscription, error);
@@ -398,6 +405,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     if (frame.revision !== undefined) {
       for (const subscription of this.#subscribed.values()) subscription.heard(frame.revision);
     }
+    if (frame.streams !== undefined) for (const packet of frame.streams) this.streams.received(packet);
     if (frame.authExpiring !== undefined) this.#renewal.begin(frame.authExpiring.remainingMs);
     if (this.#closing !== undefined) this.#closeWhenIdle();
     this.#scheduleFlush();

@@ -12,6 +12,7 @@
  *   lost, it fails with OUTCOME_UNKNOWN.
  * - A subscription delivers each key's latest state in revision order, across reconnects and in bounded memory. It
  *   reports when it cannot resume (`reset`), and why it ended.
+ * - A stream delivers each byte once and in order, across reconnects and in bounded memory, or it fails.
  * - Requests made in the same event loop iteration share a frame.
  */
 export { Client } from './client.ts';
@@ -85,6 +86,14 @@ export type { Profile, ProfileSection } from './profile.ts';
 export type { RequestOptions, WriteName, WriteOptions } from './requests.ts';
 export type { LastingSession } from './session.ts';
 export type { SealedResult } from './sealed/index.ts';
+export type {
+  IncomingStream,
+  Stream,
+  StreamAcceptor,
+  StreamChunk,
+  StreamHandler,
+  StreamRequest,
+} from './streams/types.ts';
 export type { Subscription } from './subscription.ts';
 export type { TokenSource } from './tokens.ts';
 export { takeTurn } from './turns.ts';

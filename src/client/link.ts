@@ -1,5 +1,5 @@
 /** One socket to one server: it encodes frames, and knows when the server was last heard from. */
-import type { ClientFrame, FrameCodec, Hello, Request } from '../protocol/index.ts';
+import type { ClientFrame, FrameCodec, Hello, Request, StreamPacket } from '../protocol/index.ts';
 import type { ClientSocket } from './environment.ts';
 import type { LinkId } from './connection-state.ts';
 
@@ -43,6 +43,11 @@ export class Link {
     const frame: ClientFrame = this.greeted ? { requests } : { hello: this.#hello(), requests };
     this.greeted = true;
     this.#socket?.send(this.#codec.encodeClientFrame(frame));
+  }
+
+  /** Only after the welcome. */
+  sendStreams(streams: readonly StreamPacket[]): void {
+    this.#socket?.send(this.#codec.encodeClientFrame({ requests: [], streams }));
   }
 
   /** How many bytes of the first frame the token takes. */

@@ -41,6 +41,7 @@ import { limits } from './futures.ts';
 import type { Operation, Position } from './futures.ts';
 import type { messages } from './messages.ts';
 import { helloProblem, isRequestId, requestProblem } from './request-checks.ts';
+import { streamPacketToMessage } from './stream-messages.ts';
 import { waitsFromMessage, waitsToMessage } from './wait-messages.ts';
 
 export type RequestMessage = messages.agent.Request.$Properties;
@@ -54,9 +55,11 @@ export const requestsPerFrameMax = limits.requestsInFlightPerConnectionMax;
 // ---- to messages ----
 
 /** Throws the error with which a server would refuse the frame or one of its requests. */
-export function clientFrameToMessage({ hello, requests }: ClientFrame): ClientFrameMessage {
-  if (hello === undefined && requests.length === 0) throw malformed('a frame', 'needs a hello or a request');
+export function clientFrameToMessage({ hello, requests, streams = [] }: ClientFrame): ClientFrameMessage {
+  if (hello === undefined && requests.length + streams.length === 0)
+    throw malformed('a frame', 'needs a hello or a request');
   const message: ClientFrameMessage = { requests: checkedForSending(requests).map(requestToMessage) };
+  if (streams.length > 0) message.streams = streams.map(streamPacketToMessage);
   if (hello !== undefined) {
     throwFailure(helloProblem(hello));
     message.hello = { clientName: hello.clientName, clientVersion: hello.clientVersion };

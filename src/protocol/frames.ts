@@ -5,6 +5,7 @@
 import type { Failure } from './errors.ts';
 import type { Revocation } from './scopes/index.ts';
 import type { Change, Future, Operation, Position, WriteResult } from './futures.ts';
+import type { StreamPacket } from './stream-packets.ts';
 
 export interface Hello {
   readonly clientName: string;
@@ -121,12 +122,14 @@ export interface RefusedRequest {
 export interface ClientFrame {
   readonly hello?: Hello;
   readonly requests: readonly Request[];
+  readonly streams?: readonly StreamPacket[];
 }
 
 /** A client's frame as the server decodes it. */
 export interface ReceivedClientFrame {
   readonly hello?: Hello;
   readonly requests: readonly (Request | RefusedRequest)[];
+  readonly streams?: readonly StreamPacket[];
 }
 
 export interface MemberStatus {
@@ -399,6 +402,7 @@ interface ServerFrameParts {
   readonly revision?: number;
   /** The connection's token expires soon. The client should send a newer one with `authenticate`. */
   readonly authExpiring?: { readonly remainingMs: number };
+  readonly streams?: readonly StreamPacket[];
 }
 
 /** What a server sends. */
@@ -413,7 +417,7 @@ export interface ReceivedServerFrame extends ServerFrameParts {
 
 /**
  * One of the two subprotocols. A decoder throws PROTOCOL_ERROR, with what is wrong, if the whole frame is invalid. What
- * it returns shares no memory with the received bytes.
+ * it returns shares no memory with the received bytes, except for large stream records.
  */
 export interface FrameCodec {
   readonly subprotocol: 'futurestore.v1.protobuf' | 'futurestore.v1.json';

@@ -5,7 +5,7 @@
  * validation. May call scopes, for the syntax of keys and patterns.
  *
  * Guarantees:
- * - Decoded data is within the limits, and shares no memory with the received bytes.
+ * - Decoded data is within the limits, and shares no memory with the received bytes, except for large stream records.
  * - A decoder throws only FuturestoreError.
  * - An encoder refuses any value that it cannot encode exactly.
  *
@@ -31,12 +31,24 @@ export { readOperation, writeFuture, writeOperation, writeWriteResult } from './
 /** @internal */
 export { readFuture } from './plain-deliveries.ts';
 /** @internal */
-export { encodeBriefly, encodeLasting, encodeMessage, encodeWith, type PlainWriter } from './plain-writer.ts';
+export {
+  encodeBriefly,
+  encodeLasting,
+  encodeMessage,
+  encodeSized,
+  encodeWith,
+  type PlainWriter,
+} from './plain-writer.ts';
 export { decodeChange, encodeChange, protobufCodec } from './protobuf-codec.ts';
 export { jsonCodec } from './json-codec.ts';
 export * from './codecs.ts';
 export { parseJson } from './json-text.ts';
-export { levelAmong, levelNeeded, levelToken, protocolLevel } from './levels.ts';
+export { levelAmong, levelNeeded, levelToken, protocolLevel, streamsLevel } from './levels.ts';
+export { StreamPacer } from './stream-pacer.ts';
+export { recordCost, streamLimits, streamProblem, windowWithin } from './stream-packets.ts';
+export type { RoutedPacket, StreamData, StreamOpen, StreamPacket } from './stream-packets.ts';
+/** @internal */
+export { packetBytes, streamPacketFromMessage, streamPacketToMessage } from './stream-messages.ts';
 /** @internal */
 export { partsWithoutBound, StrictReader } from './strict-reader.ts';
 export {

@@ -30,6 +30,8 @@ import {
   welcomeToMessage,
 } from './server-frames.ts';
 import type { ServerFrameMessage } from './server-frames.ts';
+import { checkPacketCount, streamPacketFromMessage, streamPacketToMessage } from './stream-messages.ts';
+import type { StreamPacket } from './stream-packets.ts';
 import { partsPerFrameMax } from './strict-reader.ts';
 
 /** Valid frames have at most seven levels of messages, with arrays between them. */
@@ -51,11 +53,13 @@ function readClientFrame(frame: JsonValue): ReceivedClientFrame {
   if (!(frame instanceof Map)) throw malformed('the frame', 'is not a JSON object');
   const members: ReadonlyMap<string, JsonValue> = frame;
   for (const name of members.keys()) {
-    if (name !== 'hello' && name !== 'requests')
+    if (name !== 'hello' && name !== 'requests' && name !== 'streams')
       throw malformed('the frame', 'has a field that this version does not know');
   }
   const requests = readRequests(members.get('requests') ?? []);
   const hello = readHello(members.get('hello') ?? null);
+  const streams = readStreams(members.get('streams') ?? []);
+  if (streams.length > 0) return { ...(hello && { hello }), requests, streams };
   if (hello !== undefined) return { hello, requests };
   if (requests.length === 0) throw malformed('the frame', 'is empty');
   return { requests };
@@ -63,6 +67,15 @@ function readClientFrame(frame: JsonValue): ReceivedClientFrame {
 
 function readHello(hello: JsonValue): Hello | undefined {
   return hello === null ? undefined : helloFromMessage(messageFromJson('Hello', hello, 'hello'));
+}
+
+function readStreams(received: JsonValue): readonly StreamPacket[] {
+  if (!Array.isArray(received)) throw malformed('streams', 'is not a JSON array');
+  const values: readonly JsonValue[] = received;
+  checkPacketCount(values.length);
+  return values.map((value) =>
+    streamPacketFromMessage(messageFromJson('StreamPacket', value, 'a stream packet')),
+  );
 }
 
 function readRequests(received: JsonValue): readonly (Request | RefusedRequest)[] {
@@ -101,6 +114,7 @@ function serverFrameToMessage(frame: ServerFrame): ServerFrameMessage {
   const { welcome, answers, pushes, goaway, revision, authExpiring } = frame;
   return {
     answers: answers.map(answerToMessage),
+    ...(frame.streams && { streams: frame.streams.map(streamPacketToMessage) }),
     pushes: pushes.map(({ subscription, changes, revision: upTo, caughtUp, ended, also }) => ({
       subscription: outgoingId(subscription),
       changes: changes.map(({ change }) => changeToMessage(change)),

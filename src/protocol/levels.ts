@@ -13,8 +13,11 @@ import type { RequestBody } from './frames.ts';
  * Level 6: Welcome.variables.
  * Level 7: the request `rights`.
  * Level 8: `backupAtMs` of a member's status.
+ * Level 9: streams.
  */
-export const protocolLevel = 8;
+export const protocolLevel = 9;
+
+export const streamsLevel = 9;
 
 /**
  * The least level of a server that understands the request. Older servers refuse it. A server that does not tell its

@@ -89,6 +89,18 @@ export function encodeLasting<T>(write: (writer: PlainWriter, input: T) => void,
   return bytes;
 }
 
+/** As `encodeWith`, for large messages of about this size: they are written straight into their own buffer. */
+export function encodeSized<T>(
+  write: (writer: PlainWriter, input: T) => void,
+  input: T,
+  bytes: number,
+): Buffer {
+  const writer = new PlainWriter();
+  writer.buf = Buffer.allocUnsafe(bytes);
+  write(writer, input);
+  return writer.buf.subarray(0, writer.pos);
+}
+
 /** The size of a buffer that several messages share. */
 const sharedBufferBytes = 32 * 1024;
 /** If less than this is left in the buffer, the next message gets a new one. */

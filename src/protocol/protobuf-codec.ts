@@ -38,7 +38,7 @@ import {
   writePlainRequest,
   writeReadAnswer,
 } from './plain-deliveries.ts';
-import { encodeWith } from './plain-writer.ts';
+import { encodeSized, encodeWith } from './plain-writer.ts';
 import type { PlainWriter } from './plain-writer.ts';
 import type { WriterType } from './protobuf.ts';
 import {
@@ -50,6 +50,13 @@ import {
   serverFrameFromMessage,
   welcomeToMessage,
 } from './server-frames.ts';
+import {
+  checkPacketCount,
+  packetBytes,
+  streamPacketFromMessage,
+  streamPacketToMessage,
+} from './stream-messages.ts';
+import type { StreamPacket } from './stream-packets.ts';
 import { partsPerFrameMax, StrictReader } from './strict-reader.ts';
 
 const { agent } = messages;
@@ -80,7 +87,7 @@ export function encodeChange(change: Change): Uint8Array {
 }
 
 function writeClientFrame(writer: PlainWriter, frame: ClientFrame): void {
-  if (frame.hello !== undefined || frame.requests.length === 0) {
+  if (frame.hello !== undefined || frame.streams !== undefined || frame.requests.length === 0) {
     agent.ClientFrame.encode(clientFrameToMessage(frame), writer);
     return;
   }
@@ -114,6 +121,22 @@ function writeServerFrame(writer: PlainWriter, frame: ServerFrame): void {
     const message = { remainingMs: outgoing(authExpiring.remainingMs) };
     agent.AuthExpiring.encode(message, writer.uint32(delimited(6)).fork()).ldelim();
   }
+  if (frame.streams === undefined) return;
+  for (const packet of frame.streams)
+    agent.StreamPacket.encode(streamPacketToMessage(packet), writer.uint32(delimited(7)).fork()).ldelim();
+}
+
+/** The records of streams are large, so they are copied only once. */
+function encodeFrame<Frame extends ClientFrame | ServerFrame>(
+  write: (writer: PlainWriter, frame: Frame) => void,
+  frame: Frame,
+): Uint8Array {
+  if (frame.streams === undefined) return encodeWith(write, frame);
+  return encodeSized(
+    write,
+    frame,
+    frame.streams.reduce((sum, packet) => sum + packetBytes(packet), 0),
+  );
 }
 
 /** Written by hand, so that the encoded changes are only copied. */
@@ -148,6 +171,7 @@ function readClientFrame(reader: StrictReader): ReceivedClientFrame {
   const requests: (Request | RefusedRequest)[] = [];
   const ids = new RequestIds();
   let hello: Hello | undefined;
+  let streams: StreamPacket[] | undefined;
   while (reader.pos < reader.len) {
     const tag = reader.tag();
     if (tag === delimited(2)) {
@@ -162,8 +186,13 @@ function readClientFrame(reader: StrictReader): ReceivedClientFrame {
       if (hello !== undefined) throw malformed('the frame', 'has two hellos');
       hello = helloFromMessage(agent.Hello.decode(reader.reader, reader.size()));
       refuseUnknown(reader, 'the hello');
+    } else if (tag === delimited(3)) {
+      const message = agent.StreamPacket.decode(reader.reader, reader.size());
+      refuseUnknown(reader, 'a stream packet');
+      checkPacketCount((streams ??= []).push(streamPacketFromMessage(message)));
     } else throw malformed('the frame', `has a field that this version does not know (tag ${tag})`);
   }
+  if (streams !== undefined) return { ...(hello && { hello }), requests, streams };
   if (hello !== undefined) return { hello, requests };
   if (requests.length === 0) throw malformed('the frame', 'is empty');
   return { requests };
@@ -204,7 +233,7 @@ export const protobufCodec: FrameCodec = {
   subprotocol: 'futurestore.v1.protobuf',
   binary: true,
   encodeClientFrame(frame) {
-    return encodeWith(writeClientFrame, frame);
+    return encodeFrame(writeClientFrame, frame);
   },
   decodeClientFrame(bytes) {
     if (bytes.length > limits.frameBytesMax) {
@@ -213,7 +242,7 @@ export const protobufCodec: FrameCodec = {
     return decodeWith(readClientFrame, bytes, partsPerFrameMax);
   },
   encodeServerFrame(frame) {
-    return encodeWith(writeServerFrame, frame);
+    return encodeFrame(writeServerFrame, frame);
   },
   decodeServerFrame(bytes) {
     return decodeWith(readServerFrame, bytes, Number.POSITIVE_INFINITY);

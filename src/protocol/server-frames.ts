@@ -48,6 +48,7 @@ import {
 import type { FutureMessage } from './future-messages.ts';
 import { limits } from './futures.ts';
 import type { Change, Future } from './futures.ts';
+import { streamPacketFromMessage } from './stream-messages.ts';
 import type { messages } from './messages.ts';
 import { isRequestId, shown } from './request-checks.ts';
 import { waitsPageFromMessage, waitsPageToMessage } from './wait-messages.ts';
@@ -69,7 +70,8 @@ export function assertNotEmpty(frame: ServerFrame): void {
     pushes.length > 0 ||
     goaway !== undefined ||
     revision !== undefined ||
-    authExpiring !== undefined;
+    authExpiring !== undefined ||
+    (frame.streams?.length ?? 0) > 0;
   assert(something, 'The server tried to send a frame that is empty');
 }
 
@@ -209,7 +211,9 @@ export function serverFrameFromMessage(message: ServerFrameMessage): ReceivedSer
   const pushes = (message.pushes ?? []).flatMap(pushesFromMessage);
   const revision = incomingOptional(message.revision, 'revision');
   const { welcome, goaway, authExpiring } = message;
+  const streams = (message.streams ?? []).map(streamPacketFromMessage);
   const something =
+    streams.length > 0 ||
     given(welcome) ||
     answers.length > 0 ||
     pushes.length > 0 ||
@@ -220,6 +224,7 @@ export function serverFrameFromMessage(message: ServerFrameMessage): ReceivedSer
   return {
     answers: answeredOnce(answers),
     pushes,
+    ...(streams.length === 0 ? undefined : { streams }),
     ...(!given(welcome) ? undefined : { welcome: welcomeFromMessage(welcome) }),
     ...(!given(goaway) ? undefined : { goaway: goawayFromMessage(goaway) }),
     ...(revision === undefined ? undefined : { revision }),

@@ -34,6 +34,9 @@ export type ReadingClient = Pick<
   | 'awaitMany'
   | 'subscribe'
   | 'openPackage'
+  | 'openStream'
+  | 'acceptStreams'
+  | 'callerKey'
   | 'isResolvedSealed'
 > & {
   /** Seals the value, and leaves the write to `write`. */

@@ -60,6 +60,8 @@ const start = (network: PeerNetwork, id: number, accept = letsIn): Started => {
     disconnected: () => undefined,
     ended: (peer) => gone.push(peer),
     snapshotPart: () => Promise.resolve(),
+    streamPacket: () => undefined,
+    streamsLost: () => undefined,
   };
   const transport = network.transport({
     ...memberOf(id),

@@ -23,6 +23,7 @@ import {
   type Message,
   type Term,
 } from '../../src/store/raft/index.ts';
+import type { RoutedPacket } from '../../src/protocol/index.ts';
 import type { Life, VirtualTime } from './clock.ts';
 import type { Random } from './random.ts';
 import type { Counts } from './statistics.ts';
@@ -89,6 +90,17 @@ interface Link {
   breaking: boolean;
 }
 
+/** The links for streams between two processes. Both directions end together. */
+interface StreamLinks {
+  readonly ends: readonly [Endpoint, Endpoint];
+  /** The processes that know of the end. */
+  readonly closedAt: Set<Endpoint>;
+  /** By receiver. */
+  readonly lastArrivalMs: Map<Endpoint, number>;
+  /** A packet was lost, so no later one arrives. */
+  isBroken: boolean;
+}
+
 /** How many batches a link holds while the network is cut. It refuses more, as a full buffer would. */
 const heldMax = 200;
 /** A link that makes no progress is given up after one to two times this. */
@@ -143,6 +155,8 @@ export class PeerNetwork {
   readonly conditions: NetworkConditions;
   readonly #endpoints = new Map<number, Endpoint>();
   readonly #links = new Map<number, Link>();
+  /** By the process that uses them, and its peer. */
+  readonly #streamLinks = new WeakMap<Endpoint, Map<number, StreamLinks>>();
   readonly #atAddress = new Map<string, Endpoint>();
   /** Addresses whose machines are down, so that not even a refusal comes back. */
   readonly #dark = new Set<string>();
@@ -444,6 +458,14 @@ export class PeerNetwork {
       send: (to: MemberId, batch: PeerBatch): boolean => life.alive && this.#send(self, to, batch),
       sendSnapshot: (to: MemberId, term: Term, source: SnapshotSource) =>
         this.#sendSnapshot(self, life, to, term, source),
+      sendStream: (to, packet) =>
+        life.alive && endpoint !== undefined && this.#sendStream(endpoint, to, packet),
+      closeStreams: (peer) => {
+        const links = endpoint && this.#streamLinksOf(endpoint).get(peer);
+        if (endpoint === undefined || links === undefined) return;
+        this.#closeStreams(endpoint, peer, links);
+        this.#breakStreams(links, this.#latencyMs());
+      },
       close: (): Promise<void> => {
         this.gone(self, false);
         return Promise.resolve();
@@ -559,6 +581,68 @@ export class PeerNetwork {
         });
       });
     });
+  }
+
+  #streamLinksOf(endpoint: Endpoint): Map<number, StreamLinks> {
+    const links = this.#streamLinks.get(endpoint) ?? new Map<number, StreamLinks>();
+    this.#streamLinks.set(endpoint, links);
+    return links;
+  }
+
+  #sendStream(sender: Endpoint, to: number, packet: RoutedPacket): boolean {
+    const links = this.#streamLinksOf(sender).get(to) ?? this.#openStreams(sender, to);
+    const receiver = links?.ends.find((end) => end !== sender);
+    if (links === undefined || receiver === undefined) return false;
+    if (this.isBlocked(sender.id, to) || !receiver.life.alive) this.#breakStreams(links, stallMs);
+    const atMs = Math.max(this.#time.nowMs + this.#latencyMs(), links.lastArrivalMs.get(receiver) ?? 0);
+    links.lastArrivalMs.set(receiver, atMs);
+    if (links.isBroken) return true;
+    this.#time.at(atMs, receiver.life, 'input', () => {
+      if (!links.closedAt.has(receiver)) receiver.events.streamPacket(asMemberId(sender.id), packet);
+    });
+    return true;
+  }
+
+  #openStreams(sender: Endpoint, to: number): StreamLinks | undefined {
+    const receiver = this.#link(sender.id, to).up?.receiver;
+    if (receiver === undefined) return undefined;
+    const links: StreamLinks = {
+      ends: [sender, receiver],
+      closedAt: new Set(),
+      lastArrivalMs: new Map(),
+      isBroken: false,
+    };
+    this.#streamLinksOf(sender).set(to, links);
+    // A receiver that still has older links gives them up, as when a real link replaces another.
+    this.#time.after(1, receiver.life, 'input', () => {
+      const older = this.#streamLinksOf(receiver).get(sender.id);
+      if (older !== undefined) {
+        this.#breakStreams(older, 1);
+        this.#reportStreamsLost(receiver, older);
+      }
+      if (!links.closedAt.has(receiver)) this.#streamLinksOf(receiver).set(sender.id, links);
+    });
+    return links;
+  }
+
+  /** Both processes notice after this time. */
+  #breakStreams(links: StreamLinks, afterMs: number): void {
+    if (links.isBroken) return;
+    links.isBroken = true;
+    for (const end of links.ends)
+      this.#time.after(afterMs, end.life, 'input', () => this.#reportStreamsLost(end, links));
+  }
+
+  #reportStreamsLost(end: Endpoint, links: StreamLinks): void {
+    const peer = links.ends.find((other) => other !== end)?.id ?? 0;
+    const wasInUse = this.#streamLinksOf(end).get(peer) === links;
+    this.#closeStreams(end, peer, links);
+    if (wasInUse) end.events.streamsLost(asMemberId(peer));
+  }
+
+  #closeStreams(end: Endpoint, peer: number, links: StreamLinks): void {
+    links.closedAt.add(end);
+    if (this.#streamLinksOf(end).get(peer) === links) this.#streamLinksOf(end).delete(peer);
   }
 
   async #sendSnapshot(

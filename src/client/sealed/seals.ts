@@ -54,6 +54,12 @@ export class Seals {
     return this.#own() !== undefined;
   }
 
+  /** The private half of this client's caller key. Undefined without a certificate. */
+  get callerSecret(): Uint8Array | undefined {
+    const own = this.#own();
+    return own && createHmac('sha256', own.secret).update('caller key of streams').digest();
+  }
+
   /** The same future with its value as it was before it was sealed. If that is not possible, `sealed.problem` says why. */
   async open(future: Future): Promise<Future> {
     const { key, generation, value, producer } = future;

@@ -1,4 +1,5 @@
 /** What every operation is given. */
+import type { Stream, StreamRequest } from '../../client/index.ts';
 import type { Change, Future, Operation, WaitsPage, WriteResult } from '../../protocol/index.ts';
 import type { PlanSource } from './plans/plan-source.ts';
 
@@ -46,6 +47,9 @@ export interface StoreClient extends StoreReader {
   clock?(options: RequestOptions): Promise<number>;
   /** Encrypts for the certificates of these nodes. A relay does not offer it. */
   sealPackage?(content: Uint8Array, nodes: readonly string[], options: RequestOptions): Promise<Uint8Array>;
+  openStream?(request: StreamRequest): Promise<Stream>;
+  /** Undefined through a relay that is too old for streams. */
+  callerKey?(): Promise<string | undefined>;
   /** Only a relay has it. */
   identify?(): Promise<string | undefined>;
 }

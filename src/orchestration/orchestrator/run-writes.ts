@@ -47,7 +47,7 @@ const resolve = (key: string, value: Uint8Array, preconditions: Preconditions = 
 /** `resultKey` is that of the run's result. */
 export const writesOf = (
   resultKey: string,
-  { run: { plan }, id }: Pick<RunFacts, 'run' | 'id'>,
+  { run: { plan }, id, callerKey }: Pick<RunFacts, 'run' | 'id' | 'callerKey'>,
   { orders, turns, end, result }: Decision,
 ): readonly RunWrite[] => {
   const texts = new Map<Order, Uint8Array>();
@@ -61,7 +61,7 @@ export const writesOf = (
   );
   const given = ({ key, order, windowEndMs }: GivenOrder): Operation =>
     resolveTo(key, textOf(order), {
-      contentType: orderContentType(windowEndMs),
+      contentType: orderContentType(windowEndMs, callerKey),
       preconditions: { ifAbsent: true },
     });
   const ordered = orders.filter(({ turn }) => turn === undefined).map(given);

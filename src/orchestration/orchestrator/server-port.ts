@@ -72,7 +72,10 @@ export type ServerEvent =
   /** A subscription has ended. */
   | { readonly kind: 'ended'; readonly connection: number; readonly failure: Failure }
   /** These concern only connections of agents. */
-  | { readonly kind: 'progress' | 'ticket_keys' | 'sessions_opened' | 'session_detached' | 'names_wanted' };
+  | {
+      readonly kind:
+        'progress' | 'ticket_keys' | 'sessions_opened' | 'session_detached' | 'names_wanted' | 'stream';
+    };
 
 export interface Leadership {
   /** Set if the server leads. `olderMember`: a member that runs an older version, and what to do about it. */

@@ -1,6 +1,7 @@
 /** The write that starts a run. Operations and the orchestrator's schedules both use it. */
 import { resolveTo, type Operation } from '../../protocol/index.ts';
 import { planRunKey } from '../../protocol/keys/index.ts';
+import { withCallerKey } from './caller-key.ts';
 import type { PlanRun } from './plan.ts';
 import { writePlanRun } from './records/plans.ts';
 import { recordContentType } from './records/orders.ts';
@@ -11,12 +12,13 @@ export interface RunStart {
   readonly atMs: number;
   /** No node starts later than this after `atMs`. */
   readonly windowMs?: number | undefined;
+  readonly callerKey?: string | undefined;
 }
 
 /** Fails with PRECONDITION_FAILED if the run exists, so no run is started twice. Throws if the run is too large for the store. */
-export const startRunWrite = (run: PlanRun, { id, atMs, windowMs }: RunStart): Operation =>
+export const startRunWrite = (run: PlanRun, { id, atMs, windowMs, callerKey }: RunStart): Operation =>
   resolveTo(
     planRunKey(run.plan.name, id),
     writePlanRun(windowMs === undefined ? run : { ...run, untilMs: atMs + windowMs }),
-    { contentType: recordContentType, preconditions: { ifAbsent: true } },
+    { contentType: withCallerKey(recordContentType, callerKey), preconditions: { ifAbsent: true } },
   );

@@ -14,6 +14,7 @@ import type { Results } from './results.ts';
 import type { Runners } from './runner-processes.ts';
 import type { SeenOrders } from './seen-orders.ts';
 import type { OrderSettings } from './settings.ts';
+import type { StreamEndpoint } from './stream-endpoint.ts';
 import type { Updates, Versions } from './updates.ts';
 
 export interface NodeOptions {
@@ -66,6 +67,7 @@ export interface OrderParts extends Omit<OrdersOptions, 'strangers'> {
   readonly directories: OrderDirectories;
   readonly results: Results;
   readonly outputs: Outputs;
+  readonly streams: StreamEndpoint;
   readonly updates: Updates;
   readonly catalogs: NodeCatalogs;
   readonly puppet: Pick<PuppetConfiguration, 'settings'>;

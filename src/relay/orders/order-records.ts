@@ -30,6 +30,7 @@ interface Stored {
   readonly record: OrderRecord;
   /** After this cluster time nobody would begin the order any more, so it can be forgotten. */
   readonly beginByMs: number;
+  readonly callerKey?: string;
 }
 
 const orderPrefix = 'order/';
@@ -41,7 +42,11 @@ export class OrderRecords {
   /** The ids of signed work that was carried out, and until when their signatures are valid. */
   readonly #signed = new Map<string, number>();
 
-  constructor(state: StateDirectory) {
+  readonly #storedKey: (order: string) => string | undefined;
+
+  /** `storedKey`: the caller key of an order, as the store shows it. */
+  constructor(state: StateDirectory, storedKey: (order: string) => string | undefined) {
+    this.#storedKey = storedKey;
     this.#state = state;
   }
 
@@ -60,6 +65,11 @@ export class OrderRecords {
     return this.#orders.get(key)?.beginByMs ?? 0;
   }
 
+  /** The one that the order had when it was claimed. */
+  callerKey(key: string): string | undefined {
+    return this.#orders.get(key)?.callerKey;
+  }
+
   /** Those that are not done, in the order of their keys. */
   get open(): readonly (readonly [key: string, record: OrderRecord])[] {
     return [...this.#orders].flatMap(([key, { record }]) =>
@@ -76,7 +86,8 @@ export class OrderRecords {
       record.phase !== 'claimed' || (before ?? 'claimed') === 'claimed',
       `${key} would be claimed, but its record is ${before}`,
     );
-    const stored = { record, beginByMs };
+    const callerKey = before === undefined ? this.#storedKey(key) : this.callerKey(key);
+    const stored = { record, beginByMs, ...(callerKey !== undefined && { callerKey }) };
     this.#orders.set(key, stored);
     this.#state.put(orderPrefix + key, stored);
   }

@@ -21,6 +21,7 @@ import { Outputs } from './outputs.ts';
 import { PuppetConfiguration } from './puppet-settings.ts';
 import { Results } from './results.ts';
 import { SeenOrders } from './seen-orders.ts';
+import { StreamEndpoint } from './stream-endpoint.ts';
 import { Updates } from './updates.ts';
 import { VersionTrial } from './version-trial.ts';
 
@@ -44,6 +45,8 @@ export class Orders {
     const strangers = options.strangers();
     const trial = new VersionTrial(options, stopping);
     this.#wasDenied = missingRuleLog(options.logger);
+    const records: OrderRecords = new OrderRecords(state, (order) => streams.storedKey(order));
+    const streams = new StreamEndpoint((order) => records.callerKey(order));
     this.#relay = {
       ...options,
       strangers,
@@ -52,7 +55,8 @@ export class Orders {
       stopping,
       seen: new SeenOrders(),
       changed: new Bell(),
-      records: new OrderRecords(state),
+      records,
+      streams,
       directories: new OrderDirectories(state.directory, host),
       results: new Results({
         queue,
@@ -82,6 +86,7 @@ export class Orders {
     await this.#relay.records.load();
     await this.#reporter.load();
     const intake = new OrderIntake(this.#relay);
+    this.#relay.streams.start(this.#relay.uplink, this.#stopping.signal);
     this.#running = Promise.all([
       this.#again(() => this.#reporter.keepNodeRecord()),
       this.#again(() => this.#reporter.keepCertificate()),
@@ -133,6 +138,7 @@ export class Orders {
     const orders = ordersOfNodePattern(nodeOf(principal));
     for await (const event of this.#relay.uplink.client.subscribe(orders, { signal })) {
       if (this.#relay.outputs.take(event) || this.#questions.take(event)) continue;
+      this.#relay.streams.take(event);
       this.#relay.seen.take(event);
       this.#relay.changed.ring();
     }

@@ -219,6 +219,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
         case 'names_wanted':
           notices.push({ kind: 'named', question: event.question, agents: this.#namesOf(event.connections) });
           break;
+        case 'stream':
         case 'answer':
         case 'push':
         case 'ended': {

@@ -112,6 +112,12 @@ export const gatewayLimits = {
   /** For one principal, over all of its connections. A page has 256 KiB, or one large value. */
   listPagesPerPrincipalMax: 64,
   subscriptionsMax: limits.subscriptionsPerConnectionMax,
+  /** The streams that one connection may have opened. */
+  streamsOpenedMax: 1024,
+  /** The private streams that one relay may have accepted, and the same number of others. */
+  streamsAcceptedMax: 128,
+  /** The windows of a connection's streams shrink as their sum approaches this. */
+  streamBytesPerConnection: 16 * 1024 * 1024,
   /** For one connection. Further lines are only counted, so that nobody can fill the disk with forbidden requests. */
   auditLinesPerSecondMax: 20,
   /** For all refused connections of a gateway, for the same reason. */

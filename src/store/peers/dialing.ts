@@ -1,4 +1,4 @@
-/** How this server opens a link to a peer, for messages or for a snapshot. */
+/** How this server opens a link to a peer, for messages, a snapshot or streams. */
 import { connect } from 'node:tls';
 import type { TLSSocket } from 'node:tls';
 import { FuturestoreError } from '../../protocol/index.ts';
@@ -8,11 +8,13 @@ import { encodeFrame } from './peer-codec.ts';
 import type { PeerAddress } from './types.ts';
 import { agreedVersion, peerProtocolVersion, peerProtocolVersionLeast } from './versions.ts';
 
+export type LinkPurpose = 'messages' | 'snapshot' | 'streams';
+
 /**
  * Connects to the peer, and says hello as soon as the peer has proved its name. Throws CONFIGURATION_INVALID if the peer's
  * address is not host:port.
  */
-export const dial = (options: LinkOptions, peer: PeerAddress, bulk: boolean): TLSSocket => {
+export const dial = (options: LinkOptions, peer: PeerAddress, purpose: LinkPurpose): TLSSocket => {
   const { host, port } = parseAddress(peer.address);
   const socket = connect({
     ...tlsOptions(options),
@@ -45,7 +47,8 @@ export const dial = (options: LinkOptions, peer: PeerAddress, bulk: boolean): TL
       incarnation,
       diskId,
       version,
-      bulk,
+      bulk: purpose === 'snapshot',
+      ...(purpose === 'streams' && { streams: true as const }),
       address,
       lineage,
     };

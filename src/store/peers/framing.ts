@@ -13,6 +13,8 @@ export const frameBytesMax = 16 * 1024 * 1024;
  */
 export class FrameAssembler {
   #limit: number;
+  /** Frames that are dropped at once need another source: the garbage of lasting memory is collected late. */
+  allocate: (length: number) => Buffer = lastingBytes;
   #chunk: Buffer | undefined;
   #at = 0;
   readonly #header = Buffer.alloc(lengthBytes);
@@ -56,7 +58,7 @@ export class FrameAssembler {
           `A frame of ${length} bytes exceeds the limit of ${this.#limit}.`,
         );
       }
-      this.#frame = lastingBytes(length);
+      this.#frame = this.allocate(length);
       this.#frameBytes = 0;
     }
     const frame = this.#frame;

@@ -31,6 +31,7 @@ export class IncomingLink {
   #peer: PeerAddress | undefined;
   /** The peer was refused: everything else that it sends is ignored. */
   #refused = false;
+  #confirmedAtMs = 0;
 
   constructor(
     options: LinkOptions,
@@ -65,6 +66,10 @@ export class IncomingLink {
 
   get bulk(): boolean {
     return this.#hello?.bulk ?? false;
+  }
+
+  get carriesStreams(): boolean {
+    return this.#hello?.streams === true;
   }
 
   /** undefined until the peer has been let in. */
@@ -125,12 +130,16 @@ export class IncomingLink {
     this.#hello = hello;
     this.#peer = peer;
     this.#frames.limit = frameBytesMax;
+    if (this.carriesStreams) this.#frames.allocate = (length) => Buffer.allocUnsafe(length);
     this.#owner.accepted(this, peer);
     this.#socket.write(encodeFrame({ kind: 'empty' }));
   }
 
   #received(frame: PeerFrame, { incarnation }: PeerHello, peer: PeerAddress): void {
-    if (frame.kind === 'batch') {
+    if (frame.kind === 'stream' && this.carriesStreams) {
+      this.#confirmProgress();
+      this.#events.streamPacket(peer.id, frame.packet);
+    } else if (frame.kind === 'batch' && !this.carriesStreams) {
       this.#checkSender(frame.batch, peer);
       this.#events.received(peer.id, incarnation, frame.batch);
     } else if (frame.kind === 'empty') {
@@ -140,6 +149,14 @@ export class IncomingLink {
     } else {
       throw protocolError(`unexpected frame of kind ${frame.kind}`);
     }
+  }
+
+  /** On a slow link, a ping can wait behind records for longer than its sender would. So it is answered in advance. */
+  #confirmProgress(): void {
+    const nowMs = performance.now();
+    if (nowMs - this.#confirmedAtMs < this.#times.pingEvery / 2) return;
+    this.#confirmedAtMs = nowMs;
+    this.#socket.write(encodeFrame({ kind: 'empty' }));
   }
 
   /** A peer may only send its own messages, and only to this server. */

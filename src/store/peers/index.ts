@@ -12,7 +12,7 @@
  * - Every received message is well-formed, and comes from the member that it names.
  * - A slow, silent, dead or hostile peer uses bounded memory, and is redialled.
  * - A peer receives only the fields that its protocol version knows.
- * - A snapshot has its own link, so it never delays other messages.
+ * - Snapshots and streams have their own links, so they never delay other messages.
  */
 export { createTlsTransport } from './tls-transport.ts';
 export type { TlsTransport } from './tls-transport.ts';
@@ -28,6 +28,7 @@ export {
   peerProtocolVersion,
   peerProtocolVersionLeast,
   policyChecksSince,
+  streamsSince,
   waitsSince,
 } from './versions.ts';
 export * from './types.ts';

@@ -1,5 +1,6 @@
 import type { TLSSocket } from 'node:tls';
 import { dial, isRefusal } from './dialing.ts';
+import type { LinkPurpose } from './dialing.ts';
 import { FrameAssembler, helloBytesMax } from './framing.ts';
 import { silentLogger } from './options.ts';
 import type { PeerTimes, LinkOptions } from './options.ts';
@@ -23,6 +24,8 @@ import {
  */
 const bufferBytesMax = 64 * 1024 * 1024;
 
+type LinkEvents = Pick<PeerEvents, 'connected' | 'refused' | 'disconnected' | 'ended'>;
+
 /**
  * The link on which this server speaks to one peer. It is reopened for as long as the peer is a member:
  * waiting → (backoff) → connecting → (the peer accepts the hello) → up → (any error) → waiting.
@@ -31,7 +34,8 @@ export class OutgoingLink {
   readonly #options: LinkOptions;
   readonly #times: PeerTimes;
   #peer: PeerAddress;
-  readonly #events: PeerEvents;
+  readonly #events: LinkEvents;
+  readonly #purpose: LinkPurpose;
   /** Whether the peer has an open link to this server. */
   readonly #isHeard: () => boolean;
   #socket: TLSSocket | undefined;
@@ -62,9 +66,11 @@ export class OutgoingLink {
     options: LinkOptions,
     times: PeerTimes,
     peer: PeerAddress,
-    events: PeerEvents,
+    events: LinkEvents,
     isHeard: () => boolean,
+    purpose: LinkPurpose = 'messages',
   ) {
+    this.#purpose = purpose;
     this.#options = options;
     this.#times = times;
     this.#peer = peer;
@@ -108,6 +114,14 @@ export class OutgoingLink {
     if (!this.#hasPinged) this.#ping(socket);
     // Raft's messages leave at once: the peer waits for them, and this server is about to write to its own disk.
     if (batch.raft.length > 0) this.#uncork(socket);
+    return true;
+  }
+
+  /** Sends an encoded frame, unless more than `bufferedBytesMax` are unsent. */
+  write(frame: Buffer, bufferedBytesMax: number): boolean {
+    if (!this.#up || this.#socket === undefined || this.#socket.writableLength > bufferedBytesMax)
+      return false;
+    this.#socket.write(frame);
     return true;
   }
 
@@ -158,7 +172,7 @@ export class OutgoingLink {
     this.#attempts += 1;
     let socket: TLSSocket;
     try {
-      socket = dial(this.#options, this.#peer, false);
+      socket = dial(this.#options, this.#peer, this.#purpose);
     } catch (error) {
       this.#report(error instanceof Error ? error.message : String(error));
       this.#connectLater();
@@ -219,7 +233,8 @@ export class OutgoingLink {
     this.#reported = '';
     const { logger = silentLogger } = this.#options;
     const { id, name } = this.#peer;
-    logger.info({ peer: id, name, version: this.#version }, 'connected to a peer');
+    if (this.#purpose === 'messages')
+      logger.info({ peer: id, name, version: this.#version }, 'connected to a peer');
     this.#events.connected(id, this.#version);
   }
 
@@ -243,7 +258,8 @@ export class OutgoingLink {
   }
 
   #pong(): void {
-    if (this.#isPingOpen) this.#options.roundTrip?.(this.#peer.id, performance.now() - this.#pingedAt);
+    if (this.#isPingOpen && this.#purpose === 'messages')
+      this.#options.roundTrip?.(this.#peer.id, performance.now() - this.#pingedAt);
     this.#isPingOpen = false;
     this.#silentRounds = 0;
   }

@@ -5,7 +5,17 @@
  */
 import assert from 'node:assert/strict';
 import { Writer } from 'protobufjs/minimal.js';
-import { FuturestoreError, isPeersAddress, messages, StrictReader } from '../../protocol/index.ts';
+import {
+  encodeSized,
+  FuturestoreError,
+  isPeersAddress,
+  messages,
+  packetBytes,
+  streamPacketFromMessage,
+  streamPacketToMessage,
+  StrictReader,
+} from '../../protocol/index.ts';
+import type { RoutedPacket } from '../../protocol/index.ts';
 import { asMemberId, asTerm } from '../raft/index.ts';
 import type { MemberId, Message, SnapshotPoint } from '../raft/index.ts';
 import { snapshotPointFromMessage, snapshotPointToMessage } from '../disk/index.ts';
@@ -54,6 +64,8 @@ export interface PeerHello {
   readonly version: number;
   /** The link carries one snapshot and nothing else. */
   readonly bulk: boolean;
+  /** The link carries stream packets and nothing else. */
+  readonly streams?: true;
   readonly status: PeerLogStatus;
   /** Where peers reach the sender: 'host:port'. */
   readonly address: string;
@@ -65,6 +77,7 @@ export type PeerFrame =
   | { readonly kind: 'hello'; readonly hello: PeerHello }
   | { readonly kind: 'batch'; readonly batch: PeerBatch }
   | { readonly kind: 'chunk'; readonly stream: SnapshotStreamPart }
+  | { readonly kind: 'stream'; readonly packet: RoutedPacket }
   | { readonly kind: 'snapshot_refused'; readonly point: SnapshotPoint; readonly reason: string }
   | {
       readonly kind: 'hello_refused';
@@ -150,6 +163,8 @@ const frameToMessage = (frame: PeerFrame): FrameProperties => {
       const { term, point, part } = frame.stream;
       return { chunk: { term, point: snapshotPointToMessage(point), ...part } };
     }
+    case 'stream':
+      return { stream: streamPacketToMessage(frame.packet) };
     case 'snapshot_refused': {
       const reason = frame.reason.slice(0, reasonLengthMax);
       return { refused: { point: snapshotPointToMessage(frame.point), reason } };
@@ -169,8 +184,12 @@ const frameToMessage = (frame: PeerFrame): FrameProperties => {
 
 /** The frame with its length in front, ready for the stream. */
 export const encodeFrame = (frame: PeerFrame): Buffer => {
-  const writer = messages.peer.PeerFrame.encode(frameToMessage(frame), Writer.create().fixed32(0));
-  const bytes = writer.finish();
+  const write = (writer: Writer): Writer =>
+    messages.peer.PeerFrame.encode(frameToMessage(frame), writer.fixed32(0));
+  const bytes =
+    frame.kind === 'stream'
+      ? encodeSized(write, frame, packetBytes(frame.packet))
+      : write(Writer.create()).finish();
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const length = buffer.length - lengthBytes;
   assert(
@@ -277,6 +296,7 @@ const helloFromMessage = (message: messages.peer.PeerHello): PeerHello => {
     diskId: new Uint8Array(diskId),
     version: asWhole(message.version),
     bulk: message.bulk,
+    ...(message.streams && { streams: true }),
     status: {
       term: asWhole(message.term),
       lastIndex: asWhole(message.lastIndex),
@@ -354,12 +374,19 @@ const batchFromMessage = ({
   ...(policyAnswer && { policyAnswer: policyAnswerFromMessage(policyAnswer) }),
 });
 
+const routedFromMessage = (message: messages.agent.StreamPacket): RoutedPacket => {
+  const packet = streamPacketFromMessage(message);
+  if ('stream' in packet) return packet;
+  throw new RangeError(`servers do not pass on a ${packet.kind}`);
+};
+
 const frameFromMessage = (message: Received): PeerFrame => {
   const { hello, chunk, refused, helloRefused } = message;
   const found: PeerFrame[] = [];
   if (hello) found.push({ kind: 'hello', hello: helloFromMessage(hello) });
   if (hasBatch(message)) found.push({ kind: 'batch', batch: batchFromMessage(message) });
   if (chunk) found.push({ kind: 'chunk', stream: chunkFromMessage(chunk) });
+  if (message.stream) found.push({ kind: 'stream', packet: routedFromMessage(message.stream) });
   if (refused) {
     const reason = text('a reason', refused.reason);
     found.push({ kind: 'snapshot_refused', point: snapshotPointFromMessage(refused.point), reason });

@@ -34,7 +34,7 @@ export class SnapshotSender {
     this.peer = peer;
     this.#source = source;
     this.#term = term;
-    this.#socket = dial(options, peer, true);
+    this.#socket = dial(options, peer, 'snapshot');
     this.#stall = this.#stallAfter(times.helloMax);
     const frames = new FrameAssembler(helloBytesMax);
     this.#socket.on('data', (chunk: Buffer) => {
@@ -91,6 +91,7 @@ export class SnapshotSender {
       case 'hello':
       case 'batch':
       case 'chunk':
+      case 'stream':
         return this.fail(`the receiver sent a frame of kind ${frame.kind}`);
       default: {
         const unknown: never = frame;

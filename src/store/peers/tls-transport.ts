@@ -5,6 +5,7 @@ import { createServer } from 'node:tls';
 import type { Server, TLSSocket } from 'node:tls';
 import { LogBudget, UnidentifiedSockets } from '../../lib/admission/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
+import type { RoutedPacket } from '../../protocol/index.ts';
 import type { MemberId, Term } from '../raft/index.ts';
 import { admissionOf, renewedRefusalOf } from './admission.ts';
 import { withDateAdvice } from './certificate-dates.ts';
@@ -14,6 +15,7 @@ import { checkedOptions, commonNameOf, defaultTimes, silentLogger, tlsOptions } 
 import type { PeerLogger, PeerCertificates, PeerTimes, LinkOptions, TlsTransportOptions } from './options.ts';
 import { OutgoingLink } from './outgoing-link.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
+import { StreamLink } from './stream-link.ts';
 import type { PeerAddress, PeerBatch, PeerEvents, PeerTransport, SnapshotSource } from './types.ts';
 
 /** The most sockets that have not proved yet that they belong to a peer. All peers may connect at the same time. */
@@ -42,6 +44,8 @@ class TlsPeerTransport implements TlsTransport {
   readonly #outgoing = new Map<MemberId, OutgoingLink>();
   readonly #incoming = new Set<IncomingLink>();
   readonly #senders = new Set<SnapshotSender>();
+  readonly #streamsOut = new Map<MemberId, StreamLink>();
+  readonly #streamsIn = new Map<MemberId, IncomingLink>();
   readonly #server: Server;
   /** Every accepted socket that is still open. */
   readonly #sockets = new Set<Socket>();
@@ -150,7 +154,8 @@ class TlsPeerTransport implements TlsTransport {
    * late.
    */
   #isHeard(id: MemberId): boolean {
-    for (const link of this.#incoming) if (link.peer?.id === id && !link.bulk) return true;
+    for (const link of this.#incoming)
+      if (link.peer?.id === id && !link.bulk && !link.carriesStreams) return true;
     return false;
   }
 
@@ -189,9 +194,32 @@ class TlsPeerTransport implements TlsTransport {
     }
   }
 
+  sendStream(to: MemberId, packet: RoutedPacket): boolean {
+    const peer = this.#members.get(to);
+    if (peer === undefined || this.#closed) return false;
+    const link =
+      this.#streamsOut.get(to) ??
+      new StreamLink(this.#options, this.#times, peer, () => this.#streamsLost(to));
+    this.#streamsOut.set(to, link);
+    return link.send(packet);
+  }
+
+  closeStreams(peer: MemberId): void {
+    for (const links of [this.#streamsOut, this.#streamsIn]) {
+      links.get(peer)?.close();
+      links.delete(peer);
+    }
+  }
+
+  #streamsLost(peer: MemberId): void {
+    this.closeStreams(peer);
+    if (!this.#closed) this.#events?.streamsLost(peer);
+  }
+
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
+    for (const link of this.#streamsOut.values()) link.close();
     for (const link of this.#outgoing.values()) link.close();
     for (const sender of this.#senders) sender.fail('this server is stopping');
     for (const link of this.#incoming) link.close();
@@ -240,6 +268,7 @@ class TlsPeerTransport implements TlsTransport {
       },
       closed: (closed) => {
         this.#incoming.delete(closed);
+        if (closed.peer && this.#streamsIn.get(closed.peer.id) === closed) this.#streamsLost(closed.peer.id);
       },
       warn: (fields, message) => {
         if (known) this.#logger.warn({ name, ...fields }, message);
@@ -258,8 +287,14 @@ class TlsPeerTransport implements TlsTransport {
 
   /** Keeps only the newest link of each kind: a peer opens a new one only if it has none. */
   #accepted(accepted: IncomingLink, { id }: PeerAddress): void {
+    if (accepted.carriesStreams) {
+      if (this.#streamsIn.has(id)) this.#streamsLost(id);
+      this.#streamsIn.set(id, accepted);
+      return;
+    }
     this.#outgoing.get(id)?.nudge();
     for (const link of this.#incoming) {
+      if (link.carriesStreams) continue;
       if (link !== accepted && link.peer?.id === id && link.bulk === accepted.bulk) link.close();
     }
   }

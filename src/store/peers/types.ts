@@ -1,6 +1,6 @@
 /** The messages between servers, and the transport interface that carries them. */
 import type { MemberId, Message, SnapshotPoint, Term } from '../raft/index.ts';
-import type { OpenAwait } from '../../protocol/index.ts';
+import type { OpenAwait, RoutedPacket } from '../../protocol/index.ts';
 import type { SnapshotPart } from '../disk/index.ts';
 
 export interface PeerStatus {
@@ -194,6 +194,9 @@ export interface PeerEvents {
   ended(peer: MemberId): void;
   /** One part of a snapshot. The next part is read when the promise resolves. If it rejects, the snapshot is refused. */
   snapshotPart(from: MemberId, stream: SnapshotStreamPart): Promise<void>;
+  streamPacket(from: MemberId, packet: RoutedPacket): void;
+  /** Stream packets from or to the peer may have been lost. No later ones arrive before this call. */
+  streamsLost(peer: MemberId): void;
 }
 
 /** Carries batches and snapshots to the peers: over TLS in production, in memory in tests and in the simulation. */
@@ -212,6 +215,10 @@ export interface PeerTransport {
    * receiver has taken the last part. Rejects if the link breaks or the receiver refuses the snapshot.
    */
   sendSnapshot(to: MemberId, term: Term, source: SnapshotSource): Promise<void>;
+  /** Sends on a link that is only for streams. The peer must have version `streamsSince`. Returns false if the packet was dropped. */
+  sendStream(to: MemberId, packet: RoutedPacket): boolean;
+  /** Closes the links for streams in both directions, so that the peer gets `streamsLost`. */
+  closeStreams(peer: MemberId): void;
   close(): Promise<void>;
 }
 

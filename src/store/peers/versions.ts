@@ -41,6 +41,9 @@ export const policyChecksSince = 9;
 /** From this version on, a server's status has the time of its newest backup. */
 export const backupsSince = 9;
 
+/** From this version on, a server passes streams on. */
+export const streamsSince = 10;
+
 const prefix = 'futurestore-peer/';
 
 /** The names that are offered in the TLS handshake, the newest first. */

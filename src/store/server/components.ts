@@ -28,6 +28,7 @@ import { SelfDescription } from './members/self-description.ts';
 import { SnapshotViews } from './state/snapshot-views.ts';
 import { Snapshots } from './state/snapshots.ts';
 import { PeerStatuses } from './members/peer-statuses.ts';
+import { StreamRouter } from './stream-router.ts';
 import { WaitsRequests } from './requests/waits-requests.ts';
 
 /** An election that succeeds at the first or second attempt is over after this many timeouts. */
@@ -80,6 +81,7 @@ export class Components {
   readonly gateways: Gateways;
   readonly rivals: RivalSessions;
   readonly snapshots: Snapshots;
+  readonly streams: StreamRouter;
 
   constructor(options: ServerOptions, given: ServerParts, loop: Loop) {
     this.#options = options;
@@ -131,7 +133,9 @@ export class Components {
     this.policyChecks = this.#policyChecks();
     this.views = this.#snapshotViews();
     this.outdated = this.#outdatedDisk();
+    this.streams = this.#streamRouter();
     this.description = new SelfDescription({
+      streams: this.streams,
       options,
       raft: given.raft,
       store: () => this.state.store,
@@ -272,6 +276,19 @@ export class Components {
     });
   }
 
+  #streamRouter(): StreamRouter {
+    return new StreamRouter({
+      transport: this.#given.transport,
+      peers: () => this.membership.others,
+      versionOf: (peer) => this.membership.versionOf(peer),
+      tell: (gateway, event) => {
+        this.gateways.tell(gateway, event);
+        this.#loop.schedule();
+      },
+      firstNumber: Math.max(0, this.#options.environment.wallMs()) * 1000,
+    });
+  }
+
   #snapshotViews(): SnapshotViews {
     const { environment, logger, clusterId, electionTimeoutMs } = this.#options;
     const { storage, raft } = this.#given;
@@ -337,6 +354,7 @@ export class Components {
       ownAwaits: this.ownAwaits,
       waits: this.waits,
       views: this.views,
+      streams: this.streams,
       leaderlessSinceMs: this.#loop.leaderlessSinceMs,
       leading: () =>
         this.#loop.soft().role === 'leader'

@@ -72,6 +72,9 @@ export interface ServerStatus extends PeerStatus {
   readonly sessions: number;
   readonly waits: number;
   readonly subscriptions: number;
+  /** The streams that pass through this server, and the bytes of all their records so far. */
+  readonly streams: number;
+  readonly streamedBytes: number;
   /** By how much this server's clock is ahead of those of most servers; negative if it is behind. See `clockDifference`. */
   readonly clockAheadMs: number;
   /** By how much cluster time is ahead of the clocks of most servers; negative if it is behind. 0 except on the leader. */

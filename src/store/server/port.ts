@@ -2,7 +2,14 @@
  * The interface between a server's loop and its gateways. It consists of plain messages in batches, so a gateway can run on
  * another thread. A gateway has decoded, checked and authorised everything that it passes to the server.
  */
-import type { AnswerBody, Failure, RequestOf, RequestWith, SharedChange } from '../../protocol/index.ts';
+import type {
+  AnswerBody,
+  Failure,
+  RequestOf,
+  RequestWith,
+  RoutedPacket,
+  SharedChange,
+} from '../../protocol/index.ts';
 import type { AgentsMove, PolicyTrial } from '../peers/index.ts';
 import type { PolicyDocument, Revocation } from '../../protocol/scopes/index.ts';
 import type { Subject } from '../state/index.ts';
@@ -64,6 +71,9 @@ export type GatewayNotice =
   | { readonly kind: 'progress_wanted'; readonly connections: readonly ConnectionId[] }
   /** The answer to `names_wanted`. Connections that have ended are left out. */
   | { readonly kind: 'named'; readonly question: number; readonly agents: readonly AgentName[] }
+  /** The connection accepts the streams of this node. Undefined: it no longer does. */
+  | { readonly kind: 'listening'; readonly connection: ConnectionId; readonly node: string | undefined }
+  | StreamMessage
   /** The connection is closed, with all its requests and subscriptions. `session` is detached. */
   | { readonly kind: 'closed'; readonly connection: ConnectionId; readonly session: string | undefined };
 
@@ -106,7 +116,15 @@ export type GatewayEvent =
       readonly question: number;
       readonly connections: readonly ConnectionId[];
     }
+  | StreamMessage
   | ConnectionEvent;
+
+/** A packet from or for a connection, with the stream's number on that connection. */
+export interface StreamMessage {
+  readonly kind: 'stream';
+  readonly connection: ConnectionId;
+  readonly packet: RoutedPacket;
+}
 
 /** Who is behind a connection. */
 export interface AgentName {

@@ -317,7 +317,7 @@ export class Server {
   }
 
   #peerEvents(): PeerEvents {
-    const { membership, commands, snapshots, outgoing, description } = this.#parts;
+    const { membership, commands, snapshots, outgoing, description, streams } = this.#parts;
     return {
       received: (from, incarnation, batch) => this.#guard(() => this.#received(from, incarnation, batch)),
       connected: (peer, version) =>
@@ -333,12 +333,15 @@ export class Server {
       refused: (_peer, refusal) => this.#guard(() => membership.refused(refusal)),
       disconnected: (peer) => {
         membership.disconnected(peer);
+        this.#guard(() => streams.peerLost(peer));
         // What was under way is lost. It must not be overtaken by what is sent as soon as there is a link again.
         if (peer === this.#soft.leader) commands.sendAgain();
         this.#input({ kind: 'unreachable', peer });
       },
       ended: (peer) => this.#input({ kind: 'process_ended', peer }),
       snapshotPart: (from: MemberId, stream: SnapshotStreamPart) => snapshots.receive(from, stream),
+      streamPacket: (from, packet) => this.#guard(() => streams.fromPeer(from, packet)),
+      streamsLost: (peer) => this.#guard(() => streams.peerLost(peer)),
     };
   }
 

@@ -40,6 +40,7 @@ export class CancelledRequests {
       case 'sessions_opened':
       case 'session_detached':
       case 'status':
+      case 'stream':
       case 'names_wanted':
       case 'ticket_keys':
         return false;

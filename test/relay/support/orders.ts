@@ -132,7 +132,11 @@ export class Node {
   /** Returns the key of the order. */
   async give(
     work: Work,
-    { windowEndMs, ...order }: Partial<Order> & { readonly windowEndMs?: number } = {},
+    {
+      windowEndMs,
+      callerKey,
+      ...order
+    }: Partial<Order> & { readonly windowEndMs?: number; readonly callerKey?: string } = {},
   ): Promise<string> {
     this.#orders += 1;
     const key = orderKey('web1', 'r1', `step.${this.#orders}`);
@@ -144,7 +148,10 @@ export class Node {
       purpose: 'a test',
       ...order,
     });
-    await this.#client.resolve(key, value, { ifAbsent: true, contentType: orderContentType(windowEndMs) });
+    await this.#client.resolve(key, value, {
+      ifAbsent: true,
+      contentType: orderContentType(windowEndMs, callerKey),
+    });
     return key;
   }
 

@@ -222,6 +222,8 @@ export class Site {
         setMembers: () => undefined,
         send: () => false,
         sendSnapshot: () => Promise.reject(new Error('nobody needs a snapshot')),
+        sendStream: () => false,
+        closeStreams: () => undefined,
         close: () => Promise.resolve(),
       }),
     });

@@ -1,4 +1,5 @@
 /** Transports with real TLS on the loopback interface. Each one records what it receives. */
+import type { RoutedPacket } from '../../../src/protocol/index.ts';
 import { createServer } from 'node:net';
 import { onTestFinished } from 'vitest';
 import { asLogIndex, asMemberId, asTerm } from '../../../src/store/raft/index.ts';
@@ -122,6 +123,19 @@ export class TestPeer implements PeerEvents {
 
   ended(peer: MemberId): void {
     this.gone.push(peer);
+    this.signal.raise();
+  }
+
+  readonly packets: RoutedPacket[] = [];
+  readonly lostStreams: MemberId[] = [];
+
+  streamPacket(_from: MemberId, packet: RoutedPacket): void {
+    this.packets.push(packet);
+    this.signal.raise();
+  }
+
+  streamsLost(peer: MemberId): void {
+    this.lostStreams.push(peer);
     this.signal.raise();
   }
 

@@ -6,6 +6,7 @@ import {
   runIdAt,
   runTitle,
   startRunWrite,
+  usesCallerKey,
   withSelectors,
 } from '../../plans/index.ts';
 import type { KnownNode, Plan, PlanRun, Work, WorkLimits } from '../../plans/index.ts';
@@ -43,9 +44,11 @@ export const launchRun = async (
   if (windowMs !== undefined) checkPositive('windowMs', windowMs);
   refuseUnfitNodes(run.plan, known);
   await beforeStart?.();
+  const hasCaller = run.plan.steps.some(({ work }) => usesCallerKey(work));
+  const callerKey = hasCaller ? await client.callerKey?.() : undefined;
   const atMs = await clusterTime(context);
   const id = runIdAt(atMs, randomBytes(6));
-  await client.batch([startRunWrite(run, { id, atMs, windowMs })], { timeoutMs });
+  await client.batch([startRunWrite(run, { id, atMs, windowMs, callerKey })], { timeoutMs });
   return {
     plan: run.plan.name,
     run: id,

@@ -12,6 +12,8 @@ export interface RunFacts {
   readonly id: string;
   /** Cluster time, in milliseconds since 1970, like all times here. */
   readonly startedAtMs: number;
+  /** Of the client that started the run. Its orders carry it. */
+  readonly callerKey?: string;
   /** Both are there if the run has ended. */
   readonly result?: PlanResult;
   readonly endedAtMs?: number;

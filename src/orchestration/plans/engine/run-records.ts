@@ -4,6 +4,7 @@ import type { Read } from '../../../protocol/schemas/index.ts';
 import { readQuestion, type Question } from '../approvals/questions.ts';
 import { ruleOf } from '../approvals/rule.ts';
 import { approvalBy } from '../approvals/tally.ts';
+import { callerKeyOf } from '../caller-key.ts';
 import type { PlanResult, PlanRun } from '../plan.ts';
 import { readPlanResult, readPlanRun } from '../records/plans.ts';
 import type { Approval, RunFacts } from './facts.ts';
@@ -121,7 +122,9 @@ export class RunRecords {
     const { run, plan = '', result } = this.#own ?? {};
     const read = this.#readRun();
     if (run === undefined || read?.ok !== true) return undefined;
+    const callerKey = callerKeyOf(run.contentType);
     return {
+      ...(callerKey !== undefined && { callerKey }),
       run: read.value,
       plan,
       id: planPartOf(run.key)?.run ?? '',

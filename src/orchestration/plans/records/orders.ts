@@ -12,6 +12,7 @@ import {
   yesOrNo,
 } from '../../../protocol/schemas/index.ts';
 import type { Read } from '../../../protocol/schemas/index.ts';
+import { withCallerKey } from '../caller-key.ts';
 import { outcomes } from '../order.ts';
 import type { Order, OrderResult, OutputPart } from '../order.ts';
 import { catalogValues } from './catalog-values.ts';
@@ -24,8 +25,11 @@ export const recordContentType = 'application/json';
  * The end of the run's window, in cluster time, is a parameter of the order's content type. As a field, it would make older relays and
  * servers refuse the order.
  */
-export const orderContentType = (windowEndMs: number | undefined): string =>
-  windowEndMs === undefined ? recordContentType : `${recordContentType}; window-end=${windowEndMs}`;
+export const orderContentType = (windowEndMs: number | undefined, callerKey?: string): string => {
+  const type = withCallerKey(recordContentType, callerKey);
+  // Older relays find the window only at the end.
+  return windowEndMs === undefined ? type : `${type}; window-end=${windowEndMs}`;
+};
 
 export const windowEndOf = (contentType: string): number | undefined => {
   const digits = /; window-end=(\d+)$/.exec(contentType)?.[1];

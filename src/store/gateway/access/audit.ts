@@ -60,6 +60,11 @@ export class Audit {
     );
   }
 
+  /** A node has accepted a private stream from this client. */
+  streamOpened(order: string, kind: string): void {
+    this.#setup.logger.info({ audit: 'stream', ...this.#who, order, kind }, 'a private stream was opened');
+  }
+
   /** To be called for a request that is audited. `answered` then logs its outcome. */
   asked(id: number, body: AuditedRequest): void {
     const request = auditedName(body);

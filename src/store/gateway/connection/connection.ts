@@ -7,7 +7,7 @@ import { FuturestoreError, closeCodes, reasonWithRetryAfter } from '../../../pro
 import type { Failure, FrameCodec, Goaway, ReceivedClientFrame } from '../../../protocol/index.ts';
 import { readsLess } from '../../../protocol/scopes/index.ts';
 import type { Scope } from '../../../protocol/scopes/index.ts';
-import type { ConnectionEvent, ConnectionId, LocalStatus } from '../../server/index.ts';
+import type { ConnectionEvent, ConnectionId, LocalStatus, StreamMessage } from '../../server/index.ts';
 import type { AccessInForce } from '../access/access.ts';
 import type { SessionStatus } from './agent-session.ts';
 import { Audit } from '../access/audit.ts';
@@ -22,6 +22,7 @@ import { Outbox } from './outbox.ts';
 import type { OutboxOwner } from './outbox.ts';
 import { Requests } from './requests.ts';
 import type { RequestsOwner } from './requests.ts';
+import { ConnectionStreams } from './streams.ts';
 import type { GatewaySetup } from '../settings.ts';
 import { HeldMemory } from '../quotas/held-memory.ts';
 import type { PrincipalMemory } from '../quotas/principal-memory.ts';
@@ -83,6 +84,8 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   readonly #outbox: Outbox;
   readonly #requests: Requests;
   readonly #greeting: Greeting;
+  /** Made with the first packet. */
+  #streams: ConnectionStreams | undefined;
   #endedWith: number | undefined;
   #heardAtMs: number;
   #paused = false;
@@ -158,6 +161,26 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
 
   handle(frame: ReceivedClientFrame): void {
     this.#requests.handle(frame);
+    if (frame.streams === undefined) return;
+    for (const packet of frame.streams)
+      if (!this.ended) (this.#streams ??= this.#makeStreams()).fromClient(packet);
+  }
+
+  #makeStreams(): ConnectionStreams {
+    const { identity } = this;
+    const { scope } = this.#requests;
+    if (identity === undefined || scope === undefined)
+      throw new Error('a packet was handled before its agent was identified');
+    return new ConnectionStreams({
+      connection: this,
+      gateway: this.#owner,
+      setup: this.#setup,
+      audit: this.#audit,
+      outbox: this.#outbox,
+      memory: this.#memory,
+      name: identity.principal.name,
+      scope,
+    });
   }
 
   /** 'realm:name', or 'nobody' before the agent is identified. */
@@ -207,6 +230,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.#requests.changed(before, identity, scope);
     // The unsent data may be something that the agent may no longer read, and the socket cannot give it back.
     if (this.#outbox.unsent && scopeBefore !== undefined && readsLess(scopeBefore, scope)) this.#cut(1006);
+    if (!this.ended) this.#streams?.permit(scope);
   }
 
   /** Whether the socket holds data that has not left. */
@@ -292,9 +316,10 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.#ws.terminate();
   }
 
-  /** Takes an answer or a change from the server. `flush` sends it. */
-  take(event: ConnectionEvent): void {
+  /** Takes an answer, a change or a stream packet from the server. `flush` sends it. */
+  take(event: ConnectionEvent | StreamMessage): void {
     if (!this.review()) return;
+    if (event.kind === 'stream') return this.#streams?.fromServer(event.packet);
     const mayNeedLess = event.kind === 'answer' && this.level < serverLevelSince;
     this.#requests.take(mayNeedLess ? { ...event, body: forLevel(event.body, this.level) } : event);
   }
@@ -304,8 +329,9 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     if (!this.review()) return;
     try {
       this.#outbox.flush();
-      this.#watch();
       if (!this.#outbox.congested) this.#requests.socketTaken();
+      this.#streams?.flush();
+      this.#watch();
       this.#readOnOrPause();
     } catch (error) {
       this.#broken(error);
@@ -487,7 +513,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     if (!this.#greeting.allows(bytes.length)) return;
     const frame = this.#decode(bytes);
     if (frame === undefined || !this.#greeting.passes(frame)) return;
-    this.#requests.handle(frame);
+    this.handle(frame);
     this.flush();
   }
 
@@ -546,6 +572,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.#greeting.clear();
     this.#outbox.clear();
     this.#requests.clear();
+    this.#streams?.clear();
     this.#memory.end();
     this.#audit.ended();
     if (this.greeted) {

@@ -9,6 +9,7 @@ import type { Gateways } from '../requests/gateways.ts';
 import type { Membership } from './membership.ts';
 import type { ServerOptions, ServerStatus } from '../options.ts';
 import type { ServerIdentity } from '../port.ts';
+import type { StreamRouter } from '../stream-router.ts';
 import { ownStatus, type PeerStatuses } from './peer-statuses.ts';
 
 export interface SelfDescriptionParts {
@@ -20,6 +21,7 @@ export interface SelfDescriptionParts {
   readonly gateways: () => Gateways;
   readonly commands: Commands;
   readonly feed: Feed;
+  readonly streams: StreamRouter;
   readonly isDraining: () => boolean;
   readonly clusterMs: () => number;
 }
@@ -72,7 +74,7 @@ export class SelfDescription {
 
   /** The status for operators and tests. */
   status(): ServerStatus {
-    const { options, raft, store, commands, feed, statuses, clusterMs } = this.#parts;
+    const { options, raft, store, commands, feed, streams, statuses, clusterMs } = this.#parts;
     const clockAheadMs = clockDifference(statuses.clocksAheadMs(options.environment.monotonicMs()));
     const leads = raft.status().role === 'leader';
     return {
@@ -83,6 +85,8 @@ export class SelfDescription {
       sessions: store().sessions,
       waits: feed.counts.waits,
       subscriptions: feed.counts.subscriptions,
+      streams: streams.streams,
+      streamedBytes: streams.passedBytes,
       clockAheadMs,
       clusterTimeAheadMs: leads ? clusterMs() - (options.environment.wallMs() - clockAheadMs) : 0,
       policies: store().access?.policies?.document,

@@ -33,6 +33,7 @@ import type { PolicyChecks } from './policy-checks.ts';
 import type { Reads } from './reads.ts';
 import { Requests, type AttachedSession, type InFlight } from './in-flight.ts';
 import type { SnapshotViews } from '../state/snapshot-views.ts';
+import type { StreamRouter } from '../stream-router.ts';
 import type { OwnAwaits } from './own-awaits.ts';
 import type { WaitsRequests } from './waits-requests.ts';
 import { GatewayStatus } from './gateway-status.ts';
@@ -63,6 +64,7 @@ export interface GatewaysOptions {
   readonly ownAwaits: OwnAwaits;
   readonly waits: WaitsRequests;
   readonly views: SnapshotViews;
+  readonly streams: StreamRouter;
   /** Since when no leader is known, by the monotonic clock. undefined if there is one. */
   readonly leaderlessSinceMs: () => number | undefined;
   readonly leading: () => LocalStatus['leading'];
@@ -532,7 +534,7 @@ export class Gateways {
   }
 
   #notify(gateway: number, notices: readonly GatewayNotice[]): void {
-    const { feed, commands } = this.#options;
+    const { feed, commands, streams } = this.#options;
     for (const notice of notices) {
       if (notice.kind === 'progress_wanted') {
         this.#attached[gateway]?.progressWanted.push(...notice.connections);
@@ -562,7 +564,14 @@ export class Gateways {
           if (access !== undefined) this.#attachAgain(session, connectionNumber(gateway, connection));
           break;
         }
+        case 'listening':
+          streams.listening(gateway, connection, notice.node);
+          break;
+        case 'stream':
+          streams.fromConnection(gateway, connection, notice.packet);
+          break;
         case 'closed':
+          streams.connectionClosed(gateway, connection);
           for (const inFlight of this.#requests.close(gateway, connection)) this.#forget(inFlight);
           feed.closed(gateway, connection);
           if (notice.session !== undefined) {

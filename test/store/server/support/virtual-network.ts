@@ -223,6 +223,9 @@ export class VirtualNetwork {
         }
         this.snapshotsSent += 1;
       },
+      // Streams are tested over real links, and in the simulation.
+      sendStream: () => false,
+      closeStreams: () => undefined,
       close: async () => {
         if (alive()) this.crash(self);
       },

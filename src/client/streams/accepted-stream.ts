@@ -1,0 +1,240 @@
+/** The node's end of one connection of a stream: the handshake, and what the handler reads and writes. */
+import { Queue } from '../../lib/collections/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import type { StreamOpen } from '../../protocol/index.ts';
+import type { ClientEnvironment, ClientLogger } from '../environment.ts';
+import { Changes, Channel, textBytesMax } from './channel.ts';
+import type { LaterPacket, Wire } from './channel.ts';
+import { KeyPair, keyText, secretBytes, StreamCipher, tampered } from './cipher.ts';
+import type { StreamRecord } from './cipher.ts';
+import type { IncomingStream, StreamAcceptor, StreamHandler } from './types.ts';
+
+const messageLengthMax = 2000;
+
+export interface AcceptorParts {
+  readonly environment: ClientEnvironment;
+  readonly logger: ClientLogger | undefined;
+  readonly acceptor: StreamAcceptor;
+  /** The private streams that are being served, by order, kind and parameters. */
+  readonly serving: Map<string, AcceptedStream>;
+}
+
+export class AcceptedStream implements IncomingStream {
+  readonly #parts: AcceptorParts;
+  readonly #wire: Wire;
+  readonly #open: StreamOpen;
+  readonly #over = new AbortController();
+  readonly #changes = new Changes();
+  readonly #unread = new Queue<StreamRecord>();
+  #channel: Channel | undefined;
+  #isAccepted = false;
+  #readOffset = 0;
+  #writeOffset = 0;
+  /** Resolves when the handler has returned. */
+  readonly #served: Promise<void>;
+  parameters = '';
+  offset = 0;
+
+  constructor(parts: AcceptorParts, wire: Wire, open: StreamOpen) {
+    this.#parts = parts;
+    this.#wire = wire;
+    this.#open = open;
+    this.#served = this.#run().catch((error: unknown) => this.#close(this.#known(error)));
+  }
+
+  get order(): string {
+    return this.#open.order;
+  }
+
+  get principal(): string {
+    return this.#open.principal;
+  }
+
+  get signal(): AbortSignal {
+    return this.#over.signal;
+  }
+
+  received(packet: LaterPacket): void {
+    try {
+      if (packet.kind === 'close') throw new FuturestoreError('UNAVAILABLE', packet.failure.message);
+      if (packet.kind === 'accept' || this.#channel === undefined) throw tampered('unexpected packet');
+      if (packet.kind === 'credit') this.#channel.credited(packet.bytes);
+      else this.#unread.push(this.#channel.receive(packet));
+      this.#changes.announce();
+    } catch (error) {
+      this.#close(this.#known(error));
+    }
+  }
+
+  accept({ received = 0, header = '' }: Parameters<IncomingStream['accept']>[0] = {}): void {
+    if (this.#isAccepted) throw new Error('the stream was accepted twice');
+    const bytes = bytesOfText(header);
+    this.#isAccepted = true;
+    this.#readOffset = received;
+    this.#channel?.send({ kind: 'accept', offset: received, bytes });
+  }
+
+  async write(bytes: Uint8Array): Promise<void> {
+    const channel = this.#acceptedChannel();
+    for (let at = 0; at < bytes.length; at += channel.recordBytes) {
+      const part = bytes.subarray(at, at + channel.recordBytes);
+      while (!channel.hasRoomFor(part.length)) await this.#next();
+      channel.send({ kind: 'data', offset: this.#writeOffset, bytes: part });
+      this.#writeOffset += part.length;
+    }
+  }
+
+  skipTo(offset: number): void {
+    this.#writeOffset = Math.max(this.#writeOffset, offset);
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void, undefined> {
+    const channel = this.#acceptedChannel();
+    while (this.#open.caller !== undefined) {
+      const record = await this.#nextRecord();
+      if (record.offset !== this.#readOffset || (record.kind !== 'data' && record.kind !== 'end')) {
+        const text = `the input continues at byte ${record.offset}, but the node has ${this.#readOffset} bytes: send it again with a new order`;
+        throw new FuturestoreError('DATA_DAMAGED', text);
+      }
+      if (record.kind === 'end') return;
+      this.#readOffset += record.bytes.length;
+      yield record.bytes;
+      channel.consumed(record);
+    }
+  }
+
+  async #run(): Promise<void> {
+    const handler = this.#handler();
+    const channel = await this.#handshake(handler);
+    // Only an opener with the right keys can have sealed it.
+    const request = await this.#nextRecord();
+    if (request.kind !== 'request') throw tampered('unexpected record');
+    channel.consumed(request);
+    this.parameters = Buffer.from(request.bytes).toString();
+    this.offset = request.offset;
+    this.#writeOffset = request.offset;
+    const last = await this.#serveAlone(handler).then(
+      (bytes) => ({ kind: 'end', bytes }) as const,
+      (error: unknown) => {
+        this.signal.throwIfAborted();
+        const { code, message } = this.#known(error);
+        return {
+          kind: 'error',
+          bytes: Buffer.from(`${code} ${message.slice(0, messageLengthMax)}`),
+        } as const;
+      },
+    );
+    while (!channel.hasRoomFor(last.bytes.length)) await this.#next();
+    // The opener closes the stream when it has this record. Closing it here would discard what is still under way.
+    channel.send({ ...last, offset: this.#writeOffset });
+  }
+
+  #handler(): StreamHandler {
+    const { name, caller } = this.#open;
+    const handler = this.#parts.acceptor.handlerOf(name);
+    if (handler === undefined)
+      throw new FuturestoreError(
+        'VERSION_NOT_SUPPORTED',
+        `the node's relay has no ${name} streams: upgrade it`,
+      );
+    if (handler.isPrivate === (caller !== undefined)) return handler;
+    const text = `${name} streams are ${handler.isPrivate ? 'private' : 'not private'}: open the stream as such`;
+    throw new FuturestoreError(handler.isPrivate ? 'PERMISSION_DENIED' : 'INVALID_ARGUMENT', text);
+  }
+
+  async #handshake(handler: StreamHandler): Promise<Channel> {
+    const { key, caller, window, stream } = this.#open;
+    const secret = caller && (await this.#secretOf(caller, handler));
+    const keys = new KeyPair(this.#parts.environment.randomBytes(secretBytes));
+    const secrets = [keys.agree(key), ...(caller && secret ? [keys.agree(caller.key), secret] : [])];
+    this.#channel = new Channel(
+      this.#wire,
+      new StreamCipher('node', this.#open, keys.publicKey, secrets),
+      window,
+    );
+    this.#wire.send({ kind: 'accept', stream, window, key: keys.publicKey });
+    return this.#channel;
+  }
+
+  async #secretOf(caller: NonNullable<StreamOpen['caller']>, handler: StreamHandler): Promise<Uint8Array> {
+    const { acceptor, environment } = this.#parts;
+    const { order, name } = this.#open;
+    const expected = await (handler.callerKey
+      ? handler.callerKey(order)
+      : acceptor.callerKey(order, this.signal));
+    if (expected !== keyText(caller.key)) {
+      const text = `only the client that gave the order ${order} may open its ${name} stream: use the same certificate`;
+      throw new FuturestoreError('PERMISSION_DENIED', text);
+    }
+    const seals = await environment.seals?.();
+    const secret = await seals?.openPackage(caller.secret, secretBytes).catch(() => undefined);
+    if (secret?.length === secretBytes) return secret;
+    const text = `the ${name} stream of ${order} was not encrypted for the node's current certificate: try again in a minute`;
+    throw new FuturestoreError('SEALED', text);
+  }
+
+  /** An earlier connection of the same stream may not know yet that it is dead, and both would write the same file. */
+  async #serveAlone(handler: StreamHandler): Promise<Uint8Array> {
+    const { serving } = this.#parts;
+    const id = `${this.order} ${this.#open.name} ${this.parameters}`;
+    const earlier = handler.isPrivate ? serving.get(id) : undefined;
+    if (handler.isPrivate) serving.set(id, this);
+    try {
+      if (earlier !== undefined) {
+        earlier.#close(new FuturestoreError('UNAVAILABLE', 'the stream was opened again'));
+        await earlier.#served;
+      }
+      this.signal.throwIfAborted();
+      const returned = await handler.serve(this);
+      if (!this.#isAccepted) this.accept();
+      return bytesOfText(returned ?? '');
+    } finally {
+      if (serving.get(id) === this) serving.delete(id);
+    }
+  }
+
+  #acceptedChannel(): Channel {
+    this.signal.throwIfAborted();
+    if (this.#channel === undefined || !this.#isAccepted) throw new Error('the stream has not been accepted');
+    return this.#channel;
+  }
+
+  async #nextRecord(): Promise<StreamRecord> {
+    for (;;) {
+      const record = this.#unread.shift();
+      if (record !== undefined) return record;
+      await this.#next();
+    }
+  }
+
+  async #next(): Promise<void> {
+    this.signal.throwIfAborted();
+    await this.#changes.next();
+    this.signal.throwIfAborted();
+  }
+
+  #close(error: FuturestoreError): void {
+    this.#wire.close({ code: error.code, message: error.message });
+    this.#unread.clear();
+    this.#over.abort(error);
+    this.#changes.announce();
+  }
+
+  /** Other errors may quote anything, so they stay on the node. */
+  #known(error: unknown): FuturestoreError {
+    if (error instanceof FuturestoreError) return error;
+    const { order, name } = this.#open;
+    this.#parts.logger?.warn({ err: error, order, kind: name }, 'failed to serve a stream');
+    return new FuturestoreError(
+      'INTERNAL',
+      `the node failed to serve its ${name} stream: see the log of its relay`,
+    );
+  }
+}
+
+const bytesOfText = (text: string): Uint8Array => {
+  const bytes = Buffer.from(text);
+  if (bytes.length <= textBytesMax) return bytes;
+  const problem = `a stream's header or result has ${bytes.length} bytes, and the limit is ${textBytesMax}`;
+  throw new FuturestoreError('LIMIT_EXCEEDED', problem);
+};

@@ -1,0 +1,93 @@
+/** One accepted connection of a stream: encrypts its records, and keeps both directions within the window. */
+import { recordCost, streamLimits } from '../../protocol/index.ts';
+import type { Failure, RoutedPacket, StreamData, StreamOpen } from '../../protocol/index.ts';
+import { tampered } from './cipher.ts';
+import type { StreamCipher, StreamRecord } from './cipher.ts';
+
+/** Of a header, and of what a handler returns. They fit into a quarter of the smallest window, as records do. */
+export const textBytesMax = streamLimits.windowBytesMin / 4;
+
+export type LaterPacket = Exclude<RoutedPacket, StreamOpen>;
+
+/** A stream's number on the present connection to a server. */
+export interface Wire {
+  readonly stream: number;
+  /** Does nothing once the wire is closed or lost. */
+  send(packet: RoutedPacket): void;
+  close(failure: Failure): void;
+}
+
+export class Channel {
+  readonly #wire: Wire;
+  readonly #cipher: StreamCipher;
+  readonly #window: number;
+  /** So several records are under way, and the sender never waits for credit that the receiver is still collecting. */
+  readonly recordBytes: number;
+  #sentBytes = 0;
+  #creditedBytes = 0;
+  #unconsumedBytes = 0;
+  #consumedBytes = 0;
+
+  constructor(wire: Wire, cipher: StreamCipher, window: number) {
+    this.#wire = wire;
+    this.#cipher = cipher;
+    this.#window = window;
+    this.recordBytes = Math.min(streamLimits.recordBytesMax, Math.floor(window / 4));
+  }
+
+  /** The cost of all records that were sent, and of those that the other end has consumed. */
+  get sentBytes(): number {
+    return this.#sentBytes;
+  }
+
+  get creditedBytes(): number {
+    return this.#creditedBytes;
+  }
+
+  hasRoomFor(length: number): boolean {
+    return this.#sentBytes - this.#creditedBytes + recordCost(length) <= this.#window;
+  }
+
+  send(record: StreamRecord): void {
+    this.#sentBytes += recordCost(record.bytes.length);
+    this.#wire.send(this.#cipher.seal(this.#wire.stream, record));
+  }
+
+  credited(bytes: number): void {
+    this.#creditedBytes = Math.min(this.#sentBytes, this.#creditedBytes + bytes);
+  }
+
+  /** Throws DATA_DAMAGED. */
+  receive(packet: StreamData): StreamRecord {
+    this.#unconsumedBytes += recordCost(packet.bytes.length);
+    if (this.#unconsumedBytes > this.#window) throw tampered('the window was exceeded');
+    return this.#cipher.open(packet);
+  }
+
+  /** To be called for each received record, in order. */
+  consumed({ bytes }: Pick<StreamRecord, 'bytes'>): void {
+    this.#consumedBytes += recordCost(bytes.length);
+    if (this.#consumedBytes < this.#window / 4) return;
+    this.#wire.send({ kind: 'credit', stream: this.#wire.stream, bytes: this.#consumedBytes });
+    this.#unconsumedBytes -= this.#consumedBytes;
+    this.#consumedBytes = 0;
+  }
+}
+
+/** Lets loops wait until the state that they test has changed. */
+export class Changes {
+  #next: Promise<void> | undefined;
+  #announce: (() => void) | undefined;
+
+  next(): Promise<void> {
+    return (this.#next ??= new Promise((resolve) => {
+      this.#announce = resolve;
+    }));
+  }
+
+  announce(): void {
+    this.#next = undefined;
+    this.#announce?.();
+    this.#announce = undefined;
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * The end-to-end encryption of one connection of a stream. Both ends contribute a new P-256 key, so each connection has its own
+ * AES-256-GCM keys, and records are numbered from zero. docs/internals/streams.md explains what each input of the keys proves.
+ */
+import { createCipheriv, createDecipheriv, createECDH, createHash, hkdfSync } from 'node:crypto';
+import type { ECDH } from 'node:crypto';
+import { FuturestoreError } from '../../protocol/index.ts';
+import type { StreamData, StreamOpen } from '../../protocol/index.ts';
+
+export const secretBytes = 32;
+
+const recordKinds = ['request', 'accept', 'data', 'end', 'error'] as const;
+
+export interface StreamRecord {
+  readonly kind: (typeof recordKinds)[number];
+  readonly offset: number;
+  readonly bytes: Uint8Array;
+}
+
+const algorithm = 'aes-256-gcm';
+const offsetBytes = 6;
+/** The record's kind and offset. The tag follows. */
+const labelBytes = 1 + offsetBytes;
+const authTagLength = 16;
+
+export const offsetMax = 2 ** (8 * offsetBytes) - 1;
+
+export const tampered = (what: string): FuturestoreError =>
+  new FuturestoreError('DATA_DAMAGED', `a stream was changed on its way (${what}): check the servers`);
+
+export class KeyPair {
+  readonly #ecdh: ECDH = createECDH('prime256v1');
+  readonly publicKey: Buffer;
+
+  constructor(secret: Uint8Array) {
+    this.#ecdh.setPrivateKey(secret);
+    this.publicKey = this.#ecdh.getPublicKey(null, 'compressed');
+  }
+
+  agree(publicKey: Uint8Array): Buffer {
+    try {
+      return this.#ecdh.computeSecret(publicKey);
+    } catch {
+      throw tampered('invalid public key');
+    }
+  }
+}
+
+/** How a caller key is written in runs and orders. */
+export const keyText = (publicKey: Uint8Array): string => Buffer.from(publicKey).toString('base64url');
+
+export class StreamCipher {
+  readonly #sendKey: Buffer;
+  readonly #receiveKey: Buffer;
+  #sent = 0;
+  #received = 0;
+
+  /** `nodeKey`: the node's ephemeral key. `secrets`: what only the two ends know. */
+  constructor(
+    side: 'opener' | 'node',
+    open: StreamOpen,
+    nodeKey: Uint8Array,
+    secrets: readonly Uint8Array[],
+  ) {
+    const salt = createHash('sha256')
+      .update(`${open.order}\n${open.name}\n`)
+      .update(open.key)
+      .update(nodeKey);
+    if (open.caller !== undefined) salt.update(open.caller.key).update(open.caller.secret);
+    const keys = Buffer.from(
+      hkdfSync('sha256', Buffer.concat(secrets), salt.digest(), 'futurestore stream 1', 64),
+    );
+    const [toNode, toOpener] = [keys.subarray(0, 32), keys.subarray(32)];
+    this.#sendKey = side === 'opener' ? toNode : toOpener;
+    this.#receiveKey = side === 'opener' ? toOpener : toNode;
+  }
+
+  seal(stream: number, { kind, offset, bytes }: StreamRecord): StreamData {
+    const seal = Buffer.allocUnsafe(labelBytes + authTagLength);
+    seal[0] = recordKinds.indexOf(kind);
+    seal.writeUIntBE(offset, 1, offsetBytes);
+    const cipher = createCipheriv(algorithm, this.#sendKey, nonceOf(this.#sent));
+    this.#sent += 1;
+    cipher.setAAD(seal.subarray(0, labelBytes));
+    const encrypted = cipher.update(bytes);
+    cipher.final();
+    cipher.getAuthTag().copy(seal, labelBytes);
+    return { kind: 'data', stream, bytes: encrypted, seal };
+  }
+
+  /** Throws DATA_DAMAGED unless this is the next record that the other end has sealed. */
+  open({ bytes: encrypted, seal }: StreamData): StreamRecord {
+    const label = Buffer.from(seal.subarray(0, labelBytes));
+    const kind = recordKinds[label[0] ?? -1];
+    if (kind === undefined || seal.length !== labelBytes + authTagLength) throw tampered('invalid record');
+    const decipher = createDecipheriv(algorithm, this.#receiveKey, nonceOf(this.#received), {
+      authTagLength,
+    });
+    decipher.setAAD(label).setAuthTag(seal.subarray(labelBytes));
+    const bytes = decipher.update(encrypted);
+    try {
+      decipher.final();
+    } catch {
+      throw tampered(`record ${this.#received} is not authentic`);
+    }
+    this.#received += 1;
+    return { kind, offset: label.readUIntBE(1, offsetBytes), bytes };
+  }
+}
+
+const nonceOf = (count: number): Buffer => {
+  const nonce = Buffer.alloc(12);
+  nonce.writeUIntBE(count, 6, 6);
+  return nonce;
+};

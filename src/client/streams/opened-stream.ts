@@ -1,0 +1,372 @@
+/** The opener's end of a stream. It outlives connections: each new one continues at the offsets that the two ends have reached. */
+import { Queue } from '../../lib/collections/index.ts';
+import {
+  errorDefinitions,
+  FuturestoreError,
+  isErrorCode,
+  streamLimits,
+  timerMsMax,
+} from '../../protocol/index.ts';
+import type { Failure, StreamOpen } from '../../protocol/index.ts';
+import { fullJitter, requestBackoff } from '../backoff.ts';
+import type { ClientEnvironment, TimerHandle } from '../environment.ts';
+import { CancelledError, TimedOutError } from '../errors.ts';
+import { Changes, Channel } from './channel.ts';
+import type { LaterPacket, Wire } from './channel.ts';
+import { KeyPair, secretBytes, StreamCipher, tampered } from './cipher.ts';
+import type { StreamRecord } from './cipher.ts';
+import type { Stream, StreamChunk, StreamRequest } from './types.ts';
+
+/** A relay accepts at once, unless its connection is dead and its server has not noticed. */
+const acceptWithinMs = 10_000;
+/** Output is small, and many viewers may be reading. */
+const sharedWindowBytes = 512 * 1024;
+
+const closedByOpener: Failure = { code: 'CANCELLED', message: 'the opener closed the stream' };
+
+/** What makes a stream private. It is made once, and used for each connection. */
+export interface CallerProof {
+  readonly caller: KeyPair;
+  readonly secret: Uint8Array;
+  /** `secret`, encrypted for the node's certificate. */
+  readonly sealed: Uint8Array;
+}
+
+export interface OpenerOwner {
+  /** Undefined while there is no connection to a server. `connect` is then called when there is one. */
+  wireFor(receive: (packet: LaterPacket) => void): Wire | Failure | undefined;
+  finished(stream: OpenedStream): void;
+}
+
+interface Attempt {
+  readonly wire: Wire;
+  readonly open: StreamOpen;
+  readonly keys: KeyPair;
+  channel?: Channel;
+  /** The handler has accepted. */
+  isServed: boolean;
+  /** The offset of the next byte to send. */
+  sentOffset: number;
+  isEndSent: boolean;
+  /** For each record that the node has not consumed: the credit that acknowledges it, and the offset of its end. */
+  readonly unacknowledged: Queue<readonly [credit: number, end: number]>;
+}
+
+export class OpenedStream implements Stream {
+  readonly #environment: ClientEnvironment;
+  readonly #owner: OpenerOwner;
+  readonly #request: StreamRequest;
+  readonly #proof: CallerProof | undefined;
+  readonly #changes = new Changes();
+  readonly #unread = new Queue<StreamChunk>();
+  /** Input that the node may still need. */
+  readonly #kept: StreamChunk[] = [];
+  #attempt: Attempt | undefined;
+  #header: string | undefined;
+  /** The end of what the program has read, and of what has arrived. */
+  #readOffset: number;
+  #receivedOffset: number;
+  #writtenOffset = 0;
+  #isInputEnded = false;
+  #outcome: { readonly returned: string } | { readonly error: FuturestoreError } | undefined;
+  #finished: Promise<string> | undefined;
+  #retries = 0;
+  #lastProblem = 'no server can be reached';
+  /** Ends the wait for the relay, or the pause before the next attempt. */
+  #attemptTimer: TimerHandle;
+  #deadline: TimerHandle;
+  readonly #aborted = (): void =>
+    this.#abandon(new CancelledError(`${this.#title} was cancelled`, false, this.#request.signal?.reason));
+
+  constructor(
+    environment: ClientEnvironment,
+    owner: OpenerOwner,
+    request: StreamRequest,
+    proof: CallerProof | undefined,
+  ) {
+    this.#environment = environment;
+    this.#owner = owner;
+    this.#request = request;
+    this.#proof = proof;
+    this.#readOffset = request.offset ?? 0;
+    this.#receivedOffset = this.#readOffset;
+  }
+
+  /** Resolves when the handler has accepted. */
+  async start(): Promise<void> {
+    const { signal } = this.#request;
+    if (signal?.aborted === true) this.#aborted();
+    else {
+      signal?.addEventListener('abort', this.#aborted);
+      this.#setDeadline();
+      this.connect();
+    }
+    while (this.#header === undefined) {
+      this.#throwIfFailed();
+      await this.#changes.next();
+    }
+  }
+
+  get header(): string {
+    return this.#header ?? '';
+  }
+
+  get finished(): Promise<string> {
+    return (this.#finished ??= this.#returned());
+  }
+
+  async write(bytes: Uint8Array): Promise<void> {
+    if (this.#proof === undefined || this.#isInputEnded) {
+      const why = this.#isInputEnded ? 'its input has ended' : 'it is not private';
+      throw new FuturestoreError('INVALID_ARGUMENT', `${this.#title} cannot be written to: ${why}`);
+    }
+    if (this.#outcome === undefined && bytes.length > 0) {
+      this.#kept.push({ offset: this.#writtenOffset, bytes });
+      this.#writtenOffset += bytes.length;
+      this.#sendInput();
+    }
+    const end = this.#writtenOffset;
+    while (this.#outcome === undefined && (this.#attempt?.sentOffset ?? 0) < end) await this.#changes.next();
+    this.#throwIfFailed();
+  }
+
+  end(): void {
+    this.#isInputEnded = true;
+    this.#sendInput();
+  }
+
+  close(): void {
+    if (this.#outcome === undefined)
+      this.#abandon(new CancelledError(`${this.#title} was closed`, false, undefined));
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<StreamChunk, void, undefined> {
+    try {
+      for (;;) {
+        const chunk = this.#unread.shift();
+        if (chunk !== undefined) {
+          this.#readOffset = chunk.offset + chunk.bytes.length;
+          this.#attempt?.channel?.consumed(chunk);
+          yield chunk;
+        } else if (this.#outcome === undefined) await this.#changes.next();
+        else return this.#throwIfFailed();
+      }
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Starts an attempt, unless one is running or due later. */
+  connect(): void {
+    if (this.#outcome !== undefined || this.#attempt !== undefined || this.#attemptTimer !== undefined)
+      return;
+    const wire = this.#owner.wireFor((packet) => this.#received(packet));
+    if (wire === undefined) return;
+    if ('code' in wire) return this.#interrupted(wire);
+    const keys = new KeyPair(this.#environment.randomBytes(secretBytes));
+    const proof = this.#proof;
+    const open: StreamOpen = {
+      kind: 'open',
+      stream: wire.stream,
+      order: this.#request.order,
+      name: this.#request.kind,
+      window: proof === undefined ? sharedWindowBytes : streamLimits.windowBytesMax,
+      key: keys.publicKey,
+      principal: '',
+      ...(proof && { caller: { key: proof.caller.publicKey, secret: proof.sealed } }),
+    };
+    this.#attempt = {
+      wire,
+      open,
+      keys,
+      isServed: false,
+      sentOffset: 0,
+      isEndSent: false,
+      unacknowledged: new Queue(),
+    };
+    this.#lastProblem = 'the node does not respond';
+    this.#after(acceptWithinMs, () => this.#interrupted({ code: 'UNAVAILABLE', message: this.#lastProblem }));
+    wire.send(open);
+  }
+
+  /** What has arrived can still be read. */
+  fail(error: FuturestoreError): void {
+    this.#finish({ error });
+  }
+
+  get #title(): string {
+    return `the ${this.#request.kind} stream of ${this.#request.order}`;
+  }
+
+  async #returned(): Promise<string> {
+    while (this.#outcome === undefined) await this.#changes.next();
+    if ('error' in this.#outcome) throw this.#outcome.error;
+    return this.#outcome.returned;
+  }
+
+  #throwIfFailed(): void {
+    if (this.#outcome !== undefined && 'error' in this.#outcome) throw this.#outcome.error;
+  }
+
+  #received(packet: LaterPacket): void {
+    const attempt = this.#attempt;
+    if (attempt === undefined) return;
+    try {
+      if (packet.kind === 'close') this.#interrupted(packet.failure);
+      else if (packet.kind === 'accept' && attempt.channel === undefined) this.#accepted(attempt, packet);
+      else if (packet.kind === 'accept' || attempt.channel === undefined) throw tampered('unexpected packet');
+      else if (packet.kind === 'credit') this.#credited(attempt, attempt.channel, packet.bytes);
+      else this.#take(attempt, attempt.channel, attempt.channel.receive(packet));
+    } catch (error) {
+      if (!(error instanceof FuturestoreError)) throw error;
+      this.fail(error);
+    }
+    this.#changes.announce();
+  }
+
+  #accepted(attempt: Attempt, { key, window }: Extract<LaterPacket, { kind: 'accept' }>): void {
+    this.#clearAttemptTimer();
+    const secrets: Uint8Array[] = [attempt.keys.agree(key)];
+    if (this.#proof !== undefined) secrets.push(this.#proof.caller.agree(key), this.#proof.secret);
+    attempt.channel = new Channel(
+      attempt.wire,
+      new StreamCipher('opener', attempt.open, key, secrets),
+      window,
+    );
+    const bytes = Buffer.from(this.#request.parameters ?? '');
+    attempt.channel.send({ kind: 'request', offset: this.#readOffset, bytes });
+    this.#lastProblem = 'the node is not ready';
+  }
+
+  #take(attempt: Attempt, channel: Channel, record: StreamRecord): void {
+    const { kind, offset, bytes } = record;
+    if (kind === 'error') this.#interrupted(failureIn(bytes));
+    else if (kind === 'accept' && !attempt.isServed) {
+      channel.consumed(record);
+      this.#served(attempt, offset, Buffer.from(bytes).toString());
+    } else if (!attempt.isServed || offset < this.#receivedOffset) throw tampered('unexpected record');
+    else if (kind === 'end') this.#finish({ returned: Buffer.from(bytes).toString() });
+    else if (kind === 'data') {
+      this.#retries = 0;
+      this.#receivedOffset = offset + bytes.length;
+      this.#unread.push({ offset, bytes });
+    }
+  }
+
+  #served(attempt: Attempt, received: number, header: string): void {
+    const keptFrom = this.#kept[0]?.offset ?? this.#writtenOffset;
+    if (received < keptFrom) {
+      const text = `${this.#title} cannot be resumed: the node has only ${received} of the ${keptFrom} bytes that it had acknowledged`;
+      throw new FuturestoreError('DATA_DAMAGED', text);
+    }
+    this.#header ??= header;
+    attempt.isServed = true;
+    attempt.sentOffset = received;
+    this.#clearDeadline();
+    this.#sendInput();
+  }
+
+  #credited({ unacknowledged }: Attempt, channel: Channel, bytes: number): void {
+    this.#retries = 0;
+    channel.credited(bytes);
+    while ((unacknowledged.peek()?.[0] ?? Infinity) <= channel.creditedBytes)
+      this.#forgetInput(unacknowledged.shift()?.[1] ?? 0);
+    this.#sendInput();
+  }
+
+  #forgetInput(before: number): void {
+    const needed = this.#kept.findIndex(({ offset, bytes }) => offset + bytes.length > before);
+    this.#kept.splice(0, needed < 0 ? this.#kept.length : needed);
+  }
+
+  #sendInput(): void {
+    const attempt = this.#attempt;
+    if (attempt?.channel === undefined || !attempt.isServed || this.#proof === undefined) return;
+    const { channel, unacknowledged } = attempt;
+    if (unacknowledged.length === 0) this.#forgetInput(attempt.sentOffset);
+    while (attempt.sentOffset < this.#writtenOffset) {
+      const offset = attempt.sentOffset;
+      const part = this.#kept.findLast((kept) => kept.offset <= offset);
+      const bytes = part?.bytes.subarray(offset - part.offset, offset - part.offset + channel.recordBytes);
+      if (bytes === undefined || !channel.hasRoomFor(bytes.length)) return;
+      channel.send({ kind: 'data', offset, bytes });
+      attempt.sentOffset += bytes.length;
+      unacknowledged.push([channel.sentBytes, attempt.sentOffset]);
+    }
+    if (!this.#isInputEnded || attempt.isEndSent || !channel.hasRoomFor(0)) return;
+    attempt.isEndSent = true;
+    channel.send({ kind: 'end', offset: this.#writtenOffset, bytes: new Uint8Array(0) });
+  }
+
+  #interrupted({ code, message, retryAfterMs = 0 }: Failure): void {
+    // A transfer has no other way than to wait while one of its ends is connected to an older server.
+    const waitsForUpgrade =
+      code === 'VERSION_NOT_SUPPORTED' && this.#proof !== undefined && this.#header !== undefined;
+    if (!errorDefinitions[code].retryable && !waitsForUpgrade)
+      return this.fail(new FuturestoreError(code, message));
+    this.#endAttempt();
+    // These are sent again. Keeping them would add a window of memory with each connection.
+    this.#unread.clear();
+    this.#receivedOffset = this.#readOffset;
+    this.#lastProblem = message;
+    this.#setDeadline();
+    const waitMs = fullJitter(requestBackoff, this.#retries, this.#environment.random());
+    this.#retries += 1;
+    this.#after(retryAfterMs + waitMs, () => this.connect());
+  }
+
+  #abandon(error: FuturestoreError): void {
+    this.#unread.clear();
+    this.fail(error);
+  }
+
+  #finish(outcome: { readonly returned: string } | { readonly error: FuturestoreError }): void {
+    if (this.#outcome !== undefined) return;
+    this.#outcome = outcome;
+    this.#endAttempt();
+    this.#clearDeadline();
+    this.#kept.length = 0;
+    this.#request.signal?.removeEventListener('abort', this.#aborted);
+    this.#owner.finished(this);
+    this.#changes.announce();
+  }
+
+  #endAttempt(): void {
+    this.#clearAttemptTimer();
+    this.#attempt?.wire.close(closedByOpener);
+    this.#attempt = undefined;
+  }
+
+  #after(delayMs: number, work: () => void): void {
+    this.#attemptTimer = this.#environment.setTimer(Math.min(Math.ceil(delayMs), timerMsMax), () => {
+      this.#attemptTimer = undefined;
+      work();
+    });
+  }
+
+  #clearAttemptTimer(): void {
+    if (this.#attemptTimer !== undefined) this.#environment.clearTimer(this.#attemptTimer);
+    this.#attemptTimer = undefined;
+  }
+
+  #setDeadline(): void {
+    const { timeoutMs } = this.#request;
+    if (timeoutMs === undefined) return;
+    this.#deadline ??= this.#environment.setTimer(Math.min(timeoutMs, timerMsMax), () => {
+      const text = `${this.#title} had no connection for ${timeoutMs} ms: ${this.#lastProblem}`;
+      this.fail(new TimedOutError(text, false));
+    });
+  }
+
+  #clearDeadline(): void {
+    if (this.#deadline !== undefined) this.#environment.clearTimer(this.#deadline);
+    this.#deadline = undefined;
+  }
+}
+
+/** An error record has the code, a space and the message. */
+const failureIn = (bytes: Uint8Array): Failure => {
+  const text = Buffer.from(bytes).toString();
+  const [code = ''] = text.split(' ', 1);
+  return { code: isErrorCode(code) ? code : 'INTERNAL', message: text.slice(code.length + 1) };
+};

@@ -1,0 +1,123 @@
+/** Converts between the packets of streams and the messages of agent.proto, and checks received ones. */
+import { failureFromMessage, failureToMessage, given, incoming, malformed } from './future-messages.ts';
+import type { messages } from './messages.ts';
+import { streamLimits, streamProblem } from './stream-packets.ts';
+import type { StreamOpen, StreamPacket } from './stream-packets.ts';
+
+const keyBytes = 33;
+const sealBytesMax = 32;
+const secretBytesMax = 4096;
+const textLengthMax = 4096;
+
+type StreamPacketMessage = messages.agent.StreamPacket.$Properties;
+
+/** An upper bound for the encoded size of a data packet, and a first guess for the others. */
+export const packetBytes = (packet: StreamPacket): number =>
+  128 + (packet.kind === 'data' ? packet.bytes.length : 0);
+
+export function streamPacketToMessage(packet: StreamPacket): StreamPacketMessage {
+  switch (packet.kind) {
+    case 'open': {
+      const { stream, order, name, window, key, caller, principal } = packet;
+      const proof = caller && { callerKey: caller.key, secret: caller.secret };
+      return { stream, open: { order, name, window, key, principal, ...proof } };
+    }
+    case 'accept':
+      return { stream: packet.stream, accept: { window: packet.window, key: packet.key } };
+    case 'data':
+      return { stream: packet.stream, data: { bytes: packet.bytes, seal: packet.seal } };
+    case 'credit':
+      return { stream: packet.stream, credit: packet.bytes };
+    case 'close': {
+      const { failure } = packet;
+      // The cut may split a character.
+      const message = Buffer.from(failure.message.slice(0, textLengthMax)).toString();
+      return { stream: packet.stream, close: failureToMessage({ ...failure, message }) };
+    }
+    case 'listen':
+      return { listen: true };
+    case 'probe':
+      return { probe: true };
+    case 'probe_answer':
+      return { probeAnswer: true };
+    default:
+      return packet satisfies never;
+  }
+}
+
+/** Throws PROTOCOL_ERROR. */
+export function streamPacketFromMessage(message: StreamPacketMessage): StreamPacket {
+  if (message.listen === true) return { kind: 'listen' };
+  if (message.probe === true) return { kind: 'probe' };
+  if (message.probeAnswer === true) return { kind: 'probe_answer' };
+  const { open, accept, data, credit, close } = message;
+  const stream = incoming(message.stream, 'stream');
+  if (stream === 0) throw malformed('a stream packet', 'has no stream number');
+  if (given(data)) {
+    const bytes = bytesOf(data.bytes, 'data.bytes', 0, streamLimits.recordBytesMax);
+    return { kind: 'data', stream, bytes, seal: bytesOf(data.seal, 'data.seal', 0, sealBytesMax) };
+  }
+  if (given(credit)) return { kind: 'credit', stream, bytes: incoming(credit, 'credit') };
+  if (given(open)) return openFromMessage(stream, open);
+  if (given(accept))
+    return { kind: 'accept', stream, window: windowOf(accept.window), key: publicKeyOf(accept.key) };
+  if (!given(close)) throw malformed('a stream packet', 'is empty');
+  const failure = failureFromMessage(close);
+  return {
+    kind: 'close',
+    stream,
+    failure: { ...failure, message: textOf(failure.message, 'close.message') },
+  };
+}
+
+function openFromMessage(stream: number, open: messages.agent.StreamOpen.$Properties): StreamOpen {
+  const [order, name] = [open.order ?? '', open.name ?? ''];
+  const problem = streamProblem(order, name);
+  if (problem !== undefined) throw malformed('a stream', `cannot be opened: ${problem}`);
+  const isPrivate = (open.callerKey?.length ?? 0) + (open.secret?.length ?? 0) > 0;
+  return {
+    kind: 'open',
+    stream,
+    order,
+    name,
+    window: windowOf(open.window),
+    key: publicKeyOf(open.key),
+    principal: textOf(open.principal ?? '', 'open.principal'),
+    ...(isPrivate && {
+      caller: {
+        key: publicKeyOf(open.callerKey),
+        secret: bytesOf(open.secret, 'open.secret', 1, secretBytesMax),
+      },
+    }),
+  };
+}
+
+function windowOf(value: number | null | undefined): number {
+  const window = incoming(value, 'window');
+  const { windowBytesMin, windowBytesMax } = streamLimits;
+  if (window >= windowBytesMin && window <= windowBytesMax) return window;
+  throw malformed('window', `is ${window}: it must be ${windowBytesMin}..${windowBytesMax}`);
+}
+
+function textOf(text: string, field: string): string {
+  if (text.length <= textLengthMax) return text;
+  throw malformed(field, `has ${text.length} characters: at most ${textLengthMax} are allowed`);
+}
+
+const publicKeyOf = (bytes: Uint8Array | null | undefined): Uint8Array =>
+  bytesOf(bytes, 'a public key', keyBytes, keyBytes);
+
+/** Copies only a view that would keep a much larger buffer in memory. */
+function bytesOf(value: Uint8Array | null | undefined, field: string, min: number, max: number): Uint8Array {
+  const length = value?.length ?? 0;
+  if (length < min || length > max)
+    throw malformed(field, `has ${length} bytes: it must have ${min}..${max}`);
+  if (!given(value) || length === 0) return new Uint8Array(0);
+  return value.buffer.byteLength > 2 * length ? new Uint8Array(value) : value;
+}
+
+export function checkPacketCount(count: number): void {
+  const max = streamLimits.packetsPerFrameMax;
+  if (count > max)
+    throw malformed('the frame', `has more than ${max} stream packets: send them in several frames`);
+}

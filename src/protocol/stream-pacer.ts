@@ -1,0 +1,89 @@
+/**
+ * Decides when stream records go onto a socket that also carries requests and answers.
+ *
+ * A socket's buffers, and those of the network, can hold seconds of data, and an answer would wait behind all of it. So the sender
+ * adds probes, which the receiver answers at once. Their delay shows how long the queue is. The bytes under way grow while that queue is
+ * short, and shrink when it is long. Streams take turns, one record each.
+ */
+import { recordCost, streamLimits } from './stream-packets.ts';
+import type { StreamData, StreamPacket } from './stream-packets.ts';
+
+const queueDelayMsMax = 20;
+const bytesUnderWayMin = streamLimits.recordBytesMax;
+const bytesUnderWayMax = 3 * 1024 * 1024;
+
+const probe: StreamPacket = { kind: 'probe' };
+
+interface Probe {
+  /** All bytes that were sent before it. */
+  readonly sent: number;
+  readonly atMs: number;
+}
+
+export class StreamPacer {
+  /** By stream. The first one is next. */
+  readonly #waiting = new Map<number, StreamData[]>();
+  readonly #probes: Probe[] = [];
+  #allowed: number = bytesUnderWayMin;
+  #sent = 0;
+  #probed = 0;
+  #arrived = 0;
+  /** The round trip without a queue. */
+  #baseMs = Infinity;
+  #shrunkAtMs = -Infinity;
+  #wasLimited = false;
+
+  add(record: StreamData): void {
+    const waiting = this.#waiting.get(record.stream);
+    if (waiting === undefined) this.#waiting.set(record.stream, [record]);
+    else waiting.push(record);
+  }
+
+  drop(stream: number): void {
+    this.#waiting.delete(stream);
+  }
+
+  /** The packets of the next frame. Undefined: nothing may be sent now. */
+  next(nowMs: number): readonly StreamPacket[] | undefined {
+    if (this.#waiting.size === 0) return undefined;
+    if (this.#sent - this.#arrived >= this.#allowed) {
+      this.#wasLimited = true;
+      return this.#probes.length === 0 ? [this.#probe(nowMs)] : undefined;
+    }
+    const record = this.#take();
+    if (record === undefined) return undefined;
+    this.#sent += recordCost(record.bytes.length);
+    return this.#sent - this.#probed < this.#allowed / 4 ? [record] : [record, this.#probe(nowMs)];
+  }
+
+  probeAnswered(nowMs: number): void {
+    const answered = this.#probes.shift();
+    if (answered === undefined) return;
+    const bytes = answered.sent - this.#arrived;
+    const roundTripMs = nowMs - answered.atMs;
+    this.#arrived = answered.sent;
+    // With so little under way, a longer round trip means that the network has changed.
+    const isBaseline = this.#allowed === bytesUnderWayMin && answered.atMs >= this.#shrunkAtMs;
+    this.#baseMs = isBaseline ? roundTripMs : Math.min(this.#baseMs, roundTripMs);
+    if (roundTripMs - this.#baseMs > queueDelayMsMax) {
+      this.#allowed = Math.max(bytesUnderWayMin, this.#allowed - bytes / 2);
+      this.#shrunkAtMs = nowMs;
+    } else if (this.#wasLimited) this.#allowed = Math.min(bytesUnderWayMax, this.#allowed + bytes / 2);
+    this.#wasLimited = false;
+  }
+
+  #probe(atMs: number): StreamPacket {
+    this.#probed = this.#sent;
+    this.#probes.push({ sent: this.#sent, atMs });
+    return probe;
+  }
+
+  #take(): StreamData | undefined {
+    for (const [stream, waiting] of this.#waiting) {
+      this.#waiting.delete(stream);
+      if (waiting.length > 1) this.#waiting.set(stream, waiting);
+      return waiting.shift();
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,71 @@
+/** The packets of streams as plain data, and their limits. */
+import type { Failure } from './errors.ts';
+import { keyProblem } from './scopes/index.ts';
+
+export interface StreamOpen {
+  readonly kind: 'open';
+  readonly stream: number;
+  /** The key of the order. Its second segment names the node. */
+  readonly order: string;
+  /** Selects the relay's handler. */
+  readonly name: string;
+  readonly window: number;
+  /** The opener's ephemeral public key. */
+  readonly key: Uint8Array;
+  /** Only for a private stream. `secret` is encrypted for the node's certificate. */
+  readonly caller?: { readonly key: Uint8Array; readonly secret: Uint8Array };
+  /** 'realm:name' of the opener. Its server sets it. */
+  readonly principal: string;
+}
+
+/** One encrypted record. `bytes` may be a view of the received frame. */
+export interface StreamData {
+  readonly kind: 'data';
+  readonly stream: number;
+  readonly bytes: Uint8Array;
+  readonly seal: Uint8Array;
+}
+
+/** The packets that servers pass from one end of a stream to the other. */
+export type RoutedPacket =
+  | StreamOpen
+  | { readonly kind: 'accept'; readonly stream: number; readonly window: number; readonly key: Uint8Array }
+  | StreamData
+  | { readonly kind: 'credit'; readonly stream: number; readonly bytes: number }
+  | { readonly kind: 'close'; readonly stream: number; readonly failure: Failure };
+
+/** The others concern one connection between a client and its server. */
+export type StreamPacket = RoutedPacket | { readonly kind: 'listen' | 'probe' | 'probe_answer' };
+
+const kibibyte = 1024;
+
+export const streamLimits = {
+  /** An answer can wait behind one record on a socket. */
+  recordBytesMax: 64 * kibibyte,
+  /** What a record costs beside its bytes, so that a window also limits the number of records. */
+  recordOverheadBytes: 512,
+  windowBytesMin: 64 * kibibyte,
+  /** Enough for 40 MB/s at a round trip of 50 ms. */
+  windowBytesMax: 2048 * kibibyte,
+  /** What the opener of a stream that is not private may send: only its request. */
+  requestWindowBytes: 4 * kibibyte,
+  packetsPerFrameMax: 256,
+} as const;
+
+const orderPattern = /^nodes\/[^/]+\/orders\/[^/]+\/[^/]+$/;
+const namePattern = /^[a-z][a-z0-9_-]{0,31}$/;
+
+/** How much of the window a record of this length uses. */
+export const recordCost = (length: number): number => length + streamLimits.recordOverheadBytes;
+
+/** The window for one more stream. Windows shrink as a budget is used up, so many streams need little more memory than a few. */
+export const windowWithin = (wanted: number, budgetLeft: number): number =>
+  Math.max(streamLimits.windowBytesMin, Math.min(wanted, Math.floor(budgetLeft / 8)));
+
+/** Why no stream can have this order and name. */
+export const streamProblem = (order: string, name: string): string | undefined => {
+  if (!orderPattern.test(order) || keyProblem(`${order}/result`) !== undefined)
+    return `${JSON.stringify(order.slice(0, 100))} is not the key of an order: use nodes/NODE/orders/RUN/ORDER`;
+  if (namePattern.test(name)) return undefined;
+  return `${JSON.stringify(name.slice(0, 100))} is not a kind of stream: use up to 32 lower-case letters, digits, - and _`;
+};

@@ -1,0 +1,62 @@
+/** The node's end of streams: the handlers for their kinds, and the caller keys that came with the orders. */
+import type { StreamAcceptor, StreamHandler, SubscriptionEvent } from '../../client/index.ts';
+import { callerKeyOf } from '../../orchestration/plans/index.ts';
+import { orderPartOf } from '../../protocol/keys/index.ts';
+import { Bell, until } from '../bell.ts';
+import type { ReadingClient, Uplink } from '../uplink.ts';
+
+export class StreamEndpoint implements StreamAcceptor {
+  readonly #handlers = new Map<string, StreamHandler>();
+  /** By order, for all that the store has. */
+  readonly #callerKeys = new Map<string, string | undefined>();
+  readonly #changed = new Bell();
+  readonly #recordedKey: (order: string) => string | undefined;
+
+  /** `recordedKey`: the key that an order had when it was claimed. No server can replace it afterwards. */
+  constructor(recordedKey: (order: string) => string | undefined) {
+    this.#recordedKey = recordedKey;
+  }
+
+  register(kind: string, handler: StreamHandler): void {
+    this.#handlers.set(kind, handler);
+  }
+
+  /** Accepts streams on the relay's present client, and on each later one. */
+  start(uplink: Uplink, stopping: AbortSignal): void {
+    let accepting: ReadingClient | undefined;
+    const accept = (): void => {
+      if (stopping.aborted || uplink.client === accepting) return;
+      accepting = uplink.client;
+      accepting.acceptStreams(this);
+    };
+    uplink.changed.listen(accept);
+    accept();
+  }
+
+  /** Follows the node's orders. */
+  take(event: SubscriptionEvent): void {
+    if (event.kind === 'reset') this.#callerKeys.clear();
+    else if (event.kind === 'deleted') this.#callerKeys.delete(event.key);
+    else if (event.kind === 'future' && orderPartOf(event.key)?.kind === 'order') {
+      this.#callerKeys.set(event.key, callerKeyOf(event.future.contentType));
+      this.#changed.ring();
+    }
+  }
+
+  /** As the store shows it now. */
+  storedKey(order: string): string | undefined {
+    return this.#callerKeys.get(order);
+  }
+
+  handlerOf(kind: string): StreamHandler | undefined {
+    return this.#handlers.get(kind);
+  }
+
+  /** A stream can arrive before its order. */
+  async callerKey(order: string, signal: AbortSignal): Promise<string | undefined> {
+    const recorded = this.#recordedKey(order);
+    if (recorded !== undefined) return recorded;
+    await until([this.#changed], () => this.#callerKeys.has(order) || undefined, signal);
+    return this.storedKey(order);
+  }
+}

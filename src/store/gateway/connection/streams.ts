@@ -1,0 +1,280 @@
+/**
+ * The streams of one connection: who may open and accept them, and their windows. A window is charged to the principal's memory
+ * when the stream opens, and neither end can make the servers hold more than that.
+ */
+import { denied, recordCost, streamLimits, StreamPacer, windowWithin } from '../../../protocol/index.ts';
+import type { Failure, Refusal, RoutedPacket, StreamOpen, StreamPacket } from '../../../protocol/index.ts';
+import { nodeRecordKey, orderResultKey } from '../../../protocol/keys/index.ts';
+import { isSegment } from '../../../protocol/scopes/index.ts';
+import type { Scope } from '../../../protocol/scopes/index.ts';
+import type { ConnectionId } from '../../server/index.ts';
+import type { Audit } from '../access/audit.ts';
+import type { HeldMemory } from '../quotas/held-memory.ts';
+import type { GatewaySetup } from '../settings.ts';
+import type { Outbox } from './outbox.ts';
+import type { RequestsOwner } from './requests.ts';
+
+/** What the streams need from their connection. */
+export interface StreamsOwner {
+  readonly id: ConnectionId;
+  readonly principal: string;
+  violated(problem: string): void;
+}
+
+export interface StreamsParts {
+  readonly connection: StreamsOwner;
+  readonly gateway: RequestsOwner;
+  readonly setup: GatewaySetup;
+  readonly audit: Audit;
+  readonly outbox: Outbox;
+  readonly memory: HeldMemory;
+  /** The name of the principal, without its realm. */
+  readonly name: string;
+  readonly scope: Scope;
+}
+
+/** A node has two separate limits, so that viewers cannot keep the authors of orders out. */
+type Role = 'opener' | 'shared' | 'private';
+
+interface OpenStream {
+  readonly role: Role;
+  readonly order: string;
+  readonly name: string;
+  readonly isPrivate: boolean;
+  readonly chargedBytes: number;
+  window: number;
+  isAccepted: boolean;
+  /** What this client has sent, and the other end has not credited. */
+  sentBytes: number;
+  /** What was written to this client's socket, and it has not credited. */
+  receivedBytes: number;
+}
+
+const streamOverheadBytes = 1024;
+
+export class ConnectionStreams {
+  readonly #parts: StreamsParts;
+  readonly #open = new Map<number, OpenStream>();
+  readonly #counts: Record<Role, number> = { opener: 0, shared: 0, private: 0 };
+  /** Made with the first record, because most relays only listen. */
+  #pacer: StreamPacer | undefined;
+  #scope: Scope;
+  #chargedBytes = 0;
+  #wantsToListen = false;
+  #listens = false;
+
+  constructor(parts: StreamsParts) {
+    this.#parts = parts;
+    this.#scope = parts.scope;
+  }
+
+  fromClient(packet: StreamPacket): void {
+    switch (packet.kind) {
+      case 'listen':
+        this.#wantsToListen = true;
+        return this.#reviewListening();
+      case 'probe':
+        return this.#toClient({ kind: 'probe_answer' });
+      case 'probe_answer':
+        return this.#pacer?.probeAnswered(this.#parts.setup.clock.nowMs());
+      case 'open':
+        return this.#openForClient(packet);
+      default: {
+        // An unknown stream was closed while the packet was under way.
+        const stream = this.#open.get(packet.stream);
+        const problem = stream && this.#passOn(packet, stream);
+        if (problem !== undefined) this.#parts.connection.violated(`stream ${packet.stream} ${problem}`);
+      }
+    }
+  }
+
+  fromServer(packet: RoutedPacket): void {
+    if (packet.kind === 'open') return this.#offer(packet);
+    const stream = this.#open.get(packet.stream);
+    if (stream === undefined) return;
+    if (packet.kind === 'data') return (this.#pacer ??= new StreamPacer()).add(packet);
+    if (packet.kind === 'credit') stream.sentBytes -= packet.bytes;
+    else if (packet.kind === 'close') this.#remove(packet.stream, stream);
+    else {
+      stream.isAccepted = true;
+      stream.window = Math.min(stream.window, packet.window);
+      if (stream.isPrivate) this.#parts.audit.streamOpened(stream.order, stream.name);
+    }
+    this.#toClient(packet);
+  }
+
+  /** Sends records, but only while no answer or push waits. */
+  flush(): void {
+    const { outbox, setup } = this.#parts;
+    while (this.#pacer !== undefined && !outbox.congested) {
+      const streams = this.#pacer.next(setup.clock.nowMs());
+      if (streams === undefined) return;
+      for (const packet of streams) {
+        if (packet.kind !== 'data') continue;
+        const stream = this.#open.get(packet.stream);
+        if (stream !== undefined) stream.receivedBytes += recordCost(packet.bytes.length);
+      }
+      outbox.sendNow({ answers: [], pushes: [], streams });
+    }
+  }
+
+  /** The client's rights have changed. Ends the streams that they no longer allow. */
+  permit(scope: Scope): void {
+    this.#scope = scope;
+    this.#reviewListening();
+    for (const [number, stream] of this.#open) {
+      const refusal =
+        stream.role === 'opener'
+          ? this.#openerRefusal(stream.order, stream.isPrivate)
+          : this.#nodeRefusal(stream.order);
+      if (refusal === undefined) continue;
+      this.#parts.audit.refused(refusal);
+      this.#remove(number, stream);
+      this.#toClient({ kind: 'close', stream: number, failure: refusal.failure });
+      this.#toServer({ kind: 'close', stream: number, failure: otherEndRefused });
+    }
+  }
+
+  /** The connection has ended. The server closes the other ends. */
+  clear(): void {
+    this.#open.clear();
+    this.#pacer = undefined;
+  }
+
+  /** Returns how the packet violates the protocol, if it does. */
+  #passOn(packet: Exclude<RoutedPacket, StreamOpen>, stream: OpenStream): string | undefined {
+    if (packet.kind === 'close') this.#remove(packet.stream, stream);
+    else if (packet.kind === 'accept') {
+      if (stream.role === 'opener' || stream.isAccepted) return 'cannot be accepted by this client now';
+      if (packet.window > stream.window) return 'was accepted with a larger window than was offered';
+      stream.isAccepted = true;
+      stream.window = packet.window;
+    } else if (!stream.isAccepted) return 'has not been accepted yet';
+    else if (packet.kind === 'data') {
+      const onlyReads = stream.role === 'opener' && !stream.isPrivate;
+      stream.sentBytes += recordCost(packet.bytes.length);
+      if (stream.sentBytes > (onlyReads ? streamLimits.requestWindowBytes : stream.window))
+        return 'has exceeded its window: wait for credit';
+    } else {
+      if (packet.bytes < recordCost(0) || packet.bytes > stream.receivedBytes)
+        return `got credit for ${packet.bytes} bytes, which does not match the records that were received`;
+      stream.receivedBytes -= packet.bytes;
+    }
+    this.#toServer(packet);
+    return undefined;
+  }
+
+  #openForClient(open: StreamOpen): void {
+    const { connection, audit, setup } = this.#parts;
+    if (open.stream % 2 === 0 || this.#open.has(open.stream))
+      return connection.violated(
+        `stream ${open.stream} cannot be opened: use an odd number that is not in use`,
+      );
+    const refusal = this.#rateRefusal() ?? this.#openerRefusal(open.order, open.caller !== undefined);
+    if (refusal !== undefined) audit.refused(refusal);
+    const admitted = refusal?.failure ?? this.#admit(open, 'opener');
+    if (typeof admitted === 'number')
+      return this.#toServer({ ...open, window: admitted, principal: connection.principal });
+    setup.metrics.refused(admitted.code);
+    this.#toClient({ kind: 'close', stream: open.stream, failure: admitted });
+  }
+
+  #offer(open: StreamOpen): void {
+    const { outbox, name } = this.#parts;
+    const admitted =
+      !this.#listens || this.#nodeRefusal(open.order) !== undefined
+        ? otherEndRefused
+        : outbox.full
+          ? ({ code: 'UNAVAILABLE', message: `the relay of ${name} is not reading` } as const)
+          : this.#admit(open, open.caller === undefined ? 'shared' : 'private');
+    if (typeof admitted === 'number') this.#toClient({ ...open, window: admitted });
+    else this.#toServer({ kind: 'close', stream: open.stream, failure: admitted });
+  }
+
+  /** Returns the stream's window. */
+  #admit(open: StreamOpen, role: Role): number | Failure {
+    const { setup, memory, connection } = this.#parts;
+    const { limits } = setup;
+    const max = role === 'opener' ? limits.streamsOpenedMax : limits.streamsAcceptedMax;
+    if (this.#counts[role] >= max) {
+      const message = `the connection of ${connection.principal} has ${max} streams, which is the maximum: wait for some to finish`;
+      return { code: 'TOO_MANY_REQUESTS', message };
+    }
+    const isPrivate = open.caller !== undefined;
+    // The opener pays for all directions, and a node only for what waits for its socket.
+    const directions = Number(isPrivate) + Number(role === 'opener');
+    const chargeFor = (window: number): number => streamOverheadBytes + directions * window;
+    // Half of the budget stays free for awaits and subscriptions.
+    const fits = (window: number): boolean =>
+      memory.hasRoomFor(chargeFor(window) + limits.bytesPerPrincipalMax / 2);
+    const wanted = windowWithin(open.window, limits.streamBytesPerConnection - this.#chargedBytes);
+    const window = [wanted, streamLimits.windowBytesMin].find(fits);
+    if (window === undefined)
+      return memory.refusal('TOO_MANY_REQUESTS', 'streams may use half of the memory of a principal');
+    const chargedBytes = chargeFor(window);
+    const { order, name } = open;
+    const unused = { isAccepted: false, sentBytes: 0, receivedBytes: 0 };
+    this.#open.set(open.stream, { role, order, name, isPrivate, chargedBytes, window, ...unused });
+    this.#counts[role] += 1;
+    this.#charge(chargedBytes);
+    return window;
+  }
+
+  #remove(number: number, { role, chargedBytes }: OpenStream): void {
+    this.#open.delete(number);
+    this.#pacer?.drop(number);
+    this.#counts[role] -= 1;
+    this.#charge(-chargedBytes);
+  }
+
+  #charge(bytes: number): void {
+    this.#chargedBytes += bytes;
+    this.#parts.memory.add(bytes);
+  }
+
+  #rateRefusal(): { readonly failure: Failure; readonly verb: string } | undefined {
+    const { gateway, connection } = this.#parts;
+    const perSecond = this.#scope.limits.requestsPerSecond;
+    const retryAfterMs = perSecond === Infinity ? 0 : gateway.rateWaitMs(connection.principal, perSecond);
+    if (retryAfterMs === 0) return undefined;
+    const message = `${connection.principal} has exceeded the ${perSecond} requests per second that its policies allow: wait ${retryAfterMs} ms`;
+    return { verb: 'stream', failure: { code: 'RATE_LIMITED', message, retryAfterMs } };
+  }
+
+  /** The result has the end of the output anyway. A private stream is part of the order, so it needs the right to give that. */
+  #openerRefusal(order: string, isPrivate: boolean): Refusal | undefined {
+    const refusal = this.#refusal('get', orderResultKey(order));
+    return refusal ?? (isPrivate ? this.#refusal('resolve', order) : undefined);
+  }
+
+  #nodeRefusal(order: string): Refusal | undefined {
+    return this.#refusal('resolve', orderResultKey(order));
+  }
+
+  #refusal(verb: 'get' | 'resolve', key: string): Refusal | undefined {
+    return this.#scope.allows(verb, key) ? undefined : denied(verb, key, this.#parts.connection.principal);
+  }
+
+  /** A client can listen only under its own name, and only if it may register as that node. */
+  #reviewListening(): void {
+    const { name, gateway, connection } = this.#parts;
+    const listens =
+      this.#wantsToListen && isSegment(name) && this.#scope.allows('resolve', nodeRecordKey(name));
+    if (listens === this.#listens) return;
+    this.#listens = listens;
+    gateway.notify({ kind: 'listening', connection: connection.id, node: listens ? name : undefined });
+  }
+
+  #toClient(packet: StreamPacket): void {
+    this.#parts.outbox.sendNow({ answers: [], pushes: [], streams: [packet] });
+  }
+
+  #toServer(packet: RoutedPacket): void {
+    this.#parts.gateway.notify({ kind: 'stream', connection: this.#parts.connection.id, packet });
+  }
+}
+
+const otherEndRefused: Failure = {
+  code: 'UNAVAILABLE',
+  message: 'the policies do not allow the other end of the stream to take part',
+};

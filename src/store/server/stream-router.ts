@@ -1,0 +1,244 @@
+/**
+ * Passes the packets of streams between this server's connections and its peers. It keeps no packet, and nothing of it is in the log.
+ *
+ * No server knows where a relay is connected. So `open` goes to the node's connections here and to all peers, and the first one to
+ * accept becomes the other end. A connection that is dead without anybody knowing just never accepts.
+ */
+import { windowWithin } from '../../protocol/index.ts';
+import type { Failure, RoutedPacket, StreamOpen } from '../../protocol/index.ts';
+import { nodeOfKey } from '../../protocol/keys/index.ts';
+import { streamsSince } from '../peers/index.ts';
+import type { PeerTransport } from '../peers/index.ts';
+import { asMemberId } from '../raft/index.ts';
+import type { ConnectionId, GatewayEvent } from './port.ts';
+
+/** With the smallest window in both directions, they can hold 512 MiB. */
+const streamsMax = 4096;
+/** Windows shrink as their sum approaches this. */
+const windowBudgetBytes = 64 * 1024 * 1024;
+/** The newest connections of a node that are offered a stream. A relay that moves has two for a moment. */
+const listenersAskedMax = 4;
+
+export interface StreamRouterOptions {
+  readonly transport: Pick<PeerTransport, 'sendStream' | 'closeStreams'>;
+  readonly peers: () => readonly number[];
+  /** Undefined if there is no link to the peer. */
+  readonly versionOf: (peer: number) => number | undefined;
+  readonly tell: (gateway: number, event: GatewayEvent) => void;
+  /** Greater than all stream numbers of this server's earlier processes. */
+  readonly firstNumber: number;
+}
+
+/** A connection or a peer. */
+interface Party {
+  readonly name: string;
+  readonly peer: number | undefined;
+  /** Returns false if the packet was not sent. */
+  readonly send: (packet: RoutedPacket) => boolean;
+  readonly routes: Map<number, Route>;
+  /** The node for which the connection listens. */
+  node: string | undefined;
+}
+
+interface End {
+  readonly party: Party;
+  readonly stream: number;
+}
+
+interface Route {
+  readonly opener: End;
+  /** Those that were asked, until one of them accepts. */
+  others: End[];
+  isAccepted: boolean;
+  readonly reservedBytes: number;
+  /** What the opener is told if nobody accepts. */
+  refusal: Failure;
+}
+
+const lost: Failure = { code: 'UNAVAILABLE', message: 'a connection on the way to the node was lost' };
+const acceptedElsewhere: Failure = { code: 'CANCELLED', message: 'another connection accepted the stream' };
+
+export class StreamRouter {
+  readonly #options: StreamRouterOptions;
+  readonly #parties = new Map<string, Party>();
+  /** By node, the oldest first. */
+  readonly #listeners = new Map<string, readonly Party[]>();
+  /** Even. */
+  #lastNumber: number;
+  #reservedBytes = 0;
+  #streams = 0;
+  #passedBytes = 0;
+
+  constructor(options: StreamRouterOptions) {
+    this.#options = options;
+    this.#lastNumber = 2 * Math.ceil(options.firstNumber / 2);
+  }
+
+  /** The streams that pass through this server. */
+  get streams(): number {
+    return this.#streams;
+  }
+
+  /** The bytes of all records that have passed. */
+  get passedBytes(): number {
+    return this.#passedBytes;
+  }
+
+  fromConnection(gateway: number, connection: ConnectionId, packet: RoutedPacket): void {
+    this.#route(this.#connection(gateway, connection), packet);
+  }
+
+  /** The server that opens a stream on a link gives it an odd number, and the other one uses the next even number. */
+  fromPeer(peer: number, packet: RoutedPacket): void {
+    const stream = packet.stream % 2 === 1 ? packet.stream + 1 : packet.stream - 1;
+    if (Number.isSafeInteger(stream)) this.#route(this.#peer(peer), { ...packet, stream });
+  }
+
+  /** `node` undefined: the connection no longer listens. */
+  listening(gateway: number, connection: ConnectionId, node: string | undefined): void {
+    const party = this.#connection(gateway, connection);
+    this.#stopListening(party);
+    party.node = node;
+    if (node !== undefined) this.#listeners.set(node, [...(this.#listeners.get(node) ?? []), party]);
+  }
+
+  connectionClosed(gateway: number, connection: ConnectionId): void {
+    this.#lose(connectionName(gateway, connection));
+  }
+
+  /** Packets from or to the peer may have been lost. Closing the links makes the peer end its side of the streams, too. */
+  peerLost(peer: number): void {
+    this.#options.transport.closeStreams(asMemberId(peer));
+    this.#lose(peerName(peer));
+  }
+
+  #route(party: Party, packet: RoutedPacket): void {
+    const route = party.routes.get(packet.stream);
+    if (route === undefined) {
+      if (packet.kind === 'open') this.#open({ party, stream: packet.stream }, packet);
+      return;
+    }
+    const isFrom = (end: End): boolean => end.party === party && end.stream === packet.stream;
+    const from = isFrom(route.opener) ? route.opener : route.others.find(isFrom);
+    if (from === undefined || packet.kind === 'open') return;
+    if (packet.kind === 'close') return this.#closedBy(from, route, packet.failure);
+    if (packet.kind === 'accept') {
+      for (const other of route.others) if (other !== from) this.#close(other, acceptedElsewhere);
+      route.others = [from];
+      route.isAccepted = true;
+    }
+    const to = from === route.opener ? route.others[0] : route.opener;
+    if (to === undefined || !route.isAccepted) return;
+    if (packet.kind === 'data') this.#passedBytes += packet.bytes.length;
+    if (to.party.send({ ...packet, stream: to.stream })) return;
+    if (to.party.peer !== undefined) this.peerLost(to.party.peer);
+  }
+
+  #open(opener: End, open: StreamOpen): void {
+    if (this.#streams >= streamsMax) {
+      const message = `a server has ${streamsMax} streams, which is the maximum: wait for some to finish`;
+      return this.#close(opener, { code: 'TOO_MANY_REQUESTS', message });
+    }
+    const node = nodeOfKey(open.order) ?? '';
+    const { peers, versionOf } = this.#options;
+    const linked = opener.party.peer === undefined ? peers().filter((id) => versionOf(id) !== undefined) : [];
+    const current = linked.filter((id) => (versionOf(id) ?? 0) >= streamsSince);
+    const window = windowWithin(open.window, windowBudgetBytes - this.#reservedBytes);
+    const route: Route = {
+      opener,
+      others: [],
+      isAccepted: false,
+      reservedBytes: window * (open.caller === undefined ? 1 : 2),
+      refusal: current.length < linked.length ? maybeAtOlderServer(node) : notConnected(node),
+    };
+    opener.party.routes.set(opener.stream, route);
+    this.#streams += 1;
+    this.#reservedBytes += route.reservedBytes;
+    const listeners = this.#listeners.get(node)?.slice(-listenersAskedMax) ?? [];
+    for (const party of [...listeners, ...current.map((id) => this.#peer(id))]) {
+      this.#lastNumber += 2;
+      const stream = party.peer === undefined ? this.#lastNumber : this.#lastNumber - 1;
+      if (!party.send({ ...open, stream, window })) continue;
+      party.routes.set(stream, route);
+      route.others.push({ party, stream });
+    }
+    if (route.others.length === 0) this.#end(route, undefined, route.refusal);
+  }
+
+  #closedBy(from: End, route: Route, failure: Failure): void {
+    // A relay's own refusal is final. Otherwise the node may still be found elsewhere.
+    if (from === route.opener || route.isAccepted || failure.code !== 'UNAVAILABLE')
+      return this.#end(route, from, failure);
+    from.party.routes.delete(from.stream);
+    route.others = route.others.filter((other) => other !== from);
+    if (from.party.peer === undefined) route.refusal = failure;
+    if (route.others.length === 0) this.#end(route, undefined, route.refusal);
+  }
+
+  /** Tells all ends but `from`. */
+  #end(route: Route, from: End | undefined, failure: Failure): void {
+    this.#streams -= 1;
+    this.#reservedBytes -= route.reservedBytes;
+    from?.party.routes.delete(from.stream);
+    for (const end of [route.opener, ...route.others]) if (end !== from) this.#close(end, failure);
+  }
+
+  /** If a peer cannot be told, its link has failed, and it ends the stream by itself. */
+  #close({ party, stream }: End, failure: Failure): void {
+    party.routes.delete(stream);
+    if (this.#parties.get(party.name) === party) party.send({ kind: 'close', stream, failure });
+  }
+
+  #lose(name: string): void {
+    const party = this.#parties.get(name);
+    if (party === undefined) return;
+    this.#parties.delete(name);
+    this.#stopListening(party);
+    for (const stream of party.routes.keys()) this.#route(party, { kind: 'close', stream, failure: lost });
+  }
+
+  #stopListening(party: Party): void {
+    if (party.node === undefined) return;
+    const rest = this.#listeners.get(party.node)?.filter((other) => other !== party) ?? [];
+    if (rest.length === 0) this.#listeners.delete(party.node);
+    else this.#listeners.set(party.node, rest);
+  }
+
+  #connection(gateway: number, connection: ConnectionId): Party {
+    const name = connectionName(gateway, connection);
+    return (
+      this.#parties.get(name) ??
+      this.#add(name, undefined, (packet) => {
+        this.#options.tell(gateway, { kind: 'stream', connection, packet });
+        return true;
+      })
+    );
+  }
+
+  #peer(peer: number): Party {
+    const name = peerName(peer);
+    return (
+      this.#parties.get(name) ??
+      this.#add(name, peer, (packet) => this.#options.transport.sendStream(asMemberId(peer), packet))
+    );
+  }
+
+  #add(name: string, peer: number | undefined, send: Party['send']): Party {
+    const party = { name, peer, send, routes: new Map(), node: undefined };
+    this.#parties.set(name, party);
+    return party;
+  }
+}
+
+const connectionName = (gateway: number, connection: ConnectionId): string => `${gateway} ${connection}`;
+const peerName = (peer: number): string => `peer ${peer}`;
+
+const notConnected = (node: string): Failure => ({
+  code: 'UNAVAILABLE',
+  message: `the relay of ${node} is not connected, or is too old for streams`,
+});
+
+const maybeAtOlderServer = (node: string): Failure => ({
+  code: 'VERSION_NOT_SUPPORTED',
+  message: `the relay of ${node} is not connected to a server that supports streams: upgrade all servers`,
+});
