@@ -12,12 +12,14 @@ import {
   findSchedule,
   listEvents,
   listPlanRuns,
+  listPublications,
   listSchedules,
   listTurns,
   loadRun,
   openQuestions,
   pauseSchedule,
   planTexts,
+  publishPlans,
   readOutput,
   releaseTurn,
   removeSchedule,
@@ -28,9 +30,12 @@ import {
   scheduleStatus,
   selectAmongAll,
   selectTargets,
+  showPublication,
   startPlan,
+  startPublished,
   taskResults,
   watchRun,
+  withdrawPlan,
 } from './operations/index.ts';
 import type {
   ApprovalPreview,
@@ -44,11 +49,15 @@ import type {
   Notice,
   OperationContext,
   PlanSource,
+  PublishedPlan,
+  PublishOutcome,
+  PublishRequest,
   RunAddress,
   RunOutput,
   RunStatus,
   ScheduleRequest,
   ScheduleStatus,
+  StartPublishedRequest,
   StartRequest,
   TurnEntry,
 } from './operations/index.ts';
@@ -68,6 +77,8 @@ export interface OrchestrationOptions {
 export type RunReference = RunAddress | string;
 
 export type StartOptions = Omit<StartRequest, 'plan'>;
+export type PublishOptions = Omit<PublishRequest, 'plan' | 'dryRun'>;
+export type RequestOptions = Omit<StartPublishedRequest, 'plan'>;
 export type CheckOptions = Omit<CheckRequest, 'plan'>;
 
 export interface StepSummary {
@@ -134,6 +145,34 @@ export class Orchestration {
   /** Resolves when the run is stored. It continues without this program. */
   async start(plan: string, options: StartOptions = {}): Promise<RunAddress> {
     return addressOf(await startPlan(this.#context, { ...options, plan }));
+  }
+
+  /** Stores a plan, or the plans of a directory, so that others can start them with the caller's rights. */
+  publish(plan: string, options: PublishOptions = {}): Promise<readonly PublishOutcome[]> {
+    return publishPlans(this.#context, { ...options, plan });
+  }
+
+  /** What `publish` would change. */
+  compare(plan: string, options: PublishOptions = {}): Promise<readonly PublishOutcome[]> {
+    return publishPlans(this.#context, { ...options, plan, dryRun: true });
+  }
+
+  listPublished(): Promise<readonly PublishedPlan[]> {
+    return listPublications(this.#context);
+  }
+
+  showPublished(plan: string): Promise<PublishedPlan> {
+    return showPublication(this.#context, plan);
+  }
+
+  /** Runs in progress continue. */
+  async withdraw(plan: string): Promise<void> {
+    await withdrawPlan(this.#context, plan);
+  }
+
+  /** Asks the servers to run a published plan. Resolves when they have stored the run. */
+  async startPublished(plan: string, options: RequestOptions = {}): Promise<RunAddress> {
+    return addressOf(await startPublished(this.#context, { ...options, plan }));
   }
 
   async status(run: RunReference): Promise<RunStatus> {

@@ -11,7 +11,11 @@ export const operatorOf = (agents: number): number => agents + 1;
 export const accessOperatorOf = (agents: number): number => agents + 2;
 
 /** The programs beside the agents (programs.ts) have the numbers after the operators. */
-const programsMax = 10;
+const programsMax = 11;
+
+/** This program may only start the published plan. */
+export const requesterNumber = 10;
+export const publishedPlanName = 'deploy';
 
 const everything = { allow: ['*'], on: '**' };
 
@@ -26,6 +30,7 @@ const policies: PolicyDocument['policies'] = {
   ],
   access: [{ allow: ['acl.get', 'acl.change'] }],
   nothing: [],
+  requester: [{ start: publishedPlanName }],
   reads: [{ allow: ['get', 'await', 'list', 'subscribe'], on: '**' }],
   writes: [{ allow: ['declare', 'resolve', 'reject', 'delete', 'touch'], on: '**' }],
   few_keys: [{ allow: ['*'], on: ['k/1', 'k/2', 'none/*'] }],
@@ -51,7 +56,8 @@ export const documentOf = (
   restrictions: readonly (readonly [agent: number, restriction: Restriction])[],
   soleConnections = false,
 ): PolicyDocument => {
-  const restricted = new Map(restrictions);
+  const requester = accessOperatorOf(agents) + 1 + requesterNumber;
+  const restricted = new Map<number, string>([...restrictions, [requester, 'requester']]);
   const numbers = Array.from({ length: accessOperatorOf(agents) + programsMax }, (_, at) => at + 1);
   const bindings = numbers.map((agent): BindingDocument => ({
     realm: agentRealm,

@@ -273,6 +273,8 @@ export interface FleetPlan {
   readonly workload?: Workload;
   readonly isWatched: boolean;
   readonly hasSchedule: boolean;
+  /** A plan is published and requested. */
+  readonly hasRequests?: boolean;
 }
 
 export interface Plan {

@@ -14,7 +14,12 @@ import { findSettings } from './taken-settings.ts';
 import { leaveMark } from '../daemons/data-marks.ts';
 import { admitAdministrator } from '../../store/gateway/index.ts';
 import type { AdmittedAdministrator, NewCluster } from '../../store/gateway/index.ts';
-import { detachTurns, haltWork, type HaltedWork } from '../../orchestration/orchestrator/index.ts';
+import {
+  detachTurns,
+  dropRequests,
+  haltWork,
+  type HaltedWork,
+} from '../../orchestration/orchestrator/index.ts';
 
 export interface RestoredCluster extends InitializedCluster, Restored, HaltedWork {
   /** How the new administrator gets in; undefined if the snapshot's policies and revocations are left out. */
@@ -117,6 +122,7 @@ export const restoreCluster = async (
     let halted: HaltedWork = { cancelledRuns: [], pausedSchedules: [] };
     const changeFutures: RestoreOptions['changeFutures'] = (futures) => {
       detachTurns(futures);
+      dropRequests(futures);
       if (!keepRunning) halted = haltWork(futures);
     };
     for (const member of ids) {

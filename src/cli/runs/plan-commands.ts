@@ -26,6 +26,7 @@ import { addCheckCommands, parametersOf, planHelp, runHelp } from './check-comma
 import { confirm } from './confirm.ts';
 import { followRun, showRun, showStartedRun } from './follow-command.ts';
 import { nodesText } from './plan-outline.ts';
+import { addPublishCommands } from './publish-commands.ts';
 import { cancelledLine } from './run-report.ts';
 import { writePlanFiles } from './shown-plans.ts';
 import { withOperations } from './with-operations.ts';
@@ -190,4 +191,5 @@ export const addPlanCommands = (program: Command, environment: CommandEnvironmen
     .option('--yes', 'do not ask for confirmation, even if another user started the run')
     .action((text: string, options: ResumeOptions) => resume(environment, text, options));
   addAnswerCommands(plan, environment);
+  addPublishCommands(plan, environment);
 };

@@ -43,6 +43,7 @@ interface AddOptions extends ClientOptions {
   readonly window?: string;
   readonly noop?: true;
   readonly replace?: true;
+  readonly published?: true;
 }
 
 const zoneOf = (
@@ -101,7 +102,12 @@ const add = async (
     const request = { name, plan: text, parameters: parametersOf(words), begins, zone, ...window };
     const schedule = await addSchedule(
       context,
-      { ...request, noop: noop === true, replace: options.replace === true },
+      {
+        ...request,
+        noop: noop === true,
+        replace: options.replace === true,
+        published: options.published === true,
+      },
       nowMs,
     );
     if (options.json === true) return writeStatus(environment, context, name, nowMs);
@@ -175,7 +181,10 @@ const show = async (environment: CommandEnvironment, name: string, options: Clie
       ['begins', status.begins],
       ['zone', status.zone],
       ['window', status.window ?? 'none: nodes can start at any time'],
-      ['by', `${status.by} (runs use this user's permissions)`],
+      [
+        'by',
+        `${status.by} (${status.published ? 'requests the published plan' : "runs use this user's permissions"})`,
+      ],
       ['next', nextText(status, nowMs)],
       ...(status.isPaused ? [] : later.map((time) => ['', time] as const)),
       ['last', lastText(status)],
@@ -258,6 +267,7 @@ export const addScheduleCommands = (program: Command, environment: CommandEnviro
     .option('--zone <zone>', "the time zone, such as Europe/Berlin (default: this machine's)")
     .option('--window <duration>', 'start no more nodes this long after the scheduled time, such as 2h')
     .option('--noop', 'only report what would change')
+    .option('--published', 'start the published plan of this name, instead of storing a copy of a file')
     .option('--replace', 'replace an existing schedule with this name')
     .action((name: string, text: string, words: string[], options: AddOptions) =>
       add(environment, [name, text, words], options),

@@ -1,5 +1,6 @@
 /** What every operation is given. */
 import type { Stream, StreamRequest } from '../../client/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
 import type { Change, Future, Operation, WaitsPage, WriteResult } from '../../protocol/index.ts';
 import type { PlanSource } from './plans/plan-source.ts';
 
@@ -36,7 +37,7 @@ export interface StoreClient extends StoreReader {
   };
   await(
     alternatives: { readonly anyOf: readonly (readonly string[])[] },
-    options: RequestOptions,
+    options: RequestOptions & { readonly leastGeneration?: number },
   ): Promise<{ readonly futures: readonly Future[] }>;
   batch(operations: readonly Operation[], options: RequestOptions): Promise<WriteResult>;
   subscribe(
@@ -50,6 +51,8 @@ export interface StoreClient extends StoreReader {
   openStream?(request: StreamRequest): Promise<Stream>;
   /** Undefined through a relay that is too old for streams. */
   callerKey?(): Promise<string | undefined>;
+  /** The client's own rules, as a policy document. A relay does not offer it. */
+  rights?(options: RequestOptions): Promise<{ readonly document: Uint8Array }>;
   /** Only a relay has it. */
   identify?(): Promise<string | undefined>;
 }
@@ -82,6 +85,15 @@ export const warn = ({ notify }: Pick<OperationContext, 'notify'>, text: string)
 /** Through a relay, this machine's time has to do. */
 export const clusterTime = async ({ client, timeoutMs, now }: OperationContext): Promise<number> =>
   (await client.clock?.({ timeoutMs })) ?? now();
+
+/** 'realm:name'. A client learns it when it connects. */
+export const ownPrincipal = async (context: OperationContext): Promise<string> => {
+  const { client } = context;
+  if (client.state.server?.principal === undefined) await clusterTime(context);
+  const principal = client.state.server?.principal ?? (await client.identify?.());
+  if (principal !== undefined) return principal;
+  throw new FuturestoreError('UNAVAILABLE', 'no server is connected, so your name is not known: try again');
+};
 
 /** Asks for cluster time once, and returns a clock that continues from there. */
 export const clusterClock = async (context: OperationContext): Promise<() => number> => {

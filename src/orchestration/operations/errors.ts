@@ -16,6 +16,11 @@ export const refusalCodes = {
   name_taken: 'INVALID_ARGUMENT',
   node_connected: 'INVALID_ARGUMENT',
   turn_in_use: 'INVALID_ARGUMENT',
+  plan_replaced: 'INVALID_ARGUMENT',
+  key_reused: 'INVALID_ARGUMENT',
+  not_permitted: 'PERMISSION_DENIED',
+  too_many_requests: 'LIMIT_EXCEEDED',
+  unanswered: 'TIMED_OUT',
   not_found: 'NOT_FOUND',
   unreadable: 'NO_VALUE',
 } as const;

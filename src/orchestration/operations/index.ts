@@ -6,7 +6,8 @@
  * come from a `PlanSource`, and warnings go to `notify`. May call the client, plans, schedules, waits, outputs and work.
  *
  * Guarantees:
- * - Every run that an operation starts is written by `launchRun`, which refuses it if a node cannot do its work.
+ * - Every run that an operation starts is written by `launchRun`, which refuses it if a node cannot do its work. The runs of
+ *   published plans are requested instead, and the servers decide.
  * - Signed work is never resumed or repeated.
  * - A refusal is an `OrchestrationError` with a `reason`. Errors of the store are passed on unchanged.
  */
@@ -44,6 +45,12 @@ export { preparePlan } from './plans/compile.ts';
 export { namedPlans, planDirectory } from './plans/plan-directory.ts';
 export { planTexts } from './plans/plan-source.ts';
 export type { PlanSource } from './plans/plan-source.ts';
+export { listPublications, showPublication } from './publications/known-publications.ts';
+export type { PublishedPlan } from './publications/known-publications.ts';
+export { publishPlans, withdrawPlan } from './publications/publish.ts';
+export type { PublishOutcome, PublishRequest } from './publications/publish.ts';
+export { startPublished } from './publications/request.ts';
+export type { StartPublishedRequest } from './publications/request.ts';
 export { openQuestions } from './runs/answer-control.ts';
 export { approvalPreview, previewLines } from './runs/approval-preview.ts';
 export type { ApprovalPreview } from './runs/approval-preview.ts';

@@ -7,7 +7,8 @@
  *
  * Guarantees:
  * - A wait is failed only if it could never have finished: the verdict rests on one revision of the state.
- * - A run does only what the user who started it is currently permitted to do.
+ * - A run does only what the user who started it is currently permitted to do; a run of a published plan, what its publisher is.
+ * - A request for a published plan is carried out at most once.
  * - Two servers that both believe they lead do no harm: a verdict or order is written once, no order follows the end of its run,
  *   and no turn is granted beyond its limit.
  * - Only runs in progress are held in memory, and the store keeps a bounded amount of finished ones.
@@ -15,4 +16,4 @@
  */
 export { startOrchestrator, type Orchestrator, type OrchestratorOptions } from './orchestrator.ts';
 export { superviseOrchestrator, type Supervisor } from './supervisor.ts';
-export { detachTurns, haltWork, type HaltedWork } from './restored-work.ts';
+export { detachTurns, dropRequests, haltWork, type HaltedWork } from './restored-work.ts';

@@ -7,6 +7,7 @@ import {
 import { CircleWatch } from './circle-watch.ts';
 import { Part, type PartOptions } from './part.ts';
 import { PlanRuns } from './plan-runs.ts';
+import { Requests } from './requests.ts';
 import { defaultRunLimits, type RunLimits } from './run-limits.ts';
 import { Schedules } from './schedules.ts';
 import type { Environment, Logger, ServerEvent, ServerPort } from './server-port.ts';
@@ -34,6 +35,7 @@ export interface Orchestrator<Event = ServerEvent> {
 export const startOrchestrator = (options: OrchestratorOptions): Orchestrator => {
   const { port, environment, logger } = options;
   let policies = compilePolicies(options.policies);
+  const limits = { ...defaultRunLimits, ...options.limits };
   let connection = options.firstConnection - 1;
   const part = (name: string, begin: PartOptions['begin']): Part =>
     new Part({
@@ -65,7 +67,7 @@ export const startOrchestrator = (options: OrchestratorOptions): Orchestrator =>
       policies: () => policies,
       monotonicMs: () => environment.monotonicMs(),
       logger,
-      limits: { ...defaultRunLimits, ...options.limits },
+      limits,
       runsChanged: () => stalledWaits.runsChanged(),
     });
     const stalledWaits = new StalledWaitWatch({
@@ -77,7 +79,18 @@ export const startOrchestrator = (options: OrchestratorOptions): Orchestrator =>
   });
   const schedules = part(
     'schedules',
-    (tools) => new Schedules({ ...tools, policies: () => policies, logger }),
+    (tools) => new Schedules({ ...tools, policies: () => policies, limits, logger }),
+  );
+  const requests = part(
+    'requests',
+    (tools) =>
+      new Requests({
+        ...tools,
+        policies: () => policies,
+        monotonicMs: () => environment.monotonicMs(),
+        limits,
+        logger,
+      }),
   );
   const turns = part(
     'turns',
@@ -90,7 +103,7 @@ export const startOrchestrator = (options: OrchestratorOptions): Orchestrator =>
         logger,
       }),
   );
-  const parts = [waits, plans, schedules, turns];
+  const parts = [waits, plans, schedules, requests, turns];
 
   return {
     deliver: (events) => {

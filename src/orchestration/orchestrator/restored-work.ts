@@ -5,6 +5,7 @@
 import {
   cancelledResult,
   decide,
+  isOpenRequest,
   readRunFacts,
   recordContentType,
   writeOrderResult,
@@ -18,6 +19,7 @@ import {
   ordersOfRunPattern,
   planPartOf,
   planRunsPattern,
+  requestsPattern,
   resultKeyOfRun,
   schedulesPattern,
   stateKeyOfSchedule,
@@ -62,6 +64,12 @@ export const detachTurns = ({ list, get, write }: RestoredFutures): void => {
     );
     for (const operation of detachRestored({ node, turn, granted, atWork, plan })) write(operation);
   }
+};
+
+/** Also where runs continue: the lost cluster may have carried these requests out. */
+export const dropRequests = ({ list, write }: RestoredFutures): void => {
+  for (const { key } of list(requestsPattern).filter(isOpenRequest))
+    write({ kind: 'delete', key, preconditions: {} });
 };
 
 /** A run that can't be read is left to the servers, which fail it without giving an order. */

@@ -11,6 +11,12 @@ export interface RunLimits {
   readonly finishedRunsMax: number;
   /** The records of all finished runs: their plans, results and approvals. */
   readonly recordBytesMax: number;
+  /** Runs in progress of one published plan, so that its requesters cannot use up `runsMax`. */
+  readonly publishedRunsMax: number;
+  /** Requests and answers of one requester for one plan. */
+  readonly requestsMax: number;
+  /** For a request. A pattern in the type of a parameter can take exponential time for some values. */
+  readonly compileMsMax: number;
 }
 
 const mebibyte = 1024 * 1024;
@@ -21,6 +27,9 @@ export const defaultRunLimits: RunLimits = {
   orderBytesMax: 64 * mebibyte,
   finishedRunsMax: 2000,
   recordBytesMax: 32 * mebibyte,
+  publishedRunsMax: 50,
+  requestsMax: 1000,
+  compileMsMax: 5000,
 };
 
 export const targetsOf = ({ plan }: PlanRun): number =>

@@ -27,7 +27,7 @@ export const actorOf = ({ author, producer }: Pick<Future, 'author' | 'producer'
   return author ?? (principal === undefined ? producer : encodeAuthor(principal));
 };
 
-interface Rights {
+export interface Rights {
   /** 'realm:name'. */
   readonly name: string;
   readonly subject: Principal;
@@ -39,7 +39,7 @@ interface Rights {
 const unknownClaimsHint =
   ". An older server accepted this run or schedule without recording its author's claims or certificate extensions, so all deny rules that depend on them apply and such allow rules do not: upgrade all servers, then start the run or add the schedule again";
 
-const rightsOf = (policies: Policies, actor: Actor): Rights | undefined => {
+export const rightsOf = (policies: Policies, actor: Actor): Rights | undefined => {
   // The name of a realm has no brace.
   const author = actor.startsWith('{') ? decodeAuthor(actor) : undefined;
   const subject = author === undefined ? parsePrincipal(actor) : principalOf(policies, author);

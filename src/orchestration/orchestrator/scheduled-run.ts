@@ -15,9 +15,9 @@ import {
   unfitNodesProblem,
   writePlanResult,
 } from '../plans/index.ts';
-import type { FurtherFacts, KnownNode, PlanRun, Schedule, ScheduledRun } from '../plans/index.ts';
+import type { PlanRun, Schedule, ScheduledRun } from '../plans/index.ts';
 import { scheduledPlan } from '../schedules/index.ts';
-import type { ScheduledPlan } from '../schedules/index.ts';
+import type { CompiledStoredPlan, PresentFacts } from '../schedules/index.ts';
 
 /** The last run that the schedule has begun, as far as it is still there. */
 export interface LastRun {
@@ -26,14 +26,8 @@ export interface LastRun {
   readonly result: Future | undefined;
 }
 
-/** What the store says of nodes. `further` is read only for plans that need it. */
-export interface PresentFacts {
-  readonly nodes: readonly KnownNode[];
-  readonly further?: FurtherFacts;
-}
-
 /** Anybody with the right to can write a schedule. So an error that one causes is a problem of its plan, and the others go on. */
-export const planned = (schedule: Schedule, { nodes, further }: PresentFacts): ScheduledPlan => {
+export const planned = (schedule: Schedule, { nodes, further }: PresentFacts): CompiledStoredPlan => {
   try {
     const made = scheduledPlan(schedule, nodes, further);
     const unfit = 'plan' in made ? unfitNodesProblem(made.plan.steps, recordsOf(nodes)) : undefined;
@@ -89,7 +83,7 @@ export const wasFinished = (
  * If the window of the last run has closed too early, this one goes on from there, unless the schedule has changed since. Not after a run
  * that has got no further: one node that is away for good, or an approval that nobody gives, would keep all others from their runs.
  */
-const leftBy = (last: LastRun | undefined, schedule: Future): Pick<PlanRun, 'resumes'> => {
+export const leftBy = (last: LastRun | undefined, schedule: Future): Pick<PlanRun, 'resumes'> => {
   const { id = '', begun, result } = last ?? {};
   if (begun === undefined || begun.revision < schedule.revision || !isUnchanged(begun, result)) return {};
   const run = readPlanRun(begun.value ?? noBytes);
@@ -110,7 +104,7 @@ export interface RunToWrite {
 
 export const runWrites = (
   { address, atMs, schedule: { noop, windowMs }, future, last }: RunToWrite,
-  made: ScheduledPlan,
+  made: CompiledStoredPlan,
 ): readonly Operation[] => {
   const start = { id: address.id, atMs };
   let problems = 'problems' in made ? made.problems : ['its nodes are unknown'];

@@ -1,12 +1,6 @@
 /** Starts the runs of schedules when they are due. All its state is in the store, so any server can take over. */
 import { schedulePartOf } from '../../protocol/keys/index.ts';
 import {
-  classesIn,
-  groupKey,
-  groupsIn,
-  nodeRecordKey,
-  nodeClassesKey,
-  nodesIn,
   planRunKey,
   recordContentType,
   resultKeyOfRun,
@@ -14,7 +8,7 @@ import {
   schedulesPattern,
   stateKeyOfSchedule,
   writeScheduleState,
-  type Schedule,
+  type ScheduledRun,
   type ScheduleState,
 } from '../plans/index.ts';
 import {
@@ -22,7 +16,8 @@ import {
   readKnownSchedule,
   type Due,
   type KnownSchedule,
-  type ScheduledPlan,
+  type PresentFacts,
+  type CompiledStoredPlan,
 } from '../schedules/index.ts';
 import {
   resolveTo,
@@ -32,21 +27,24 @@ import {
   type Future,
   type Operation,
 } from '../../protocol/index.ts';
-import type { Policies, Principal } from '../../protocol/scopes/index.ts';
+import { planOfRunId, type Principal } from '../../protocol/scopes/index.ts';
 import type { Tools, Work } from './part.ts';
+import { withPresentFacts } from './present-facts.ts';
 import { withPresentTasks } from './present-tasks.ts';
+import type { DecidingTools } from './request-decision.ts';
 import { mayPass } from './run-at-work.ts';
 import { actorOf, judgeWrite } from './run-rights.ts';
+import { hasOpenRequest, scheduledRequest } from './scheduled-request.ts';
 import {
   addressOf,
   isUnfinished,
+  leftBy,
   planned,
   runWrites,
   wasFinished,
   type LastRun,
-  type PresentFacts,
 } from './scheduled-run.ts';
-import type { Logger, Timer } from './server-port.ts';
+import type { Timer } from './server-port.ts';
 
 /**
  * The time until something is due is looked at again so often: while a machine is suspended, or when the clocks of the cluster jump, its
@@ -58,11 +56,7 @@ const retryMs = 5000;
 /** After a write that the policies or a revocation have refused. They may have been changed since. */
 const retryRefusedMs = 60_000;
 
-export interface SchedulesOptions extends Tools {
-  /** Those in force now. */
-  readonly policies: () => Policies;
-  readonly logger: Logger;
-}
+export type SchedulesOptions = Tools & DecidingTools;
 
 interface Entry {
   schedule?: Future | undefined;
@@ -128,7 +122,7 @@ export class Schedules implements Work {
         const due = known && this.#dueAt(known, nowMs ?? 0);
         if (known === undefined || due === undefined) continue;
         if (due.kind === 'later') waitMs = Math.min(waitMs, due.atMs - (nowMs ?? 0));
-        else if (due.kind !== 'never') this.#carryOut(known, due);
+        else if (due.kind !== 'never') this.#carryOut(known, { ...due, nowMs: nowMs ?? 0 });
       }
       this.#timer?.cancel();
       this.#timer = this.#options.setTimer(Math.max(1, waitMs), () => this.#look());
@@ -166,6 +160,13 @@ export class Schedules implements Work {
     known.entry.isBusy = true;
     const { run } = known.state;
     if (run === undefined) return this.#decide(known, due, undefined);
+    if (planOfRunId(run.id) === undefined) return this.#readLast(known, due, run);
+    hasOpenRequest(this.#options, known.name, run, (isOpen) =>
+      isOpen ? this.#tryLater(known.entry) : this.#readLast(known, due, run),
+    );
+  }
+
+  #readLast(known: Known, due: DueNow, run: ScheduledRun): void {
     const key = planRunKey(run.plan, run.id);
     const { client } = this.#options;
     client.listAll(key, (found) =>
@@ -187,20 +188,23 @@ export class Schedules implements Work {
     }
     // Two runs of one schedule would do the same work twice.
     if (goesOn) return this.#tryLater(known.entry);
-    if (last === undefined || !isUnfinished(last)) return this.#prepare(known, atMs, undefined);
+    if (last === undefined || !isUnfinished(last)) return this.#prepare(known, due, undefined);
     const { client } = this.#options;
     const pattern = planRunKey(known.schedule.plan, '*');
     client.listAll(pattern, (runs) =>
       client.listAll(resultKeyOfRun(pattern), (results) => {
         if (runs === undefined || results === undefined) this.#tryLater(known.entry);
-        else this.#prepare(known, atMs, wasFinished(last, runs, results) ? undefined : last);
+        else this.#prepare(known, due, wasFinished(last, runs, results) ? undefined : last);
       }),
     );
   }
 
   /** `last`: the run that has left something to do. */
-  #prepare(known: Known, atMs: number, last: LastRun | undefined): void {
-    this.#plan(known.schedule, (made, facts) => {
+  #prepare(known: Known, due: DueNow, last: LastRun | undefined): void {
+    if (known.schedule.published === true) return this.#request(known, due, last);
+    const { atMs } = due;
+    const compile = (facts: PresentFacts): CompiledStoredPlan => planned(known.schedule, facts);
+    withPresentFacts(this.#options.client, compile, (made, facts) => {
       if (made === undefined) return this.#tryLater(known.entry);
       if (!('plan' in made)) return this.#begin(known, atMs, last, made);
       const { client, setTimer } = this.#options;
@@ -214,25 +218,19 @@ export class Schedules implements Work {
     });
   }
 
-  /** Undefined: the store can't be read now. */
-  #plan(schedule: Schedule, done: (made: ScheduledPlan | undefined, facts: PresentFacts) => void): void {
-    const { client } = this.#options;
-    client.listAll(nodeRecordKey('*'), (nodeRecords) => {
-      const nodes = nodesIn(nodeRecords ?? []);
-      const made = nodeRecords && planned(schedule, { nodes });
-      if (made === undefined || !('wanted' in made)) return done(made, { nodes });
-      // Rare, so both are read.
-      client.listAll(groupKey('*'), (groups) =>
-        client.listAll(nodeClassesKey('*'), (classes) => {
-          if (groups === undefined || classes === undefined) return done(undefined, { nodes });
-          const facts = { nodes, further: { groups: groupsIn(groups), classes: classesIn(classes) } };
-          done(planned(schedule, facts), facts);
-        }),
-      );
+  #request(known: Known, { atMs, nowMs }: DueNow, last: LastRun | undefined): void {
+    const { name, future, schedule } = known;
+    const unfinished = leftBy(last, future).resumes?.run;
+    const due = { name, schedule, actor: actorOf(future), dueMs: atMs, nowMs, unfinished };
+    scheduledRequest(this.#options, due, (made) => {
+      if (made === undefined) return this.#tryLater(known.entry);
+      const { leftOut: _, ...state } = { ...known.state, sinceMs: atMs };
+      if ('run' in made) this.#write(known, { ...state, run: made.run }, [made.operation]);
+      else this.#write(known, { ...state, leftOut: { atMs, reason: made.reason } }, []);
     });
   }
 
-  #begin(known: Known, atMs: number, last: LastRun | undefined, made: ScheduledPlan): void {
+  #begin(known: Known, atMs: number, last: LastRun | undefined, made: CompiledStoredPlan): void {
     const { name, future, schedule } = known;
     const { leftOut: _, ...state } = known.state;
     const run = addressOf(name, schedule, atMs);
@@ -290,7 +288,7 @@ export class Schedules implements Work {
   }
 }
 
-type DueNow = Extract<Due, { kind: 'now' | 'missed' }>;
+type DueNow = Extract<Due, { kind: 'now' | 'missed' }> & { readonly nowMs: number };
 
 const notInTime = 'no server could start the run in time';
 const noFailure: Failure = { code: 'PROTOCOL_ERROR', message: '' };

@@ -2,6 +2,7 @@
  * Keeps an orchestrator running while its server leads. If the orchestrator's thread exits, the supervisor closes what it left
  * open and starts another after a pause, so the server is never affected.
  */
+import { requestsPattern } from '../../protocol/keys/index.ts';
 import type { PolicyDocument } from '../../protocol/scopes/index.ts';
 import { turnsGrantedPattern, waitingRecordsPattern } from '../../protocol/waiting/index.ts';
 import { planRunsPattern, schedulesPattern } from '../plans/index.ts';
@@ -115,7 +116,13 @@ class OneOrchestrator<Event extends ServerEvent> implements ServerListener<Event
       environment,
       logger,
       begin: () => ({
-        patterns: [waitingRecordsPattern, planRunsPattern, schedulesPattern, turnsGrantedPattern],
+        patterns: [
+          waitingRecordsPattern,
+          planRunsPattern,
+          schedulesPattern,
+          requestsPattern,
+          turnsGrantedPattern,
+        ],
         changed: (changes) => {
           if (changes.some(({ kind }) => kind === 'future')) this.#start();
         },

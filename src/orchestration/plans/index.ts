@@ -68,11 +68,22 @@ export * from './order.ts';
 export { ownScheduleText } from './own-schedule.ts';
 export { jsonText, LongNumber, WholeFloat, WrittenNumber, type ParameterValue } from './parameter-values.ts';
 export * from './plan.ts';
+export * from './publication.ts';
+export {
+  readPlanRequest,
+  readPublication,
+  readRequestAnswer,
+  writePlanRequest,
+  writePublication,
+  writeRequestAnswer,
+} from './records/publications.ts';
+export { readPlanHeader, type DeclaredParameter } from './language/publish-settings.ts';
+export { resumableRun, type FinishedRun } from './resumable.ts';
 export { isUnchanged, lastStepOf } from './repeat.ts';
 export { orchestratorName } from '../../protocol/events/index.ts';
 export { isRunId, runIdAt } from './run-id.ts';
 export { startRunWrite } from './run-start.ts';
-export { isAdHoc, runTitle, shownCause, withSelectors } from './run-title.ts';
+export { isAdHoc, isAdHocName, runTitle, shownCause, withSelectors } from './run-title.ts';
 export type * from './schedule.ts';
 export { taskValues, valueOfText } from './task-values.ts';
 export * from './tasks.ts';

@@ -1,5 +1,6 @@
 /** A plan that is ready to run: sub-plans, parameters and targets are filled in. It is stored as JSON with each run. */
 import { type OrderResult, type Outcome } from './order.ts';
+import type { RunPublication } from './publication.ts';
 import { isProgramWork, type RebootWork, type Work } from './work.ts';
 
 export interface Plan {
@@ -131,6 +132,8 @@ export interface PlanRun {
   readonly requesters?: readonly string[];
   /** Its window closes at this cluster time, in milliseconds since 1970: no other node begins then. Absent: it has none. */
   readonly untilMs?: number;
+  /** Only in a run that the servers have started on request. */
+  readonly publication?: RunPublication;
 }
 
 /** What a run inherits from the run that it resumes, and from the runs that one has resumed. */

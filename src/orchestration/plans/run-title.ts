@@ -18,6 +18,8 @@ const adHocNames: ReadonlySet<string> = new Set([
   'update',
 ]);
 
+export const isAdHocName = (name: string): boolean => adHocNames.has(name);
+
 /** For each half of a title, so that it fits in a table. */
 const lengthMax = 48;
 const nodesNamedMax = 3;

@@ -1,18 +1,10 @@
 /** Schedules: plans that the servers start at a set time, once or repeatedly. */
-import type { TaskDescription } from './tasks.ts';
+import type { StoredPlan } from './publication.ts';
 
-/**
- * The value of `schedules/NAME`. Whoever has written it starts the runs: they have that principal's rights.
- *
- * It has the plan as text, because the plan is compiled anew for each run: with the nodes that there are then.
- */
-export interface Schedule {
-  /** The name of the plan. */
-  readonly plan: string;
-  /** The plan and its sub-plans, by name. */
-  readonly files: Readonly<Record<string, ScheduledFile>>;
-  /** The tasks that it runs, by name, as the nodes have them. */
-  readonly tasks: Readonly<Record<string, TaskDescription>>;
+/** The value of `schedules/NAME`. Whoever has written it starts the runs: they have that principal's rights. */
+export interface Schedule extends StoredPlan {
+  /** It has no files and tasks of its own, but requests the plan that is published under its name. */
+  readonly published?: true;
   /** As they were typed. */
   readonly parameters: Readonly<Record<string, string>>;
   readonly noop: boolean;
@@ -21,12 +13,6 @@ export interface Schedule {
   readonly zone: string;
   /** No node begins later than this after the time of the schedule. Absent: all nodes get their turn. */
   readonly windowMs?: number;
-}
-
-export interface ScheduledFile {
-  /** For messages. */
-  readonly file: string;
-  readonly text: string;
 }
 
 export type Begins =

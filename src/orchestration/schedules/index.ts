@@ -1,15 +1,19 @@
 /**
- * Schedules: plans that the servers start at set times.
+ * Schedules and published plans: plans that the servers compile and start, at set times or on request.
  *
- * Owns the calendar, what is due at a given time, and the plan that starts then. May call plans and protocol. It reads no clock:
+ * Owns the calendar, what is due at a given time, and the run that a schedule or a request leads to. May call plans and protocol. It reads no clock:
  * the caller passes the time.
  *
  * Guarantees:
  * - Every answer depends only on the schedule, its state and the time. So any server can take over a schedule, and the command
  *   shows what the servers will do.
  * - A run starts on the nodes that match at that time, or reports why it cannot.
+ * - The run of a request has all steps of the published plan, its fixed parameters, and only its nodes.
  */
 export { calendarProblem, nextTime, timeIn, timeText, zoneProblem } from './calendar.ts';
 export { dueAt, type Due } from './due.ts';
 export { knownSchedule, readKnownSchedule, type KnownSchedule } from './known-schedule.ts';
-export { scheduledPlan, type ScheduledPlan } from './scheduled-plan.ts';
+export { continuedRun, parameterProblems, refused, startedRun } from './published-run.ts';
+export type { PresentFacts, PublishedRun, PublishedVersion } from './published-run.ts';
+export { noScripts, noSecrets, scheduledPlan, unavailableFacts } from './stored-plan.ts';
+export type { CompiledStoredPlan, PlanHolder } from './stored-plan.ts';

@@ -1,6 +1,9 @@
 /** The format of events, and where they are stored. */
 
 export type EventKind =
+  | 'published'
+  | 'withdrawn'
+  | 'denied'
   | 'started'
   | 'asked'
   /** A person has answered an approval with a rule. `approved` or `refused` follows if the answer counts. */

@@ -1,6 +1,14 @@
 /** Which events a write leaves. */
 import type { Operation } from '../index.ts';
-import { orderPartOf, planPartOf, planRunKey, type PlanPart } from '../keys/index.ts';
+import {
+  orderPartOf,
+  planOfPublication,
+  planPartOf,
+  planRunKey,
+  refusedContentType,
+  requestPartOf,
+  type PlanPart,
+} from '../keys/index.ts';
 import type { EventFields } from './event.ts';
 
 /** Becomes an event if its operation changes the key. */
@@ -65,6 +73,17 @@ const ofRun = (by: string, operation: Operation, all: readonly Operation[]): Eve
   return said && { by, ...said, plan: part.plan, run: part.run, ...('step' in part && { step: part.step }) };
 };
 
+/** A request that is carried out has the event of its run. */
+const ofPublication = (by: string, operation: Operation): EventFields | undefined => {
+  const { kind, key } = operation;
+  const request = requestPartOf(key);
+  if (request !== undefined && kind === 'resolve' && operation.contentType === refusedContentType)
+    return { by, kind: 'denied', plan: request.plan };
+  const plan = planOfPublication(key);
+  if (plan === undefined || (kind === 'declare' && !operation.renew)) return undefined;
+  return { by, kind: kind === 'resolve' ? 'published' : kind === 'touch' ? 'altered' : 'withdrawn', plan };
+};
+
 /** Nodes, and the PuppetDB bridge on their behalf, report results too. */
 const ofOrder = (by: string, operation: Operation): EventFields | undefined => {
   const part =
@@ -83,7 +102,7 @@ export const notesOf = (by: string, operations: readonly Operation[]): readonly 
   for (const operation of operations) {
     const { key } = operation;
     let fields: EventFields | undefined;
-    if (key.startsWith('plans/')) fields = ofRun(by, operation, operations);
+    if (key.startsWith('plans/')) fields = ofRun(by, operation, operations) ?? ofPublication(by, operation);
     else if (key.endsWith('/result') && by !== orchestratorName) fields = ofOrder(by, operation);
     if (fields !== undefined)
       (notes ??= []).push({ operation: index, fields: JSON.stringify(fields).slice(1, -1) });

@@ -1,13 +1,26 @@
 /** Writes that no policy can allow a client. The gateway checks them after the policies. */
 import type { Operation, Refusal } from '../index.ts';
-import { planPartOf, planRunKey } from '../keys/index.ts';
+import {
+  acceptedContentType,
+  planPartOf,
+  planRunKey,
+  refusedContentType,
+  requestPartOf,
+} from '../keys/index.ts';
 import { lastEventKey } from './event.ts';
 
+const isRequestAnswer = (operation: Operation): boolean =>
+  operation.kind === 'resolve' &&
+  (operation.contentType === acceptedContentType || operation.contentType === refusedContentType) &&
+  requestPartOf(operation.key) !== undefined;
+
 const problemOf = (
-  { kind, key }: Operation,
+  operation: Operation,
   all: readonly Operation[],
   principal: string,
 ): string | undefined => {
+  const { kind, key } = operation;
+  if (isRequestAnswer(operation)) return 'only the servers answer requests';
   if (
     key.startsWith(lastEventKey) &&
     (key.length === lastEventKey.length || key[lastEventKey.length] === '/')

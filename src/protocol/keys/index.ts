@@ -10,6 +10,7 @@
 export * from './nodes.ts';
 export * from './orders.ts';
 export * from './plans.ts';
+export * from './publications.ts';
 export * from './questions.ts';
 export * from './turns.ts';
 export * from './waiting.ts';

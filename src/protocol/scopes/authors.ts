@@ -25,12 +25,14 @@ export interface Author {
 }
 
 const authoredKey = /^(plans\/[^/]+\/runs|schedules)\/[^/]+$/;
+const publishedKey = /^plans\/[^/]+\/(published|requests\/[^/]+\/[^/]+\/[^/]+)$/;
 
 /** One person's answer to an approval with a rule. The author's roles decide whether it counts. */
 const answerKey = /^plans\/[^/]+\/runs\/[^/]+\/approvals\/[^/]+\/[^/]+\/[^/]+$/;
 
 /** Whether the store keeps the author of this key's value. */
-export const keepsAuthor = (key: string): boolean => authoredKey.test(key) || answerKey.test(key);
+export const keepsAuthor = (key: string): boolean =>
+  authoredKey.test(key) || answerKey.test(key) || publishedKey.test(key);
 
 export const encodeAuthor = (author: Author): string => canonicalJson(author);
 

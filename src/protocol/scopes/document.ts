@@ -112,8 +112,10 @@ export interface LimitDocument {
   readonly connections?: number;
 }
 
-/** Exactly one of allow, deny and limit. */
+/** Exactly one of allow, deny, limit and start. */
 export interface RuleDocument {
+  /** The published plans that the principal may start, follow, cancel and resume. */
+  readonly start?: string | readonly string[];
   /** Verbs, or '*' for all verbs of keys. */
   readonly allow?: readonly string[];
   readonly deny?: readonly string[];

@@ -26,5 +26,6 @@ export * from './revocations.ts';
 export * from './roles.ts';
 export * from './scope.ts';
 export * from './segment-trie.ts';
+export { hasStartRule, isPublishableName, planOfRunId, requestBytesMax } from './start-rule.ts';
 export * from './token-names.ts';
 export * from './variable-sources.ts';

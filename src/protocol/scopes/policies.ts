@@ -28,6 +28,7 @@ import {
 import { allowed, ask, denied, RuleTrie, type VariableValues } from './rule-trie.ts';
 import { compileRules, type Report, type Rule } from './rules.ts';
 import type { Decision, Policies, Principal, Scope, ScopeLimits } from './scope.ts';
+import { ownVariableNames, ownVariables, planOfOrders } from './start-rule.ts';
 import { checkTokenNames } from './token-names.ts';
 import { parseVariableSource, type VariableSource } from './variable-sources.ts';
 
@@ -183,7 +184,7 @@ class CompiledPolicies implements Policies {
   readonly #realms: ReadonlyMap<string, Variables>;
   readonly #policies: ReadonlyMap<string, readonly Rule[]>;
   /** The variables of all realms, each with a number. */
-  readonly #variables = new Map<string, number>();
+  readonly #variables = new Map(ownVariableNames.map((name, number) => [name, number]));
   /** The bindings without a principal. */
   readonly #common: Binding[] = [];
   /** The bindings of single principals, by 'realm name'. The name of a realm has no space. */
@@ -233,7 +234,7 @@ class CompiledPolicies implements Policies {
   #bound(principal: Principal): Bound {
     const { realm } = principal;
     const variables = this.#realms.get(realm);
-    const values: Record<string, string> = {};
+    const values: Record<string, string> = { ...ownVariables(principal) };
     for (const [name, { kind }] of variables ?? []) {
       const value = kind === 'name' ? principal.name : ownValue(principal.variables, name);
       if (value !== undefined && kind !== 'list') values[name] = value;
@@ -295,6 +296,7 @@ class RuleSet {
   readonly clusterAllows: ReadonlySet<ClusterVerb>;
   readonly clusterDenies: ReadonlySet<ClusterVerb>;
   readonly limits: Partial<ScopeLimits>;
+  readonly starts: ReadonlySet<string>;
 
   constructor(rules: readonly Rule[], variables: ReadonlyMap<string, number>) {
     this.rules = rules;
@@ -302,6 +304,7 @@ class RuleSet {
     this.clusterAllows = clusterVerbsOf(rules, 'allow');
     this.clusterDenies = clusterVerbsOf(rules, 'deny');
     this.limits = mostGenerous(rules.map(({ limits }) => limits));
+    this.starts = new Set(rules.flatMap(({ starts = [] }) => starts));
   }
 }
 
@@ -358,7 +361,16 @@ class BoundScope implements Scope {
       if (found === denied) return false;
       if (found === allowed) granted = true;
     }
-    return granted;
+    return granted || this.#followsRun(verb, key);
+  }
+
+  mayStart(plan: string): boolean {
+    return this.#ruleSets.some(({ starts }) => starts.has(plan));
+  }
+
+  #followsRun(verb: KeyVerb, keyOrPattern: string): boolean {
+    const plan = planOfOrders(verb, keyOrPattern);
+    return plan !== undefined && this.mayStart(plan);
   }
 
   #allowsCluster(verb: ClusterVerb): boolean {
@@ -373,7 +385,7 @@ class BoundScope implements Scope {
     if (pattern === undefined || !isKeyVerb(verb)) return false;
     for (const { trie } of this.#ruleSets) if (trie.deniesPart(verb, pattern, this.#numbered)) return false;
     for (const { trie } of this.#ruleSets) if (trie.contains(verb, pattern, this.#numbered)) return true;
-    return false;
+    return this.#followsRun(verb, pattern.text);
   }
 
   allowanceOf(verb: Verb, pattern: Pattern): string | undefined {
@@ -448,6 +460,9 @@ class BoundScope implements Scope {
   ): string | undefined {
     const asked = patternOrNone(keyOrPattern);
     if (asked === undefined || !rule.keyVerbs.has(verb)) return undefined;
+    const plan = planOfOrders(verb, keyOrPattern);
+    if (plan !== undefined && rule.starts?.includes(plan) === true)
+      return `the orders of the runs of ${plan}`;
     for (const pattern of rule.patterns) {
       if (effect === 'deny') {
         if (overlaps(widenVariables(pattern, this.#values), asked)) return pattern.text;

@@ -90,9 +90,10 @@ function oneByOne<T extends PolicyPart>(
 
 const asSet = (texts: readonly string[]): readonly string[] => [...new Set(texts)].toSorted();
 
-const meaningOfRule = ({ allow, deny, on, ...more }: RuleDocument): string =>
+const meaningOfRule = ({ allow, deny, on, start, ...more }: RuleDocument): string =>
   canonicalJson({
     ...more,
+    start: start && asSet([start].flat()),
     allow: allow && asSet(allow),
     deny: deny && asSet(deny),
     on: on === undefined ? undefined : asSet(typeof on === 'string' ? [on] : on),

@@ -12,6 +12,7 @@ import {
 } from './document.ts';
 import { parsePattern, type Pattern } from './patterns.ts';
 import type { ScopeLimits } from './scope.ts';
+import { compileStartRule } from './start-rule.ts';
 
 export type Report = (place: string, problem: string) => void;
 
@@ -26,6 +27,8 @@ export interface Rule {
   readonly valueBytesMax: number;
   readonly ttlMaxMs: number;
   readonly limits: Partial<ScopeLimits>;
+  /** The plans of a `start` rule. */
+  readonly starts?: readonly string[];
 }
 
 type Effect = Rule['effect'];
@@ -38,13 +41,17 @@ export function compileRules(
   variables: ReadonlySet<string>,
   report: Report,
 ): readonly Rule[] {
-  return rules.map((rule, index) => {
+  return rules.flatMap((rule, index) => {
     const place = `policies.${policy}[${index}]`;
-    return { policy, index, ...compileRule(place, rule, variables, report) };
+    const bodies =
+      rule.start === undefined
+        ? [compileRule(place, rule, variables, report)]
+        : compileStartRule(place, rule, report);
+    return bodies.map((body) => ({ policy, index, ...body }));
   });
 }
 
-type RuleBody = Omit<Rule, 'policy' | 'index'>;
+export type RuleBody = Omit<Rule, 'policy' | 'index'>;
 
 function compileRule(
   place: string,

@@ -66,6 +66,8 @@ export interface Scope {
    * left out, and a deny has `*` in its place. Visits every rule.
    */
   patternsOf(verb: KeyVerb): { readonly allow: readonly Pattern[]; readonly deny: readonly Pattern[] };
+  /** Whether a `start` rule names this plan. */
+  mayStart(plan: string): boolean;
   /** The principal's quotas and rate limits. */
   readonly limits: ScopeLimits;
   /**

@@ -28,6 +28,7 @@ export {
   peerProtocolVersion,
   peerProtocolVersionLeast,
   policyChecksSince,
+  startRuleSince,
   streamsSince,
   waitsSince,
 } from './versions.ts';

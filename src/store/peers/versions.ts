@@ -32,6 +32,9 @@ export const authorsSince = 9;
 /** From this version on, a server knows claims that are lists, and the settings for the names in tokens. */
 export const listClaimsSince = 10;
 
+/** From this version on, a server knows the policy rule `start`. */
+export const startRuleSince = 10;
+
 /** From this version on, a server records events. */
 export const eventsSince = 10;
 

@@ -10,6 +10,7 @@ import { AccessChecks } from './access-checks.ts';
 import { ApprovalChecks } from './approval-checks.ts';
 import { EventChecks } from './event-checks.ts';
 import { PlanChecks } from './plan-checks.ts';
+import { RequestChecks } from './request-checks.ts';
 import { changesOfCommands, QuotaChecks } from './quota-checks.ts';
 import { SessionChecks } from './session-checks.ts';
 import { violated } from './violation.ts';
@@ -68,6 +69,7 @@ export class StateChecks {
   readonly #plans = new PlanChecks();
   readonly #approvals = new ApprovalChecks();
   readonly #events = new EventChecks();
+  readonly #requests = new RequestChecks();
   /** Whether nothing has been applied since `converged`. */
   #isIdle = false;
   /** The effects of each entry, by the first member that applied it. */
@@ -151,6 +153,7 @@ export class StateChecks {
     this.#passAccess(accessRevisions, Infinity);
     this.#plans.applied(entry.changes);
     this.#approvals.applied(entry.changes);
+    this.#requests.applied(entry.changes);
     const { ofEach, certain } = changesOfCommands(entry.commands, entry.results, entry.changes);
     for (const [position, command] of entry.commands.entries()) {
       const result = entry.results[position];

@@ -9,6 +9,7 @@ import { FleetNode } from './node.ts';
 import { OrdinaryRuns } from './ordinary-runs.ts';
 import { PlannedRuns } from './planned-runs.ts';
 import { Producers } from './producers.ts';
+import { RequestedRuns } from './requested-runs.ts';
 import { ScheduledRuns } from './scheduled-runs.ts';
 import { Watcher } from './watcher.ts';
 import type { WorkObserver } from './work.ts';
@@ -21,6 +22,7 @@ export class Fleet {
   readonly #ordinaryRuns: readonly OrdinaryRuns[];
   readonly #nodes: readonly FleetNode[];
   readonly #producers: readonly Producers[];
+  readonly #requestedRuns: RequestedRuns | undefined;
   readonly #scheduledRuns: ScheduledRuns | undefined;
 
   /** Starts all of them. */
@@ -46,6 +48,8 @@ export class Fleet {
     this.#scheduledRuns?.start(names);
     const hasControls = plan.workload === undefined && world.random('approvals').chance(0.4);
     this.#controlledRuns = hasControls ? new ControlledRuns(world, names[0] ?? '') : undefined;
+    this.#requestedRuns = plan.hasRequests === true ? new RequestedRuns(world) : undefined;
+    this.#requestedRuns?.start(names);
     this.plannedRuns = new PlannedRuns(world, names);
     this.plannedRuns.start();
   }
@@ -71,6 +75,7 @@ export class Fleet {
     this.plannedRuns.rest();
     this.#scheduledRuns?.rest();
     this.#controlledRuns?.rest();
+    this.#requestedRuns?.rest();
     for (const programs of [...this.#ordinaryRuns, ...this.#producers]) programs.quiet = true;
   }
 
@@ -92,6 +97,7 @@ export class Fleet {
       this.plannedRuns.unrest ??
       this.#scheduledRuns?.unrest ??
       this.#controlledRuns?.unrest ??
+      this.#requestedRuns?.unrest ??
       [this.#checks, ...this.#ordinaryRuns, ...this.#producers].flatMap(({ unrest }) => unrest ?? [])[0]
     );
   }

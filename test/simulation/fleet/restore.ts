@@ -1,5 +1,5 @@
 /** The end of some runs: a snapshot is saved while plans run, the cluster is lost a little later, and a new one is restored from it. */
-import { detachTurns, haltWork } from '../../../src/orchestration/orchestrator/index.ts';
+import { detachTurns, dropRequests, haltWork } from '../../../src/orchestration/orchestrator/index.ts';
 import type { Client } from '../../../src/client/index.ts';
 import type { SnapshotReadPart } from '../../../src/protocol/index.ts';
 import { MemoryDisk, openMemoryStorage, type SnapshotFileReader } from '../../../src/store/disk/index.ts';
@@ -33,6 +33,7 @@ const restoredDisk = async (parts: readonly SnapshotReadPart[], diskId: Uint8Arr
     members: [1],
     changeFutures: (futures) => {
       detachTurns(futures);
+      dropRequests(futures);
       haltWork(futures);
     },
   });

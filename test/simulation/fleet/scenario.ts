@@ -86,7 +86,14 @@ const withNodes = (plan: Plan, count: number, aloneMs: number): Plan & { readonl
   ];
   return {
     ...plan,
-    fleet: { nodes, faults, aloneMs, isWatched: random.chance(0.6), hasSchedule: random.chance(0.5) },
+    fleet: {
+      nodes,
+      faults,
+      aloneMs,
+      isWatched: random.chance(0.6),
+      hasSchedule: random.chance(0.5),
+      hasRequests: random.chance(0.3),
+    },
   };
 };
 

@@ -19,9 +19,11 @@ describe('the mutations', () => {
     );
     const run = [
       'client',
+      'orchestration/operations',
       'orchestration/orchestrator',
       'orchestration/plans',
       'orchestration/processes',
+      'orchestration/schedules',
       'orchestration/waits',
       'protocol',
       'relay',

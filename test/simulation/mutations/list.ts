@@ -13,6 +13,7 @@ import { peersMutations } from './modules/peers.ts';
 import { raftMutations } from './modules/raft.ts';
 import { raftMembershipMutations } from './modules/raft-membership.ts';
 import { relayMutations } from './modules/relay.ts';
+import { requestMutations } from './modules/requests.ts';
 import { serverMutations } from './modules/server.ts';
 import { diskMutations } from './modules/disk.ts';
 import { stateMutations } from './modules/state.ts';
@@ -32,5 +33,6 @@ export const mutations: readonly Mutation[] = [
   ...orchestrationMutations,
   ...approvalMutations,
   ...relayMutations,
+  ...requestMutations,
   ...turnMutations,
 ];

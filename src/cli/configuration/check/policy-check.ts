@@ -30,6 +30,7 @@ const realmRow = (name: string, { tls, jwt, vars = {} }: RealmDocument): string[
 ];
 
 const ruleRow = (policy: string, rule: RuleDocument): string[] => {
+  if (rule.start !== undefined) return [policy, 'start', '-', [rule.start].flat().join(', '), '-'];
   const { allow, deny, limit, on = [], value_max: valueMax, ttl_max: ttlMax } = rule;
   const most = {
     ...limit,

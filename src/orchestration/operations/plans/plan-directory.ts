@@ -7,6 +7,7 @@ import { TaskLibrary } from '../../work/index.ts';
 import { OrchestrationError } from '../errors.ts';
 import { readNodeFile } from './node-files.ts';
 import type { OpenedPlan, PlanSource } from './plan-source.ts';
+import { sourceCommit } from './source-commit.ts';
 
 /** Where plans are looked for by name. */
 const plansDirectory = 'orchestration';
@@ -74,6 +75,7 @@ const openPlan = (text: string, root: string): OpenedPlan => {
             content: readFileSync(path),
           };
     },
+    commit: () => (dirname(pathOf(name) ?? '') === ownPlans ? undefined : sourceCommit(directory)),
     script: (path, planFile) => {
       try {
         return readFileSync(resolve(root, dirname(planFile), path));
@@ -85,6 +87,17 @@ const openPlan = (text: string, root: string): OpenedPlan => {
   };
 };
 
+/** A bare name means a plan if there is one, also if a directory has that name. */
+const filesIn = (path: string, root: string): readonly string[] | undefined => {
+  const directory = resolve(root, path);
+  const isPlan = namedPlans(root).some(({ name }) => name === path);
+  if (isPlan || statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true) return undefined;
+  return readdirSync(directory)
+    .filter((name) => !name.startsWith('.') && endings.some((ending) => name.endsWith(ending)))
+    .toSorted()
+    .map((name) => join(directory, name));
+};
+
 export interface PlanDirectoryOptions {
   /** Directories with Puppet modules, separated by colons. Default: those of the Bolt project, and `modules/` or else Puppet's own. */
   readonly modulepath?: string | undefined;
@@ -93,6 +106,7 @@ export interface PlanDirectoryOptions {
 /** Finds plans by name in `root/orchestration/` and among the built-in ones. Relative paths start at `root`. */
 export const planDirectory = (root: string, { modulepath }: PlanDirectoryOptions = {}): PlanSource => ({
   open: (plan) => openPlan(plan, root),
+  plansIn: (path) => filesIn(path, root),
   tasks: () => {
     const places = taskPlacesOf(modulepath, root);
     return new TaskLibrary(places.modulepath, places.project);

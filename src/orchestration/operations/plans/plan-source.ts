@@ -9,6 +9,8 @@ export interface OpenedPlan {
   read(plan: string): PlanFile | undefined;
   /** The content of a script, or why it cannot be read. `planFile`: the `file` of the plan that names it. */
   script(path: string, planFile: string): Uint8Array | string;
+  /** The commit that the plan's file comes from, if that is known. */
+  commit?(): string | undefined;
 }
 
 export type TaskFinder = Pick<TaskLibrary, 'find' | 'withAliases'>;
@@ -16,6 +18,8 @@ export type TaskFinder = Pick<TaskLibrary, 'find' | 'withAliases'>;
 export interface PlanSource {
   /** Throws if there is no such plan. */
   open(plan: string): OpenedPlan;
+  /** The plans in a directory, as `open` takes them. Undefined if `path` is not a directory. */
+  plansIn?(path: string): readonly string[] | undefined;
   /** Can be slow, so it is called only when a task is needed. The nodes are asked about tasks that it does not find. */
   tasks(): TaskFinder;
   /** The selectors in the file that `@path` names. Throws if it cannot be read. */

@@ -16,7 +16,8 @@ import type { OperationContext, StoreClient } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { knownNodes } from '../nodes/known-nodes.ts';
 import { selectAmong } from '../nodes/selection.ts';
-import { listAll } from '../reads.ts';
+import { sendRequest } from '../publications/request.ts';
+import { ifAllowed, listAll } from '../reads.ts';
 import { listRuns, runWithId } from './find-run.ts';
 import { FollowedRun } from './followed-run.ts';
 import type { RunAddress } from './followed-run.ts';
@@ -57,10 +58,11 @@ export interface CancelledRun extends RunAddress {
 
 /** `reason` becomes part of the run's cause. */
 export const cancelRun = async (
-  { client, timeoutMs }: OperationContext,
+  context: OperationContext,
   { plan, run }: RunAddress,
   reason?: string,
 ): Promise<CancelledRun> => {
+  const { client, timeoutMs } = context;
   const followed = new FollowedRun(client, { plan, run });
   await followed.load(timeoutMs);
   const { facts } = followed;
@@ -68,7 +70,16 @@ export const cancelRun = async (
     throw new OrchestrationError('not_found', `there is no run ${run} that this version can read`);
   if (facts.result !== undefined) return { plan, run, cancelled: false };
   const result = writePlanResult(cancelledResult(facts, causeOf(client, reason)));
-  return { plan, run, cancelled: await resolveFirst(client, planResultKey(plan, run), result, timeoutMs) };
+  const cancelling = resolveFirst(client, planResultKey(plan, run), result, timeoutMs);
+  const cancelled = await (facts.run.publication === undefined ? cancelling : ifAllowed(cancelling));
+  if (cancelled !== undefined) return { plan, run, cancelled };
+  // A requester may write no result, since he could claim that steps have succeeded.
+  const answer = await sendRequest(context, plan, {
+    kind: 'cancel',
+    run,
+    ...(reason !== undefined && { reason }),
+  });
+  return { plan, run, cancelled: answer.cancelled === true };
 };
 
 /** Throws if one of these names, which no node has, is that of a plan or a run. It is not cancelled: a node that is gone could be meant. */

@@ -7,9 +7,11 @@ import {
   planRunsPattern,
   resultKeyOfRun,
 } from '../../../protocol/keys/index.ts';
+import { planOfRunId } from '../../../protocol/scopes/index.ts';
 import { isRunId } from '../../plans/index.ts';
 import type { OperationContext, StoreReader } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
+import { visiblePlans } from '../publications/known-publications.ts';
 import { listAll } from '../reads.ts';
 import type { RunAddress } from './followed-run.ts';
 
@@ -47,13 +49,29 @@ export const listRuns = async (
     .sort((a, b) => b.future.changedAtMs - a.future.changedAtMs);
 };
 
+/** Like `listRuns`, but `*` also finds the runs of a requester, who may list only those of his published plans. */
+export const visibleRuns = async (
+  context: OperationContext,
+  plan: string,
+  values: boolean,
+): Promise<readonly KnownRun[]> => {
+  const options = { timeoutMs: context.timeoutMs, values };
+  const runs = await listRuns(context.client, plan, options);
+  if (plan !== '*' || runs.length > 0) return runs;
+  const plans = (await visiblePlans(context)).filter((one) => one !== '*');
+  const lists = await Promise.all(plans.map((one) => listRuns(context.client, one, options)));
+  return lists.flat().sort((a, b) => b.future.changedAtMs - a.future.changedAtMs);
+};
+
 /** A program that writes a run can give it any id, also one that looks like a name, or that a run of another plan has. */
 export const runWithId = async (
   client: StoreReader,
   id: string,
   timeoutMs: number,
 ): Promise<KnownRun | undefined> => {
-  const runs = (await listRuns(client, '*', { timeoutMs })).filter(({ run }) => run === id);
+  const runs = (await listRuns(client, planOfRunId(id) ?? '*', { timeoutMs })).filter(
+    ({ run }) => run === id,
+  );
   if (runs.length <= 1) return runs[0];
   const plans = runs
     .map(({ plan }) => plan)
@@ -66,11 +84,9 @@ export const runWithId = async (
 };
 
 /** Without a text, the newest run of all; those that go on come first. The name of a plan counts before an id with the same text. */
-export const findRun = async (
-  { client, timeoutMs }: OperationContext,
-  text: string | undefined,
-): Promise<KnownRun> => {
-  const runs = text !== undefined && isRunId(text) ? [] : await listRuns(client, text ?? '*', { timeoutMs });
+export const findRun = async (context: OperationContext, text: string | undefined): Promise<KnownRun> => {
+  const { client, timeoutMs } = context;
+  const runs = text !== undefined && isRunId(text) ? [] : await visibleRuns(context, text ?? '*', false);
   const newest = runs.find(({ result }) => result === undefined) ?? runs[0];
   const found = newest ?? (text === undefined ? undefined : await runWithId(client, text, timeoutMs));
   if (found !== undefined) return found;

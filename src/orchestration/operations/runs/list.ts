@@ -2,7 +2,7 @@
 import { isAdHoc, readPlanResult, readPlanRun, runTitle, shownCause } from '../../plans/index.ts';
 import { nameOf } from '../../waits/index.ts';
 import type { OperationContext } from '../context.ts';
-import { listRuns } from './find-run.ts';
+import { visibleRuns } from './find-run.ts';
 import type { KnownRun } from './find-run.ts';
 
 export interface ListedRun {
@@ -39,18 +39,12 @@ const listedRun = ({ plan, run, future, result }: KnownRun): ListedRun => {
 };
 
 /** The newest first. Without `plan`: the runs of all plans. */
-export const listPlanRuns = async (
-  { client, timeoutMs }: OperationContext,
-  plan = '*',
-): Promise<readonly ListedRun[]> =>
-  (await listRuns(client, plan, { timeoutMs, values: true })).map(listedRun);
+export const listPlanRuns = async (context: OperationContext, plan = '*'): Promise<readonly ListedRun[]> =>
+  (await visibleRuns(context, plan, true)).map(listedRun);
 
 /** The same for people: an ad hoc run has its title in place of a plan name, if the caller may read the run. */
-export const listShownRuns = async (
-  { client, timeoutMs }: OperationContext,
-  plan = '*',
-): Promise<readonly ListedRun[]> =>
-  (await listRuns(client, plan, { timeoutMs, values: true })).map((known) => {
+export const listShownRuns = async (context: OperationContext, plan = '*'): Promise<readonly ListedRun[]> =>
+  (await visibleRuns(context, plan, true)).map((known) => {
     const listed = listedRun(known);
     const read = known.future.value && readPlanRun(known.future.value);
     if (read?.ok !== true || !isAdHoc(read.value.plan)) return listed;

@@ -2,19 +2,18 @@
 import type { Future } from '../../../protocol/index.ts';
 import {
   isSigned,
-  isUnchanged,
   planResultKey,
   planRunKey,
-  readPlanResult,
-  readPlanRun,
+  resumableRun,
   resumedRun,
   unfitNodesProblem,
 } from '../../plans/index.ts';
-import type { NodeRecords, PlanResult, PlanRun, Step } from '../../plans/index.ts';
+import type { NodeRecords, Step } from '../../plans/index.ts';
 import { nameOf } from '../../waits/index.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { knownNodes } from '../nodes/known-nodes.ts';
+import { requestedRun, sendRequest } from '../publications/request.ts';
 import type { RunAddress } from './followed-run.ts';
 import { launchRun } from './start.ts';
 import type { StartedRun } from './start.ts';
@@ -28,7 +27,7 @@ export const refuseSigned = (steps: readonly Step[]): void => {
     );
 };
 
-/** A resumed run has the rights of whoever resumes it, who should therefore see what it does. */
+/** Unless its plan is published, a resumed run has the rights of whoever resumes it, who should therefore see what it does. */
 export interface ResumePreview {
   readonly startedBy: string;
   /** The caller started the earlier run. */
@@ -43,54 +42,9 @@ export interface ResumeRequest {
   readonly confirm?: (preview: ResumePreview) => Promise<void> | void;
 }
 
-interface FinishedRun {
-  readonly value: PlanRun;
-  readonly result: PlanResult;
-  readonly producer: string;
-}
-
-/** Throws unless the run has finished with work left. `began` and `ended` are the futures of the run and of its result. */
-const finishedRun = (run: string, began: Future | undefined, ended: Future | undefined): FinishedRun => {
-  const before = readPlanRun(began?.value ?? new Uint8Array());
-  if (!before.ok)
-    throw new OrchestrationError('not_found', `run ${run} cannot be resumed: ${before.problem}`);
-  if (ended === undefined || ended.state === 'pending')
-    throw new OrchestrationError(
-      'still_running',
-      `run ${run} is still in progress: check it with futurestore plan status ${run}`,
-    );
-  const result = readPlanResult(ended.value ?? new Uint8Array());
-  if (!result.ok)
-    throw new OrchestrationError(
-      'unreadable',
-      `run ${run} has no record of which work succeeded: start a new run`,
-    );
-  if (result.value.outcome === 'ok')
-    throw new OrchestrationError(
-      'nothing_to_resume',
-      `run ${run} succeeded, so there is nothing to resume: start a new run`,
-    );
-  if (began === undefined || !isUnchanged(began, ended))
-    throw new OrchestrationError('run_changed', `run ${run} was modified after it finished: start a new run`);
-  const { value } = before;
-  if (value.plan.steps.length === 0)
-    throw new OrchestrationError(
-      'nothing_to_resume',
-      `the plan of run ${run} could not start, so there is nothing to resume: start a new run`,
-    );
-  return { value, result: result.value, producer: began.producer };
-};
-
 /** For a front end that offers to resume a run. `resumeRun` also requires `canRepeat` for its steps. */
-export const isResumable = (run: string, began: Future | undefined, ended: Future | undefined): boolean => {
-  try {
-    finishedRun(run, began, ended);
-    return true;
-  } catch (error) {
-    if (error instanceof OrchestrationError) return false;
-    throw error;
-  }
-};
+export const isResumable = (run: string, began: Future | undefined, ended: Future | undefined): boolean =>
+  !('problem' in resumableRun(run, began, ended));
 
 /** Whether `resumeRun` and `rerunNodes` accept these steps. */
 export const canRepeat = (steps: readonly Step[], records: NodeRecords): boolean =>
@@ -106,7 +60,9 @@ export const resumeRun = async (
     client.get(planRunKey(plan, run), { timeoutMs }),
     client.get(planResultKey(plan, run), { timeoutMs }),
   ]);
-  const { value, result, producer } = finishedRun(run, began, ended);
+  const finished = resumableRun(run, began, ended);
+  if ('problem' in finished) throw new OrchestrationError(finished.reason, finished.problem);
+  const { value, result, producer } = finished;
   refuseSigned(value.plan.steps);
   const resumed = resumedRun(value, run, result, producer);
   const left = value.plan.steps.flatMap((step) => {
@@ -115,11 +71,16 @@ export const resumeRun = async (
     if (value.skip.includes(step.name) || (targets.length === 0 && step.targets.length > 0)) return [];
     return [{ ...step, targets }];
   });
-  const known = await knownNodes(client, timeoutMs);
   const preview = {
     startedBy: nameOf(producer),
     isOwn: producer === client.state.server?.principal,
     left,
   };
+  if (value.publication !== undefined) {
+    await confirm?.(preview);
+    const request = { kind: 'resume', run, ...(windowMs !== undefined && { windowMs }) } as const;
+    return requestedRun(plan, await sendRequest(context, plan, request));
+  }
+  const known = await knownNodes(client, timeoutMs);
   return launchRun(context, resumed, { known, windowMs, beforeStart: () => confirm?.(preview) });
 };

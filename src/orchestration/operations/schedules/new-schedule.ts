@@ -1,22 +1,30 @@
 /** Adds schedules and runs them at once. Both compile the plan as the servers do. */
-import { decodeTextFile, visible } from '../../../lib/text/index.ts';
 import { isSegment } from '../../../protocol/scopes/index.ts';
-import { compilePlan, knownTaskOf, planProblemText } from '../../plans/index.ts';
+import { compilePlan, planProblemText } from '../../plans/index.ts';
 import type {
   FurtherFacts,
   KnownNode,
   Plan,
   Schedule,
-  ScheduledFile,
   Step,
+  StoredPlan,
   TaskDescription,
 } from '../../plans/index.ts';
-import { calendarProblem, scheduledPlan, timeText, zoneProblem } from '../../schedules/index.ts';
+import {
+  calendarProblem,
+  parameterProblems,
+  scheduledPlan,
+  timeText,
+  zoneProblem,
+} from '../../schedules/index.ts';
 import { nameOf } from '../../waits/index.ts';
-import type { OperationContext, StoreClient } from '../context.ts';
+import type { OperationContext } from '../context.ts';
 import { checkPositive, InvalidPlanError, OrchestrationError } from '../errors.ts';
 import { knownNodes, refuseUnfitNodes } from '../nodes/known-nodes.ts';
 import { withWanted } from '../nodes/selection.ts';
+import { recordPlan } from '../plans/record-plan.ts';
+import { findPublication } from '../publications/known-publications.ts';
+import { startPublished } from '../publications/request.ts';
 import { launchRun } from '../runs/start.ts';
 import type { StartedRun } from '../runs/start.ts';
 import { askTasks, takersOf } from '../work/asked-tasks.ts';
@@ -26,6 +34,8 @@ export interface ScheduleRequest {
   readonly name: string;
   /** A name or a path, as the plan source understands it. */
   readonly plan: string;
+  /** `plan` is the name of a published plan. Each run uses the version that is published then. */
+  readonly published?: boolean;
   readonly parameters?: Schedule['parameters'];
   readonly begins: Schedule['begins'];
   /** The time zone of the calendar, such as Europe/Berlin. */
@@ -70,7 +80,7 @@ export const addSchedule = async (
   const { name, replace = false } = request;
   checkScheduleName(name);
   checkTimes(request, nowMs);
-  const schedule = await newSchedule(context, request, await knownNodes(context.client, context.timeoutMs));
+  const schedule = await newSchedule(context, request);
   await storeSchedule(context, { name, schedule, replaces: replace }, nowMs);
   return schedule;
 };
@@ -90,6 +100,7 @@ export const runSchedule = async (
 ): Promise<StartedRun> => {
   const { client, timeoutMs } = context;
   const { schedule, principal } = await findSchedule(context, name);
+  if (schedule.published === true) return startPublished(context, schedule);
   const known = await knownNodes(client, timeoutMs);
   const plan = await plannedWithPresentTasks(context, schedule, known);
   const { noop, windowMs } = schedule;
@@ -105,71 +116,46 @@ export const runSchedule = async (
   );
 };
 
-/** What a node says about the task, since the servers can't send its files. */
-const askedTask = async (
-  client: StoreClient,
-  task: string,
-  known: readonly KnownNode[],
-  timeoutMs: number,
-): Promise<TaskDescription | string> => {
-  const [node] = takersOf({ nodes: known.map(({ name }) => name), known }, 'task');
-  if (node === undefined) return `no node accepts the task ${task}`;
-  const answer = await askTasks(client, node, task, timeoutMs);
-  const problem = `${visible(node)}: ${answer.problem ?? ''}. A schedule sends no files, so the nodes must have the module`;
-  return answer.task ?? problem;
+/** Whether its author may start the plan is decided each time that it is due. */
+const namedPlan = async (
+  context: OperationContext,
+  { plan, parameters = {} }: ScheduleRequest,
+): Promise<Pick<Schedule, keyof StoredPlan | 'published'>> => {
+  const problems = parameterProblems((await findPublication(context, plan)).publication, parameters);
+  if (problems.length > 0) throw new InvalidPlanError(problems);
+  return { plan, files: {}, tasks: {}, published: true };
 };
 
-const newSchedule = async (
+const copiedPlan = async (
   context: OperationContext,
-  { plan: text, parameters = {}, noop = false, begins, zone, windowMs }: ScheduleRequest,
-  known: readonly KnownNode[],
-): Promise<Schedule> => {
-  const { client, timeoutMs, source, notify } = context;
-  const opened = source.open(text);
-  const plan = opened.name;
-  const files = new Map<string, ScheduledFile>();
-  const tasks = new Map<string, TaskDescription | string>();
-  /** Notes which files and tasks the plan needs. */
-  const compiled = (): { readonly result: ReturnType<typeof compilePlan>; readonly unknown: Set<string> } => {
-    const unknown = new Set<string>();
-    const noting = {
-      read: (wanted: string) => {
-        const found = opened.read(wanted);
-        if (found !== undefined)
-          files.set(wanted, { file: found.file, text: decodeTextFile(found.content) ?? '' });
-        return found;
-      },
-      // The check below says that a schedule has none.
-      script: () => ({ name: 'script', sum: '0'.repeat(64) }),
-      task: (wanted: string) => {
-        const found = tasks.get(wanted);
-        if (found === undefined) unknown.add(wanted);
-        return typeof found === 'object' ? knownTaskOf(wanted, found) : (found ?? 'it is asked for');
-      },
-    };
-    return { result: compilePlan(noting, plan, { parameters, nodes: known, further }), unknown };
-  };
+  { plan, parameters = {} }: ScheduleRequest,
+  nodes: readonly KnownNode[],
+): Promise<StoredPlan> => {
+  const opened = context.source.open(plan);
   let further: FurtherFacts = {};
-  let { result, unknown } = compiled();
-  while (unknown.size > 0 || (!result.ok && result.wanted.length > 0)) {
-    if (!result.ok) further = await withWanted(context, further, result.wanted);
-    for (const task of unknown) tasks.set(task, await askedTask(client, task, known, timeoutMs));
-    ({ result, unknown } = compiled());
-  }
+  const { stored, result } = await recordPlan(
+    context,
+    { opened, holder: 'a schedule', nodes },
+    async (sources) => {
+      for (;;) {
+        const compiled = compilePlan(sources, opened.name, { parameters, nodes, further });
+        if (compiled.ok || compiled.wanted.length === 0) return compiled;
+        further = await withWanted(context, further, compiled.wanted);
+      }
+    },
+  );
   if (!result.ok) throw new InvalidPlanError(result.problems.map(planProblemText));
-  for (const warning of result.warnings) notify({ kind: 'plan_warning', text: planProblemText(warning) });
-  const schedule: Schedule = {
-    plan,
-    files: Object.fromEntries(files),
-    tasks: Object.fromEntries(
-      [...tasks].flatMap(([task, found]) => (typeof found === 'string' ? [] : [[task, found] as const])),
-    ),
-    parameters,
-    noop,
-    begins,
-    zone,
-    ...(windowMs !== undefined && { windowMs }),
-  };
+  for (const warning of result.warnings)
+    context.notify({ kind: 'plan_warning', text: planProblemText(warning) });
+  return stored;
+};
+
+const newSchedule = async (context: OperationContext, request: ScheduleRequest): Promise<Schedule> => {
+  const { parameters = {}, noop = false, begins, zone, windowMs } = request;
+  const settings = { parameters, noop, begins, zone, ...(windowMs !== undefined && { windowMs }) };
+  if (request.published === true) return { ...(await namedPlan(context, request)), ...settings };
+  const known = await knownNodes(context.client, context.timeoutMs);
+  const schedule = { ...(await copiedPlan(context, request, known)), ...settings };
   await plannedNow(context, schedule, known);
   return schedule;
 };

@@ -17,6 +17,8 @@ const promptMs = 30_000;
 export interface ScheduleStatus {
   readonly name: string;
   readonly plan: string;
+  /** It requests the published plan of that name. */
+  readonly published?: true;
   /** The calendar, or the only time. */
   readonly begins: string;
   readonly zone: string;
@@ -41,12 +43,13 @@ export const scheduleStatus = async (
   { name, principal, schedule, state }: KnownSchedule,
   nowMs: number,
 ): Promise<ScheduleStatus> => {
-  const { plan, begins, zone, windowMs } = schedule;
+  const { plan, published, begins, zone, windowMs } = schedule;
   const { run, leftOut, isPaused } = state;
   const outcome = run && (await outcomeOf(client, run, timeoutMs));
   const own = {
     name,
     plan,
+    ...(published && { published }),
     begins: begins.kind === 'once' ? timeText(begins.atMs, zone) : begins.calendar,
     zone,
     ...(windowMs !== undefined && { window: formatDuration(windowMs) }),

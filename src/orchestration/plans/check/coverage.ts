@@ -34,6 +34,7 @@ const keywords: Readonly<Record<Keyword, Coverage>> = {
   steps: byCompiler,
   name: byCompiler,
   description: { modelled: 'it has no effect on a run' },
+  publish: { modelled: 'it has no effect on a run' },
   plan: byCompiler,
   apply: byCatalog,
   agent: byCatalog,

@@ -132,30 +132,9 @@ export class PlanReader {
       else asked.problem(message);
       return undefined;
     }
-    const root = this.#parse(found);
+    const root = parsePlanFile(found, this.problems);
     this.#files.set(name, root);
     return root;
-  }
-
-  #parse({ file, content }: PlanFile): Part | undefined {
-    const { problems } = this;
-    const text = decodeTextFile(content);
-    if (text === undefined) {
-      problems.push({ file, message: `the file ${encodingProblem(content)}` });
-      return undefined;
-    }
-    try {
-      const { data, lineOf } = parseYaml(text, readUnquoted);
-      const root = new Part({ file, lineOf, problems }, data, '', '');
-      if (isMap(root.value)) return root;
-      return root.problem(
-        data === undefined ? 'the file is empty' : 'the file is not a plan: it must be a map with steps',
-      );
-    } catch (error) {
-      if (!(error instanceof YamlError)) throw error;
-      problems.push(...error.problems.map((message) => yamlProblem(file, message)));
-      return undefined;
-    }
   }
 
   #item(step: Part, index: number, timeoutMs: number, plans: readonly string[]): Item | undefined {
@@ -228,6 +207,27 @@ export class PlanReader {
     );
   }
 }
+
+/** Undefined if the file is not a map in YAML. */
+export const parsePlanFile = ({ file, content }: PlanFile, problems: PlanProblem[]): Part | undefined => {
+  const text = decodeTextFile(content);
+  if (text === undefined) {
+    problems.push({ file, message: `the file ${encodingProblem(content)}` });
+    return undefined;
+  }
+  try {
+    const { data, lineOf } = parseYaml(text, readUnquoted);
+    const root = new Part({ file, lineOf, problems }, data, '', '');
+    if (isMap(root.value)) return root;
+    return root.problem(
+      data === undefined ? 'the file is empty' : 'the file is not a plan: it must be a map with steps',
+    );
+  } catch (error) {
+    if (!(error instanceof YamlError)) throw error;
+    problems.push(...error.problems.map((message) => yamlProblem(file, message)));
+    return undefined;
+  }
+};
 
 /** An optional parameter may leave a word without a value. If the file itself does, the value was forgotten or has become a comment. */
 const warnOfEmptyWords = (written: Part): void => {

@@ -84,7 +84,7 @@ const targets: Rule = (part, review) => {
   return listedOr(`limit the publication with --nodes, or ${useEnum}`)(part, review);
 };
 
-const rules: Readonly<Record<Exclude<Keyword, 'steps'>, Rule>> = {
+const rules: Readonly<Record<Exclude<Keyword, 'steps' | 'publish'>, Rule>> = {
   name: fixedOnly,
   description: anyText,
   require: listedOnly,

@@ -26,8 +26,8 @@ const isKnownStep = ({
   when.every((condition) => !('withCaught' in condition)) &&
   [reboot, turn, waitForAll, repeatOnResume, only, values].every((word) => word === undefined);
 
-export const isKnownToFirstServers = ({ plan, untilMs }: PlanRun): boolean =>
-  untilMs === undefined && plan.steps.every(isKnownStep);
+export const isKnownToFirstServers = ({ plan, untilMs, publication }: PlanRun): boolean =>
+  untilMs === undefined && publication === undefined && plan.steps.every(isKnownStep);
 
 const question: Step['work'] = {
   kind: 'approve',
@@ -43,7 +43,10 @@ const markOf = (steps: readonly Step[]): string =>
   steps.some(({ work, check }) => [work, check?.work ?? work].some(isUnknownToLaterServers)) ? ' ' : '';
 
 /** `text`: the run as JSON. */
-export const enclosed = ({ plan: { name, timeoutMs, steps } }: PlanRun, text: string): PlanRun => {
+export const enclosed = (
+  { plan: { name, timeoutMs, steps }, publication }: PlanRun,
+  text: string,
+): PlanRun => {
   const step: Step = {
     name: stepName,
     line: 0,
@@ -59,9 +62,11 @@ export const enclosed = ({ plan: { name, timeoutMs, steps } }: PlanRun, text: st
     noop: false,
     catchErrors: false,
   };
+  // Servers without published plans skip at most one space.
+  const mark = publication === undefined ? markOf(steps) : '  ';
   // With `noop`, nobody would be asked.
   return {
-    plan: { name, description: markOf(steps) + text, steps: [step], timeoutMs },
+    plan: { name, description: mark + text, steps: [step], timeoutMs },
     noop: false,
     skip: [],
   };
@@ -69,6 +74,6 @@ export const enclosed = ({ plan: { name, timeoutMs, steps } }: PlanRun, text: st
 
 /** The text of the run. Undefined if the plan is one of its own. */
 export const enclosedIn = ({ description, steps: [step, ...others] }: Plan): string | undefined =>
-  step?.name === stepName && step.line === 0 && others.length === 0 && /^ ?\{/.test(description ?? '')
+  step?.name === stepName && step.line === 0 && others.length === 0 && /^ {0,2}\{/.test(description ?? '')
     ? description
     : undefined;

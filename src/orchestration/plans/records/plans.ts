@@ -22,6 +22,7 @@ import type { RebootWork } from '../work.ts';
 import { fromStoredPlan, toStoredPlan } from './conditions.ts';
 import { enclosed, enclosedIn, isKnownToFirstServers } from './first-servers.ts';
 import { fromOne, fromZero, readJson, written } from './json.ts';
+import { runPublication } from './publications.ts';
 import { fromStoredResumes, toStoredResumes } from './resumes.ts';
 import { work } from './work.ts';
 
@@ -105,6 +106,7 @@ const planRun = strictObject({
   resumes: optional(strictObject({ run: segment, done: dictionary(names) })),
   requesters: optional(list(text)),
   untilMs: optional(fromZero),
+  publication: optional(runPublication),
 });
 
 const ending = { outcome: oneOf(outcomes), cause: optional(text) };

@@ -2,6 +2,7 @@
 import {
   byKind,
   dictionary,
+  flag,
   oneOf,
   optional,
   segment,
@@ -12,12 +13,11 @@ import {
 import type { Read } from '../../../protocol/schemas/index.ts';
 import type { Begins, Schedule, ScheduleState } from '../schedule.ts';
 import { fromOne, fromZero, readJson, written } from './json.ts';
-import { taskDescription } from './tasks.ts';
+import { storedPlanFields } from './publications.ts';
 
 const schedule = strictObject({
-  plan: segment,
-  files: dictionary(strictObject({ file: text, text })),
-  tasks: dictionary(taskDescription),
+  ...storedPlanFields,
+  published: flag,
   parameters: dictionary(text),
   noop: yesOrNo,
   begins: byKind<Begins>({

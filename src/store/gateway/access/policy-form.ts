@@ -59,6 +59,7 @@ const ruleSchema = v.strictObject({
   allow: v.exactOptional(names),
   deny: v.exactOptional(names),
   limit: v.exactOptional(limitSchema),
+  start: v.exactOptional(v.union([text, names], 'must be the name of a plan, or a list of names')),
   on: v.exactOptional(v.union([text, names], 'must be a pattern or a list of patterns')),
   value_max: v.exactOptional(text),
   ttl_max: v.exactOptional(text),

@@ -4,7 +4,12 @@
  */
 import type { AccessState, Failure, Operation } from '../../../protocol/index.ts';
 import { notesOf } from '../../../protocol/events/index.ts';
-import { keepsAuthor, parseVariableSource, type PolicyDocument } from '../../../protocol/scopes/index.ts';
+import {
+  hasStartRule,
+  keepsAuthor,
+  parseVariableSource,
+  type PolicyDocument,
+} from '../../../protocol/scopes/index.ts';
 import type { AccessCommand, Authorship, Store, WriteEvents } from '../../state/index.ts';
 import {
   authorsSince,
@@ -12,6 +17,7 @@ import {
   listClaimsSince,
   peerProtocolVersionLeast,
   policyChecksSince,
+  startRuleSince,
 } from '../../peers/index.ts';
 import { memberBehind, olderMember, type KnownVersionsOptions } from '../members/known-versions.ts';
 import type { GatewayEvent, GatewayRequest } from '../port.ts';
@@ -34,6 +40,7 @@ const documentParts: readonly {
   readonly since: number;
   readonly isIn: (document: PolicyDocument) => boolean;
 }[] = [
+  { since: startRuleSince, isIn: hasStartRule },
   {
     since: listClaimsSince,
     isIn: ({ realms }) =>

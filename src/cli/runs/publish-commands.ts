@@ -1,0 +1,206 @@
+/** The commands for published plans: `plan publish`, `diff`, `published`, `withdraw` and `start`. */
+import type { Command } from 'commander';
+import { withoutUnprintable } from '../../lib/text/index.ts';
+import {
+  listPublications,
+  publishPlans,
+  showPublication,
+  startPublished,
+  withdrawPlan,
+} from '../../orchestration/operations/index.ts';
+import type { PublishedPlan, PublishOutcome } from '../../orchestration/operations/index.ts';
+import { jsonText, proofLines } from '../../orchestration/plans/index.ts';
+import { clientCommand, collect, optionalDuration, timeoutOf } from '../command/command-options.ts';
+import type { ClientOptions } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { EndedWith, exitCodes } from '../command/exit-codes.ts';
+import { Table, visible } from '../command/output.ts';
+import { parametersOf } from './check-commands.ts';
+import { showStartedRun } from './follow-command.ts';
+import { withOperations } from './with-operations.ts';
+
+interface PublishOptions extends ClientOptions {
+  readonly nodes?: readonly string[];
+  readonly commit?: string;
+  readonly prune?: true;
+  readonly force?: true;
+}
+
+const writeLines = ({ stdout }: CommandEnvironment, lines: readonly string[]): void =>
+  void stdout.write(lines.map((line) => `${line}\n`).join(''));
+
+/** `jsonText` keeps 4.0 apart from 4. */
+const writeData = (environment: CommandEnvironment, data: object): void =>
+  writeLines(environment, [withoutUnprintable(jsonText(data))]);
+
+const publishedLines = ({ plan, change, version = 0, proof }: PublishOutcome): readonly string[] => {
+  if (change === 'withdrawn') return [`${visible(plan)} was withdrawn`];
+  if (change === 'unchanged') return [`${plan} is unchanged: version ${version}`];
+  return [`${plan} was published as version ${version}`, ...(proof === undefined ? [] : proofLines(proof))];
+};
+
+const differenceLines = ({
+  plan,
+  change,
+  version = 0,
+  differences,
+  proof,
+}: PublishOutcome): readonly string[] => {
+  if (change === 'withdrawn') return [`${visible(plan)} would be withdrawn`];
+  if (change === 'unchanged') return [`${plan} is the same as version ${version}`];
+  const report = proof === undefined ? [] : proofLines(proof);
+  if (change === 'added') return [`${plan} is not published yet`, ...report];
+  const changes = differences.flatMap(({ what, lines }) => [
+    `  ${what}`,
+    ...lines.map((line) => `    ${line}`),
+  ]);
+  return [`${plan} differs from version ${version}:`, ...changes.map((line) => visible(line)), ...report];
+};
+
+const publish = async (
+  environment: CommandEnvironment,
+  [plan, words]: readonly [string, readonly string[]],
+  options: PublishOptions,
+  dryRun: boolean,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const { nodes, commit, prune, force } = options;
+  const request = { plan, fixed: parametersOf(words), nodes, commit, prune, force, dryRun };
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const plans = await publishPlans(context, request);
+    if (options.json === true) writeData(environment, { plans });
+    else writeLines(environment, plans.flatMap(dryRun ? differenceLines : publishedLines));
+    if (dryRun && plans.some(({ change }) => change !== 'unchanged')) throw new EndedWith(exitCodes.conflict);
+  });
+};
+
+const parameterText = ({ name, type, description, ...rest }: PublishedPlan['parameters'][number]): string =>
+  `${name}: ${type}${'default' in rest ? `, default ${jsonText(rest.default)}` : ''}${description === undefined ? '' : ` (${description})`}`;
+
+const detailLines = (published: PublishedPlan): readonly string[] => {
+  const { plan, description, version, by, publishedAt, commit, nodes, fixed, parameters } = published;
+  const rows: readonly (readonly [string, readonly string[]])[] = [
+    ['plan', [description === undefined ? plan : `${plan}: ${description}`]],
+    ['version', [`${version}, published at ${publishedAt}`]],
+    ['commit', commit === undefined ? [] : [commit]],
+    ['by', [`${by} (runs use this user's permissions)`]],
+    ['nodes', [nodes?.join(', ') ?? "the plan's own targets"]],
+    ['fixed', Object.entries(fixed).map(([name, value]) => `${name}=${jsonText(value)}`)],
+    ['parameters', parameters.map(parameterText)],
+  ];
+  return rows.flatMap(([what, texts]) =>
+    texts.map((text, at) => `${(at === 0 ? what : '').padEnd(12)}${visible(text)}`),
+  );
+};
+
+const published = async (
+  environment: CommandEnvironment,
+  name: string | undefined,
+  options: ClientOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    if (name !== undefined) {
+      const one = await showPublication(context, name);
+      return options.json === true ? writeData(environment, one) : writeLines(environment, detailLines(one));
+    }
+    const plans = await listPublications(context);
+    if (options.json === true) return writeData(environment, { plans });
+    if (plans.length === 0)
+      return writeLines(environment, [
+        'No published plans are visible to you. Publish one with futurestore plan publish.',
+      ]);
+    new Table(environment.stdout, ['PLAN', 'VERSION', 'BY', 'COMMIT', 'PARAMETERS', 'DESCRIPTION']).write(
+      plans.map(({ plan, version, by, commit = '-', parameters, description = '' }) =>
+        [
+          plan,
+          String(version),
+          by,
+          commit.replace(/^([0-9a-f]{12})[0-9a-f]{28,}/, '$1'),
+          parameters.map((one) => one.name).join(', ') || '-',
+          description,
+        ].map((text) => visible(text)),
+      ),
+    );
+  });
+};
+
+const withdraw = async (
+  environment: CommandEnvironment,
+  plan: string,
+  options: ClientOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  await withOperations(environment, options, timeoutMs, async (context) => {
+    const version = await withdrawPlan(context, plan);
+    if (options.json === true) writeData(environment, { plan, version, withdrawn: true });
+    else writeLines(environment, [`Version ${version} of ${plan} was withdrawn. Runs in progress continue.`]);
+  });
+};
+
+interface StartOptions extends ClientOptions {
+  readonly noop?: true;
+  readonly window?: string;
+  readonly idempotencyKey?: string;
+  readonly wait: boolean;
+}
+
+const start = async (
+  environment: CommandEnvironment,
+  [plan, words]: readonly [string, readonly string[]],
+  options: StartOptions,
+): Promise<void> => {
+  const timeoutMs = await timeoutOf(options);
+  const window = await optionalDuration('windowMs', '--window', options.window);
+  const { noop, idempotencyKey } = options;
+  const request = { plan, parameters: parametersOf(words), noop, idempotencyKey, ...window };
+  await withOperations(environment, options, timeoutMs, async (context) =>
+    showStartedRun(environment, context, await startPublished(context, request), options),
+  );
+};
+
+const nameHelp = 'the name of a published plan';
+
+const fileCommand = (plan: Command, name: string): Command =>
+  clientCommand(plan, name)
+    .argument(
+      '<file>',
+      'a plan, as for plan run; or a directory, for all its plans that have the keyword publish',
+    )
+    .argument('[parameter...]', 'fixed parameters, which requesters cannot set, as name=value')
+    .option('--nodes <selector>', 'the plan can use only these nodes; can be repeated', collect)
+    .option('--prune', 'with a directory: withdraw the other plans that you have published');
+
+export const addPublishCommands = (plan: Command, environment: CommandEnvironment): void => {
+  clientCommand(plan, 'start', 'request')
+    .description('ask the servers to run a published plan, and follow it; exit codes as for plan run')
+    .argument('<name>', nameHelp)
+    .argument('[parameter...]', 'the parameters of the plan, as name=value')
+    .option('--noop', 'only report what would change')
+    .option('--idempotency-key <key>', 'a repeated command with this key starts no second run')
+    .option('--window <duration>', 'start no more nodes after this duration, such as 2h')
+    .option('--no-wait', 'start the run, print its id and exit')
+    .action((name: string, words: string[], options: StartOptions) =>
+      start(environment, [name, words], options),
+    );
+  fileCommand(plan, 'publish')
+    .description('store a plan on the servers, so that others can start it with your permissions')
+    .option('--commit <id>', "the source commit (default: that of the plan's directory)")
+    .option('--force', 'publish a new version even if nothing has changed')
+    .action((text: string, words: string[], options: PublishOptions) =>
+      publish(environment, [text, words], options, false),
+    );
+  fileCommand(plan, 'diff')
+    .description('print what plan publish would change: exit code 7 if there is anything')
+    .action((text: string, words: string[], options: PublishOptions) =>
+      publish(environment, [text, words], options, true),
+    );
+  clientCommand(plan, 'published')
+    .description('list the published plans, or describe one')
+    .argument('[name]', nameHelp)
+    .action((name: string | undefined, options: ClientOptions) => published(environment, name, options));
+  clientCommand(plan, 'withdraw')
+    .description('withdraw a published plan, so that nobody can start it')
+    .argument('<name>', nameHelp)
+    .action((name: string, options: ClientOptions) => withdraw(environment, name, options));
+};

@@ -1,0 +1,70 @@
+/** Collects what the servers need to compile a plan later: its files, and its tasks as the nodes have them. */
+import { decodeTextFile, visible } from '../../../lib/text/index.ts';
+import { knownTaskOf } from '../../plans/index.ts';
+import type { KnownNode, PlanSources, StoredFile, StoredPlan, TaskDescription } from '../../plans/index.ts';
+import { noScripts } from '../../schedules/index.ts';
+import type { PlanHolder } from '../../schedules/index.ts';
+import type { OperationContext } from '../context.ts';
+import { askTasks, takersOf } from '../work/asked-tasks.ts';
+import type { OpenedPlan } from './plan-source.ts';
+
+export interface Recording {
+  readonly opened: Pick<OpenedPlan, 'name' | 'read'>;
+  readonly holder: PlanHolder;
+  /** One of them is asked about tasks. */
+  readonly nodes: readonly KnownNode[];
+}
+
+/** What a node says about the task, since the servers can't send its files. */
+const askedTask = async (
+  { client, timeoutMs }: OperationContext,
+  task: string,
+  { holder, nodes: known }: Recording,
+): Promise<TaskDescription | string> => {
+  const [node] = takersOf({ nodes: known.map(({ name }) => name), known }, 'task');
+  if (node === undefined) return `no node accepts the task ${task}`;
+  const answer = await askTasks(client, node, task, timeoutMs);
+  const problem = `${visible(node)}: ${answer.problem ?? ''}. A${holder.slice(1)} sends no files, so the nodes must have the module`;
+  return answer.task ?? problem;
+};
+
+/** Calls `read` until it has had all tasks that it asks for. Returns its last result, and whatever it has read. */
+export const recordPlan = async <Result>(
+  context: OperationContext,
+  recording: Recording,
+  read: (sources: PlanSources) => Promise<Result>,
+): Promise<{ readonly stored: StoredPlan; readonly result: Result }> => {
+  const { opened, holder } = recording;
+  const files = new Map<string, StoredFile>();
+  const tasks = new Map<string, TaskDescription | string>();
+  const unknown = new Set<string>();
+  const sources: PlanSources = {
+    read: (wanted) => {
+      const found = opened.read(wanted);
+      if (found !== undefined)
+        files.set(wanted, { file: found.file, text: decodeTextFile(found.content) ?? '' });
+      return found;
+    },
+    script: () => noScripts(holder),
+    task: (wanted) => {
+      const found = tasks.get(wanted);
+      if (found === undefined) unknown.add(wanted);
+      return typeof found === 'object' ? knownTaskOf(wanted, found) : (found ?? 'it is asked for');
+    },
+  };
+  let result = await read(sources);
+  while (unknown.size > 0) {
+    for (const task of unknown) tasks.set(task, await askedTask(context, task, recording));
+    unknown.clear();
+    result = await read(sources);
+  }
+  const described = [...tasks].flatMap(([task, found]) =>
+    typeof found === 'string' ? [] : [[task, found] as const],
+  );
+  const stored = {
+    plan: opened.name,
+    files: Object.fromEntries(files),
+    tasks: Object.fromEntries(described),
+  };
+  return { stored, result };
+};

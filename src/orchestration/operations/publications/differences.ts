@@ -1,0 +1,73 @@
+/** What publishing a plan again would change. */
+import { jsonText } from '../../plans/index.ts';
+import type { Publication, TaskDescription } from '../../plans/index.ts';
+
+export interface Difference {
+  /** `plan NAME`, `task NAME`, `nodes` or `fixed parameters`. */
+  readonly what: string;
+  /** Each starts with `-` for what is published, or with `+` for what would be. */
+  readonly lines: readonly string[];
+}
+
+/** For more pairs of lines, everything between the first and the last change is shown as replaced. */
+const pairsMax = 4_000_000;
+
+const marked = (mark: '-' | '+', lines: readonly string[]): readonly string[] =>
+  lines.map((line) => `${mark} ${line}`);
+
+/** The lines outside a longest common subsequence. */
+const changedLines = (before: readonly string[], after: readonly string[]): readonly string[] => {
+  let [start, end] = [0, 0];
+  const shared = Math.min(before.length, after.length);
+  while (start < shared && before[start] === after[start]) start += 1;
+  while (start + end < shared && before.at(-1 - end) === after.at(-1 - end)) end += 1;
+  const [old, now] = [before.slice(start, before.length - end), after.slice(start, after.length - end)];
+  if (old.length * now.length > pairsMax) return [...marked('-', old), ...marked('+', now)];
+  const width = now.length + 1;
+  const table = new Uint32Array((old.length + 1) * width);
+  const common = (one: number, other: number): number => table[one * width + other] ?? 0;
+  for (let one = old.length - 1; one >= 0; one -= 1)
+    for (let other = now.length - 1; other >= 0; other -= 1)
+      table[one * width + other] =
+        old[one] === now[other]
+          ? common(one + 1, other + 1) + 1
+          : Math.max(common(one + 1, other), common(one, other + 1));
+  const lines: string[] = [];
+  for (let [one, other] = [0, 0]; one < old.length || other < now.length;) {
+    if (old[one] === now[other]) [one, other] = [one + 1, other + 1];
+    else if (other === now.length || (one < old.length && common(one + 1, other) >= common(one, other + 1)))
+      lines.push(`- ${old[one++] ?? ''}`);
+    else lines.push(`+ ${now[other++] ?? ''}`);
+  }
+  return lines;
+};
+
+const byName = <Value>(values: Readonly<Record<string, Value>>): readonly (readonly [string, Value])[] =>
+  Object.entries(values).toSorted(([one], [other]) => (one < other ? -1 : 1));
+
+const taskLines = ({ files, metadata, aliases = {}, sums }: TaskDescription): readonly string[] => [
+  `files ${files.toSorted().join(' ')}`,
+  ...byName(sums).map(([file, sum]) => `${file} ${sum}`),
+  ...byName(aliases).map(([name, type]) => `type ${name} = ${type}`),
+  ...(metadata?.split('\n') ?? []),
+];
+
+/** Everything that decides what a run does. The commit and the time do not. */
+const contentOf = (publication: Publication | undefined): ReadonlyMap<string, readonly string[]> => {
+  if (publication === undefined) return new Map();
+  const { nodes = [], fixed, files, tasks } = publication;
+  return new Map<string, readonly string[]>([
+    ['nodes', nodes],
+    ['fixed parameters', byName(fixed).map(([name, value]) => `${name}=${jsonText(value)}`)],
+    ...byName(files).map(([name, { text }]) => [`plan ${name}`, text.split('\n')] as const),
+    ...byName(tasks).map(([name, task]) => [`task ${name}`, taskLines(task)] as const),
+  ]);
+};
+
+export const differences = (before: Publication | undefined, after: Publication): readonly Difference[] => {
+  const [old, now] = [contentOf(before), contentOf(after)];
+  return [...new Set([...now.keys(), ...old.keys()])].flatMap((what) => {
+    const lines = changedLines(old.get(what) ?? [], now.get(what) ?? []);
+    return lines.length === 0 ? [] : [{ what, lines }];
+  });
+};

@@ -1,0 +1,108 @@
+/** Reads the published plans. */
+import { visible } from '../../../lib/text/index.ts';
+import type { Future } from '../../../protocol/index.ts';
+import { planOfPublication, publicationKey } from '../../../protocol/keys/index.ts';
+import { isPublishableName } from '../../../protocol/scopes/index.ts';
+import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
+import { readPlanHeader, readPublication } from '../../plans/index.ts';
+import type { DeclaredParameter, Parameters, Publication } from '../../plans/index.ts';
+import { nameOf } from '../../waits/index.ts';
+import { warn } from '../context.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { ifAllowed, listAll } from '../reads.ts';
+
+export interface PublishedPlan {
+  readonly plan: string;
+  readonly version: number;
+  /** Its runs have this user's rights. */
+  readonly by: string;
+  readonly publishedAt: string;
+  readonly commit?: string;
+  readonly description?: string;
+  /** Those that a request can set. */
+  readonly parameters: readonly DeclaredParameter[];
+  readonly fixed: Parameters;
+  /** The selectors of the nodes that it may use. Absent: its own targets. */
+  readonly nodes?: readonly string[];
+}
+
+export const checkPublishedName = (plan: string): void => {
+  if (!isPublishableName(plan))
+    throw new OrchestrationError(
+      'invalid_request',
+      `${visible(plan)} is not a valid name for a published plan: use at most 64 letters, digits, dots, dashes and underscores`,
+    );
+};
+
+export const notPublished = (plan: string): Error =>
+  new OrchestrationError('not_found', `no plan ${plan} is published: see futurestore plan published`);
+
+/** Undefined if this version can't read it. */
+export const publicationIn = (future: Future | undefined): Publication | undefined => {
+  const read = future?.value && readPublication(future.value);
+  return read?.ok === true ? read.value : undefined;
+};
+
+export const publishedPlan = (
+  { generation, producer }: Pick<Future, 'generation' | 'producer'>,
+  { plan, files, fixed, nodes, commit, publishedAtMs }: Publication,
+): PublishedPlan => {
+  const { file = plan, text = '' } = files[plan] ?? {};
+  const { description, parameters } = readPlanHeader({ file, content: new TextEncoder().encode(text) });
+  return {
+    plan,
+    version: generation,
+    by: nameOf(producer),
+    publishedAt: new Date(publishedAtMs).toISOString(),
+    ...(commit !== undefined && { commit }),
+    ...(description !== undefined && { description }),
+    parameters: parameters.filter(({ name }) => !Object.hasOwn(fixed, name)),
+    fixed,
+    ...(nodes !== undefined && { nodes }),
+  };
+};
+
+export const findPublication = async (
+  { client, timeoutMs }: OperationContext,
+  plan: string,
+): Promise<{ readonly future: Future; readonly publication: Publication }> => {
+  checkPublishedName(plan);
+  const future = await client.get(publicationKey(plan), { timeoutMs });
+  if (future?.state !== 'resolved') throw notPublished(plan);
+  const publication = publicationIn(future);
+  if (publication !== undefined) return { future, publication };
+  throw new OrchestrationError('unreadable', `${plan} was published by a newer version of futurestore`);
+};
+
+export const showPublication = async (context: OperationContext, plan: string): Promise<PublishedPlan> => {
+  const { future, publication } = await findPublication(context, plan);
+  return publishedPlan(future, publication);
+};
+
+/** `*`, unless the caller may list only some published plans. Then these are taken from his own rules. */
+export const visiblePlans = async ({ client, timeoutMs }: OperationContext): Promise<readonly string[]> => {
+  const all = await ifAllowed(client.list(publicationKey('*'), { timeoutMs, limit: 1 }));
+  const rights = all === undefined ? await client.rights?.({ timeoutMs }) : undefined;
+  if (rights === undefined) return ['*'];
+  const { policies } = JSON.parse(new TextDecoder().decode(rights.document)) as PolicyDocument;
+  const patterns = Object.values(policies).flatMap((rules) => rules.flatMap(({ on = [] }) => on));
+  const plans = patterns.flatMap((one) => planOfPublication(one.replace(/\*\*$/, 'published')) ?? []);
+  return plans.length === 0 ? ['*'] : [...new Set(plans)].toSorted();
+};
+
+export const publicationFutures = async (context: OperationContext): Promise<readonly Future[]> => {
+  const { client, timeoutMs } = context;
+  const lists = (await visiblePlans(context)).map((plan) =>
+    listAll(client, publicationKey(plan), { timeoutMs, values: true }),
+  );
+  return (await Promise.all(lists)).flat().filter(({ state }) => state === 'resolved');
+};
+
+/** By name. */
+export const listPublications = async (context: OperationContext): Promise<readonly PublishedPlan[]> =>
+  (await publicationFutures(context)).flatMap((future) => {
+    const publication = publicationIn(future);
+    if (publication === undefined) warn(context, `${future.key} cannot be read, so it is not listed`);
+    return publication === undefined ? [] : [publishedPlan(future, publication)];
+  });

@@ -1,0 +1,126 @@
+/** Turns a plan file into a publication, or refuses it. Writes nothing. */
+import { basename } from 'node:path';
+import {
+  isAdHocName,
+  planProblemText,
+  provePlan,
+  readPlanHeader,
+  selectNodes,
+  writePublication,
+} from '../../plans/index.ts';
+import type {
+  FurtherFacts,
+  KnownNode,
+  Parameters,
+  PlanProof,
+  Publication,
+  Wanted,
+} from '../../plans/index.ts';
+import { noSecrets, unavailableFacts } from '../../schedules/index.ts';
+import type { OperationContext } from '../context.ts';
+import { InvalidPlanError, OrchestrationError } from '../errors.ts';
+import { withWanted } from '../nodes/selection.ts';
+import type { OpenedPlan } from '../plans/plan-source.ts';
+import { recordPlan } from '../plans/record-plan.ts';
+import { checkPublishedName } from './known-publications.ts';
+
+/** These take the place of what the plan's own `publish` says. */
+export interface PublicationSettings {
+  /** Requesters cannot set these parameters. Strings are converted to the types that the plan declares. */
+  readonly fixed?: Parameters | undefined;
+  /** Selectors. The plan can use no other node. */
+  readonly nodes?: readonly string[] | undefined;
+  /** Default: the commit of the plan's directory, if it has one. */
+  readonly commit?: string | undefined;
+}
+
+export interface PreparedPublication {
+  readonly publication: Publication;
+  readonly proof: PlanProof;
+}
+
+export interface Cluster {
+  readonly known: readonly KnownNode[];
+  /** Cluster time. */
+  readonly nowMs: number;
+}
+
+const holder = 'a published plan';
+
+/** So the publication does not depend on the directory from which it is published. */
+const withoutDirectories = (opened: OpenedPlan): Pick<OpenedPlan, 'name' | 'read'> => ({
+  name: opened.name,
+  read: (plan) => {
+    const found = opened.read(plan);
+    return found && { ...found, file: basename(found.file) };
+  },
+});
+
+const settingsOf = (opened: OpenedPlan, given: PublicationSettings): Pick<Publication, 'fixed' | 'nodes'> => {
+  const file = withoutDirectories(opened).read(opened.name);
+  const { problems = [], parameters = [], publish } = (file && readPlanHeader(file)) ?? {};
+  if (problems.length > 0) throw new InvalidPlanError(problems.map(planProblemText));
+  const secret = parameters.find(({ type }) => /\bSensitive\b/.test(type));
+  if (secret !== undefined)
+    throw new InvalidPlanError([`${file?.file ?? ''}: parameter ${secret.name}: ${noSecrets(holder)}`]);
+  if (given.nodes?.length === 0)
+    throw new OrchestrationError('invalid_request', 'nodes is empty: list at least one selector, or omit it');
+  const nodes = given.nodes ?? publish?.nodes;
+  return { fixed: { ...publish?.fixed, ...given.fixed }, ...(nodes !== undefined && { nodes }) };
+};
+
+export const preparePublication = async (
+  context: OperationContext,
+  opened: OpenedPlan,
+  given: PublicationSettings,
+  { known, nowMs }: Cluster,
+): Promise<PreparedPublication> => {
+  const { name } = opened;
+  checkPublishedName(name);
+  if (isAdHocName(name))
+    throw new OrchestrationError(
+      'invalid_request',
+      `a plan named ${name} cannot be published, because its requesters would see all ad hoc runs of that name: rename its file`,
+    );
+  const settings = settingsOf(opened, given);
+  const { fixed, nodes: allowed } = settings;
+  let further: FurtherFacts = {};
+  const fetch = async (wanted: readonly Wanted[]): Promise<void> => {
+    const problems = unavailableFacts(holder, wanted);
+    if (problems.length > 0) throw new InvalidPlanError(problems);
+    further = await withWanted(context, further, wanted);
+  };
+  const usableNodes = async (): Promise<readonly KnownNode[]> => {
+    const selected = selectNodes(allowed ?? '*', known, further);
+    if (selected.ok) {
+      const names = new Set(selected.nodes);
+      return known.filter((node) => names.has(node.name));
+    }
+    if (selected.wanted.length === 0)
+      throw new InvalidPlanError(selected.problems.map((problem) => `${name}: nodes: ${problem}`));
+    await fetch(selected.wanted);
+    return usableNodes();
+  };
+  const usable = await usableNodes();
+  const recording = { opened: withoutDirectories(opened), holder, nodes: usable } as const;
+  const { stored, result } = await recordPlan(context, recording, async (sources) => {
+    for (;;) {
+      const proved = provePlan(sources, name, { fixed, ...(allowed && { allowed }), nodes: known, further });
+      if (proved.ok || proved.wanted.length === 0) return proved;
+      await fetch(proved.wanted);
+    }
+  });
+  if (!result.ok) throw new InvalidPlanError(result.problems.map(planProblemText));
+  for (const warning of result.warnings)
+    context.notify({ kind: 'plan_warning', text: planProblemText(warning) });
+  const commit = given.commit ?? opened.commit?.();
+  const publication = {
+    ...stored,
+    ...settings,
+    ...(commit !== undefined && { commit }),
+    publishedAtMs: nowMs,
+  };
+  // A plan that is too large must be refused before any other plan of its directory is written.
+  writePublication(publication);
+  return { publication, proof: result.proof };
+};

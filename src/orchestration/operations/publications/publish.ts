@@ -1,0 +1,149 @@
+/** Publishes and withdraws plans. */
+import { deleteOperation } from '../../../client/index.ts';
+import { resolveTo } from '../../../protocol/index.ts';
+import type { Future } from '../../../protocol/index.ts';
+import { planOfPublication, publicationKey } from '../../../protocol/keys/index.ts';
+import { planProblemText, readPlanHeader, recordContentType, writePublication } from '../../plans/index.ts';
+import type { PlanProof } from '../../plans/index.ts';
+import { nameOf } from '../../waits/index.ts';
+import { clusterTime, ownPrincipal } from '../context.ts';
+import type { OperationContext } from '../context.ts';
+import { InvalidPlanError, OrchestrationError } from '../errors.ts';
+import { knownNodes } from '../nodes/known-nodes.ts';
+import type { OpenedPlan } from '../plans/plan-source.ts';
+import { differences } from './differences.ts';
+import type { Difference } from './differences.ts';
+import { checkPublishedName, notPublished, publicationFutures, publicationIn } from './known-publications.ts';
+import { preparePublication } from './prepare.ts';
+import type { PreparedPublication, PublicationSettings } from './prepare.ts';
+
+export interface PublishRequest extends PublicationSettings {
+  /** A plan, as the plan source understands it. Or a directory, for all of its plans that have `publish`. */
+  readonly plan: string;
+  /** Withdraws the caller's published plans that the directory no longer has. */
+  readonly prune?: boolean | undefined;
+  /** Writes a new version even if nothing has changed, which records the caller's present claims. */
+  readonly force?: boolean | undefined;
+  /** Only reports what would change. */
+  readonly dryRun?: boolean | undefined;
+}
+
+export interface PublishOutcome {
+  readonly plan: string;
+  readonly change: 'added' | 'replaced' | 'unchanged' | 'withdrawn';
+  /** The version that is published now. Absent if there is none. */
+  readonly version?: number;
+  readonly differences: readonly Difference[];
+  /** What a requester can do. Absent for a plan that is withdrawn. */
+  readonly proof?: PlanProof;
+}
+
+/** Throws for a file that is not YAML: it may be a published plan, which must not be withdrawn for that. */
+const isMarked = (opened: OpenedPlan): boolean => {
+  const file = opened.read(opened.name);
+  const { problems = [], publish } = (file && readPlanHeader(file)) ?? {};
+  if (problems.length > 0) throw new InvalidPlanError(problems.map(planProblemText));
+  return publish !== undefined;
+};
+
+const plansOf = ({ source }: OperationContext, request: PublishRequest): readonly OpenedPlan[] => {
+  const { plan, fixed = {}, nodes, prune } = request;
+  const files = source.plansIn?.(plan);
+  const refuse = (problem: string): never => {
+    throw new OrchestrationError('invalid_request', problem);
+  };
+  if (files === undefined)
+    return prune === true
+      ? refuse(`${plan} is not a directory, so nothing can be pruned`)
+      : [source.open(plan)];
+  if (nodes !== undefined || Object.keys(fixed).length > 0)
+    refuse(`${plan} is a directory: write the nodes and fixed parameters under publish in each plan`);
+  const marked = files.map((file) => source.open(file)).filter(isMarked);
+  const twice = marked.find(({ name }, at) => marked.findIndex((other) => other.name === name) < at);
+  if (twice !== undefined) refuse(`${plan} has two files for the plan ${twice.name}: remove one`);
+  // Also with `prune`: a wrong path must not withdraw everything.
+  if (marked.length === 0)
+    refuse(
+      `no plan in ${plan} has the keyword publish: add publish: true to each plan that is to be published`,
+    );
+  return marked;
+};
+
+/** Reports the mistakes of all plans together. */
+const prepareAll = async (
+  context: OperationContext,
+  request: PublishRequest,
+): Promise<readonly PreparedPublication[]> => {
+  const plans = plansOf(context, request);
+  const known = await knownNodes(context.client, context.timeoutMs);
+  const cluster = { known, nowMs: await clusterTime(context) };
+  const prepared: PreparedPublication[] = [];
+  const problems: string[] = [];
+  for (const opened of plans)
+    try {
+      prepared.push(await preparePublication(context, opened, request, cluster));
+    } catch (error) {
+      if (!(error instanceof InvalidPlanError)) throw error;
+      problems.push(...error.problems);
+    }
+  if (problems.length > 0) throw new InvalidPlanError([...new Set(problems)]);
+  return prepared;
+};
+
+const publishOne = async (
+  context: OperationContext,
+  { publication, proof }: PreparedPublication,
+  { force, dryRun }: PublishRequest,
+): Promise<PublishOutcome> => {
+  const { client, timeoutMs } = context;
+  const { plan } = publication;
+  const key = publicationKey(plan);
+  const before = await client.get(key, { timeoutMs });
+  const found = [...differences(publicationIn(before), publication)];
+  const own = await ownPrincipal(context);
+  if (before !== undefined && before.producer !== own)
+    found.unshift({ what: 'publisher', lines: [`- ${nameOf(before.producer)}`, `+ ${nameOf(own)}`] });
+  const isSame = found.length === 0 && force !== true;
+  const change = isSame ? 'unchanged' : before === undefined ? 'added' : 'replaced';
+  const outcome = { plan, change, differences: found, proof } as const;
+  if (isSame || dryRun === true) return { ...outcome, ...(before && { version: before.generation }) };
+  const operation = resolveTo(key, writePublication(publication), {
+    contentType: recordContentType,
+    supersede: true,
+    preconditions: before === undefined ? { ifAbsent: true } : { ifRevision: before.revision },
+  });
+  const { results } = await client.batch([operation], { timeoutMs });
+  return { ...outcome, version: results[0]?.generation ?? 0 };
+};
+
+const withdraw = ({ client, timeoutMs }: OperationContext, { key, revision }: Future): Promise<unknown> =>
+  client.batch([deleteOperation(key, { ifRevision: revision })], { timeoutMs });
+
+/** Nothing is written if any plan has a mistake. A plan that has not changed keeps its version. */
+export const publishPlans = async (
+  context: OperationContext,
+  request: PublishRequest,
+): Promise<readonly PublishOutcome[]> => {
+  const outcomes: PublishOutcome[] = [];
+  for (const one of await prepareAll(context, request))
+    outcomes.push(await publishOne(context, one, request));
+  if (request.prune !== true) return outcomes;
+  const own = await ownPrincipal(context);
+  const kept = new Set(outcomes.map(({ plan }) => plan));
+  for (const future of await publicationFutures(context)) {
+    const plan = planOfPublication(future.key) ?? '';
+    if (future.producer !== own || kept.has(plan)) continue;
+    if (request.dryRun !== true) await withdraw(context, future);
+    outcomes.push({ plan, change: 'withdrawn', differences: [] });
+  }
+  return outcomes;
+};
+
+/** Runs in progress continue. Returns the version that was published. */
+export const withdrawPlan = async (context: OperationContext, plan: string): Promise<number> => {
+  checkPublishedName(plan);
+  const future = await context.client.get(publicationKey(plan), { timeoutMs: context.timeoutMs });
+  if (future === undefined) throw notPublished(plan);
+  await withdraw(context, future);
+  return future.generation;
+};

@@ -1,0 +1,194 @@
+/** Sends a request for a published plan to the servers, and waits for its answer. */
+import { createHash, randomBytes } from 'node:crypto';
+import { deleteOperation } from '../../../client/index.ts';
+import { formatDuration, FuturestoreError, hasErrorCode, resolveTo } from '../../../protocol/index.ts';
+import type { Future } from '../../../protocol/index.ts';
+import { requestKey } from '../../../protocol/keys/index.ts';
+import { parsePrincipal } from '../../../protocol/scopes/index.ts';
+import {
+  isOpenRequest,
+  keyedPrefix,
+  readRequestAnswer,
+  recordContentType,
+  requestValidMs,
+  writePlanRequest,
+} from '../../plans/index.ts';
+import type { Parameters, PlanRequest, RequestAnswer } from '../../plans/index.ts';
+import { ownPrincipal, warn } from '../context.ts';
+import type { OperationContext } from '../context.ts';
+import { checkPositive, InvalidPlanError, OrchestrationError } from '../errors.ts';
+import type { StartedRun } from '../runs/start.ts';
+import { checkPublishedName } from './known-publications.ts';
+
+const noBytes = new Uint8Array(0);
+const digestOf = (content: Uint8Array | string): string => createHash('sha256').update(content).digest('hex');
+
+interface Sending {
+  readonly key: string;
+  readonly value: Uint8Array;
+}
+
+type Open = Pick<Future, 'generation' | 'revision'>;
+
+const answerIn = (future: Future | undefined): RequestAnswer | undefined => {
+  if (future?.state !== 'resolved' || isOpenRequest(future)) return undefined;
+  const read = readRequestAnswer(future.value ?? noBytes);
+  if (read.ok) return read.value;
+  throw new OrchestrationError('unreadable', `${read.problem}: update futurestore on this machine`);
+};
+
+/** Undefined if the key has changed since `present` was read. */
+const write = async (
+  { client, timeoutMs }: OperationContext,
+  { key, value }: Sending,
+  present: Future | undefined,
+): Promise<Open | undefined> => {
+  const operation = resolveTo(key, value, {
+    contentType: recordContentType,
+    supersede: true,
+    preconditions: present === undefined ? { ifAbsent: true } : { ifRevision: present.revision },
+  });
+  try {
+    return (await client.batch([operation], { timeoutMs })).results[0];
+  } catch (error) {
+    if (hasErrorCode(error, 'PRECONDITION_FAILED')) return undefined;
+    throw error;
+  }
+};
+
+/** What has replaced the request. A request without an answer is taken back, so that it starts nothing after its requester has gone. */
+const replacementOf = async (
+  { client, timeoutMs }: OperationContext,
+  key: string,
+  { generation, revision }: Open,
+): Promise<Future> => {
+  try {
+    const { futures } = await client.await(
+      { anyOf: [[key]] },
+      { timeoutMs, leastGeneration: generation + 1 },
+    );
+    if (futures[0] !== undefined) return futures[0];
+  } catch (error) {
+    if (!hasErrorCode(error, 'TIMED_OUT')) throw error;
+  }
+  try {
+    await client.batch([deleteOperation(key, { ifRevision: revision })], { timeoutMs });
+  } catch (error) {
+    if (!hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
+    const present = await client.get(key, { timeoutMs });
+    if (present !== undefined) return present;
+  }
+  throw new OrchestrationError(
+    'unanswered',
+    `no server answered the request within ${formatDuration(timeoutMs)}, so it was taken back and nothing was done: the leader may run a version without published plans, so check futurestore status, and upgrade all servers`,
+  );
+};
+
+/** A request that was refused has done nothing, so its key can be used again. */
+const exchange = async (
+  context: OperationContext,
+  sending: Sending,
+): Promise<RequestAnswer & { readonly isRepeated: boolean }> => {
+  const { client, timeoutMs } = context;
+  const checkDigest = (digest: string): void => {
+    if (digest !== digestOf(sending.value))
+      throw new OrchestrationError(
+        'key_reused',
+        'the idempotency key was already used for a request with other parameters or options: use a new key',
+      );
+  };
+  let present = await client.get(sending.key, { timeoutMs });
+  for (let hasWaited = false, isRepeated = true; ;) {
+    const answer = answerIn(present);
+    if (answer !== undefined && (hasWaited || answer.refusal === undefined)) {
+      checkDigest(answer.digest);
+      return { ...answer, isRepeated };
+    }
+    let open: Open | undefined = present;
+    if (present !== undefined && isOpenRequest(present)) checkDigest(digestOf(present.value ?? noBytes));
+    else {
+      open = await write(context, sending, present);
+      isRepeated = open === undefined;
+    }
+    hasWaited ||= open !== undefined;
+    present = await (open === undefined
+      ? client.get(sending.key, { timeoutMs })
+      : replacementOf(context, sending.key, open));
+  }
+};
+
+const uncertain: ReadonlySet<string> = new Set([
+  'TIMED_OUT',
+  'OUTCOME_UNKNOWN',
+  'UNAVAILABLE',
+  'SESSION_EXPIRED',
+]);
+
+/** Throws the servers' refusal. */
+export const sendRequest = async (
+  context: OperationContext,
+  plan: string,
+  request: PlanRequest,
+  idempotencyKey?: string,
+): Promise<RequestAnswer> => {
+  checkPublishedName(plan);
+  if (idempotencyKey === '') throw new OrchestrationError('invalid_request', 'the idempotency key is empty');
+  if (request.kind !== 'cancel' && request.windowMs !== undefined)
+    checkPositive('windowMs', request.windowMs);
+  const value = writePlanRequest(request);
+  const principal = await ownPrincipal(context);
+  const { realm = '', name = '' } = parsePrincipal(principal) ?? {};
+  const id =
+    idempotencyKey === undefined ? randomBytes(16).toString('hex') : keyedPrefix + digestOf(idempotencyKey);
+  const { isRepeated, ...answer } = await exchange(context, {
+    key: requestKey({ plan, realm, name, id }),
+    value,
+  }).catch((error: unknown) => {
+    if (error instanceof OrchestrationError || !(error instanceof FuturestoreError)) throw error;
+    if (error.code === 'PERMISSION_DENIED')
+      throw new OrchestrationError(
+        'not_permitted',
+        `${principal} may not make requests for ${plan}: ask for a policy with the rule "start: ${plan}", and with no deny of these keys`,
+      );
+    if (uncertain.has(error.code))
+      error.message += `; the request may still be carried out within ${formatDuration(requestValidMs)}: check futurestore plan list ${plan}, or repeat it with the same idempotency key`;
+    throw error;
+  });
+  const { refusal, run = '' } = answer;
+  if (refusal?.reason === 'invalid_plan') throw new InvalidPlanError(refusal.problems);
+  if (refusal !== undefined) throw new OrchestrationError(refusal.reason, refusal.problems.join('; '));
+  if (isRepeated)
+    warn(context, `this idempotency key has already started run ${run}, so no other run is started`);
+  return answer;
+};
+
+export const requestedRun = (plan: string, { run = '' }: RequestAnswer): StartedRun => ({
+  plan,
+  run,
+  title: plan,
+  delays: [],
+});
+
+export interface StartPublishedRequest {
+  /** The name of a published plan. */
+  readonly plan: string;
+  /** Strings are converted to the types that the plan declares. */
+  readonly parameters?: Parameters | undefined;
+  readonly noop?: boolean | undefined;
+  /** No node starts later than this after the start of the run. */
+  readonly windowMs?: number | undefined;
+  /** The same caller's next request for this plan with this key returns the same run. */
+  readonly idempotencyKey?: string | undefined;
+}
+
+export const startPublished = async (
+  context: OperationContext,
+  { plan, parameters: given = {}, noop = false, windowMs, idempotencyKey }: StartPublishedRequest,
+): Promise<StartedRun> => {
+  // The same parameters in another order are the same request.
+  const parameters = Object.fromEntries(
+    Object.entries(given).toSorted(([one], [other]) => (one < other ? -1 : 1)),
+  );
+  const request = { kind: 'start', parameters, noop, ...(windowMs !== undefined && { windowMs }) } as const;
+  return requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));
+};

@@ -1,0 +1,18 @@
+/** Stops synchronous work that takes too long, even inside a regular expression. */
+import { createContext, Script } from 'node:vm';
+
+const call = new Script('work()');
+const context = createContext({});
+
+/** Undefined if the work was stopped. It must change no state that others use. */
+export const withinTime = <Result>(timeoutMs: number, work: () => Result): Result | undefined => {
+  context['work'] = work;
+  try {
+    return call.runInContext(context, { timeout: timeoutMs }) as Result;
+  } catch (error) {
+    if ((error as { readonly code?: unknown }).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT') return undefined;
+    throw error;
+  } finally {
+    context['work'] = undefined;
+  }
+};

@@ -1,0 +1,65 @@
+/** What a plan's own file says about publishing it, and which parameters it declares. Neither needs the plan to be compiled. */
+import type { ParameterValue } from '../parameter-values.ts';
+import type { Parameters } from '../publication.ts';
+import { isMap } from './parts.ts';
+import type { Part } from './parts.ts';
+import { parsePlanFile } from './plan-reader.ts';
+import type { PlanFile } from './plan-reader.ts';
+import type { PlanProblem } from './problems.ts';
+
+export interface DeclaredParameter {
+  readonly name: string;
+  /** As it is written. */
+  readonly type: string;
+  readonly description?: string;
+  readonly default?: ParameterValue;
+}
+
+export interface PlanHeader {
+  readonly problems: readonly PlanProblem[];
+  readonly description?: string;
+  readonly parameters: readonly DeclaredParameter[];
+  /** Absent if the file has no `publish`, or has `publish: false`. */
+  readonly publish?: { readonly fixed: Parameters; readonly nodes?: readonly string[] };
+}
+
+const declared = ([name, part]: readonly [string, Part]): DeclaredParameter => {
+  const description = part.field('description')?.text();
+  const byDefault = part.field('default')?.data(true);
+  return {
+    name,
+    type: part.field('type')?.text() ?? 'Any',
+    ...(description !== undefined && { description }),
+    ...(byDefault !== undefined && { default: byDefault }),
+  };
+};
+
+const settingsOf = (part: Part): PlanHeader['publish'] => {
+  if (typeof part.value === 'boolean') return part.value ? { fixed: {} } : undefined;
+  if (!isMap(part.value)) return part.problem('must be true, or a map with nodes or fixed');
+  part.only(['nodes', 'fixed']);
+  const nodes = part.field('nodes')?.texts() ?? [];
+  // A limit that was left empty by mistake must not mean all nodes.
+  if (Object.hasOwn(part.value, 'nodes') && nodes.length === 0)
+    part.problem("nodes must list at least one selector: omit it to allow the plan's own targets");
+  const fixed = part.field('fixed')?.fields() ?? [];
+  return {
+    fixed: Object.fromEntries(fixed.map(([name, field]) => [name, field.data() ?? null])),
+    ...(nodes.length > 0 && { nodes }),
+  };
+};
+
+export const readPlanHeader = (file: PlanFile): PlanHeader => {
+  const problems: PlanProblem[] = [];
+  const root = parsePlanFile(file, problems);
+  const description = root?.field('description')?.text();
+  const parameters = (root?.field('parameters')?.fields() ?? []).map(declared);
+  const section = root?.fields().find(([name]) => name === 'publish')?.[1];
+  const publish = section && settingsOf(section);
+  return {
+    problems,
+    parameters,
+    ...(description !== undefined && { description }),
+    ...(publish !== undefined && { publish }),
+  };
+};

@@ -1,0 +1,74 @@
+/** The JSON of publications, requests and answers. The field names match the types. */
+import { limits } from '../../../protocol/index.ts';
+import {
+  byKind,
+  checked,
+  dictionary,
+  list,
+  object,
+  oneOf,
+  optional,
+  rangeProblem,
+  segment,
+  strictObject,
+  text,
+  yesOrNo,
+} from '../../../protocol/schemas/index.ts';
+import type { Read } from '../../../protocol/schemas/index.ts';
+import { requestBytesMax } from '../../../protocol/scopes/index.ts';
+import { requestRefusalReasons } from '../publication.ts';
+import type { PlanRequest, Publication, RequestAnswer } from '../publication.ts';
+import { data, fromOne, fromZero, readJson, written } from './json.ts';
+import { taskDescription } from './tasks.ts';
+
+const parameters = dictionary(data);
+
+export const storedPlanFields = {
+  plan: segment,
+  files: dictionary(strictObject({ file: text, text })),
+  tasks: dictionary(taskDescription),
+};
+
+export const runPublication = strictObject({ version: fromOne, commit: optional(text), parameters });
+
+const publication = strictObject({
+  ...storedPlanFields,
+  fixed: parameters,
+  nodes: optional(list(text, 1)),
+  commit: optional(text),
+  publishedAtMs: fromZero,
+});
+
+const timing = {
+  windowMs: optional(checked(fromOne, (ms) => rangeProblem(ms, 1, limits.durationMsMax))),
+  atMs: optional(fromZero),
+};
+
+const request = byKind<PlanRequest>({
+  start: strictObject({ kind: oneOf(['start']), parameters, noop: yesOrNo, ...timing }),
+  resume: strictObject({ kind: oneOf(['resume']), run: segment, ...timing }),
+  cancel: strictObject({ kind: oneOf(['cancel']), run: segment, reason: optional(text) }),
+});
+
+const answer = object({
+  digest: text,
+  run: optional(segment),
+  cancelled: optional(yesOrNo),
+  refusal: optional(object({ reason: oneOf(requestRefusalReasons), problems: list(text) })),
+});
+
+/** Publications and requests are refused as a whole if they have an unknown field: it could be a restriction. */
+export const readPublication = (value: Uint8Array): Read<Publication> =>
+  readJson(value, 'the published plan', publication);
+export const readPlanRequest = (value: Uint8Array): Read<PlanRequest> =>
+  readJson(value, 'the request', request, requestBytesMax);
+export const readRequestAnswer = (value: Uint8Array): Read<RequestAnswer> =>
+  readJson(value, 'the answer', answer);
+
+/** These throw INVALID_ARGUMENT if no reader would accept the record, or if it is too large. */
+export const writePublication = (value: Publication): Uint8Array =>
+  written('published plan', value, readPublication);
+export const writePlanRequest = (value: PlanRequest): Uint8Array =>
+  written('request', value, readPlanRequest);
+export const writeRequestAnswer = (value: RequestAnswer): Uint8Array =>
+  written('answer', value, readRequestAnswer);

@@ -1,0 +1,73 @@
+/** Compiles a plan that the store holds as text: that of a schedule, or a published plan. */
+import {
+  compilePlan,
+  knownTaskOf,
+  planProblemText,
+  type FurtherFacts,
+  type KnownNode,
+  type Plan,
+  type PlanContext,
+  type PlanSources,
+  type Schedule,
+  type StoredPlan,
+  type Wanted,
+} from '../plans/index.ts';
+
+/** What holds the plan, as the subject of a sentence. */
+export type PlanHolder = 'a schedule' | 'a published plan';
+
+export const noScripts = (holder: PlanHolder): string =>
+  `${holder} cannot store scripts, because they can contain secrets: use a task from a module that the nodes have`;
+
+export const noSecrets = (holder: PlanHolder): string =>
+  `${holder} cannot store sensitive parameters: have the task read a file on the node, or get the value of a future`;
+
+/** The servers have neither a certificate for PuppetDB nor the files of whoever has stored the plan. */
+export const unavailableFacts = (holder: PlanHolder, wanted: readonly Wanted[]): readonly string[] => {
+  const problems: Readonly<Record<string, string>> = {
+    answer: `${holder} cannot query PuppetDB: select nodes by facts, by classes, or by a group without a query`,
+    file: `${holder} cannot read node lists from files: create a group with futurestore group set NAME @FILE`,
+  };
+  return [...new Set(wanted.flatMap(({ kind }) => problems[kind] ?? []))];
+};
+
+const storedSources = ({ files, tasks }: StoredPlan, holder: PlanHolder): PlanSources => ({
+  read: (plan) => {
+    const found = Object.hasOwn(files, plan) ? files[plan] : undefined;
+    return found && { file: found.file, content: new TextEncoder().encode(found.text) };
+  },
+  script: () => noScripts(holder),
+  task: (name) => {
+    const found = Object.hasOwn(tasks, name) ? tasks[name] : undefined;
+    return found === undefined ? `the${holder.slice(1)} has no task ${name}` : knownTaskOf(name, found);
+  },
+});
+
+export type CompiledStoredPlan =
+  | { readonly plan: Plan }
+  /** Why it can't run. */
+  | { readonly problems: readonly string[] }
+  /** This must be known first. */
+  | { readonly wanted: readonly Wanted[] };
+
+export const compileStored = (
+  stored: StoredPlan,
+  holder: PlanHolder,
+  context: PlanContext,
+): CompiledStoredPlan => {
+  const compiled = compilePlan(storedSources(stored, holder), stored.plan, context);
+  if (!compiled.ok && compiled.wanted.length > 0) {
+    const problems = unavailableFacts(holder, compiled.wanted);
+    return problems.length > 0 ? { problems } : { wanted: compiled.wanted };
+  }
+  if (!compiled.ok) return { problems: compiled.problems.map(planProblemText) };
+  return compiled.secrets.size > 0 ? { problems: [noSecrets(holder)] } : { plan: compiled.plan };
+};
+
+/** With the nodes that there are now. */
+export const scheduledPlan = (
+  schedule: Schedule,
+  nodes: readonly KnownNode[],
+  further: FurtherFacts = {},
+): CompiledStoredPlan =>
+  compileStored(schedule, 'a schedule', { parameters: schedule.parameters, nodes, further });

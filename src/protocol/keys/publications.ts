@@ -1,0 +1,34 @@
+/** The keys of published plans, and of the requests to run them. */
+
+/** Its generation is the version. */
+export const publicationKey = (plan: string): string => `plans/${plan}/published`;
+
+/** The reverse. Undefined for all other keys. */
+export const planOfPublication = (key: string): string | undefined =>
+  /^plans\/([^/]+)\/published$/.exec(key)?.[1];
+
+export interface RequestPart {
+  readonly plan: string;
+  /** The realm and the name of the requester. */
+  readonly realm: string;
+  readonly name: string;
+  readonly id: string;
+}
+
+/** Holds a request, until the orchestrator replaces it with the answer. */
+export const requestKey = ({ plan, realm, name, id }: RequestPart): string =>
+  `plans/${plan}/requests/${realm}/${name}/${id}`;
+
+/** Matches all requests and answers, and nothing else. */
+export const requestsPattern = requestKey({ plan: '*', realm: '*', name: '*', id: '*' });
+
+/** The reverse. Undefined for all other keys. */
+export const requestPartOf = (key: string): RequestPart | undefined => {
+  const [root, plan = '', folder, realm = '', name = '', id, more] = key.split('/', 7);
+  const isRequest = root === 'plans' && folder === 'requests' && id !== undefined && more === undefined;
+  return isRequest ? { plan, realm, name, id } : undefined;
+};
+
+/** These tell an answer from a request, also where values are not read. */
+export const acceptedContentType = 'application/json; accepted=true';
+export const refusedContentType = 'application/json; refused=true';

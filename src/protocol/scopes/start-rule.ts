@@ -1,0 +1,75 @@
+/**
+ * The rule `start: PLAN`, which lets a principal request runs of a published plan and follow them. It is compiled to ordinary allow
+ * rules, except for the orders of these runs: no pattern can match a part of a segment, such as the plan's name in a run id.
+ */
+import type { KeyVerb, PolicyDocument, RuleDocument } from './document.ts';
+import { parsePattern, type Pattern } from './patterns.ts';
+import type { Report, RuleBody } from './rules.ts';
+import type { Principal } from './scope.ts';
+
+export const requestBytesMax = 16 * 1024;
+
+/** The name must fit into a run id, and have neither of the marks `@` and `~`. */
+export const isPublishableName = (name: string): boolean => /^[A-Za-z0-9][\w.-]{0,63}$/.test(name);
+
+/** The runs of a published plan have ids such as `20261220-0731-k3f9x2@deploy`. Undefined for all other ids. */
+export const planOfRunId = (id: string): string | undefined => {
+  const plan = /^\d{8}-\d{4}-[0-9a-z]{6}@(.+)$/.exec(id)?.[1];
+  return plan !== undefined && isPublishableName(plan) ? plan : undefined;
+};
+
+const readVerbs: ReadonlySet<KeyVerb> = new Set(['get', 'await', 'list', 'subscribe']);
+
+/** The plan whose `start` rule allows the verb on this key or pattern: that of the run whose orders it names. */
+export const planOfOrders = (verb: KeyVerb, keyOrPattern: string): string | undefined => {
+  const run = readVerbs.has(verb) ? /^nodes\/[^/]+\/orders\/([^/]+)\/./.exec(keyOrPattern)?.[1] : undefined;
+  return run === undefined ? undefined : planOfRunId(run);
+};
+
+/** The variables that every principal has. No variable of a realm can have these names. */
+export const ownVariables = ({ realm, name }: Principal): Readonly<Record<string, string>> => ({
+  'principal.realm': realm,
+  'principal.name': name,
+});
+
+export const ownVariableNames: readonly string[] = Object.keys(ownVariables({ realm: '', name: '' }));
+
+const patternOf = (text: string): Pattern => {
+  const parsed = parsePattern(text, { variables: true });
+  if (!parsed.ok) throw new Error(`The pattern ${text} of a start rule ${parsed.problem}`);
+  return {
+    ...parsed.pattern,
+    segments: parsed.pattern.segments.map((segment) =>
+      segment.kind === 'variable' ? { ...segment, name: `principal.${segment.name}` } : segment,
+    ),
+  };
+};
+
+export const compileStartRule = (place: string, rule: RuleDocument, report: Report): readonly RuleBody[] => {
+  const { start = [], ...others } = rule;
+  for (const setting of Object.keys(others))
+    report(`${place}.${setting}`, 'must be omitted: a start rule only names plans');
+  const names = [start].flat();
+  if (names.length === 0) report(`${place}.start`, 'must list at least one plan');
+  for (const name of names.filter((one) => !isPublishableName(one)))
+    report(`${place}.start`, `'${name}' is not the name of a plan: list each plan, without wildcards`);
+  const plans = names.filter(isPublishableName);
+  const requests = plans.map((plan) => patternOf(`plans/${plan}/requests/\${realm}/\${name}/*`));
+  const records = plans.flatMap((plan) =>
+    [`plans/${plan}/published`, `plans/${plan}/runs/**`].map(patternOf),
+  );
+  const allow = {
+    effect: 'allow',
+    clusterVerbs: new Set<never>(),
+    valueBytesMax: requestBytesMax,
+    ttlMaxMs: Number.POSITIVE_INFINITY,
+    limits: {},
+  } as const;
+  return [
+    { ...allow, keyVerbs: readVerbs, patterns: [...records, ...requests], starts: plans },
+    { ...allow, keyVerbs: new Set(['resolve', 'delete']), patterns: requests },
+  ];
+};
+
+export const hasStartRule = ({ policies }: PolicyDocument): boolean =>
+  Object.values(policies).some((rules) => rules.some(({ start }) => start !== undefined));
