@@ -15,7 +15,13 @@ const rule = { users: [], roles: ['dba'], count: 2, requesterMayAnswer: false };
 const plan = planOf(
   approvalOf('gate', { work: { kind: 'approve', text: 'Deploy?', rule } }),
   stepOf('web', { work: { kind: 'command', command: 'deploy 2.4' }, targets, require: ['gate'] }),
-  stepOf('undo', { when: [{ steps: ['web'], is: 'failed' }] }),
+  stepOf('undo', {
+    work: { kind: 'command', command: 'undo', runAs: 'shop', envVars: { TO: '2.3' } },
+    reboot: { kind: 'reboot', backWithinMs: 60_000 },
+    check: { work: { kind: 'command', command: 'healthy' }, tries: 1, trySleepMs: 0 },
+    concurrency: 1,
+    when: [{ steps: ['web'], is: 'failed' }],
+  }),
 );
 
 const asking = (tally: object) => {
@@ -59,6 +65,8 @@ test('the dialog shows all nodes, the parameters and the effect of failures, and
   expect(approve?.work).toEqual(
     expect.arrayContaining([
       'web: run deploy 2.4',
+      'undo: run undo (as shop, TO="2.3"); then reboot; then check: run healthy',
+      '  undo runs if web is failed; 1 at a time',
       `  web runs on: ${targets.join(', ')}`,
       '  if web fails: undo runs; the plan fails',
     ]),

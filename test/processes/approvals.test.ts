@@ -2,6 +2,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
+import { connectWithProfile, type Client } from '../../src/client/index.ts';
 import { Orchestration, planDirectory } from '../../src/orchestration/index.ts';
 import { audience, issuer, token, tokenKey } from '../store/gateway/token-issuer.ts';
 import { playNode } from '../support/played-node.ts';
@@ -28,6 +29,7 @@ const others = Array.from(
 const people = { ann: ['ops', 'release'], bob: [...others, 'release'], carol: ['release'], eve: ['ops'] };
 
 let cluster: ProcessCluster;
+const clients: Client[] = [];
 
 beforeAll(async () => {
   cluster = await ProcessCluster.create({ servers: 1 });
@@ -75,18 +77,20 @@ beforeAll(async () => {
   await playNode(cluster, 'web1');
 });
 afterAll(async () => {
+  await Promise.all(clients.map((client) => client.close()));
   await cluster?.close();
 });
 
 const as = (name: string, ...args: string[]) => run([...args, '--profile', cluster.path(`${name}.yaml`)]);
 
-const libraryOf = async (name: string): Promise<Orchestration> =>
-  new Orchestration(await cluster.connect({ profile: cluster.path(`${name}.yaml`) }), {
-    plans: planDirectory(cluster.path()),
-  });
+const libraryOf = (name: string): Orchestration => {
+  const client = connectWithProfile(cluster.path(`${name}.yaml`));
+  clients.push(client);
+  return new Orchestration(client, { plans: planDirectory(cluster.path()) });
+};
 
 test('two approvers with minimal rights release a run, and the events name everyone', async () => {
-  const [ann, carol, eve] = await Promise.all([libraryOf('ann'), libraryOf('carol'), libraryOf('eve')]);
+  const [ann, carol, eve] = [libraryOf('ann'), libraryOf('carol'), libraryOf('eve')];
   const parameters = { version: '2.4' };
   for (const options of [{ skip: ['gate'] }, { from: 'web' }])
     await expect(ann.start('deploy', { parameters, ...options })).rejects.toMatchObject({

@@ -1,4 +1,4 @@
-/** Turns during an upgrade: servers, relays, commands and the Puppet module of the first release with turns, beside this build's. */
+/** Turns, approvals and events during an upgrade: servers, relays, commands and the Puppet module of the first release with turns, beside this build's. */
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { buildOf, firstWithTurns, type OtherBuild } from '../support/other-build.ts';
@@ -39,6 +39,16 @@ const take = (program: string, node: string, name: string, then = 'true') =>
 
 const turns = async (): Promise<string> =>
   (await run(['turns', '--profile', cluster.path('admin.yaml')])).stdout;
+
+const operate = (program: string, ...args: string[]) =>
+  run([...args, '--profile', cluster.path('admin.yaml')], { command: program, cwd: cluster.path() });
+
+test('the old server refuses a run that has an approval with a rule', async ({ skip }) => {
+  if (typeof old === 'string') skip(old);
+  writeFileSync(cluster.path('control.yaml'), 'steps: [{ name: gate, approve: { question: Go? } }]');
+  const { code, stdout, stderr } = await operate(command, 'plan', 'run', './control.yaml');
+  expect([code, stdout + stderr]).toEqual([3, expect.stringContaining('unknown field "rule"')]);
+});
 
 test('a turn stays held while servers and relays are upgraded, and each release continues the turns of the other', async ({
   skip,
@@ -89,3 +99,19 @@ test.skipIf(!puppetVersion)(
     expect(await turns()).toBe('TURN  NODE  STATUS  FOR  DETAIL\n');
   },
 );
+
+test('the old command leaves events on the new server, whose data the old server still opens', async ({
+  skip,
+}) => {
+  const build = typeof old === 'string' ? skip(old) : old;
+  writeFileSync(cluster.path('confirm.yaml'), 'steps: [{ name: gate, approve: Go? }]');
+  await operate(build.command, 'plan', 'run', './confirm.yaml', '--no-wait');
+  expect(await operate(build.command, 'plan', 'approve', 'confirm')).toMatchObject({ code: 0 });
+  await expect
+    .poll(async () => (await operate(command, 'events')).stdout)
+    .toMatch(/started +agents:admin +confirm[^]*approved +agents:admin[^]*ended .* ok/);
+  await cluster.kill(1);
+  cluster.startServer(1, { command: build.command });
+  await cluster.ready();
+  expect(await operate(build.command, 'plan', 'status', 'confirm', '--follow')).toMatchObject({ code: 0 });
+});

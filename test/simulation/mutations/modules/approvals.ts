@@ -9,6 +9,7 @@ export const approvalMutations: readonly Mutation[] = [
     find: 'requester !== undefined && !rule.requesterMayAnswer',
     replace: 'requester !== undefined && rule.requesterMayAnswer',
     relays: true,
+    likelySeed: 5,
   },
   {
     name: 'anyone-approves',
@@ -17,6 +18,7 @@ export const approvalMutations: readonly Mutation[] = [
     find: 'rule.users.length + rule.roles.length === 0',
     replace: 'rule.users.length + rule.roles.length >= 0',
     relays: true,
+    likelySeed: 5,
   },
   {
     name: 'one-person-twice',
@@ -25,6 +27,7 @@ export const approvalMutations: readonly Mutation[] = [
     find: 'personOf(one) === personOf(by));\n  if (same',
     replace: 'personOf(one) === by);\n  if (same',
     relays: true,
+    likelySeed: 5,
   },
   {
     name: 'answer-to-any-question',
@@ -33,6 +36,7 @@ export const approvalMutations: readonly Mutation[] = [
     find: 'answer?.question !== question.id',
     replace: 'answer === undefined',
     relays: true,
+    likelySeed: 5,
   },
   {
     name: 'confirmation-passes-control',
@@ -41,6 +45,7 @@ export const approvalMutations: readonly Mutation[] = [
     find: 'rule === undefined ? confirmation',
     replace: "rule === undefined || part.kind === 'approval' ? confirmation",
     relays: true,
+    likelySeed: 5,
   },
   {
     name: 'cancelled-without-event',
@@ -49,6 +54,7 @@ export const approvalMutations: readonly Mutation[] = [
     find: "ended(operation) : { kind: 'cancelled' }",
     replace: "ended(operation) : { kind: 'altered' }",
     relays: true,
+    likelySeed: 2,
   },
   {
     name: 'events-numbered-by-proposer',
@@ -57,5 +63,6 @@ export const approvalMutations: readonly Mutation[] = [
     find: 'Math.max(lastNumber, lastEventOf(tables))',
     replace: 'lastNumber',
     relays: true,
+    likelySeed: 3,
   },
 ];
