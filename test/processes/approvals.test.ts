@@ -19,7 +19,7 @@ steps:
 /** As in docs/guides/approvals.md. */
 const approver = [
   { allow: ['get', 'list', 'await', 'subscribe'], on: 'plans/*/runs/**' },
-  { allow: ['resolve'], on: 'plans/*/runs/*/approvals/*/*/*' },
+  { allow: ['resolve'], on: 'plans/*/runs/*/approvals/*/*/*', value_max: '8KiB' },
 ];
 
 const others = Array.from(

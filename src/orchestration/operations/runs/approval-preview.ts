@@ -3,6 +3,7 @@ import { formatDuration } from '../../../protocol/index.ts';
 import {
   concurrencyOf,
   failureEffects,
+  jsonText,
   ruleOf,
   stepsNamedBy,
   stepText,
@@ -70,7 +71,11 @@ const termsOfStep = (step: Step): readonly string[] => {
   ];
 };
 
-const termsOfRun = ({ plan, noop, skip, resumes, untilMs }: PlanRun): readonly string[] => [
+const publicationText = ({ version, commit, parameters }: NonNullable<PlanRun['publication']>): string =>
+  `it is version ${version}${commit === undefined ? '' : ` (commit ${commit})`}, requested with ${jsonText(parameters)}`;
+
+const termsOfRun = ({ plan, noop, skip, resumes, untilMs, publication }: PlanRun): readonly string[] => [
+  ...(publication === undefined ? [] : [publicationText(publication)]),
   ...(noop ? ['it only reports what would change'] : []),
   ...(skip.length === 0 ? [] : [`it skips ${skip.join(', ')}`]),
   ...(resumes === undefined ? [] : [`it resumes run ${resumes.run}`]),
