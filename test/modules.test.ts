@@ -54,6 +54,7 @@ const mayImport: Record<string, readonly string[]> = {
   'orchestration/plans': [...protocol, 'orchestration/nets', 'orchestration/waits'],
   'orchestration/processes': protocol,
   'orchestration/work': [...protocol, 'client/sealed', 'orchestration/plans'],
+  'orchestration/transfer': [...protocol, 'orchestration/plans'],
   'orchestration/schedules': [...protocol, 'orchestration/plans'],
   'orchestration/orchestrator': [
     ...protocol,
@@ -69,6 +70,7 @@ const mayImport: Record<string, readonly string[]> = {
     'orchestration/outputs',
     'orchestration/plans',
     'orchestration/schedules',
+    'orchestration/transfer',
     'orchestration/waits',
     'orchestration/work',
   ],
@@ -79,6 +81,7 @@ const mayImport: Record<string, readonly string[]> = {
     'client/sealed',
     'orchestration/plans',
     'orchestration/processes',
+    'orchestration/transfer',
     'orchestration/waits',
     'orchestration/work',
   ],

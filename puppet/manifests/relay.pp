@@ -1,7 +1,8 @@
 # @summary Runs the relay with the node's Puppet certificate. Declared by `include futurestore`.
 #
 # @param orders
-#   The `orders` section of the relay's profile. If it is empty, the node accepts no orders.
+#   The `orders` section of the relay's profile. If it is empty, the node accepts no orders. For example,
+#   `{ take => ['agent', 'file'], directories => ['/srv/releases'] }` also allows file transfers within that directory.
 # @param group
 #   The group whose members may use the relay, with all of the node's permissions. Default: Puppet's group on the Puppet server, and
 #   root elsewhere.

@@ -70,6 +70,7 @@ export const commandModules: readonly CommandModule[] = [
     names: ['command', 'script', 'task', 'output'],
     load: async () => (await import('./runs/program-commands.ts')).addProgramCommands,
   },
+  { names: ['file'], load: async () => (await import('./runs/file-commands.ts')).addFileCommands },
   {
     names: ['declare', 'resolve', 'reject', 'claim', 'delete', 'touch'],
     load: async () => (await import('./futures/write-commands.ts')).addWriteCommands,

@@ -142,7 +142,7 @@ export class Orchestration {
     return { steps: checked.plan.steps.map(summaryOf), ...checkReport(checked.findings) };
   }
 
-  /** Resolves when the run is stored. It continues without this program. */
+  /** Resolves when the run is stored. It continues without this program, except for steps that upload or download. */
   async start(plan: string, options: StartOptions = {}): Promise<RunAddress> {
     return addressOf(await startPlan(this.#context, { ...options, plan }));
   }

@@ -31,6 +31,10 @@ test('a relay takes the orders that its profile names, and none without a sectio
     systemctl: 'systemctl',
   });
   expect(read('orders: { take: [apply], classes: server }')).toMatchObject({ classes: 'server' });
+  expect(read('orders: { take: [file], directories: [/srv], parallel_max: 0 }')).toMatchObject({
+    directories: ['/srv'],
+    parallelMax: 0,
+  });
 });
 
 test.each([
@@ -38,6 +42,18 @@ test.each([
   ['an unknown kind', 'take: [aply]', /must be a list of order kinds: apply, agent, restart, reboot, update/],
   ['an unknown setting', 'take: [apply], keyes: {}', /orders.keyes is unknown/],
   ['an unknown place for classes', 'take: [apply], classes: there', /orders.classes must be node or server/],
+  [
+    'a relative directory',
+    'take: [file], directories: [srv]',
+    /directories must be a list of absolute paths/,
+  ],
+  [
+    'directories without a value',
+    'take: [file], directories: ',
+    /directories must be a list of absolute paths/,
+  ],
+  ['directories that limit nothing', 'take: [script], directories: [/srv]', /has no effect without file/],
+  ['a limit that is no number', 'take: [file], parallel_max: many', /parallel_max must be a whole number/],
   ['updates that nobody could sign', 'take: [update]', /must list the operators who may sign updates/],
   ['a key that is not there', 'take: [update], keys: { ops: none.pub }', /orders.keys.ops cannot be used/],
 ])('refuses %s', (_what, settings, problem) => {

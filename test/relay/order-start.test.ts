@@ -163,9 +163,9 @@ describe('a relay whose directory is restored while an order runs', () => {
       const [state, copy] = [join(site.directory, 'state'), join(site.directory, 'copy')];
       const makeCopy = (): void => cpSync(state, copy, { recursive: true });
       const start = node.runners.start.bind(node.runners);
-      const started = vi.spyOn(node.runners, 'start').mockImplementation((directory) => {
+      const started = vi.spyOn(node.runners, 'start').mockImplementation((directory, onExit) => {
         if (moment === 'spawn' && started.mock.calls.length === 1) makeCopy();
-        start(directory);
+        start(directory, onExit);
       });
       const relay = await (moment === 'spawn'
         ? site.relay(node.options)

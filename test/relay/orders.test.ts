@@ -10,6 +10,7 @@ import { encryptCatalog, makeOperatorKey, signWork } from '../../src/orchestrati
 import { FuturestoreError, sealedContentType, type Operation } from '../../src/protocol/index.ts';
 import { certificateKey } from '../../src/protocol/keys/index.ts';
 import { Bell } from '../../src/relay/bell.ts';
+import { systemHost } from '../../src/relay/host.ts';
 import { NodeCatalogs } from '../../src/relay/orders/encrypted-catalogs.ts';
 import { keepNodeRecord } from '../../src/relay/orders/node-record.ts';
 import { classOf, Node } from './support/orders.ts';
@@ -658,7 +659,9 @@ describe('a catalog that only its nodes can read', () => {
     const denied = new FuturestoreError('PERMISSION_DENIED', 'no policy allows it');
     const client = { get: () => Promise.reject(denied), openPackage: () => Promise.resolve(undefined) };
     const uplink = { client };
-    const state = { read: () => Promise.reject(new Error('no key is needed')) } as never;
-    expect(await new NodeCatalogs({ uplink, state }).publicKey(new AbortController().signal)).toBeUndefined();
+    const state = { directory: '/', read: () => Promise.reject(new Error('no key is needed')) } as never;
+    expect(
+      await new NodeCatalogs({ uplink, state, host: systemHost }).publicKey(new AbortController().signal),
+    ).toBeUndefined();
   });
 });

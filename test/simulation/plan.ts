@@ -254,6 +254,8 @@ export interface Restore {
 export type Workload =
   /** One step that takes the nodes down one at a time. */
   | 'rolling'
+  /** Transfers and commands that run beside each other, with queued orders and reboots between them. */
+  | 'parallel'
   /** Short commands on all nodes, so that some node is almost always working. */
   | 'busy'
   /** A command that runs until the operator cancels the run. */

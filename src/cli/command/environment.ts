@@ -16,8 +16,8 @@ import type {
 } from '../../protocol/index.ts';
 
 export interface OutputStream {
-  /** Bytes are written as they are. */
-  write(data: string | Uint8Array): unknown;
+  /** Bytes are written as they are. It returns false if they are buffered; `done` is then called when they are written. */
+  write(data: string | Uint8Array, done?: () => void): unknown;
   readonly isTTY?: boolean;
   /** The size of the terminal. It changes with the window. */
   readonly columns?: number;

@@ -48,6 +48,7 @@ export const helpGroups: readonly HelpGroup[] = [
         examples: ['task run package action=status name=nginx --nodes web1'],
       },
       { name: 'script', summary: 'upload a local script and run it' },
+      { name: 'file', summary: 'copy files to and from nodes' },
       { name: 'restart', summary: 'restart a service or the relay' },
       { name: 'reboot', summary: 'reboot nodes one at a time', examples: ["reboot 'web*' --if-required"] },
       { name: 'output', summary: 'print the full output of a run' },

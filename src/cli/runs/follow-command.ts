@@ -1,7 +1,12 @@
 /** Follows a run until it finishes, and exits with the code for its outcome. */
 import { withoutUnprintable } from '../../lib/text/index.ts';
-import { clusterClock, stateOfRun, taskResults } from '../../orchestration/operations/index.ts';
-import type { OperationContext, RunAddress, StartedRun } from '../../orchestration/operations/index.ts';
+import { cancelRun, clusterClock, stateOfRun, taskResults } from '../../orchestration/operations/index.ts';
+import type {
+  OperationContext,
+  RunAddress,
+  ServedRun,
+  StartedRun,
+} from '../../orchestration/operations/index.ts';
 import { OutputReader } from '../../orchestration/outputs/index.ts';
 import { isRunId, jsonText } from '../../orchestration/plans/index.ts';
 import { clusterOptions, failure, warningTo, writeJson } from '../command/command-options.ts';
@@ -12,6 +17,7 @@ import { LiveOutput } from './live-output.ts';
 import { RunDisplay } from './run-display.ts';
 import { exitCodeOf, runAsJson, writeRun } from './run-report.ts';
 import { runHeading, ShownRun } from './shown-run.ts';
+import { transferBar } from './transfer-bar.ts';
 
 const howToGoOn = ({ address, argument }: ShownRun): string => {
   // `cancel` takes an id that a program has chosen for the name of a node.
@@ -26,13 +32,13 @@ export type ShownOutput = 'live' | 'end';
 export const showStartedRun = async (
   environment: CommandEnvironment,
   context: OperationContext,
-  { plan, run, title, delays }: StartedRun,
-  options: ClientOptions & { readonly wait: boolean },
+  { plan, run, title, delays, served }: StartedRun,
+  options: ClientOptions & { readonly wait?: boolean },
   output?: ShownOutput,
 ): Promise<void> => {
   const { stdout } = environment;
   const json = options.json === true;
-  if (!options.wait) {
+  if (options.wait === false) {
     if (json) await writeJson(environment, { plan, run });
     else stdout.write(`${run}\n`);
     return;
@@ -41,7 +47,11 @@ export const showStartedRun = async (
   if (!json && output === undefined && stdout.isTTY !== true)
     stdout.write(`${runHeading({ plan, run }, title)} started\n`);
   if (!json) for (const line of delays) stdout.write(`${line}\n`);
-  await followRun(environment, context, { plan, run }, options, output);
+  try {
+    await followRun(environment, context, { plan, run }, options, output, served);
+  } finally {
+    await served?.stop();
+  }
 };
 
 export const followRun = async (
@@ -50,6 +60,7 @@ export const followRun = async (
   address: RunAddress,
   options: ClientOptions,
   output?: ShownOutput,
+  served?: ServedRun,
 ): Promise<void> => {
   const { client } = context;
   const json = options.json === true;
@@ -57,7 +68,9 @@ export const followRun = async (
   const clock = await clusterClock(context);
   const followed = new ShownRun(client, address, clusterOptions(options, environment), clock);
   const isQuiet = json || (output !== undefined && environment.stdout.isTTY !== true);
-  const display = isQuiet ? undefined : new RunDisplay(environment, followed, client, clock);
+  const display = isQuiet
+    ? undefined
+    : new RunDisplay(environment, followed, client, clock, () => served?.progress.map(transferBar) ?? []);
   display?.begin();
   const print = (lines: readonly string[]): void => {
     if (display !== undefined) display.print(lines);
@@ -70,6 +83,13 @@ export const followRun = async (
     await followed.follow(interruption);
     await live?.stop();
   } catch (error) {
+    if (interruption.aborted && served !== undefined) {
+      await cancelRun(context, address, 'the command that serves its files and input was interrupted');
+      throw await failure(
+        'CANCELLED',
+        `run ${address.run} was cancelled, because it needs this command to keep running`,
+      );
+    }
     if (interruption.aborted) throw await failure('CANCELLED', howToGoOn(followed));
     if (error instanceof Error) error.message += `; ${howToGoOn(followed)}`;
     throw error;

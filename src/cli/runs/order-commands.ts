@@ -15,6 +15,7 @@ import {
   startWork,
 } from '../../orchestration/operations/index.ts';
 import type {
+  Attached,
   CancelledRun,
   LastWork,
   OperationContext,
@@ -52,7 +53,8 @@ export interface NodeOptions extends ClientOptions {
   readonly outdated?: readonly string[];
   readonly beginWithin?: string;
   readonly concurrency?: string;
-  readonly wait: boolean;
+  /** Absent where the command cannot exit early. */
+  readonly wait?: boolean;
 }
 
 /** Selects the nodes, starts a run on them, and shows it. */
@@ -80,7 +82,7 @@ export const limitsOf = async ({ beginWithin, concurrency, timeout }: NodeOption
 interface AskedWork {
   /** That of the plan. */
   readonly name: string;
-  readonly workFor: (context: OperationContext, targets: Targets) => Work | Promise<Work>;
+  readonly workFor: (context: OperationContext, targets: Targets) => Work | Promise<Work | Attached>;
   readonly limits: WorkLimits;
   /** Called when it is clear that the nodes accept the work. */
   readonly prepare?: (context: OperationContext) => Promise<void> | void;
@@ -94,12 +96,14 @@ export const runWork = (
   options: NodeOptions,
   { workFor, prepare, output, ...request }: AskedWork,
 ): Promise<void> => {
-  const start = async (context: OperationContext, targets: Targets): Promise<StartedRun> =>
-    startWork(context, targets, {
+  const start = async (context: OperationContext, targets: Targets): Promise<StartedRun> => {
+    const work = await workFor(context, targets);
+    return startWork(context, targets, {
       ...request,
-      work: await workFor(context, targets),
+      ...('end' in work ? work : { work }),
       beforeStart: () => prepare?.(context),
     });
+  };
   return runOnNodes(environment, selectors, options, start, output);
 };
 
@@ -326,12 +330,13 @@ const nodeCommand = (program: Command, name: string): Command =>
   withNodeOptions(clientCommand(program, name, 'work').argument('[node...]', nodesHelp));
 
 /** What all commands have that ask nodes for something. */
-export const withNodeOptions = (command: Command): Command =>
+export const withNodeOptions = (command: Command, canDetach = true): Command => {
   command
     .option('--outdated <key>', 'only nodes that use an outdated value of this key; can be repeated', collect)
     .option('--concurrency <n>', 'how many nodes work at the same time (default: all)')
-    .option('--begin-within <duration>', 'how long to wait for an offline node to start (default: 10m)')
-    .option('--no-wait', 'start the run, print its id and exit');
+    .option('--begin-within <duration>', 'how long to wait for an offline node to start (default: 10m)');
+  return canDetach ? command.option('--no-wait', 'start the run, print its id and exit') : command;
+};
 
 export const addOrderCommands = (program: Command, environment: CommandEnvironment): void => {
   nodeCommand(program, 'run')

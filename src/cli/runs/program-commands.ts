@@ -5,29 +5,44 @@ import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
 import {
   askTasks,
+  attachProgram,
   findRun,
   planDirectory,
+  runOnNode,
   scriptWork,
+  selectTargets,
   sendLuggage,
   signedProgram,
   taskWorkFor,
 } from '../../orchestration/operations/index.ts';
-import type { OperationContext, Targets } from '../../orchestration/operations/index.ts';
-import { isUserName, isVariableName, selectNodes } from '../../orchestration/plans/index.ts';
-import type { ProgramSettings, ProgramWork, Work } from '../../orchestration/plans/index.ts';
-import { clientCommand, collect, nodesHelp, timeoutOf, withVerbs } from '../command/command-options.ts';
+import type { Attached, OperationContext, Targets } from '../../orchestration/operations/index.ts';
+import { isOk, isUserName, isVariableName, selectNodes } from '../../orchestration/plans/index.ts';
+import type { ProgramSettings, ProgramWork } from '../../orchestration/plans/index.ts';
+import {
+  clientCommand,
+  collect,
+  defaultTimeout,
+  durationOption,
+  nodesHelp,
+  timeoutOf,
+  warningTo,
+  withVerbs,
+} from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { badOption, UsageError } from '../command/exit-codes.ts';
+import { badOption, EndedWith, UsageError } from '../command/exit-codes.ts';
 import type { ShownOutput } from './follow-command.ts';
 import { limitsOf, runWork, signerOf, withNodeOptions } from './order-commands.ts';
 import type { NodeOptions } from './order-commands.ts';
+import { localEndOf, usesStreams } from './program-streams.ts';
+import type { StreamOptions } from './program-streams.ts';
 import { writeTasks } from './shown-tasks.ts';
 import { typedParameters } from './task-words.ts';
 import { withOperations } from './with-operations.ts';
 import { writeOutput } from './write-output.ts';
 
-interface ProgramOptions extends NodeOptions {
+interface ProgramOptions extends NodeOptions, StreamOptions {
+  readonly parallel?: true;
   readonly nodes: readonly string[];
   readonly follow?: boolean;
   readonly noop?: true;
@@ -36,7 +51,7 @@ interface ProgramOptions extends NodeOptions {
   readonly envVar?: readonly string[];
 }
 
-const settingsOf = ({ runAs, envVar }: ProgramOptions): ProgramSettings => {
+const settingsOf = ({ runAs, envVar, parallel }: ProgramOptions): Omit<ProgramSettings, 'attached'> => {
   if (runAs !== undefined && !isUserName(runAs)) throw badOption('--run-as', runAs, 'not a user name');
   const variables = envVar?.map((word) => {
     const [name = '', value] = word.split(/=(.*)/s, 2);
@@ -47,6 +62,7 @@ const settingsOf = ({ runAs, envVar }: ProgramOptions): ProgramSettings => {
   return {
     ...(runAs !== undefined && { runAs }),
     ...(variables !== undefined && { envVars: Object.fromEntries(variables) }),
+    ...(parallel && { parallel }),
   };
 };
 
@@ -59,6 +75,47 @@ interface ProgramToRun {
   readonly workFor: (context: OperationContext, targets: Targets) => ProgramWork | Promise<ProgramWork>;
 }
 
+type WorkFor = (context: OperationContext, targets: Targets) => Promise<ProgramWork | Attached<ProgramWork>>;
+
+/** As with ssh, for a program that has no exit code of its own. */
+const noExitCode = 255;
+
+/** Like ssh: the output and the exit code are the program's own. */
+const runRaw = async (
+  environment: CommandEnvironment,
+  options: ProgramOptions,
+  workFor: WorkFor,
+): Promise<void> => {
+  if ((options.json ?? options.outputDir ?? options.noop) !== undefined)
+    throw new UsageError('--raw cannot be used with --json, --output-dir or --noop');
+  const limits = await limitsOf(options);
+  await withOperations(
+    environment,
+    options,
+    await durationOption('--timeout', defaultTimeout),
+    async (context) => {
+      const targets = await selectTargets(context, { selectors: options.nodes, outdated: options.outdated });
+      const [node = '', ...others] = targets.nodes;
+      if (others.length > 0)
+        throw new UsageError(
+          `--raw needs exactly one node, but ${others.length + 1} are selected: use --output-dir for several`,
+        );
+      const attached = await workFor(context, targets);
+      if (!('end' in attached)) throw new UsageError('--raw is only for commands and scripts');
+      const signal = environment.interruption();
+      const {
+        outcome,
+        cause = outcome,
+        exitCode,
+      } = await runOnNode(context, attached, { node, limits, signal });
+      if (isOk(outcome)) return;
+      const isOwn = outcome === 'failed' && exitCode !== undefined && exitCode !== 0;
+      if (!isOwn) warningTo(environment)(`${node}: ${cause}`);
+      throw new EndedWith(isOwn ? exitCode : noExitCode);
+    },
+  );
+};
+
 const runProgram = async (
   environment: CommandEnvironment,
   options: ProgramOptions,
@@ -66,11 +123,26 @@ const runProgram = async (
 ): Promise<void> => {
   const { key, ...rest } = options;
   const settings = settingsOf(options);
-  const signedFor = async (context: OperationContext, targets: Targets): Promise<Work> => {
-    const work = { ...(await workFor(context, targets)), ...settings };
-    if (key === undefined) return work;
-    return signedProgram(work, targets.nodes, await signerOf(environment, { ...rest, key }));
+  const signedFor: WorkFor = async (context, targets) => {
+    const signed = async (work: ProgramWork): Promise<ProgramWork> =>
+      key === undefined
+        ? work
+        : signedProgram(work, targets.nodes, await signerOf(environment, { ...rest, key }));
+    const plain = { ...(await workFor(context, targets)), ...settings };
+    if (
+      !usesStreams(options) ||
+      options.noop === true ||
+      (plain.kind !== 'command' && plain.kind !== 'script')
+    )
+      return signed(plain);
+    const { work, end } = await attachProgram(
+      context,
+      plain,
+      await localEndOf(environment, options, targets.nodes),
+    );
+    return { work: await signed(work), end };
   };
+  if (options.raw === true) return runRaw(environment, options, signedFor);
   await runWork(environment, options.nodes, options, {
     name,
     workFor: signedFor,
@@ -202,17 +274,22 @@ const programCommand = (group: Command): Command =>
     .option('--no-follow', 'show the output at the end, grouping identical outputs')
     .option('--key <file>', 'sign the order with your private key; relays identify NAME.key as NAME')
     .option('--run-as <user>', "run as this user on the node (default: the relay's user, usually root)")
+    .option('--parallel', "run beside the node's other orders instead of waiting for them")
     .option('--noop', 'only report what would be run');
 
-const withVariables = (command: Command): Command =>
-  command.option('--env-var <name=value>', 'set an environment variable; can be repeated', collect);
+const withShellOptions = (command: Command): Command =>
+  command
+    .option('--env-var <name=value>', 'set an environment variable; can be repeated', collect)
+    .option('--stdin', "pass this command's standard input to the program, encrypted")
+    .option('--raw', 'on one node: pass on its stdout, stderr and exit code unchanged, as ssh does')
+    .option('--output-dir <directory>', 'save the output unchanged, as DIRECTORY/NODE/stdout and stderr');
 
 export const addProgramCommands = (program: Command, environment: CommandEnvironment): void => {
-  withVariables(programCommand(program.command('command').description('run commands on nodes')))
+  withShellOptions(programCommand(program.command('command').description('run commands on nodes')))
     .description('run a command on nodes and print its output; exit codes as for plan run')
     .argument('<command>', 'a command line for /bin/sh on the nodes, in quotes')
     .action((command: string, options: ProgramOptions) => runCommand(environment, command, options));
-  withVariables(programCommand(program.command('script').description('run local scripts on nodes')))
+  withShellOptions(programCommand(program.command('script').description('run local scripts on nodes')))
     .description('run a local script on nodes and print its output; exit codes as for plan run')
     .argument('<file>', 'the script')
     .argument('[argument...]', 'arguments for the script; put those that start with a dash after --')

@@ -11,6 +11,8 @@ const refreshEveryMs = 100;
 /** The times in the table are in seconds. */
 const refreshAnywayMs = 1_000;
 
+const refreshBarsMs = 200;
+
 const usualColumns = 80;
 const usualRows = 24;
 
@@ -46,6 +48,7 @@ export class RunDisplay {
   readonly #client: Pick<VerbClient, 'state'>;
   readonly #clusterTime: () => number;
   readonly #block: Block | undefined;
+  readonly #bars: () => readonly string[];
   #timer: NodeJS.Timeout | undefined;
   #changesShown = 0;
   #shownAtMs = -Infinity;
@@ -56,7 +59,9 @@ export class RunDisplay {
     run: ShownRun,
     client: Pick<VerbClient, 'state'>,
     clusterTime: () => number,
+    bars: () => readonly string[] = () => [],
   ) {
+    this.#bars = bars;
     this.#output = stdout;
     this.#run = run;
     this.#client = client;
@@ -85,7 +90,9 @@ export class RunDisplay {
 
   #refresh(): void {
     const nowMs = this.#clusterTime();
-    const isOld = this.#block !== undefined && nowMs - this.#shownAtMs >= refreshAnywayMs;
+    const isOld =
+      this.#block !== undefined &&
+      nowMs - this.#shownAtMs >= (this.#bars().length > 0 ? refreshBarsMs : refreshAnywayMs);
     if (this.#changesShown === this.#run.changes && !isOld) return;
     this.#changesShown = this.#run.changes;
     this.#shownAtMs = nowMs;
@@ -105,17 +112,19 @@ export class RunDisplay {
     if (view === undefined || facts === undefined) return;
     const { columns = usualColumns, rows = usualRows } = this.#output;
     // The cursor stands in the line below.
-    block.write(
-      liveTable({
+    const bars = this.#bars();
+    block.write([
+      ...liveTable({
         view,
         run: this.#run.argument,
         title: this.#title(facts, nowMs),
         nowMs,
         waits,
         columns,
-        rows: rows - 1,
+        rows: rows - 1 - bars.length,
       }),
-    );
+      ...bars,
+    ]);
   }
 
   #title({ run: planned, startedAtMs }: RunFacts, nowMs: number): string {

@@ -27,13 +27,15 @@ const printingProblems = async ({ stderr }: CommandEnvironment, work: Promise<vo
 
 export const withOperations = (
   environment: CommandEnvironment,
-  options: ClientOptions,
+  options: ClientOptions & { readonly wait?: boolean },
   timeoutMs: number,
   use: (context: OperationContext) => Promise<void>,
 ): Promise<void> =>
   printingProblems(
     environment,
-    withVerbs(environment, options, (client) => use({ ...offlineContext(environment, timeoutMs), client })),
+    withVerbs(environment, options, (client) =>
+      use({ ...offlineContext(environment, timeoutMs), client, isDetached: options.wait === false }),
+    ),
   );
 
 export const withoutCluster = (

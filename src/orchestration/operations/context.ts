@@ -72,6 +72,8 @@ export interface OperationContext {
   /** This machine's time, in milliseconds since 1970. */
   readonly now: () => number;
   readonly notify: (notice: Notice) => void;
+  /** The front end exits once a run is started, so work that needs its caller is refused. */
+  readonly isDetached?: boolean;
 }
 
 /** For operations that also work without a cluster. */

@@ -3,7 +3,7 @@
  * `futurestore/orchestration` parse their input, call an operation and render its result.
  *
  * An operation takes an `OperationContext` and plain data, and returns plain data. It has no terminal and no working directory: files
- * come from a `PlanSource`, and warnings go to `notify`. May call the client, plans, schedules, waits, outputs and work.
+ * come from a `PlanSource`, and warnings go to `notify`. May call the client, plans, schedules, waits, outputs, transfer and work.
  *
  * Guarantees:
  * - Every run that an operation starts is written by `launchRun`, which refuses it if a node cannot do its work. The runs of
@@ -24,6 +24,11 @@ export { checkPositive, InvalidPlanError, NoQuestionError, OrchestrationError } 
 export type { RefusalReason } from './errors.ts';
 export { listEvents } from './events.ts';
 export type { EventsPage, EventsRequest } from './events.ts';
+export { attachProgram, attachTransfer, nodeDirectory } from './attached/attached-work.ts';
+export type { Attached } from './attached/attached-work.ts';
+export type { LocalEnd, ProgramOutput } from './attached/local-end.ts';
+export { downloadFrom, runOnNode, runShell } from './attached/one-node.ts';
+export type { ServedRun, TransferProgress } from './attached/served-run.ts';
 export { ifAllowed, inParallel, listAll, statesOf } from './reads.ts';
 export { listTurns, releaseTurn } from './turns.ts';
 export type { TurnEntry } from './turns.ts';
@@ -42,7 +47,7 @@ export type { CheckReport } from './plans/check-report.ts';
 export { addCatalog, checkPlan, checkTimeMsMax } from './plans/check.ts';
 export type { CheckRequest, KnownCatalogs, PlanFindings } from './plans/check.ts';
 export { preparePlan } from './plans/compile.ts';
-export { namedPlans, planDirectory } from './plans/plan-directory.ts';
+export { namedPlans, planDirectory, uploadSource } from './plans/plan-directory.ts';
 export { planTexts } from './plans/plan-source.ts';
 export type { PlanSource } from './plans/plan-source.ts';
 export { listPublications, showPublication } from './publications/known-publications.ts';

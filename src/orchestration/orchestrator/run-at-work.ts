@@ -30,7 +30,7 @@ import {
 import { questionWrites } from './question-writes.ts';
 import { targetsOf } from './run-limits.ts';
 import { actorOf } from './run-rights.ts';
-import { catalogRemoval, copyWrite, endsAfter, resultWrite, writesOf, type RunWrite } from './run-writes.ts';
+import { copyWrite, endsAfter, packageRemoval, resultWrite, writesOf, type RunWrite } from './run-writes.ts';
 import type { TurnLines } from '../waits/index.ts';
 import type { Logger } from './server-port.ts';
 
@@ -100,7 +100,7 @@ export class RunAtWork {
   /** The revision of the run's result while it is pending. 0 if there is none. */
   #resultRevision = 0;
   #hasRights = false;
-  #hasRemovedCatalogs = false;
+  #hasRemovedPackages = false;
   #mayWriteNotices = true;
   #warned = false;
   #isOver = false;
@@ -204,11 +204,11 @@ export class RunAtWork {
   }
 
   /** No node needs them any more. If they can't be removed, they expire. */
-  #removeCatalogs({ run }: RunFacts): void {
+  #removePackages(facts: RunFacts): void {
     const producer = this.#actor;
-    if (this.#hasRemovedCatalogs || producer === undefined) return;
-    this.#hasRemovedCatalogs = true;
-    const removal = catalogRemoval(run.plan);
+    if (this.#hasRemovedPackages || producer === undefined) return;
+    this.#hasRemovedPackages = true;
+    const removal = packageRemoval(facts);
     if (removal.length > 0) this.#port.write(producer, removal, () => undefined);
   }
 
@@ -219,7 +219,7 @@ export class RunAtWork {
       const { facts, problem } = this.records;
       if (facts === undefined)
         return problem === undefined || this.hasEnded ? [] : this.#end(cannotRun(problem));
-      if (this.hasEnded) this.#removeCatalogs(facts);
+      if (this.hasEnded) this.#removePackages(facts);
       const excess = this.hasEnded ? undefined : this.#accept(facts);
       if (excess !== undefined) return this.#end(failedResult(facts, `the run was refused: ${excess}`));
       const decision = decide({ ...facts, turns: this.#port.turns, offline }, nowMs, heardSinceMs);

@@ -1,6 +1,8 @@
 /** A decision about a run as writes to the store. */
 import {
+  isSigned,
   orderContentType,
+  orderKey,
   orderResultKey,
   packagePartKey,
   readSignedWork,
@@ -17,6 +19,7 @@ import {
   type PlanResult,
   type RunFacts,
   type RunRecords,
+  type StoredPackage,
 } from '../plans/index.ts';
 import { limits, resolveTo, type Future, type Operation, type Preconditions } from '../../protocol/index.ts';
 import { actorOf } from './run-rights.ts';
@@ -97,18 +100,35 @@ export const copyWrite = (copy: Future): RunWrite => {
   return { kind: 'copy', operations: [resolve(resultKeyOfRun(copy.key), result)], producer: actorOf(copy) };
 };
 
-/** Deletes the encrypted catalogs of a run. Any client can write a run, so it may name more than there are. */
-export const catalogRemoval = ({ steps }: Plan): readonly Operation[] => {
-  const sections = steps.flatMap(({ work }) => (work.kind === 'apply' ? work.sections : []));
+const catalogsOf = ({ steps }: Plan): readonly StoredPackage[] =>
+  steps
+    .flatMap(({ work }) => (work.kind === 'apply' ? work.sections : []))
+    .flatMap((section) => {
+      const signed = section.kind === 'catalog' ? readSignedWork(section.signed.text) : undefined;
+      if (signed?.ok !== true || signed.value.kind !== 'encrypted_catalog') return [];
+      const place = readStoredPackage(signed.value.content);
+      return place.ok ? place.value : [];
+    });
+
+/**
+ * What was sent with scripts and tasks, unless resuming or repeating the work could need it: a target has not kept a copy. A rerun has
+ * only some of the targets for which its package was sent.
+ */
+const spentPackagesOf = ({ id, run: { plan }, orders }: RunFacts): readonly StoredPackage[] =>
+  plan.steps.flatMap((step) => {
+    const { name, work, targets } = step;
+    if (!('sent' in work) || plan.name === 'rerun') return [];
+    const isKept = (node: string): boolean =>
+      orders.get(orderKey(node, id, `${name}.1`))?.result?.keepsSent === true;
+    return isSigned(step) || targets.every(isKept) ? (work.sent ?? []) : [];
+  });
+
+/** Deletes the packages of a finished run. Any client can write a run, so it may name more than there are. */
+export const packageRemoval = (facts: RunFacts): readonly Operation[] => {
   const removal: Operation[] = [];
-  for (const section of sections) {
-    const signed = section.kind === 'catalog' ? readSignedWork(section.signed.text) : undefined;
-    if (signed?.ok !== true || signed.value.kind !== 'encrypted_catalog') continue;
-    const place = readStoredPackage(signed.value.content);
-    const { digest, parts: count } = place.ok ? place.value : { digest: '', parts: 0 };
+  for (const { digest, parts: count } of [...catalogsOf(facts.run.plan), ...spentPackagesOf(facts)])
     for (let part = 0; part < count && removal.length < limits.operationsPerWriteMax; part += 1)
       removal.push({ kind: 'delete', key: packagePartKey(digest, part), preconditions: {} });
-  }
   return removal;
 };
 

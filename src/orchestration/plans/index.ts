@@ -63,6 +63,7 @@ export type { PlanFile, PlanSources } from './language/plan-reader.ts';
 export { advice as nearestName, planProblemText, type PlanProblem } from './language/problems.ts';
 export { isUserName, isVariableName } from './names.ts';
 export { planOfSteps, planOfWork, type WorkLimits } from './one-step-plan.ts';
+export * from './file-work.ts';
 export * from './node-record.ts';
 export * from './order.ts';
 export { ownScheduleText } from './own-schedule.ts';

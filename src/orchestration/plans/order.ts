@@ -61,6 +61,8 @@ export interface OrderResult {
   readonly catalogs?: readonly CatalogValues[];
   /** The node had begun and was lost, and the end of the run has cancelled what it may still do. */
   readonly wasLost?: true;
+  /** The node keeps what was sent with the order, so repeating the work there needs no copy in the store. */
+  readonly keepsSent?: true;
 }
 
 /** A part of what an order has printed, for somebody who has asked for it. */

@@ -5,6 +5,7 @@
  * incident records have other readers. They omit parameters, arguments and environment variables, which can be secret.
  */
 import { shortened } from './engine/words.ts';
+import { lastNameOf } from './file-work.ts';
 import type { Plan, Step } from './plan.ts';
 
 const adHocNames: ReadonlySet<string> = new Set([
@@ -16,6 +17,9 @@ const adHocNames: ReadonlySet<string> = new Set([
   'restart',
   'reboot',
   'update',
+  'upload',
+  'download',
+  'bolt',
 ]);
 
 export const isAdHocName = (name: string): boolean => adHocNames.has(name);
@@ -41,7 +45,9 @@ const actionOf = (work: Step['work']): string => {
     case 'command':
       return work.command;
     case 'script':
-      return work.name;
+      return work.label ?? work.name;
+    case 'file':
+      return `${work.action} ${work.action === 'upload' ? lastNameOf(work.source) : work.source}`;
     case 'task':
       return `task ${work.name}`;
     case 'apply':

@@ -1,5 +1,6 @@
 /** Describes work for people. */
 import { ruleText } from './approvals/rule.ts';
+import { transferText } from './file-work.ts';
 import { jsonText } from './parameter-values.ts';
 import type { Step } from './plan.ts';
 import type { CatalogSection, ClassSection, ProgramSettings, Work } from './work.ts';
@@ -45,9 +46,11 @@ export const workText = (work: Step['work'] | Work, isWhole = false): string => 
     case 'command':
       return `run ${work.command}${settingsText(work, isWhole)}`;
     case 'script':
-      return `run ${[work.name, ...work.arguments].join(' ')}${settingsText(work, isWhole)}`;
+      return `run ${work.label ?? [work.name, ...work.arguments].join(' ')}${settingsText(work, isWhole)}`;
     case 'task':
       return `run the task ${withParameters(work, isWhole)}${settingsText(work, isWhole)}`;
+    case 'file':
+      return transferText(work);
     case 'approve':
       return `ask: ${work.text}${work.rule === undefined ? '' : ` (${ruleText(work.rule)})`}`;
     default:

@@ -1,4 +1,5 @@
 /** Work: what an order or a step of a plan asks a node to do, and what an operator signs of it. */
+import type { Attachment, FileWork } from './file-work.ts';
 import type { ParameterValue } from './parameter-values.ts';
 
 /** A class, from wherever the node gets its classes. */
@@ -77,7 +78,8 @@ export type Work =
   /** A line for the shell. */
   | CommandWork
   | ScriptWork
-  | TaskWork;
+  | TaskWork
+  | FileWork;
 
 /** Restarts the machine. */
 export interface RebootWork {
@@ -101,14 +103,22 @@ export interface ProgramSettings {
   readonly runAs?: string;
   /** Environment variables. A task has none: it gets parameters. */
   readonly envVars?: Readonly<Record<string, string>>;
+  /** It runs beside the node's other orders, instead of waiting for them. */
+  readonly parallel?: true;
+  readonly attached?: Attachment;
 }
 
 /** As plans call them, and as a relay that supports them lists them in `NodeRecord.knows`. */
 export const settingNames = ['run_as', 'env_vars'] as const;
 
+/** All that `settingsUsedBy` can return. */
+export const featureNames = [...settingNames, 'parallel', 'streams'] as const;
+
 export const settingsUsedBy = (work: { readonly kind: string } & ProgramSettings): readonly string[] => [
   ...(work.runAs === undefined ? [] : ['run_as']),
   ...(work.envVars === undefined ? [] : ['env_vars']),
+  ...(work.parallel === undefined ? [] : ['parallel']),
+  ...(work.attached === undefined ? [] : ['streams']),
 ];
 
 export interface CommandWork extends SignedProgram, ProgramSettings {
@@ -124,8 +134,10 @@ export interface ScriptWork extends SignedProgram, ProgramSettings {
   readonly arguments: readonly string[];
   /** SHA-256 of the file, in hexadecimal digits. */
   readonly sum: string;
-  /** The file, as `Sent`. Absent only until a plan is begun. */
+  /** The file, as `Sent`. Absent until a plan is begun, and if the caller sends a line instead. */
   readonly sent?: StoredPackage;
+  /** What it does, for people. Absent: its name says it. */
+  readonly label?: string;
 }
 
 /** What is encrypted for the nodes of an order, and in the store once for all of them. */
@@ -143,7 +155,7 @@ export interface Sent {
 export const sentModesName = '/modes';
 
 /** A task of a Puppet module. */
-export interface TaskWork extends SignedProgram, Pick<ProgramSettings, 'runAs'> {
+export interface TaskWork extends SignedProgram, Pick<ProgramSettings, 'runAs' | 'parallel'> {
   readonly kind: 'task';
   /** 'package', or 'service::linux' */
   readonly name: string;
@@ -183,16 +195,19 @@ export const workKinds = [
   'command',
   'script',
   'task',
+  'file',
 ] as const satisfies readonly WorkKind[];
 
-export type ProgramWork = CommandWork | ScriptWork | TaskWork;
+export type ProgramWork = CommandWork | ScriptWork | TaskWork | FileWork;
 
-/** A program of anybody's choice: nobody knows what it does, so it is never run twice for two orders, and its output is told. */
+/** A program of anybody's choice, or a transfer. Two equal orders of it are never merged, and its output is reported. */
 export const isProgram = (step: { readonly work: { readonly kind: string } }): boolean =>
   isProgramWork(step.work);
 
 export const isProgramWork = (work: { readonly kind: string }): work is ProgramWork =>
-  work.kind === 'command' || work.kind === 'script' || work.kind === 'task';
+  work.kind === 'command' || work.kind === 'script' || work.kind === 'task' || work.kind === 'file';
+
+export const isParallel = (work: Work): boolean => isProgramWork(work) && work.parallel === true;
 
 /** The relay ends for it. So nobody but the next relay can tell how it went. */
 export const endsRelay = (work: { readonly kind: string; readonly service?: string }): boolean =>

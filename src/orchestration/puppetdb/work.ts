@@ -18,6 +18,7 @@ export const agentRunOf = (node: string, { work, noop, beginByMs, timeoutMs }: O
   if (work.kind === 'restart' || work.kind === 'reboot')
     return cannot('it cannot be ordered to restart anything');
   if (work.kind === 'update') return cannot('there is nothing to update');
+  if (work.kind === 'file') return cannot('it cannot transfer files');
   if (work.kind !== 'agent') return cannot('it cannot run a command, a script or a task');
   if (work.tags.length > 0) return cannot('its Puppet runs cannot be limited to tags');
   if (noop) return cannot('its Puppet runs cannot be switched to noop');

@@ -29,14 +29,14 @@ import { causeIn } from './failure-cause.ts';
 import { endOfOutput, keepResult, outputName, OutputWriter, resultName } from './kept-output.ts';
 import { launchOf } from './other-user.ts';
 import { betweenTransactions } from './package-transactions.ts';
-import { Pipe } from './pipe.ts';
+import { makeFifos, Pipe } from './pipe.ts';
 import { endTree, pidsOfTree } from './processes.ts';
 import { anotherRun, disabled, puppetOutcome } from './puppet-outcome.ts';
 import type { Ending } from './puppet-outcome.ts';
 import { versionOf } from './puppet-settings.ts';
 import { StreamTail } from './stream-tail.ts';
 import { failedBy, notNeeded, readFileIfThere, taskFiles, withShortCause } from './task.ts';
-import type { Command, Task } from './task.ts';
+import type { Command, ProgramStreams, Task } from './task.ts';
 import { TaskOutput } from './task-output.ts';
 
 /** Puppet writes its report and remembers restarts that are due when it is asked to end. */
@@ -136,6 +136,22 @@ const carryOutAll = async (directory: string, task: Task, stop: AbortSignal): Pr
   try {
     const words = disabledLock === undefined ? undefined : disabledWith(disabledLock);
     if (words !== undefined) return skipped(disabled(words));
+    if (task.attached !== undefined) {
+      const { carryOutAttached } = await import('./attached/attached-order.ts');
+      return await carryOutAttached(
+        {
+          directory,
+          attached: task.attached,
+          command: task.commands[0],
+          run: async (command, streams, signal) => ({
+            ...(await run(directory, command, output, signal, streams)),
+            runs,
+          }),
+          print: (bytes) => output.write(bytes),
+        },
+        stop,
+      );
+    }
     for (const command of task.commands) {
       if (stop.aborted) break;
       if (command.puppet !== undefined) runs.push(command.puppet.id);
@@ -178,6 +194,7 @@ const run = async (
   command: Command,
   output: OutputWriter,
   stop: AbortSignal,
+  { raw, input: streamed }: ProgramStreams = {},
 ): Promise<Ending & Told> => {
   const { would, reboots, puppet, tells, input } = command;
   const { program, arguments: given, environment, account, files, cleanUp } = launchOf(command, directory);
@@ -193,12 +210,13 @@ const run = async (
       for (const tail of tails) tail.write(bytes);
     };
   const object = tells === 'task' ? new TaskOutput(writeTo(stdout)) : undefined;
-  const errors = new Pipe(join(directory, 'errors'), writeTo(stderr, longStderr));
+  makeFifos(['errors', ...(tells === undefined ? [] : ['said'])].map((name) => join(directory, name)));
+  const errors = new Pipe(join(directory, 'errors'), raw?.stderr ?? writeTo(stderr, longStderr));
   const takeStdout = object === undefined ? writeTo(stdout) : (bytes: Uint8Array) => object.take(bytes);
   // Nothing is decided by Puppet's output, and one pipe keeps its lines in their exact order.
-  const said = tells === undefined ? errors : new Pipe(join(directory, 'said'), takeStdout);
+  const said = tells === undefined ? errors : new Pipe(join(directory, 'said'), raw?.stdout ?? takeStdout);
   const pipes = new Set([errors, said]);
-  const read = input === undefined ? undefined : openSync(join(directory, input), 'r');
+  const read = input === undefined ? streamed : openSync(join(directory, input), 'r');
   let exitCode: number | null;
   try {
     for (const file of [said.input, errors.input, read])
@@ -213,7 +231,7 @@ const run = async (
   } finally {
     cleanUp();
     if (read !== undefined) closeSync(read);
-    for (const pipe of pipes) await pipe.close();
+    await Promise.all([...pipes].map((pipe) => pipe.close()));
   }
   const {
     json,
@@ -231,11 +249,13 @@ const run = async (
   const told =
     tells !== undefined
       ? {
-          output: {
-            text: endOfOutput(join(directory, outputName), output.size, toldBytesMax),
-            bytes: output.size,
-            ...(stderr.size > 0 && { stdout: stdout.text, stderr: stderr.text }),
-          },
+          ...(raw === undefined && {
+            output: {
+              text: endOfOutput(join(directory, outputName), output.size, toldBytesMax),
+              bytes: output.size,
+              ...(stderr.size > 0 && { stdout: stdout.text, stderr: stderr.text }),
+            },
+          }),
           ...(exitCode !== null && { exitCode }),
           ...result,
         }

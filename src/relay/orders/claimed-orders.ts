@@ -141,6 +141,7 @@ export class ClaimedOrders {
     const begun = {
       directory,
       bootId,
+      ...(work.kind !== 'apply' && this.#relay.catalogs.keeps(contents) && { keepsSent: true as const }),
       ...(reboots && {
         rebootsSinceMs: await this.#relay.uplink.client.clock({ signal: this.#relay.stopping }),
       }),
@@ -150,8 +151,9 @@ export class ClaimedOrders {
       (revision) => ({ phase: 'begun', revision, ...begun }),
       () => {
         assert(!this.#relay.directories.isBegun(directory), `${directory} would be started a second time`);
-        this.#relay.runners.start(directory);
-        return this.#watch(group, begun);
+        const exited = new AbortController();
+        this.#relay.runners.start(directory, () => exited.abort());
+        return this.#watch(group, begun, exited.signal);
       },
     );
     this.#relay.directories.remove(directory);
@@ -201,7 +203,11 @@ export class ClaimedOrders {
   }
 
   /** Also for what an earlier process has begun. */
-  async #watch(group: Group, { directory, bootId, rebootsSinceMs }: Begun): Promise<void> {
+  async #watch(
+    group: Group,
+    { directory, bootId, rebootsSinceMs, keepsSent }: Begun,
+    exited?: AbortSignal,
+  ): Promise<void> {
     const { runners } = this.#relay;
     const isSameBoot = bootId === this.#relay.bootId;
     this.#relay.outputs.begin(group.keys(), directory);
@@ -212,7 +218,7 @@ export class ClaimedOrders {
       result = this.#relay.directories.result(directory);
       if (result !== undefined || !isRunning) break;
       if (!this.#isWanted(group)) runners.end(directory);
-      await this.#relay.host.sleep(lookAgainMs, this.#relay.stopping);
+      await this.#pause(exited);
     }
     if (result === undefined && isSameBoot) runners.cleanUp(directory);
     // The end of the machine has ended the process, too, which may have taken that for a cancellation.
@@ -224,8 +230,18 @@ export class ClaimedOrders {
       runs: [],
     };
     this.#relay.outputs.end(group.keys(), directory);
-    await this.ended(group, result);
+    await this.ended(group, { ...result, ...(keepsSent && { keepsSent }) });
     this.#relay.directories.remove(directory);
+  }
+
+  /** Until the next check of a process, or until it exits. */
+  async #pause(exited: AbortSignal | undefined): Promise<void> {
+    const { host, stopping } = this.#relay;
+    stopping.throwIfAborted();
+    // Without `stopping`, which would keep each combined signal alive on Node.js 20.
+    const signal = exited === undefined || exited.aborted ? stopping : exited;
+    await host.sleep(lookAgainMs, signal).catch(() => undefined);
+    stopping.throwIfAborted();
   }
 
   /** Only the servers' clock goes on while the machine is restarted. */

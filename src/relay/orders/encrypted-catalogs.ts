@@ -10,6 +10,8 @@ import type { CatalogKey, OrderResult, StoredPackage } from '../../orchestration
 import { FuturestoreError } from '../../protocol/index.ts';
 import { packagePartKey } from '../../protocol/keys/index.ts';
 import type { StateDirectory } from '../state-directory.ts';
+import type { Host } from '../host.ts';
+import { KeptPackages } from './kept-packages.ts';
 import type { Packed } from './order-check.ts';
 import { fetchPackage, prepare } from './packages.ts';
 import type { Limits, PackageStore } from './packages.ts';
@@ -23,14 +25,29 @@ const keyName = 'catalog-key';
 export class NodeCatalogs {
   readonly #state: StateDirectory;
   readonly #uplink: { readonly client: PackageClient };
+  readonly #kept: KeptPackages;
   #key: Promise<CatalogKey> | undefined;
 
   constructor(options: {
     readonly state: StateDirectory;
+    readonly host: Host;
     readonly uplink: { readonly client: PackageClient };
   }) {
     this.#state = options.state;
     this.#uplink = options.uplink;
+    this.#kept = new KeptPackages(options.state.directory, options.host);
+  }
+
+  /** Whether there are packages among these, and the node has a copy of each. */
+  keeps(contents: ReadonlyMap<Packed, string | StoredPackage>): boolean {
+    return (
+      contents.size > 0 &&
+      [...contents.values()].every((one) => typeof one !== 'string' && this.#kept.has(one))
+    );
+  }
+
+  removeOld(): void {
+    this.#kept.removeOld();
   }
 
   /** For the node's record. Undefined if the policies don't let this relay fetch packages, so that it needs its catalogs in the order. */
@@ -61,14 +78,19 @@ export class NodeCatalogs {
         const name = part.kind === 'catalog' ? 'the catalog' : part.name;
         // An operator has signed each catalog, so it may be as long as it likes.
         const bytesMax = part.kind === 'catalog' ? Infinity : sentBytesMax;
-        const encrypted = await fetchPackage(this.#uplink.client, content, name, {
-          signal,
-          isWanted,
-          // Encrypted, it is longer by a third, and by a part for each node.
-          bytesMax: 2 * bytesMax,
-        });
+        const kept = this.#kept.read(content);
+        const encrypted =
+          kept ??
+          (await fetchPackage(this.#uplink.client, content, name, {
+            signal,
+            isWanted,
+            // Encrypted, it is longer by a third, and by a part for each node.
+            bytesMax: 2 * bytesMax,
+          }));
         if (encrypted === undefined) return false;
         texts.set(part, Buffer.from(await this.#decrypt(encrypted, name, bytesMax)).toString());
+        // Signed work is never repeated.
+        if (kept === undefined && part.signed === undefined) this.#kept.write(content, encrypted);
       }
       return isWanted();
     });

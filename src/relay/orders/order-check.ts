@@ -13,6 +13,7 @@ import type {
 } from '../../orchestration/plans/index.ts';
 import { checkSigned } from '../../orchestration/work/index.ts';
 import type { SignatureCheck } from '../../orchestration/work/index.ts';
+import { isWithin, notInDirectories } from './allowed-directories.ts';
 import type { ProcessWork } from './order-tasks.ts';
 import type { OrderSettings } from './settings.ts';
 
@@ -46,7 +47,7 @@ export const checkOrder = ({ work, noop }: Order, by: CheckedBy): Allowed | stri
   if (strangers !== undefined) return `${node} does not accept orders: ${notOwn(strangers)}`;
   if (settings === undefined)
     return `${node} does not accept orders: its relay profile has no "orders" section`;
-  const { take, services, commands, tasks } = settings;
+  const { take, services, commands, tasks, directories } = settings;
   if (!take.includes(work.kind))
     return `${node} does not accept ${work.kind} orders: its relay profile allows only ${take.join(', ')}`;
   if ('onlyCompile' in work && settings.classes !== 'server')
@@ -70,15 +71,26 @@ export const checkOrder = ({ work, noop }: Order, by: CheckedBy): Allowed | stri
       );
       if (commands !== undefined && unlisted !== undefined)
         return `${node} refused to set the variable ${unlisted}: it is not listed in orders.env_vars in the relay profile`;
+      // So could its input, if it is an interpreter.
+      if (commands !== undefined && work.attached?.input === true)
+        return `${node} refused to pass input to the command, because its relay profile limits commands with orders.commands`;
       return allowedProgram(work, settings, { ...by, noop });
     }
     case 'script':
-      if (work.sent === undefined) return `${node} received no file for ${work.name}`;
+      if (work.sent === undefined && work.attached?.line === undefined)
+        return `${node} received no file for ${work.name}`;
       return allowedProgram(work, settings, { ...by, noop });
     case 'task':
       if (tasks !== undefined && !tasks.includes(work.name))
         return `${node} refused to run the task ${work.name}: it is not listed in orders.tasks in the relay profile`;
       return allowedProgram(work, settings, { ...by, noop });
+    case 'file': {
+      // The order's process checks again, with the links resolved.
+      const path = work.action === 'upload' ? work.destination : work.source;
+      if (directories !== undefined && !isWithin(path, directories))
+        return `${node} refused the ${work.action}: ${path} ${notInDirectories}`;
+      return allowedProgram(work, settings, { ...by, noop });
+    }
     case 'update':
       return allowedUpdate(work.signed, settings, { ...by, noop });
     case 'apply':
@@ -107,8 +119,7 @@ const allowedProgram = (
   by: SignedBy,
 ): Allowed | string => {
   const takesScripts = take.includes('script');
-  const sent = work.kind === 'command' ? undefined : work.sent;
-  const contents = new Map(work.kind === 'command' || sent === undefined ? [] : [[work, sent]]);
+  const contents = new Map('sent' in work && work.sent !== undefined ? [[work, work.sent]] : []);
   if (work.signed === undefined)
     return kinds.includes(work.kind)
       ? `${by.node} accepts a ${work.kind} only with an operator's signature: sign the order with --key`

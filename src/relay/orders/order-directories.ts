@@ -64,7 +64,14 @@ export class OrderDirectories {
     return this.#files.read(join(directory, taskFiles.log))?.trim() ?? '';
   }
 
+  /** Also removes the temporary files of an upload whose process has died. */
   remove(directory: string): void {
+    const staging = this.#files.read(join(directory, taskFiles.staging)) ?? '';
+    try {
+      if (/^\/.*\.futurestore-[0-9a-f]{16}$/s.test(staging)) this.#files.remove(staging);
+    } catch {
+      // Its file system may be read-only or gone, which must not hold up later orders.
+    }
     this.#files.remove(directory);
   }
 

@@ -140,4 +140,4 @@ export const filesOf = async (
 
 /** What the order's work has of these. */
 export const hasFiles = (work: Order['work'] | undefined): work is ScriptWork | TaskWork =>
-  work?.kind === 'script' || work?.kind === 'task';
+  (work?.kind === 'script' && work.attached?.line === undefined) || work?.kind === 'task';

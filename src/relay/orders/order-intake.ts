@@ -1,25 +1,36 @@
 /**
  * Processes this node's orders one at a time: first those left by an earlier process, then the oldest. Each is refused or
- * claimed.
+ * claimed. Orders that ask for it run in parallel, beside that queue.
  *
  * An order runs at most once. Its record is written to disk before its result is declared, and again before its process starts.
  * A relay that was killed can therefore find the process again, or the files that it left. The store also records the start
  * (`order-start.ts`).
  */
-import { isProgram, jsonText, readOrder, takenBack, windowEndOf } from '../../orchestration/plans/index.ts';
+import {
+  isParallel,
+  isProgram,
+  jsonText,
+  readOrder,
+  takenBack,
+  windowEndOf,
+} from '../../orchestration/plans/index.ts';
 import type { Order, OrderResult } from '../../orchestration/plans/index.ts';
 import { until } from '../bell.ts';
 import { isLocked } from './catalog-lock.ts';
 import { ClaimedOrders } from './claimed-orders.ts';
 import type { Begun } from './claimed-orders.ts';
 import { checkOrder, notOwn } from './order-check.ts';
+import type { Allowed } from './order-check.ts';
 import type { OrderParts } from './order-parts.ts';
+import type { OrderRecord } from './order-records.ts';
 import type { Group } from './order-start.ts';
 import { anotherRun } from './puppet-outcome.ts';
 import type { SeenOrder } from './seen-orders.ts';
+import { defaultParallelMax } from './settings.ts';
 import { withShortCause } from './task.ts';
 
 const lookAgainMs = 100;
+const retryMs = 5_000;
 const answerWithinMs = 5_000;
 /** Puppet needs a second to tell its settings. */
 const settingsWithinMs = 60_000;
@@ -27,6 +38,11 @@ const settingsWithinMs = 60_000;
 export class OrderIntake {
   readonly #relay: OrderParts;
   readonly #claimed: ClaimedOrders;
+  /** The parallel orders that are in progress, by key. */
+  readonly #parallel = new Map<string, Promise<void>>();
+  /** No parallel order starts meanwhile. */
+  #isRebooting = false;
+  #hasRemovedLeftovers = false;
 
   constructor(relay: OrderParts) {
     this.#relay = relay;
@@ -36,21 +52,94 @@ export class OrderIntake {
   /** Ends only with an error, also when the relay stops. */
   async work(): Promise<void> {
     await this.#resume();
+    // A reboot that held up parallel orders may have finished.
+    this.#relay.changed.ring();
     for (;;) {
       const next = await until([this.#relay.changed], () => this.#open()[0], this.#relay.stopping);
       await this.#take(next);
     }
   }
 
+  /** The same for parallel orders. */
+  async workInParallel(): Promise<void> {
+    const { changed, stopping, logger, host } = this.#relay;
+    this.#removeLeftovers();
+    try {
+      for (;;) {
+        const { key, work } = await until([changed], () => this.#nextParallel(), stopping);
+        const retryLater = async (reason: unknown): Promise<void> => {
+          if (!stopping.aborted)
+            logger.warn({ err: reason, order: key }, 'failed to process an order; retrying');
+          await host.sleep(retryMs, stopping).catch(() => undefined);
+        };
+        const release = (): void => {
+          this.#parallel.delete(key);
+          changed.ring();
+        };
+        this.#parallel.set(key, work().catch(retryLater).finally(release));
+      }
+    } finally {
+      await Promise.all(this.#parallel.values());
+    }
+  }
+
+  #nextParallel(): { readonly key: string; readonly work: () => Promise<void> } | undefined {
+    const { records, settings } = this.#relay;
+    const { open } = records;
+    const left = open.find(([key]) => records.isParallel(key) && !this.#parallel.has(key));
+    if (left !== undefined) return { key: left[0], work: () => this.#resumeParallel(...left) };
+    const reboots = open.some(([, record]) => 'rebootsSinceMs' in record);
+    if (this.#isRebooting || reboots || this.#parallel.size >= (settings?.parallelMax ?? defaultParallelMax))
+      return undefined;
+    const next = this.#open(true).find(({ key }) => !this.#parallel.has(key));
+    return next && { key: next.key, work: () => this.#take(next) };
+  }
+
+  /** With `parallel_max: 0`, such an order waits in the queue like any other. */
+  #isParallel(order: Order | string): boolean {
+    return typeof order !== 'string' && isParallel(order.work) && this.#relay.settings?.parallelMax !== 0;
+  }
+
   /** Those that nobody has begun, the oldest first. */
-  #open(): readonly SeenOrder[] {
-    return this.#relay.seen.open.filter(({ key }) => this.#relay.records.get(key) === undefined);
+  #open(inParallel = false): readonly SeenOrder[] {
+    return this.#relay.seen.open.filter(
+      ({ key, order }) =>
+        this.#relay.records.get(key) === undefined && this.#isParallel(order) === inParallel,
+    );
+  }
+
+  /** Only before the first order: later, a new directory may not be in its order's record yet. */
+  #removeLeftovers(): void {
+    const { strangers, records, directories } = this.#relay;
+    if (this.#hasRemovedLeftovers || strangers !== undefined) return;
+    directories.removeOthers(
+      new Set(records.open.flatMap(([, record]) => (record.phase === 'begun' ? record.directory : []))),
+    );
+    this.#hasRemovedLeftovers = true;
+  }
+
+  async #resumeParallel(key: string, record: OrderRecord): Promise<void> {
+    if (record.phase === 'ended') await this.#claimed.tell(new Map([[key, record.revision]]), record.result);
+    else if (record.phase === 'begun') await this.#resumeBegun(new Map([[key, record.revision]]), record);
+    else await this.#relay.connected().then(() => this.#takeAgain(key));
+  }
+
+  #resumeBegun(group: Group, begun: Begun): Promise<void> {
+    const { strangers } = this.#relay;
+    if (strangers === undefined) return this.#claimed.goOn(group, begun);
+    // What is said there, of processes and directories, could be anybody's word.
+    return this.#claimed.ended(group, { outcome: 'lost', cause: notOwn(strangers), runs: [] });
+  }
+
+  /** The unfinished orders of the queue. */
+  #queued(): readonly (readonly [key: string, record: OrderRecord])[] {
+    return this.#relay.records.open.filter(([key]) => !this.#relay.records.isParallel(key));
   }
 
   /** Goes on with what an earlier process has begun. */
   async #resume(): Promise<void> {
     const told = Promise.all(
-      this.#relay.records.open.map(async ([key, record]) => {
+      this.#queued().map(async ([key, record]) => {
         if (record.phase === 'ended')
           await this.#claimed.tell(new Map([[key, record.revision]]), record.result);
       }),
@@ -58,20 +147,16 @@ export class OrderIntake {
     // Awaited below. An error in between must not leave it to nobody.
     told.catch(() => undefined);
     const groups = new Map<string, { readonly group: Group; readonly begun: Begun }>();
-    for (const [key, record] of this.#relay.records.open)
+    for (const [key, record] of this.#queued())
       if (record.phase === 'begun') {
         const { directory, revision } = record;
         const { group } = groups.get(directory) ?? { group: new Map<string, number>() };
         groups.set(directory, { group: group.set(key, revision), begun: record });
       }
-    const strangers = this.#relay.strangers;
-    if (strangers === undefined) this.#relay.directories.removeOthers(new Set(groups.keys()));
-    for (const { group, begun } of groups.values())
-      // What is said there, of processes and directories, could be anybody's word.
-      if (strangers === undefined) await this.#claimed.goOn(group, begun);
-      else await this.#claimed.ended(group, { outcome: 'lost', cause: notOwn(strangers), runs: [] });
+    this.#removeLeftovers();
+    for (const { group, begun } of groups.values()) await this.#resumeBegun(group, begun);
     await this.#relay.connected();
-    for (const [key, record] of this.#relay.records.open) {
+    for (const [key, record] of this.#queued()) {
       if (record.phase === 'restarting' && record.start !== this.#relay.start)
         await this.#claimed.ended(
           new Map([[key, record.revision]]),
@@ -93,7 +178,8 @@ export class OrderIntake {
     else this.#relay.records.forget(key);
   }
 
-  async #take({ key, order, windowEndMs }: SeenOrder): Promise<void> {
+  async #take(seen: SeenOrder): Promise<void> {
+    const { key, order, windowEndMs } = seen;
     const signal = this.#relay.stopping;
     const clusterMs = await this.#relay.uplink.client.clock({ signal });
     this.#relay.records.prune(Math.min(clusterMs, this.#relay.host.wallMs()), (old) =>
@@ -120,7 +206,23 @@ export class OrderIntake {
       await this.#refuse(key, 'failed', allowed);
       return;
     }
-    if (order.work.kind === 'reboot' && !order.noop && !(await this.#isQuiet(key, order, clusterMs))) return;
+    if (order.work.kind !== 'reboot' || order.noop) return this.#start(seen, order, allowed, clusterMs);
+    this.#isRebooting = true;
+    try {
+      if (await this.#isQuiet(key, order, clusterMs)) await this.#start(seen, order, allowed, clusterMs);
+    } finally {
+      this.#isRebooting = false;
+      this.#relay.changed.ring();
+    }
+  }
+
+  async #start(
+    { key, windowEndMs }: SeenOrder,
+    order: Order,
+    allowed: Allowed,
+    clusterMs: number,
+  ): Promise<void> {
+    const signal = this.#relay.stopping;
     const group = await this.#claim(key, order, windowEndMs, clusterMs);
     if (group.size === 0) return;
     // The answer to the claim may have been held up.
@@ -142,7 +244,7 @@ export class OrderIntake {
   }
 
   /**
-   * Waits for the end of a run of Puppet before the machine is restarted. Not after the beginning of the order: from then on, the machine
+   * Waits for the end of a run of Puppet, and of parallel orders, before the machine is restarted. Not after the beginning of the order: from then on, the machine
    * has only the time to come back. False: the order has been answered.
    */
   async #isQuiet(key: string, { beginByMs }: Order, clusterMs: number): Promise<boolean> {
@@ -152,11 +254,12 @@ export class OrderIntake {
     const late = new AbortController();
     const inTime = this.#relay.host.after(settingsWithinMs, () => late.abort());
     const site = await this.#relay.puppet.settings(AbortSignal.any([signal, late.signal])).finally(inTime);
-    if (site === undefined) return true;
-    while (isLocked(site.agent_catalog_run_lockfile)) {
+    const isPuppetRunning = (): boolean => site !== undefined && isLocked(site.agent_catalog_run_lockfile);
+    while (this.#parallel.size > 0 || isPuppetRunning()) {
       if (!this.#relay.seen.isWanted(key)) return true;
       if (this.#relay.host.monotonicMs() > endMs) {
-        await this.#refuse(key, 'timed_out', `${this.#relay.node()} was not restarted: ${anotherRun}`);
+        const why = this.#parallel.size > 0 ? 'parallel orders are still running' : anotherRun;
+        await this.#refuse(key, 'timed_out', `${this.#relay.node()} was not restarted: ${why}`);
         return false;
       }
       await this.#relay.host.sleep(lookAgainMs, signal);
@@ -190,7 +293,8 @@ export class OrderIntake {
       keys.add(key);
     }
     const claimedBefore = new Set([...keys].filter((key) => this.#relay.records.get(key) !== undefined));
-    for (const key of keys) this.#relay.records.set(key, { phase: 'claimed' }, order.beginByMs);
+    for (const key of keys)
+      this.#relay.records.set(key, { phase: 'claimed' }, order.beginByMs, this.#parallel.has(key));
     await this.#relay.records.synced();
     const group: Group = new Map();
     for (const key of keys) {

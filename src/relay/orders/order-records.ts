@@ -1,6 +1,7 @@
 /** The relay's on-disk record of each accepted order, which ensures that no order is executed twice or forgotten. */
 import { strict as assert } from 'node:assert';
 import type { OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
+import { Bell } from '../bell.ts';
 import type { StateDirectory } from '../state-directory.ts';
 
 export type OrderRecord =
@@ -14,6 +15,8 @@ export type OrderRecord =
       readonly bootId: string;
       /** It is to restart the machine, since this cluster time. */
       readonly rebootsSinceMs?: number;
+      /** See `OrderResult`. */
+      readonly keepsSent?: true;
     }
   /** The relay's own restart. `start`: of the process that has ended itself for it. `update`: the version that is to run then. */
   | {
@@ -31,12 +34,16 @@ interface Stored {
   /** After this cluster time nobody would begin the order any more, so it can be forgotten. */
   readonly beginByMs: number;
   readonly callerKey?: string;
+  /** It runs beside the other orders. */
+  readonly isParallel?: true;
 }
 
 const orderPrefix = 'order/';
 const signedPrefix = 'signed/';
 
 export class OrderRecords {
+  /** Rings when a record is set. */
+  readonly changed = new Bell();
   readonly #state: StateDirectory;
   readonly #orders = new Map<string, Stored>();
   /** The ids of signed work that was carried out, and until when their signatures are valid. */
@@ -70,6 +77,10 @@ export class OrderRecords {
     return this.#orders.get(key)?.callerKey;
   }
 
+  isParallel(key: string): boolean {
+    return this.#orders.get(key)?.isParallel === true;
+  }
+
   /** Those that are not done, in the order of their keys. */
   get open(): readonly (readonly [key: string, record: OrderRecord])[] {
     return [...this.#orders].flatMap(([key, { record }]) =>
@@ -77,8 +88,13 @@ export class OrderRecords {
     );
   }
 
-  /** `beginByMs` is needed for a new record only. On disk after `synced`. */
-  set(key: string, record: OrderRecord, beginByMs = this.beginByMs(key)): void {
+  /** `beginByMs` and `isParallel` are needed for a new record only. On disk after `synced`. */
+  set(
+    key: string,
+    record: OrderRecord,
+    beginByMs = this.beginByMs(key),
+    isParallel = this.isParallel(key),
+  ): void {
     const before = this.get(key)?.phase;
     const isStart = record.phase === 'begun' || record.phase === 'restarting';
     assert(!isStart || before === 'claimed', `${key} would start, but its record is ${before}`);
@@ -87,9 +103,15 @@ export class OrderRecords {
       `${key} would be claimed, but its record is ${before}`,
     );
     const callerKey = before === undefined ? this.#storedKey(key) : this.callerKey(key);
-    const stored = { record, beginByMs, ...(callerKey !== undefined && { callerKey }) };
+    const stored = {
+      record,
+      beginByMs,
+      ...(callerKey !== undefined && { callerKey }),
+      ...(isParallel && { isParallel }),
+    };
     this.#orders.set(key, stored);
     this.#state.put(orderPrefix + key, stored);
+    this.changed.ring();
   }
 
   forget(key: string): void {

@@ -4,6 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { isProgramWork } from '../../orchestration/plans/index.ts';
 import type { CatalogSection, ClassSection, Order, Work } from '../../orchestration/plans/index.ts';
 import { manifestOf, puppetPath } from '../../orchestration/work/index.ts';
 import { orderPartOf } from '../../protocol/keys/index.ts';
@@ -71,7 +72,7 @@ const withoutWindow = (work: ProcessWork, order: Order, circumstances: Circumsta
       },
       files: {},
     };
-  if (work.kind === 'command' || work.kind === 'script' || work.kind === 'task')
+  if (isProgramWork(work))
     return programFor(work, order, { ...circumstances, hasPuppet: site !== undefined });
   const routes = { [routesName]: localReports };
   if (work.kind === 'agent') {

@@ -3,10 +3,12 @@
  * `nodes/NODE/orders/RUN/ORDER`, and the first write that settles its result determines the outcome.
  */
 import { setMaxListeners } from 'node:events';
+import { attachStream } from '../../orchestration/plans/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { ordersOfNodePattern } from '../../protocol/keys/index.ts';
 import { Bell } from '../bell.ts';
+import { attachedStreams } from './attached/attached-streams.ts';
 import { NodeCatalogs } from './encrypted-catalogs.ts';
 import { missingRuleLog } from './missing-rules.ts';
 import { nodeOf } from './node-record.ts';
@@ -73,6 +75,7 @@ export class Orders {
       connected: () => trial.connected(),
     };
     this.#questions = new TaskQuestions({ write, tasks: () => this.#tasks(), signal: stopping });
+    this.#relay.streams.register(attachStream, attachedStreams(this.#relay));
     this.#reporter = new NodeReporter(this.#relay, new NodeFacts(options));
     if (strangers !== undefined && options.settings !== undefined)
       options.logger.error(
@@ -93,6 +96,7 @@ export class Orders {
       this.#again(() => this.#reporter.keepConnection()),
       this.#again(() => this.#follow()),
       this.#again(() => intake.work()),
+      this.#again(() => intake.workInParallel()),
       this.#relay.strangers === undefined && this.#again(() => this.#tidyUp()),
     ]);
   }
@@ -105,6 +109,7 @@ export class Orders {
   /** Also a node that gets no more orders forgets what the last ones have printed. */
   async #tidyUp(): Promise<void> {
     this.#relay.outputs.removeOld();
+    this.#relay.catalogs.removeOld();
     await this.#relay.host.sleep(tidyUpMs, this.#stopping.signal);
   }
 

@@ -36,7 +36,7 @@ const systemProgram = (name: string): string => {
 const lookUpTimeoutMs = 30_000;
 
 /** Through getent, so that users of LDAP and other directories are found. */
-const accountOf = (user: string): Account => {
+export const accountOf = (user: string): Account => {
   const found = spawnSync(systemProgram('getent'), ['passwd', user], {
     encoding: 'utf8',
     timeout: lookUpTimeoutMs,
@@ -47,6 +47,26 @@ const accountOf = (user: string): Account => {
   if (name === undefined)
     throw new Error(`the user ${user} could not be looked up: try getent passwd ${user} on the node`);
   return { name, uid: Number(uid), gid: Number(gid), home, shell: shell === '' ? '/bin/sh' : shell };
+};
+
+/** This process accesses files as the user until the work is done. Only for the process of an order. */
+export const asUser = async <T>(account: Account | undefined, work: () => Promise<T>): Promise<T> => {
+  if (account === undefined || account.uid === process.geteuid?.()) return work();
+  const [groups = [], gid = 0] = [process.getgroups?.(), process.getegid?.()];
+  const { stdout } = spawnSync(systemProgram('id'), ['-G', account.name], {
+    encoding: 'utf8',
+    timeout: lookUpTimeoutMs,
+  });
+  process.setgroups?.(stdout.match(/\d+/g)?.map(Number) ?? []);
+  process.setegid?.(account.gid);
+  process.seteuid?.(account.uid);
+  try {
+    return await work();
+  } finally {
+    process.seteuid?.(0);
+    process.setegid?.(gid);
+    process.setgroups?.(groups);
+  }
 };
 
 /** The rest of the relay's environment may hold secrets. */

@@ -16,17 +16,24 @@ const restWithinMs = 2_000;
 /** A supervisor may give the relay a `PATH` without the system's own programs. */
 const systemPath = (): string => `${process.env['PATH'] ?? ''}:/usr/bin:/bin`;
 
+/** Starting a program is most of the cost, so one call makes them all. The files must not exist yet. */
+export const makeFifos = (paths: readonly string[]): void =>
+  void execFileSync('mkfifo', ['-m', '600', ...paths], {
+    env: { PATH: systemPath() },
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
+
 export class Pipe {
   /** For the program. */
   readonly input: number;
   readonly #path: string;
   readonly #output: Socket;
-  #hasEnded = false;
+  readonly #ended = new AbortController();
+  #taken: Promise<unknown> | undefined;
   #isQuiet = false;
 
-  /** `path`: a file that does not exist yet. */
-  constructor(path: string, take: (bytes: Uint8Array) => void) {
-    execFileSync('mkfifo', ['-m', '600', path], { env: { PATH: systemPath() } });
+  /** `path`: from `makeFifos`. If `take` returns a promise, nothing more is read until that resolves. */
+  constructor(path: string, take: (bytes: Uint8Array) => Promise<void> | void) {
     this.#path = path;
     // Without a reader, it could not be opened for writing.
     const output = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
@@ -34,10 +41,11 @@ export class Pipe {
     this.#output = new Socket({ fd: output, readable: true, writable: false });
     this.#output.on('data', (bytes) => {
       this.#isQuiet = false;
-      take(bytes);
+      this.#taken = take(bytes)?.then(() => this.#output.resume());
+      if (this.#taken !== undefined) this.#output.pause();
     });
-    this.#output.once('end', () => (this.#hasEnded = true));
-    this.#output.on('error', () => (this.#hasEnded = true));
+    this.#output.once('end', () => this.#ended.abort());
+    this.#output.on('error', () => this.#ended.abort());
   }
 
   /** Called when the program has the pipe. */
@@ -47,15 +55,17 @@ export class Pipe {
 
   /** The program has ended. What it has left running may go on printing, which nobody reads any more. */
   async close(): Promise<void> {
+    const { signal } = this.#ended;
     for (
       let waitedMs = 0;
-      !this.#hasEnded && !this.#isQuiet && waitedMs < restWithinMs;
+      !signal.aborted && !this.#isQuiet && waitedMs < restWithinMs;
       waitedMs += quietMs
     ) {
       this.#isQuiet = true;
-      await sleep(quietMs);
+      await this.#taken;
+      await sleep(quietMs, undefined, { signal }).catch(() => undefined);
     }
-    if (!this.#hasEnded) this.#leaveOpen();
+    if (!signal.aborted) this.#leaveOpen();
     this.#output.destroy();
     unlinkSync(this.#path);
   }

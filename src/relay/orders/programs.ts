@@ -2,18 +2,26 @@
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
-import { jsonText } from '../../orchestration/plans/index.ts';
-import type { Order, ParameterValue, ProgramWork, TaskWork } from '../../orchestration/plans/index.ts';
+import { jsonText, lastNameOf, transferText } from '../../orchestration/plans/index.ts';
+import type {
+  FileWork,
+  Order,
+  ParameterValue,
+  ProgramWork,
+  TaskWork,
+} from '../../orchestration/plans/index.ts';
 import { puppetPath } from '../../orchestration/work/index.ts';
 import type { OrderFiles } from './order-files.ts';
+import type { OrderSettings } from './settings.ts';
 import { filesName } from './task.ts';
-import type { Command, Task } from './task.ts';
+import type { AttachedTask, Command, Task } from './task.ts';
 
 interface Place {
   /** Of the order. */
   readonly directory: string;
   readonly files: OrderFiles;
   readonly hasPuppet: boolean;
+  readonly settings?: Pick<OrderSettings, 'directories'>;
 }
 
 interface PreparedProgram {
@@ -23,6 +31,11 @@ interface PreparedProgram {
 
 /** Throws an error with the reason if this node can't run it. */
 export const programFor = (work: ProgramWork, order: Order, own: Place): PreparedProgram => {
+  if (work.kind === 'file') {
+    const { timeoutMs } = order;
+    if (order.noop) return { task: { commands: [onlyNamed(work)], timeoutMs }, files: {} };
+    return { task: { commands: [], timeoutMs, attached: transferOf(work, own) }, files: {} };
+  }
   // No other user can enter the relay's state directory.
   const copy = join(tmpdir(), `futurestore-${basename(own.directory)}`);
   const place = work.runAs === undefined ? own : { ...own, directory: copy };
@@ -41,13 +54,39 @@ export const programFor = (work: ProgramWork, order: Order, own: Place): Prepare
       files: { ...files, [inputName]: input },
     };
   }
+  const { line, ...attached } = work.attached ?? { caller: '' };
   const program =
     work.kind === 'command'
       ? ['/bin/sh', '-c', work.command]
-      : [...programIn(work.name, place), ...work.arguments];
+      : line === true
+        ? ['/bin/sh', '-c']
+        : [...programIn(work.name, place), ...work.arguments];
   const run = commandOf(work, program);
+  const streams = work.attached && {
+    attached: { ...attached, ...(line && work.kind === 'script' && { lineSum: work.sum }) },
+  };
   const environment = { ...run.environment, ...work.envVars };
-  return { task: { commands: [{ ...run, ...runAs, environment, tells: 'output' }], timeoutMs }, files };
+  return {
+    task: { commands: [{ ...run, ...runAs, environment, tells: 'output' }], timeoutMs, ...streams },
+    files,
+  };
+};
+
+const transferOf = (work: FileWork, { settings }: Place): AttachedTask => {
+  const directories = settings?.directories;
+  const { source, destination, attached } = work;
+  const incomplete = new Error(
+    `the order to ${transferText(work)} has no caller: use futurestore file ${work.action}`,
+  );
+  if (attached === undefined) throw incomplete;
+  const limited = { ...attached, ...(directories !== undefined && { directories }) };
+  if (work.action === 'download') return { ...limited, download: source };
+  const { content, replace } = work;
+  if (content === undefined) throw incomplete;
+  return {
+    ...limited,
+    upload: { name: lastNameOf(source), destination, content, ...(replace && { replace }) },
+  };
 };
 
 const inputName = 'input.json';
@@ -66,6 +105,7 @@ const modesOf = ({ programs }: TaskWork, { modes }: OrderFiles): NonNullable<Tas
 
 const titleOf = (work: ProgramWork): string => {
   if (work.kind === 'command') return work.command;
+  if (work.kind === 'file') return transferText(work);
   return work.kind === 'task' ? `the task ${work.name}` : [work.name, ...work.arguments].join(' ');
 };
 
@@ -79,7 +119,10 @@ const commandOf = (work: ProgramWork, [program = '', ...given]: readonly string[
 /** `true` does nothing, and always succeeds. */
 const onlyNamed = (work: ProgramWork): Command => ({
   ...commandOf(work, ['true']),
-  would: `would run ${titleOf(work)}${work.runAs === undefined ? '' : ` as ${work.runAs}`}`,
+  would:
+    work.kind === 'file'
+      ? `would ${titleOf(work)}`
+      : `would run ${titleOf(work)}${work.runAs === undefined ? '' : ` as ${work.runAs}`}`,
 });
 
 /** The interpreter of a `#!` line is started directly, as the kernel would, because the file's directory may be mounted noexec. */

@@ -1,6 +1,5 @@
 /** Starts and stops the processes that execute orders, and finds them again after a relay restart. */
 import { spawn } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
@@ -11,8 +10,8 @@ import { killSession } from './processes.ts';
 import { readFileIfThere, taskFiles } from './task.ts';
 
 export interface Runners {
-  /** Carries out what the directory says, if nobody has begun it yet. */
-  start(directory: string): void;
+  /** Carries out what the directory says, if nobody has begun it yet. `onExit` may be called to save the wait for the next check. */
+  start(directory: string, onExit: () => void): void;
   isRunning(directory: string): boolean;
   /** Asks it to end. It then leaves a result as always. */
   end(directory: string): void;
@@ -29,15 +28,15 @@ const begunBy = (directory: string): ProcessId | undefined => {
 };
 
 export const processRunners = (): Runners => {
-  let last: { readonly directory: string; readonly child: ChildProcess } | undefined;
+  /** The directories of this process's own children. */
+  const started = new Set<string>();
   const isRunning = (directory: string): boolean => {
-    const child = last?.directory === directory ? last.child : undefined;
-    if (child?.pid !== undefined && child.exitCode === null && child.signalCode === null) return true;
+    if (started.has(directory)) return true;
     const begun = begunBy(directory);
     return begun !== undefined && isAlive(begun);
   };
   return {
-    start: (directory) => {
+    start: (directory, onExit) => {
       const log = openSync(join(directory, taskFiles.log), 'a', 0o600);
       // In a session of its own, so that it goes on without the relay.
       const child = spawn(
@@ -54,7 +53,11 @@ export const processRunners = (): Runners => {
       // Without a process, `isRunning` is false, and the order is reported as lost.
       child.on('error', () => undefined);
       child.unref();
-      last = { directory, child };
+      if (child.pid !== undefined) started.add(directory);
+      child.once('exit', () => {
+        started.delete(directory);
+        onExit();
+      });
     },
     isRunning,
     end: (directory) => {

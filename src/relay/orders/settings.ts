@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { sectionOfProfile } from '../../client/index.ts';
 import type { ProfileSection } from '../../client/index.ts';
-import { classSources, isProgramWork, workKinds } from '../../orchestration/plans/index.ts';
+import { classSources, isNodePath, isProgramWork, workKinds } from '../../orchestration/plans/index.ts';
 import type { ClassSource, WorkKind } from '../../orchestration/plans/index.ts';
 import { checkOperatorKey } from '../../orchestration/work/index.ts';
 
@@ -16,6 +16,10 @@ export interface OrderSettings {
   readonly envVars?: readonly string[];
   /** The tasks that may be run, by name. Absent: all. */
   readonly tasks?: readonly string[];
+  /** The directories within which files may be uploaded and downloaded. Absent: all. */
+  readonly directories?: readonly string[];
+  /** How many orders may run beside the others. Absent: `defaultParallelMax`. */
+  readonly parallelMax?: number;
   /** The kinds that need an operator's signature. Catalogs and updates always do. */
   readonly signed?: readonly WorkKind[];
   /** The public keys of operators as PEM, by name. */
@@ -31,12 +35,16 @@ export interface OrderSettings {
   readonly node?: string;
 }
 
+export const defaultParallelMax = 16;
+
 const names = [
   'take',
   'services',
   'commands',
   'env_vars',
   'tasks',
+  'directories',
+  'parallel_max',
   'signed',
   'keys',
   'puppet',
@@ -67,7 +75,7 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
     return name;
   };
   const list = (
-    name: 'take' | 'services' | 'commands' | 'env_vars' | 'tasks' | 'signed',
+    name: 'take' | 'services' | 'commands' | 'env_vars' | 'tasks' | 'directories' | 'signed',
   ): readonly string[] => {
     const value = given.get(name) ?? [];
     if (Array.isArray(value) && value.every((item) => typeof item === 'string')) return value;
@@ -84,11 +92,19 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
     report('keys', 'must list the operators who may sign updates, each with a public key file');
   const signed = workKinds.filter((kind) => list('signed').includes(kind));
   if (signed.length < list('signed').length || !signed.every((kind) => isProgramWork({ kind })))
-    report('signed', 'must be a list that contains only command, script or task');
+    report('signed', 'must be a list that contains only command, script, task or file');
   if (signed.length > 0 && !given.has('keys'))
     report('keys', 'must list the operators whose signatures are accepted, each with a public key file');
   if (given.has('env_vars') && !given.has('commands'))
     report('env_vars', 'has no effect without commands, because any command can set variables itself');
+  const directories = list('directories');
+  if (!directories.every(isNodePath) || given.get('directories') === null)
+    report('directories', 'must be a list of absolute paths without . or ..');
+  if (given.has('directories') && !taken.includes('file'))
+    report('directories', 'has no effect without file in take');
+  const parallelMax = given.get('parallel_max');
+  const isCount = typeof parallelMax === 'number' && Number.isSafeInteger(parallelMax) && parallelMax >= 0;
+  if (parallelMax !== undefined && !isCount) report('parallel_max', 'must be a whole number, such as 16');
   const modulepath = given.get('modulepath');
   if (modulepath !== undefined && typeof modulepath !== 'string')
     report('modulepath', 'must be a string, as in puppet.conf');
@@ -104,6 +120,8 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
     ...(given.has('commands') && { commands: list('commands') }),
     ...(given.has('env_vars') && { envVars: list('env_vars') }),
     ...(given.has('tasks') && { tasks: list('tasks') }),
+    ...(given.has('directories') && { directories }),
+    ...(isCount && { parallelMax }),
     ...(signed.length > 0 && { signed }),
     keys: keysOf(given.get('keys'), section, report),
     puppet: program('puppet'),

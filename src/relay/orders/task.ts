@@ -1,7 +1,7 @@
 /** The input and output files in the directory of the process that executes an order. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { OrderResult } from '../../orchestration/plans/index.ts';
+import type { Attachment, OrderResult, Placement } from '../../orchestration/plans/index.ts';
 
 export interface Task {
   /** One after the other, until one fails. */
@@ -16,6 +16,24 @@ export interface Task {
   readonly window?: { readonly endMs: number; readonly agentLock?: string };
   /** Permission bits that files and directories get first, by their paths in the order's directory. */
   readonly modes?: Readonly<Record<string, number>>;
+  /** The order needs its caller. It has at most one command. */
+  readonly attached?: AttachedTask;
+}
+
+export interface AttachedTask extends Omit<Attachment, 'line'> {
+  /** The checksum of the command's last argument, which the caller sends. */
+  readonly lineSum?: string;
+  readonly upload?: Placement & { readonly replace?: true };
+  /** Files are transferred only within these. Absent: anywhere. */
+  readonly directories?: readonly string[];
+}
+
+/** Connects a program to the caller. */
+export interface ProgramStreams {
+  /** A descriptor, which is closed when the program has exited. */
+  readonly input?: number | undefined;
+  /** These get the output, and none of it is kept. The program is not read while one is pending. */
+  readonly raw?: Readonly<Record<'stdout' | 'stderr', (bytes: Uint8Array) => Promise<void>>> | undefined;
 }
 
 export interface Command {
@@ -59,13 +77,14 @@ export interface PuppetRun {
 /** The exit code of a command that has found nothing to do. */
 export const notNeeded = 99;
 
-/** The names of the files. `waited` exists if a package transaction has delayed the order's end. */
+/** The names of the files. `waited` exists if a package transaction has delayed the order's end. `staging` has the path of an upload's temporary directory. */
 export const taskFiles = {
   task: 'task.json',
   begun: 'begun',
   ended: 'ended',
   log: 'log',
   waited: 'waited',
+  staging: 'staging',
 } as const;
 
 /** The directory with a script, or with the files of a task. */

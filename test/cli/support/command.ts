@@ -90,6 +90,8 @@ export interface RunOptions {
   readonly stderrIsTTY?: boolean;
   /** What somebody types at the terminal. */
   readonly typed?: string;
+  /** Where the command's clock starts. Default: a fixed time. */
+  readonly nowMs?: number;
   /** How far the command's clock advances each time it is read. Default: not at all. */
   readonly msPerLook?: number;
   readonly variables?: Record<string, string>;
@@ -138,7 +140,7 @@ export const runCommand = async (
     ),
     variables: options.variables ?? { FUTURESTORE_PROFILE: profile },
     workingDirectory: options.workingDirectory ?? directory.path,
-    now: () => nowMs + (pausedMs += options.msPerLook ?? 0),
+    now: () => (options.nowMs ?? nowMs) + (pausedMs += options.msPerLook ?? 0),
     // Only the command's clock advances.
     pause: (ms) => {
       pausedMs += ms;

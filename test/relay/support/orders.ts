@@ -55,14 +55,17 @@ type Runners = NodeOptions['runners'];
 const runnersHere = (): Runners & { readonly isIdle: () => boolean; readonly endAll: () => void } => {
   const running = new Map<string, AbortController>();
   return {
-    start: (directory) => {
+    start: (directory, onExit) => {
       if (running.has(directory)) return;
       const cancelled = new AbortController();
       running.set(directory, cancelled);
       void carryOut(directory, cancelled.signal)
         // A test that restarts the machine does not end it, but its directory is gone.
         .catch(() => undefined)
-        .finally(() => running.delete(directory));
+        .finally(() => {
+          running.delete(directory);
+          onExit();
+        });
     },
     isRunning: (directory) => running.has(directory),
     end: (directory) => running.get(directory)?.abort(),

@@ -28,6 +28,7 @@ const policies = (issuer: string): Parameters<typeof compilePolicies>[0] => ({
     agent: [
       { allow: ['get', 'await', 'list', 'subscribe'], on: ['nodes/**', 'shared/**'] },
       { allow: ['declare', 'resolve', 'reject', 'touch', 'delete'], on: ['nodes/**', 'shared/**'] },
+      { allow: ['get', 'await', 'list', 'subscribe', 'declare', 'resolve', 'delete'], on: 'plans/**' },
       { allow: ['await'], on: 'awaited/**' },
       { allow: ['resolve', 'declare', 'delete'], on: 'awaited/**' },
       { allow: ['cluster.status'] },
@@ -283,6 +284,10 @@ export class Site {
   /** The certificate of web1, as which relays and clients connect. */
   get agent(): IssuedCertificate {
     return this.#certificates.agent;
+  }
+
+  get policies(): ReturnType<typeof policies> {
+    return policies(this.#certificates.agentCa.cert);
   }
 
   /** The authority of the agents. */

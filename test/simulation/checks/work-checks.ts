@@ -4,6 +4,7 @@
  */
 import {
   isOk,
+  isParallel,
   isTakenBack,
   orderResultKey,
   readOrderResult,
@@ -14,7 +15,7 @@ import {
 } from '../../../src/orchestration/plans/index.ts';
 import type { Change, Future } from '../../../src/protocol/index.ts';
 import { wallStartMs } from '../clock.ts';
-import type { FleetNode } from '../fleet/node.ts';
+import { parallelMax, type FleetNode } from '../fleet/node.ts';
 import type { Work, WorkObserver } from '../fleet/work.ts';
 import type { ProgramWorld } from '../programs.ts';
 import type { TurnTakers } from '../turn-takers.ts';
@@ -132,6 +133,7 @@ export class WorkChecks implements WorkObserver {
       this.#judgeMembers(done);
       done.run.done.push(done);
       this.#judgeLimits(done);
+      this.#judgeNeighbours(done);
       if (done.step.turn !== undefined && !work.isNoop) {
         operations.add('order in a turn');
         this.inTurn(work.node, work, true);
@@ -306,6 +308,25 @@ export class WorkChecks implements WorkObserver {
         this.#outcomeInStore(key) === 'changed' &&
         atMs <= wentDownAtMs,
     );
+  }
+
+  /** Only in the workload that has no faults after which a relay may not know its own processes. */
+  #judgeNeighbours({ key, work: { node } }: Done): void {
+    const { plan, operations, fail } = this.#world;
+    if (plan.fleet?.workload !== 'parallel') return;
+    const running = [...this.#running].filter((work) => work.node === node);
+    const parallel = running.filter(({ orders: [order = ''] }) => {
+      const work = this.#done.get(order)?.step.work;
+      return work !== undefined && work.kind !== 'approve' && isParallel(work);
+    }).length;
+    if (parallel > 1) operations.add('order beside another');
+    if (parallel > parallelMax || running.length - parallel > 1)
+      fail(
+        'parallel orders',
+        `with ${key}, ${node} runs ${running.length} orders, ${parallel} of them parallel`,
+      );
+    if (running.length > 1 && running.some(({ isReboot }) => isReboot))
+      fail('parallel orders', `with ${key}, ${node} reboots while it runs another order`);
   }
 
   /** A node that the run has given up as lost or timed out loses its place in `concurrency`. It keeps its turn. */

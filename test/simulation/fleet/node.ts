@@ -30,8 +30,11 @@ export const service = 'shop';
 /** As systemd's RestartSec. */
 const restartMs = 1000;
 
+export const parallelMax = 2;
+
 const settings = {
-  take: ['agent', 'restart', 'reboot', 'command'],
+  take: ['agent', 'restart', 'reboot', 'command', 'file'],
+  parallelMax,
   services: [service],
   keys: {},
   puppet: 'puppet',

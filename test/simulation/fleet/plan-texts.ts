@@ -4,6 +4,7 @@ import {
   planProblemText,
   type KnownNode,
   type Plan,
+  type Step,
 } from '../../../src/orchestration/plans/index.ts';
 import type { Workload } from '../plan.ts';
 import type { Random } from '../random.ts';
@@ -112,7 +113,10 @@ export const compiled = (texts: Readonly<Record<string, Text>>, nodes: readonly 
     file: `${name}.yaml`,
     content: Buffer.from(JSON.stringify({ parameters, timeout: forever, ...texts[name] })),
   });
-  const result = compilePlan({ read }, planName, { parameters: { nodes: '*', version: '2.4' }, nodes });
+  const result = compilePlan({ read, upload: (source) => ({ source }) }, planName, {
+    parameters: { nodes: '*', version: '2.4' },
+    nodes,
+  });
   if (result.ok) return result.plan;
   throw new Error(`${JSON.stringify(texts)} is refused: ${result.problems.map(planProblemText).join('; ')}`);
 };
@@ -123,12 +127,36 @@ const drawStepsOf = (workload: Workload, random: Random): readonly Text[] => {
     const work = random.pick([{ reboot: true }, { command: safeCommand, turn: turnName }]);
     return [{ name: 'roll', ...work, concurrency: 1 }];
   }
+  if (workload === 'parallel')
+    return [
+      { upload: 'motd', destination: '/etc', parallel: true },
+      { download: '/var/log', destination: 'logs', parallel: true },
+      { command: safeCommand, parallel: true },
+      { command: safeCommand, parallel: true, tries: 2 },
+      { upload: 'motd', destination: '/etc' },
+      random.chance(0.5) ? { reboot: true, timeout: '10m' } : { command: safeCommand },
+    ].map((work, at) => ({ name: `s${at}`, timeout: enough, ...work, require: [] }));
   return ['one', 'two', 'three'].map((name) => ({ name, command: safeCommand, timeout: enough }));
+};
+
+/** The simulated processes transfer no bytes, so any caller and any content will do. */
+const withCaller = (step: Step): Step => {
+  if (step.work.kind !== 'file') return step;
+  const content = { sum: '0'.repeat(64), bytes: 1, mode: 0o644 };
+  return {
+    ...step,
+    work: {
+      ...step.work,
+      attached: { caller: 'operator' },
+      ...(step.work.action === 'upload' && { content }),
+    },
+  };
 };
 
 export const drawPlanOf = (workload: Workload, random: Random, nodes: readonly KnownNode[]): Plan => {
   const steps = drawStepsOf(workload, random).map((step) => ({ ...step, targets: '$nodes' }));
-  return compiled({ [planName]: { steps } }, nodes);
+  const plan = compiled({ [planName]: { steps } }, nodes);
+  return { ...plan, steps: plan.steps.map(withCaller) };
 };
 
 export const drawCompiledPlan = (random: Random, nodes: readonly KnownNode[], isEndless: boolean): Plan => {

@@ -24,6 +24,9 @@ const meanPrintMs = 400;
 const linesMax = 5;
 const recordPrefix = 'order/';
 
+/** An upload or a download starts no program. */
+const transfer: Command = { title: 'transfer', program: '', arguments: [], environment: {} };
+
 interface Runner {
   readonly id: string;
   readonly directory: string;
@@ -52,15 +55,15 @@ export class NodeRunners {
     this.#options = options;
   }
 
-  /** For one process of the relay, which knows its own last child, and others only by their files. */
+  /** For one process of the relay, which knows its own children, and others only by their files. */
   of(relay: Life): Runners {
-    let last: Runner | undefined;
+    const children = new Map<string, Runner>();
     return {
       start: (directory) => {
-        if (relay.alive) last = this.#start(directory);
+        if (relay.alive) children.set(directory, this.#start(directory));
       },
       isRunning: (directory) =>
-        (last?.directory === directory && last.life.alive) || this.#begunBy(directory) !== undefined,
+        children.get(directory)?.life.alive === true || this.#begunBy(directory) !== undefined,
       end: (directory) => {
         const runner = this.#begunBy(directory);
         if (relay.alive && runner !== undefined) this.#stop(runner, 'cancelled');
@@ -128,7 +131,7 @@ export class NodeRunners {
       disk.write(join(directory, taskFiles.ended), jsonText(takenBack));
       return this.#exit(runner, 'skipped');
     }
-    const [command] = commands as readonly [Command];
+    const [command = transfer] = commands;
     disk.makeDirectory(join(directory, outputName));
     disk.write(join(directory, outputName, '0'), '');
     const isNoop = command.would !== undefined || command.puppet?.noop === true;

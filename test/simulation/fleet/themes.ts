@@ -75,13 +75,26 @@ const lostNodes = (random: Random): Theme => ({
 
 const lateOrders = (): Theme => ({ workload: 'regretted', aloneMs: 10_000 });
 
+/** Relays are killed while several orders run on their nodes, and the next relay must find and count them all. */
+const parallelOrders = (random: Random): Theme => ({
+  workload: 'parallel',
+  aloneMs: 25_000,
+  nodeFaults: Array.from({ length: 8 }, (_, before) => ({
+    atMs: startMs + before * 2500 + random.whole(0, 2000),
+    node: random.pick(nodes),
+    kind: random.pick(['kill_relay', 'kill_relay', 'stop_relay', 'kill_work', 'cut'] as const),
+    forMs: random.whole(50, 1000),
+  })),
+});
+
 const themes = [missedTurns, queuedWrites, outages, lostNodes, lateOrders];
 
 /** Undefined for most seeds. */
 export const withTheme = (drawn: Plan): Plan | undefined => {
   const random = new Random(drawn.seed, 'theme of the fleet');
-  if (!random.chance(0.2)) return undefined;
-  const theme = random.pick(themes)(random);
+  const isThemed = random.chance(0.2);
+  if (!isThemed && !random.chance(0.06)) return undefined;
+  const theme = (isThemed ? random.pick(themes) : parallelOrders)(random);
   const { workload, sessionGraceMs = longGraceMs, aloneMs, serverFaults = [], nodeFaults = [] } = theme;
   const node: NodePlan = {
     wallOffsetMs: 0,

@@ -280,8 +280,11 @@ export const workText = (work: Step['work']): string => {
     case 'command':
       return work.command;
     case 'script':
+      return work.label ?? work.name;
     case 'task':
       return work.name;
+    case 'file':
+      return `${work.action} ${work.source} to ${work.destination}`;
     case 'approve':
       return `asks: ${work.text}`;
     default:

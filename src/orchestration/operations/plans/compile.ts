@@ -65,6 +65,8 @@ const recordingSources = (
       files.set(sum, content);
       return { name: basename(path), sum };
     },
+    upload: (path, planFile) =>
+      opened.upload?.(path, planFile) ?? `${path} cannot be read, because the plan source has no files`,
     task: (wanted) => {
       const asked = ofNodes.get(wanted);
       if (typeof asked === 'object') return knownTaskOf(wanted, library().withAliases(wanted, asked));

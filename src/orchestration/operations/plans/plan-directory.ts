@@ -52,7 +52,26 @@ const unknownPlan = (text: string, root: string): Error => {
   );
 };
 
-const openPlan = (text: string, root: string): OpenedPlan => {
+/** The absolute path of what to upload: `path` from `directory`, or else `MODULE/FILE` in the module's `files`, as in Bolt. */
+export const uploadSource = (
+  path: string,
+  directory: string,
+  root: string,
+  { modulepath }: PlanDirectoryOptions = {},
+): string | undefined => {
+  const own = resolve(directory, path);
+  const [, module, file] = /^([a-z][a-z0-9_]*)\/(.+)$/s.exec(path) ?? [];
+  if (path !== '' && existsSync(own)) return own;
+  if (module === undefined || file === undefined) return undefined;
+  const { modulepath: places, project } = taskPlacesOf(modulepath, root);
+  const modules = [
+    ...(project?.name === module ? [project.directory] : []),
+    ...places.map((one) => join(one, module)),
+  ];
+  return modules.flatMap((one) => [join(one, 'files', file), join(one, file)]).find((one) => existsSync(one));
+};
+
+const openPlan = (text: string, root: string, options: PlanDirectoryOptions): OpenedPlan => {
   const isPath = text.includes('/') || endings.some((ending) => text.endsWith(ending));
   const file = resolve(root, isPath ? text : join(plansDirectory, text));
   const directory = dirname(file);
@@ -84,6 +103,13 @@ const openPlan = (text: string, root: string): OpenedPlan => {
         return `the script ${path} cannot be read (${code}): the path is relative to the plan`;
       }
     },
+    upload: (path, planFile) => {
+      const found = uploadSource(path, resolve(root, dirname(planFile)), root, options);
+      if (found === undefined)
+        return `there is no file ${path}: the path is relative to the plan, or MODULE/FILE`;
+      // The work takes the name at the destination from its source.
+      return { source: join(relative(root, dirname(found)), basename(found)) };
+    },
   };
 };
 
@@ -105,7 +131,8 @@ export interface PlanDirectoryOptions {
 
 /** Finds plans by name in `root/orchestration/` and among the built-in ones. Relative paths start at `root`. */
 export const planDirectory = (root: string, { modulepath }: PlanDirectoryOptions = {}): PlanSource => ({
-  open: (plan) => openPlan(plan, root),
+  directory: resolve(root),
+  open: (plan) => openPlan(plan, root, { modulepath }),
   plansIn: (path) => filesIn(path, root),
   tasks: () => {
     const places = taskPlacesOf(modulepath, root);

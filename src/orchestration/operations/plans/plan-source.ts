@@ -11,11 +11,15 @@ export interface OpenedPlan {
   script(path: string, planFile: string): Uint8Array | string;
   /** The commit that the plan's file comes from, if that is known. */
   commit?(): string | undefined;
+  /** The source of an upload, relative to the plan source's `directory`, or why there is none. Absent: it has no files. */
+  upload?(path: string, planFile: string): { readonly source: string } | string;
 }
 
 export type TaskFinder = Pick<TaskLibrary, 'find' | 'withAliases'>;
 
 export interface PlanSource {
+  /** Where the sources of uploads are, and the directory `downloads`. Absent: its plans cannot transfer files. */
+  readonly directory?: string;
   /** Throws if there is no such plan. */
   open(plan: string): OpenedPlan;
   /** The plans in a directory, as `open` takes them. Undefined if `path` is not a directory. */

@@ -2,6 +2,7 @@
 import type { Future } from '../../../protocol/index.ts';
 import {
   isSigned,
+  needsCaller,
   planResultKey,
   planRunKey,
   resumableRun,
@@ -46,9 +47,10 @@ export interface ResumeRequest {
 export const isResumable = (run: string, began: Future | undefined, ended: Future | undefined): boolean =>
   !('problem' in resumableRun(run, began, ended));
 
-/** Whether `resumeRun` and `rerunNodes` accept these steps. */
+/** Whether `resumeRun` and `rerunNodes` accept these steps from a front end that has no files. */
 export const canRepeat = (steps: readonly Step[], records: NodeRecords): boolean =>
-  !steps.some(isSigned) && unfitNodesProblem(steps, records) === undefined;
+  !steps.some((step) => isSigned(step) || needsCaller(step.work)) &&
+  unfitNodesProblem(steps, records) === undefined;
 
 export const resumeRun = async (
   context: OperationContext,

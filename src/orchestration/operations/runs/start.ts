@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import {
   bypassProblem,
+  needsCaller,
   planOfWork,
   runIdAt,
   runTitle,
@@ -9,7 +10,10 @@ import {
   usesCallerKey,
   withSelectors,
 } from '../../plans/index.ts';
-import type { KnownNode, Plan, PlanRun, Work, WorkLimits } from '../../plans/index.ts';
+import type { KnownNode, Plan, PlanRun, Step, Work, WorkLimits } from '../../plans/index.ts';
+import { attachStep } from '../attached/attached-work.ts';
+import type { LocalEnd } from '../attached/local-end.ts';
+import { ServedRun } from '../attached/served-run.ts';
 import { clusterTime } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { checkPositive, OrchestrationError } from '../errors.ts';
@@ -25,6 +29,8 @@ export interface StartedRun extends RunAddress {
   readonly title: string;
   /** For targets without a relay: when their own schedule runs Puppet next, which explains why the run takes long. */
   readonly delays: readonly string[];
+  /** Present if the run has attached orders. This process must then stay connected until the run finishes. */
+  readonly served?: ServedRun;
 }
 
 export interface LaunchOptions {
@@ -33,17 +39,51 @@ export interface LaunchOptions {
   readonly windowMs?: number | undefined;
   /** Called when the nodes have been checked. If it throws, nothing starts. */
   readonly beforeStart?: (() => Promise<void> | void) | undefined;
+  /** For a run of one step whose work is already attached. */
+  readonly end?: LocalEnd | undefined;
 }
+
+/** The steps that will need this process, with the targets that are left. */
+const stepsToServe = ({ plan, noop, skip, resumes }: PlanRun): readonly Step[] =>
+  plan.steps.flatMap((step) => {
+    if (!needsCaller(step.work) || noop || step.noop || skip.includes(step.name)) return [];
+    const done = new Set(
+      resumes !== undefined && Object.hasOwn(resumes.done, step.name) ? resumes.done[step.name] : [],
+    );
+    const targets = step.targets.filter((node) => !done.has(node));
+    return targets.length === 0 ? [] : { ...step, targets };
+  });
+
+const withCaller = async (
+  context: OperationContext,
+  run: PlanRun,
+  end: LocalEnd | undefined,
+): Promise<{ readonly run: PlanRun; readonly ends: ReadonlyMap<string, LocalEnd> }> => {
+  const ends = new Map<string, LocalEnd>();
+  const works = new Map<string, Work>();
+  for (const step of stepsToServe(run)) {
+    if (end !== undefined) ends.set(step.name, end);
+    else {
+      const attached = await attachStep(context, step);
+      ends.set(step.name, attached.end);
+      works.set(step.name, attached.work);
+    }
+  }
+  const steps = run.plan.steps.map((step) => ({ ...step, work: works.get(step.name) ?? step.work }));
+  return { run: { ...run, plan: { ...run.plan, steps } }, ends };
+};
 
 export const launchRun = async (
   context: OperationContext,
-  run: PlanRun,
-  { known, windowMs, beforeStart }: LaunchOptions,
+  planned: PlanRun,
+  { known, windowMs, beforeStart, end }: LaunchOptions,
 ): Promise<StartedRun> => {
   const { client, timeoutMs } = context;
   if (windowMs !== undefined) checkPositive('windowMs', windowMs);
-  refuseUnfitNodes(run.plan, known);
+  refuseUnfitNodes(planned.plan, known);
+  // First the confirmation: a run of another user decides which local files are read.
   await beforeStart?.();
+  const { run, ends } = await withCaller(context, planned, end);
   const hasCaller = run.plan.steps.some(({ work }) => usesCallerKey(work));
   const callerKey = hasCaller ? await client.callerKey?.() : undefined;
   const atMs = await clusterTime(context);
@@ -54,6 +94,9 @@ export const launchRun = async (
     run: id,
     title: runTitle(run.plan),
     delays: scheduleLines(run.plan, known, atMs),
+    ...(ends.size > 0 && {
+      served: new ServedRun(context, { plan: run.plan.name, run: id }, stepsToServe(run), ends),
+    }),
   };
 };
 
@@ -99,7 +142,7 @@ export const startPlan = async (context: OperationContext, request: StartRequest
   return launchRun(context, { plan, noop, skip }, { known: prepared.known, windowMs });
 };
 
-export interface WorkRequest extends Pick<LaunchOptions, 'beforeStart'> {
+export interface WorkRequest extends Pick<LaunchOptions, 'beforeStart' | 'end'> {
   /** Of the plan and of its only step. */
   readonly name: string;
   readonly work: Work;
@@ -111,8 +154,8 @@ export interface WorkRequest extends Pick<LaunchOptions, 'beforeStart'> {
 export const startWork = (
   context: OperationContext,
   { nodes, known, selectors }: Targets,
-  { name, work, limits = {}, noop = false, beforeStart }: WorkRequest,
+  { name, work, limits = {}, noop = false, beforeStart, end }: WorkRequest,
 ): Promise<StartedRun> => {
   const plan = withSelectors(planOfWork(name, work, nodes, limits), selectors);
-  return launchRun(context, { plan, noop, skip: [] }, { known, beforeStart });
+  return launchRun(context, { plan, noop, skip: [] }, { known, beforeStart, end });
 };

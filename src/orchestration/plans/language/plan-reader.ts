@@ -3,6 +3,7 @@ import { decodeTextFile, encodingProblem, parseYaml, YamlError } from '../../../
 import { isSegment } from '../../../protocol/scopes/index.ts';
 import type { TaskValues } from '../task-values.ts';
 import type { Work } from '../work.ts';
+import type { LocalFiles } from './file-steps.ts';
 import { planKeywords } from './keywords.ts';
 import { selectNodes } from './nodes.ts';
 import type { FurtherFacts, KnownNode, SelectedNodes, Wanted } from './nodes.ts';
@@ -29,6 +30,8 @@ export interface PlanSources {
   readonly read: (name: string) => PlanFile | undefined;
   /** `plan`: the file of the plan that names the script. Absent: there are no scripts. */
   readonly script?: (file: string, plan: string) => ReturnType<Programs['scriptOf']>;
+  /** `plan`: the file of the plan that names the source. Absent: no caller stays connected, so no file can be transferred. */
+  readonly upload?: (path: string, plan: string) => ReturnType<LocalFiles['sourceOf']>;
   /** Absent: there are no tasks. */
   readonly task?: Programs['taskOf'];
 }
@@ -168,7 +171,9 @@ export class PlanReader {
   }
 
   #draft(step: Part, kind: Exclude<StepKind, 'plan'>, timeoutMs: number): Item['content'] {
+    const { upload } = this.#sources;
     const draft = draftOf(step, kind, {
+      files: upload && { sourceOf: (path) => upload(path, step.file) },
       nodes: this.#nodes,
       select: (targets) => this.#select(targets),
       timeoutMs,

@@ -7,6 +7,7 @@ import { knowsKind } from '../node-record.ts';
 import type { Check, Comparison, Condition, GivenValue, Step, StepTurn } from '../plan.ts';
 import { settingNames, settingsUsedBy, type ProgramSettings, type Work } from '../work.ts';
 import { approvalWork } from './approval.ts';
+import { fileWork, type LocalFiles } from './file-steps.ts';
 import { stepKeywords } from './keywords.ts';
 import type { KnownNode, SelectedNodes } from './nodes.ts';
 import { saidPath } from './parameters.ts';
@@ -25,18 +26,18 @@ const kinds = [
   'command',
   'script',
   'task',
+  'upload',
+  'download',
   'plan',
   'approve',
 ] as const;
 export type StepKind = (typeof kinds)[number];
 
-const noFiles = 'there is no step for copying files: manage them in a class, and apply the class';
 export const noValues =
   "plans do not evaluate expressions: use a step's result as $step.name, or publish a future";
 /** Of Bolt, and what to do here. */
 const otherWords: Readonly<Record<string, string>> = {
-  upload: noFiles,
-  download: noFiles,
+  parallel: 'only a command, a script, a task, an upload or a download can run beside other orders',
   resources: 'declare resources in a class, and apply the class',
   run_as: 'only a command, a script or a task can run as another user',
   env_vars: 'it applies only to a command or a script; pass parameters to a task or a class',
@@ -88,6 +89,7 @@ export type Draft = Omit<Step, 'name' | 'require' | 'after' | 'when'>;
 
 export interface Surroundings extends Omit<Programs, 'keepValue'> {
   readonly nodes: readonly KnownNode[];
+  readonly files: LocalFiles | undefined;
   readonly select: (targets: readonly string[]) => SelectedNodes;
   /** Of the plan. No step can take longer. */
   readonly timeoutMs: number;
@@ -96,7 +98,7 @@ export interface Surroundings extends Omit<Programs, 'keepValue'> {
 export const draftOf = (
   step: Part,
   kind: Exclude<StepKind, 'plan'>,
-  { nodes, select, timeoutMs, ...programs }: Surroundings,
+  { nodes, select, timeoutMs, files, ...programs }: Surroundings,
 ): Draft | undefined => {
   const timeout = step.field('timeout')?.duration(1);
   const limitOf = (done: Pick<Step, 'work' | 'reboot' | 'check'>): Pick<Step, 'timeoutMs'> => ({
@@ -117,7 +119,11 @@ export const draftOf = (
   }
   const values: GivenValue[] = [];
   const settings = settingsOf(step);
-  const work = workOf(step, kind, { ...programs, keepValue: (value) => values.push(value) }, settings);
+  const own = { ...settings, ...(step.field('parallel')?.flag() === true && { parallel: true as const }) };
+  const work =
+    kind === 'upload' || kind === 'download'
+      ? fileWork(kind, step, files, own)
+      : workOf(step, kind, { ...programs, keepValue: (value) => values.push(value) }, own);
   const after = kind === 'reboot' ? undefined : step.field('reboot');
   // A parameter of the plan can say that there is no restart.
   const reboot = after?.value === false ? undefined : after && rebootWork(after);
@@ -163,7 +169,7 @@ export const draftOf = (
 
 const workOf = (
   step: Part,
-  kind: Exclude<StepKind, 'plan' | 'approve'>,
+  kind: Exclude<StepKind, 'plan' | 'approve' | 'upload' | 'download'>,
   programs: Programs,
   settings: ProgramSettings,
 ): Work | undefined => {

@@ -122,7 +122,7 @@ export const taskWork = (
   task: Part,
   all: Part | undefined,
   { taskOf, keepSecret, keepValue }: Programs,
-  { runAs }: ProgramSettings,
+  { runAs, parallel }: ProgramSettings,
 ): Work | undefined => {
   const name = task.text();
   if (name === undefined) return undefined;
@@ -149,7 +149,11 @@ export const taskWork = (
   const exposed = said.find((one) => found.facts.parameters?.get(one)?.isSensitive);
   if (exposed !== undefined)
     all?.problem(`${exposed} is sensitive, but a step's result is visible to everyone who can read the run`);
-  const work = { ...taskWorkOf(found, values.parameters), ...(runAs !== undefined && { runAs }) };
+  const work = {
+    ...taskWorkOf(found, values.parameters),
+    ...(runAs !== undefined && { runAs }),
+    ...(parallel && { parallel }),
+  };
   if (Object.keys(values.secrets).length > 0) keepSecret(work, values.secrets);
   return work;
 };

@@ -111,6 +111,7 @@ const faultsOf = (work: Work, review: Review): readonly Fault[] => {
     case 'restart':
     case 'reboot':
     case 'update':
+    case 'file':
       return [];
     default:
       return work satisfies never;

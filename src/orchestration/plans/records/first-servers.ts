@@ -3,6 +3,7 @@
  * as the description of a plan that they can read, whose only step is an approval. The run waits while one of those servers
  * leads.
  */
+import { needsCaller } from '../file-work.ts';
 import type { Plan, PlanRun, Step } from '../plan.ts';
 import { settingsUsedBy } from '../work.ts';
 
@@ -38,9 +39,18 @@ const stepName = 'newer_servers';
 const isUnknownToLaterServers = (work: Step['work']): boolean =>
   settingsUsedBy(work).length > 0 || (work.kind === 'apply' && work.environment !== undefined);
 
-/** Later servers unwrap a description that starts with `{`, and fail the run if they don't know its work. A leading space makes them wait, too. */
-const markOf = (steps: readonly Step[]): string =>
-  steps.some(({ work, check }) => [work, check?.work ?? work].some(isUnknownToLaterServers)) ? ' ' : '';
+const isUnknownBeforeStreams = ({ work }: Step): boolean => needsCaller(work) || 'parallel' in work;
+
+/**
+ * Later servers unwrap a description that starts with `{`, and fail the run if they don't know its work. A leading space makes them wait,
+ * too. Two spaces do the same for the servers that skip one.
+ */
+const markOf = (steps: readonly Step[]): string => {
+  if (steps.some(isUnknownBeforeStreams)) return '  ';
+  return steps.some(({ work, check }) => [work, check?.work ?? work].some(isUnknownToLaterServers))
+    ? ' '
+    : '';
+};
 
 /** `text`: the run as JSON. */
 export const enclosed = (

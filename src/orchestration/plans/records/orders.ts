@@ -64,6 +64,7 @@ const resultSchema = object({
   isResultOnNode: flag,
   catalogs: optional(list(catalogValues)),
   wasLost: flag,
+  keepsSent: flag,
 });
 
 /** Newer versions may add fields to a result, so unknown ones are ignored. */

@@ -1,6 +1,7 @@
 /** The JSON of work, as orders and the steps of plans have it. An unknown field is refused: it could be a restriction. */
 import {
   byKind,
+  byMember,
   checked,
   dictionary,
   flag,
@@ -12,6 +13,8 @@ import {
   text,
 } from '../../../protocol/schemas/index.ts';
 import type { Schema } from '../../../protocol/schemas/index.ts';
+import { aNodePath, isNodePath, lastNameOf } from '../file-work.ts';
+import type { FileWork } from '../file-work.ts';
 import {
   isClassName,
   isClassParameter,
@@ -27,7 +30,7 @@ import {
 } from '../names.ts';
 import { taskInputs } from '../work.ts';
 import type { CatalogSection, ClassSection, Work } from '../work.ts';
-import { data, exactData, fromOne } from './json.ts';
+import { data, exactData, fromOne, fromZero } from './json.ts';
 
 /** A dictionary whose names follow a rule. `problem` gets the first wrong name, in quotes. */
 const named = <T>(
@@ -82,6 +85,39 @@ const taskProgram = strictObject({
   files: list(moduleFile),
 });
 
+const caller = matching((one) => /^[\w+/=-]{1,200}$/.test(one), 'a caller key');
+const nodePath = matching(isNodePath, aNodePath);
+const entryName = matching((one) => /^(?!\.{1,2}$)[^/\0]+$/.test(one), 'a file name without directories');
+const fileContent = strictObject({ sum: digest, bytes: fromZero, mode: fromZero, isDirectory: flag });
+const programStreams = { caller, input: flag, raw: flag };
+const scriptStreams = strictObject({
+  ...programStreams,
+  line: flag,
+  upload: optional(strictObject({ name: entryName, destination: nodePath, content: fileContent })),
+  download: optional(argument),
+});
+
+const transferEnd = { parallel: flag, attached: optional(strictObject({ caller })), signed };
+const upload = strictObject({
+  kind: oneOf(['file']),
+  action: oneOf(['upload']),
+  source: matching(
+    (one) => !one.includes('\0') && !['', '.', '..'].includes(lastNameOf(one)),
+    'a path that ends with a name',
+  ),
+  destination: nodePath,
+  replace: flag,
+  content: optional(fileContent),
+  ...transferEnd,
+});
+const download = strictObject({
+  kind: oneOf(['file']),
+  action: oneOf(['download']),
+  source: nodePath,
+  destination: argument,
+  ...transferEnd,
+});
+
 /** Do not reorder the fields of a command, a script or a task: an operator signs them in this order. */
 export const work = byKind<Work>({
   apply: strictObject({ kind: oneOf(['apply']), sections: list(section, 1), environment, onlyCompile: flag }),
@@ -102,7 +138,15 @@ export const work = byKind<Work>({
     ifRequired: flag,
   }),
   update: strictObject({ kind: oneOf(['update']), signed: signedText }),
-  command: strictObject({ kind: oneOf(['command']), command: argument, runAs, envVars, signed }),
+  command: strictObject({
+    kind: oneOf(['command']),
+    command: argument,
+    runAs,
+    envVars,
+    parallel: flag,
+    attached: optional(strictObject(programStreams)),
+    signed,
+  }),
   script: strictObject({
     kind: oneOf(['script']),
     name: matching(isFileName, 'a file name without directories'),
@@ -111,6 +155,9 @@ export const work = byKind<Work>({
     runAs,
     envVars,
     sent,
+    label: optional(argument),
+    parallel: flag,
+    attached: optional(scriptStreams),
     signed,
   }),
   task: strictObject({
@@ -122,6 +169,8 @@ export const work = byKind<Work>({
     runAs,
     supportsNoop: flag,
     sent,
+    parallel: flag,
     signed,
   }),
+  file: byMember<FileWork>('action', (action) => (action === 'download' ? download : upload)),
 });

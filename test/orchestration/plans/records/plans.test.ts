@@ -124,6 +124,17 @@ describe('the record of a run', () => {
     expect(new TextDecoder().decode(writePlanRun(asking))).toContain('newer_servers');
   });
 
+  test.each([
+    { kind: 'command', command: 'id', parallel: true },
+    { kind: 'command', command: 'id', attached: { caller: 'key', input: true } },
+    { kind: 'file', action: 'download', source: '/etc/motd', destination: 'copies' },
+  ] as const)('with %j is not unwrapped by servers that skip one space', (work) => {
+    const steps = [{ ...ask, work, targets: ['web1'], after: [], when: [] }];
+    const newer = { ...run, plan: { ...run.plan, steps }, skip: [] };
+    expect(new TextDecoder().decode(writePlanRun(newer))).toContain('"description":"  {');
+    expect(readPlanRun(writePlanRun(newer))).toEqual({ ok: true, value: newer });
+  });
+
   test('with run_as is not unwrapped by servers that would fail it', () => {
     const work = { kind: 'command', command: 'id', runAs: 'app' } as const;
     const steps = [{ ...ask, work, targets: ['web1'], after: [], when: [] }];

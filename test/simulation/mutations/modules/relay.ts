@@ -56,7 +56,8 @@ export const relayMutations: readonly Mutation[] = [
     rule: 'An order runs at most once, also from a state directory that was copied just before the start.',
     file: 'relay/orders/claimed-orders.ts',
     find: 'if (directories.prevent(directory)) {',
-    replace: 'if (!directories.isBegun(directory) && this.#relay.runners.start(directory)) {',
+    replace:
+      'if (!directories.isBegun(directory) && this.#relay.runners.start(directory, () => undefined)) {',
     relays: true,
   },
   {
@@ -96,6 +97,22 @@ export const relayMutations: readonly Mutation[] = [
     replace: '',
     relays: true,
     likelySeed: 16,
+  },
+  {
+    name: 'parallel-orders-without-limit',
+    rule: 'A node runs no more parallel orders and transfers at once than its profile allows.',
+    file: 'relay/orders/order-intake.ts',
+    find: 'this.#parallel.size >= (settings?.parallelMax ?? defaultParallelMax)',
+    replace: 'this.#parallel.size > (settings?.parallelMax ?? defaultParallelMax)',
+    relays: true,
+  },
+  {
+    name: 'reboot-ignores-parallel-orders',
+    rule: 'A reboot waits for the transfers and commands that run beside the queue.',
+    file: 'relay/orders/order-intake.ts',
+    find: 'while (this.#parallel.size > 0 || isPuppetRunning()) {',
+    replace: 'while (isPuppetRunning()) {',
+    relays: true,
   },
   {
     name: 'promise-outlives-its-program',

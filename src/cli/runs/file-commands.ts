@@ -1,0 +1,104 @@
+/** The commands `file upload` and `file download`. */
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import { attachTransfer, signedProgram, uploadSource } from '../../orchestration/operations/index.ts';
+import type { Attached, OperationContext, Targets } from '../../orchestration/operations/index.ts';
+import type { FileWork, Work } from '../../orchestration/plans/index.ts';
+import { clientCommand, collect, nodesHelp } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { limitsOf, runWork, signerOf, withNodeOptions } from './order-commands.ts';
+import type { NodeOptions } from './order-commands.ts';
+
+interface FileOptions extends NodeOptions {
+  readonly nodes: readonly string[];
+  readonly noop?: true;
+  readonly key?: string;
+  readonly parallel?: true;
+  readonly replace?: true;
+  readonly modulepath?: string;
+}
+
+const transfer = async (
+  environment: CommandEnvironment,
+  plain: FileWork,
+  options: FileOptions,
+): Promise<void> => {
+  const { key, noop, parallel } = options;
+  const workFor = async (context: OperationContext, { nodes }: Targets): Promise<Work | Attached> => {
+    const signed = async (work: FileWork): Promise<Work> =>
+      key === undefined ? work : signedProgram(work, nodes, await signerOf(environment, { ...options, key }));
+    const asked = { ...plain, ...(parallel && { parallel }) };
+    if (noop === true) return signed(asked);
+    const { work, end } = await attachTransfer(context, asked, environment.workingDirectory);
+    return { work: await signed(work), end };
+  };
+  await runWork(environment, options.nodes, options, {
+    name: plain.action,
+    workFor,
+    limits: await limitsOf(options),
+    noop: noop === true,
+    output: 'end',
+  });
+};
+
+const upload = (
+  environment: CommandEnvironment,
+  path: string,
+  destination: string,
+  options: FileOptions,
+): Promise<void> => {
+  const { workingDirectory } = environment;
+  const { replace } = options;
+  const source = uploadSource(path, workingDirectory, workingDirectory, options);
+  if (source === undefined)
+    throw new UsageError(`there is no file ${path}: give a local path, or MODULE/FILE`);
+  return transfer(
+    environment,
+    { kind: 'file', action: 'upload', source, destination, ...(replace && { replace }) },
+    options,
+  );
+};
+
+const download = (
+  environment: CommandEnvironment,
+  source: string,
+  directory: string,
+  options: FileOptions,
+): Promise<void> => {
+  if (directory === '')
+    throw new UsageError('the directory must not be empty: use . for the working directory');
+  const destination = resolve(environment.workingDirectory, directory);
+  return transfer(environment, { kind: 'file', action: 'download', source, destination }, options);
+};
+
+const fileCommand = (group: Command, name: string): Command =>
+  withNodeOptions(clientCommand(group, name, 'work'), false)
+    .requiredOption('--nodes <node>', `${nodesHelp}; can be repeated`, collect)
+    .option('--parallel', "run beside the node's other orders instead of waiting for them")
+    .option('--key <file>', 'sign the order with your private key; relays identify NAME.key as NAME')
+    .option('--noop', 'only report what would be transferred')
+    .addHelpText('after', '\nThis command must keep running until all nodes are done.');
+
+export const addFileCommands = (program: Command, environment: CommandEnvironment): void => {
+  const file = program.command('file').description('copy files to and from nodes');
+  fileCommand(file, 'upload')
+    .description('copy a local file or directory to nodes; exit codes as for plan run')
+    .argument('<source>', 'a local path, or MODULE/FILE in the files of a Puppet module')
+    .argument(
+      '<destination>',
+      'an absolute path on the nodes; if it is a directory, the source goes inside it',
+    )
+    .option('--replace', 'replace a directory that has other contents, deleting them')
+    .option('--modulepath <dirs>', 'where to look for MODULE (default: as for task run)')
+    .action((source: string, destination: string, options: FileOptions) =>
+      upload(environment, source, destination, options),
+    );
+  fileCommand(file, 'download')
+    .description('copy a file or directory from nodes; exit codes as for plan run')
+    .argument('<source>', 'an absolute path on the nodes')
+    .argument('<directory>', 'a local directory, which gets a directory for each node')
+    .action((source: string, directory: string, options: FileOptions) =>
+      download(environment, source, directory, options),
+    );
+};

@@ -1,0 +1,107 @@
+/** Prepares work that needs this process to stay connected: the work for the order, and this machine's end of it. */
+import { basename, join, resolve } from 'node:path';
+import { aNodePath, isDownloadDirectory, isNodePath, lastNameOf } from '../../plans/index.ts';
+import type { CommandWork, FileContent, FileWork, ScriptWork, Step, Work } from '../../plans/index.ts';
+import { contentOf, isSameContent, skippedText, TransferError } from '../../transfer/index.ts';
+import { warn } from '../context.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import type { LocalEnd } from './local-end.ts';
+
+export interface Attached<Kind extends Work = Work> {
+  readonly work: Kind;
+  readonly end: LocalEnd;
+}
+
+const invalid = (message: string): OrchestrationError => new OrchestrationError('invalid_request', message);
+
+export const callerKeyOf = async ({ client, isDetached }: OperationContext): Promise<string> => {
+  if (isDetached === true)
+    throw invalid('files, input and raw output need this command to keep running: remove --no-wait');
+  const key = await client.callerKey?.();
+  if (key === undefined) throw invalid('files, input and raw output need a client that supports streams');
+  return key;
+};
+
+export const checkNodePath = (what: string, path: string): void => {
+  if (!isNodePath(path)) throw invalid(`the ${what} ${JSON.stringify(path)} must be ${aNodePath}`);
+};
+
+/** Reads all of it once, for its checksum. */
+export const localContent = async (context: OperationContext, path: string): Promise<FileContent> => {
+  if (basename(path) === '') throw invalid('the root directory cannot be uploaded');
+  let [first, count] = ['', 0];
+  const skipped = (text: string): void => {
+    first ||= text;
+    count += 1;
+  };
+  const content = await contentOf(path, { skipped }).catch((error: unknown) => {
+    throw error instanceof TransferError ? invalid(error.message) : error;
+  });
+  if (count > 0) warn(context, skippedText(first, count));
+  return content;
+};
+
+/** As in Bolt. No node name is special as a directory. */
+export const nodeDirectory = (directory: string, node: string): string =>
+  join(directory, encodeURIComponent(node).replace(/^\./, '%2E'));
+
+export const downloadName = (source: string): string => {
+  const name = lastNameOf(source);
+  if (['', '.', '..'].includes(name))
+    throw invalid(`the source ${JSON.stringify(source)} must end with a name`);
+  return name;
+};
+
+/** Local paths are resolved from `directory`. */
+export const attachTransfer = async (
+  context: OperationContext,
+  work: FileWork,
+  directory: string,
+): Promise<Attached<FileWork>> => {
+  const attached = { caller: await callerKeyOf(context) };
+  if (work.action === 'download') {
+    checkNodePath('source', work.source);
+    const directoryOf = (node: string): string => nodeDirectory(resolve(directory, work.destination), node);
+    return {
+      work: { ...work, attached },
+      end: { download: { name: downloadName(work.source), directoryOf } },
+    };
+  }
+  checkNodePath('destination', work.destination);
+  const path = resolve(directory, work.source);
+  const content = await localContent(context, path);
+  if (work.content !== undefined && !isSameContent(work.content, content))
+    throw invalid(`${work.source} has changed since the run started: start a new run`);
+  return { work: { ...work, content, attached }, end: { upload: { path, bytes: content.bytes } } };
+};
+
+export const attachProgram = async <Kind extends CommandWork | ScriptWork>(
+  context: OperationContext,
+  work: Kind,
+  end: Pick<LocalEnd, 'input' | 'output' | 'judge'>,
+): Promise<Attached<Kind>> => {
+  const attached = {
+    caller: await callerKeyOf(context),
+    ...(end.input !== undefined && { input: true }),
+    ...(end.output !== undefined && { raw: true }),
+  };
+  return { work: { ...work, attached }, end };
+};
+
+/** For a step of a plan file. A resumed run comes from the store, so its local paths are checked again. */
+export const attachStep = (context: OperationContext, { name, line, work }: Step): Promise<Attached> => {
+  const { directory } = context.source;
+  if (work.kind !== 'file' || line === 0)
+    throw invalid(
+      'work with files, input or raw output cannot be repeated from its run: enter the command again',
+    );
+  if (directory === undefined)
+    throw invalid(
+      `step ${name} needs the files of the machine that runs the plan: use futurestore plan run or plan resume in the plan's project`,
+    );
+  if (work.action === 'upload') return attachTransfer(context, work, directory);
+  if (!isDownloadDirectory(work.destination))
+    throw invalid(`step ${name} would download outside of downloads/`);
+  return attachTransfer(context, work, join(directory, 'downloads'));
+};

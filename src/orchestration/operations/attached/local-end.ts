@@ -1,0 +1,122 @@
+/** The caller's part of one attached order. The phases and their messages are described in `transfer/notes.ts`. */
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import {
+  expectNote,
+  fileProblem,
+  readNote,
+  receiveTree,
+  sendBytes,
+  sendNote,
+  sendTree,
+  Staging,
+} from '../../transfer/index.ts';
+import type { Channel, Verdict } from '../../transfer/index.ts';
+
+/** Awaited, so a slow writer slows the program down. */
+type Sink = (bytes: Uint8Array) => Promise<void> | void;
+
+export interface ProgramOutput {
+  readonly stdout: Sink;
+  readonly stderr: Sink;
+  readonly close?: () => void;
+}
+
+/** What this machine supplies to the orders of one step, and what it receives from them. */
+export interface LocalEnd {
+  readonly line?: string;
+  readonly upload?: { readonly path: string; readonly bytes: number };
+  /** Called for each order. */
+  readonly input?: () => AsyncIterable<Uint8Array>;
+  readonly output?: (node: string) => ProgramOutput;
+  readonly download?: { readonly name: string; readonly directoryOf: (node: string) => string };
+  readonly judge?: (exitCode: number | undefined) => Omit<Verdict, 'path'> | undefined;
+}
+
+export interface Exchange {
+  readonly node: string;
+  readonly channel: Channel;
+  /** Waits until this order may transfer files. */
+  readonly admitted: () => Promise<void>;
+  readonly progress: (bytes: number, totalBytes: number) => void;
+  /** For a failure beside the main flow. */
+  readonly fail: (error: unknown) => void;
+}
+
+/** A node does not decide who else may change files on this machine. */
+const downloadModeMask = 0o755;
+
+const sendInput = async (
+  input: AsyncIterable<Uint8Array>,
+  channel: Channel,
+  isOver: () => boolean,
+): Promise<void> => {
+  for await (const bytes of input) {
+    if (isOver()) return;
+    await sendBytes(channel, 'data', bytes);
+  }
+  if (!isOver()) await sendNote(channel, { kind: 'input_end' });
+};
+
+/** Returns the path. Its last name comes from the request, never from the node. */
+const receiveDownload = async (
+  { name, directoryOf }: NonNullable<LocalEnd['download']>,
+  totalBytes: number,
+  { node, channel, admitted, progress }: Exchange,
+): Promise<string> => {
+  const directory = directoryOf(node);
+  const path = join(directory, name);
+  let staging: Staging | undefined;
+  progress(0, totalBytes);
+  await admitted();
+  try {
+    mkdirSync(directory, { recursive: true });
+    staging = new Staging(directory);
+    staging.checkSpace(totalBytes, `${path} on the caller's machine`);
+    await sendNote(channel, { kind: 'ready' });
+    await receiveTree(channel, staging.path, {
+      modeMask: downloadModeMask,
+      progress: (bytes) => progress(bytes, Math.max(bytes, totalBytes)),
+    });
+    await staging.commit(name, true);
+    return path;
+  } catch (error) {
+    throw fileProblem(`cannot write ${path} on the caller's machine`, error);
+  } finally {
+    staging?.remove();
+  }
+};
+
+/** Resolves when this end has sent all that it has to. The stream must stay open until the order has a result. */
+export const exchange = async (end: LocalEnd, order: Exchange): Promise<void> => {
+  const { line, upload, input, download, judge } = end;
+  const { node, channel, admitted, progress, fail } = order;
+  if (line !== undefined) await sendNote(channel, { kind: 'line', line });
+  if (upload !== undefined && (await expectNote(channel, 'ready')).isUnchanged === undefined) {
+    await admitted();
+    await sendTree(channel, upload.path, { progress: (bytes) => progress(bytes, upload.bytes) });
+  }
+  let hasExited = false;
+  if (input !== undefined) sendInput(input(), channel, () => hasExited).catch(fail);
+  if (end.output === undefined && download === undefined) return;
+  const output = end.output?.(node);
+  let path: string | undefined;
+  try {
+    for (;;) {
+      const message = await channel.receive();
+      if (message.type !== 'note' && output !== undefined) {
+        for (const part of message.parts) await output[message.type === 'data' ? 'stdout' : 'stderr'](part);
+        continue;
+      }
+      const note = readNote(message, 'exit', ...(download && path === undefined ? (['size'] as const) : []));
+      if (note.kind === 'size') path = download && (await receiveDownload(download, note.bytes, order));
+      else {
+        hasExited = true;
+        const verdict = { ...judge?.(note.exitCode), ...(path !== undefined && { path }) };
+        return await sendNote(channel, { kind: 'verdict', ...verdict });
+      }
+    }
+  } finally {
+    output?.close?.();
+  }
+};

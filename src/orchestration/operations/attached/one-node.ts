@@ -1,0 +1,145 @@
+/** Attached work on one node, from its start to its result: a shell line with its files, or a download. */
+import { randomBytes } from 'node:crypto';
+import { basename, resolve } from 'node:path';
+import { FuturestoreError } from '../../../protocol/index.ts';
+import { isSegment } from '../../../protocol/scopes/index.ts';
+import { nodeRecordKey, nodesIn } from '../../plans/index.ts';
+import type { Attachment, ProgramWork, ScriptWork, WorkLimits } from '../../plans/index.ts';
+import { checksumOf } from '../../work/index.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { cancelRun } from '../runs/cancel.ts';
+import type { RunAddress } from '../runs/followed-run.ts';
+import { startWork } from '../runs/start.ts';
+import { signedProgram } from '../work/signed-work.ts';
+import type { Signer } from '../work/signed-work.ts';
+import { callerKeyOf, checkNodePath, downloadName, localContent } from './attached-work.ts';
+import type { Attached } from './attached-work.ts';
+import type { LocalEnd, ProgramOutput } from './local-end.ts';
+import type { Ending } from './served-run.ts';
+
+export interface NodeRequest {
+  /** The exact name. */
+  readonly node: string;
+  /** The run's name in the history. */
+  readonly name?: string;
+  readonly parallel?: boolean;
+  readonly limits?: WorkLimits;
+  readonly signer?: Signer;
+  /** Cancels the run. */
+  readonly signal?: AbortSignal;
+}
+
+/** `exitCode` is absent unless a program has run to its end. */
+export interface NodeOutcome extends RunAddress, Ending {}
+
+const cancelled = (): FuturestoreError => new FuturestoreError('CANCELLED', 'the order was cancelled');
+
+/** Resolves as soon as the store has the order's result. Reads only this node's record. */
+export const runOnNode = async (
+  context: OperationContext,
+  { work: plain, end }: Attached<ProgramWork>,
+  { node, name = plain.kind, parallel = false, limits = {}, signer, signal }: NodeRequest,
+): Promise<NodeOutcome> => {
+  const { client, timeoutMs } = context;
+  const record = isSegment(node) ? await client.get(nodeRecordKey(node), { timeoutMs }) : undefined;
+  const unsigned = { ...plain, ...(parallel && { parallel }) };
+  const work = signer === undefined ? unsigned : await signedProgram(unsigned, [node], signer);
+  if (signal?.aborted === true) throw cancelled();
+  const targets = { nodes: [node], known: nodesIn(record === undefined ? [] : [record]) };
+  const { plan, run, served } = await startWork(context, targets, { name, work, limits, end });
+  if (served === undefined) throw new OrchestrationError('invalid_request', 'the work is not attached');
+  const stop = (): void => void served.stop();
+  signal?.addEventListener('abort', stop);
+  try {
+    signal?.throwIfAborted();
+    const { outcome, cause, exitCode } = await served.firstEnding;
+    return {
+      plan,
+      run,
+      outcome,
+      ...(cause !== undefined && { cause }),
+      ...(exitCode !== undefined && { exitCode }),
+    };
+  } catch (error) {
+    if (!signal?.aborted) throw error;
+    await cancelRun(context, { plan, run });
+    throw cancelled();
+  } finally {
+    signal?.removeEventListener('abort', stop);
+    await served.stop();
+  }
+};
+
+export interface ShellRequest extends NodeRequest, Omit<ProgramOutput, 'close'> {
+  /** What it does. It is the run's title, and everyone who may read the run sees it. */
+  readonly label: string;
+  /** For /bin/sh. It travels only in the encrypted stream, so it may hold secrets. */
+  readonly line: string;
+  /** Placed as by an upload before the line runs, and owned by `runAs`. */
+  readonly files?: { readonly source: string; readonly destination: string };
+  /** It may stay open after the program has exited. */
+  readonly stdin?: AsyncIterable<Uint8Array>;
+  readonly judge?: LocalEnd['judge'];
+  readonly runAs?: string;
+}
+
+/** A script whose text the caller sends. The salt keeps its checksum from revealing a secret in the line. */
+const shellWork = (
+  { label, line: plain, runAs }: Pick<ShellRequest, 'label' | 'line' | 'runAs'>,
+  attached: Attachment,
+): { readonly work: ScriptWork; readonly line: string } => {
+  if (plain.includes('\0'))
+    throw new OrchestrationError('invalid_request', 'the shell line has a NUL character');
+  const line = `# ${randomBytes(16).toString('hex')}\n${plain}`;
+  const sum = checksumOf(Buffer.from(line));
+  const script = { kind: 'script', name: 'shell', arguments: [], sum, label } as const;
+  return {
+    work: { ...script, ...(runAs !== undefined && { runAs }), attached: { ...attached, line: true } },
+    line,
+  };
+};
+
+/** The node must accept `script`. Nothing of the line, its input or its output is stored. */
+export const runShell = async (context: OperationContext, request: ShellRequest): Promise<NodeOutcome> => {
+  const { files, stdin, stdout, stderr, judge } = request;
+  if (files !== undefined) checkNodePath('destination', files.destination);
+  const path = resolve(files?.source ?? '');
+  const upload = files && {
+    name: basename(path),
+    destination: files.destination,
+    content: await localContent(context, path),
+  };
+  const { work, line } = shellWork(request, {
+    caller: await callerKeyOf(context),
+    raw: true,
+    ...(stdin && { input: true }),
+    ...(upload && { upload }),
+  });
+  const end: LocalEnd = {
+    line,
+    output: () => ({ stdout, stderr }),
+    ...(stdin && { input: () => stdin }),
+    ...(upload && { upload: { path, bytes: upload.content.bytes } }),
+    ...(judge && { judge }),
+  };
+  return runOnNode(context, { work, end }, request);
+};
+
+export interface DownloadRequest extends NodeRequest, Pick<ShellRequest, 'label' | 'runAs'> {
+  /** A relative path starts at the user's home directory. */
+  readonly source: string;
+  readonly directory: string;
+}
+
+/** Saves the source under its own name in `directory`. Like `runShell`, it needs `script` and not `file`. */
+export const downloadFrom = async (
+  context: OperationContext,
+  request: DownloadRequest,
+): Promise<NodeOutcome> => {
+  const { source, directory } = request;
+  const download = { name: downloadName(source), directoryOf: () => resolve(directory) };
+  const attached = { caller: await callerKeyOf(context), download: source };
+  const { work, line } = shellWork({ ...request, line: '' }, attached);
+  return runOnNode(context, { work, end: { line, download } }, request);
+};

@@ -1,0 +1,224 @@
+/** Serves the attached orders of a run that this process has started, until the run finishes. */
+import { FuturestoreError, resolveTo } from '../../../protocol/index.ts';
+import type { Future } from '../../../protocol/index.ts';
+import { orderPartOf } from '../../../protocol/keys/index.ts';
+import {
+  attachStream,
+  orderResultKey,
+  ordersOfRunPattern,
+  planResultKey,
+  readOrderResult,
+  readPlanResult,
+  recordContentType,
+  writeOrderResult,
+} from '../../plans/index.ts';
+import type { OrderResult, Step } from '../../plans/index.ts';
+import { Channel, disconnectedMsMax, StreamEnded } from '../../transfer/index.ts';
+import type { OperationContext, StoreClient } from '../context.ts';
+import type { RunAddress } from '../runs/followed-run.ts';
+import { exchange } from './local-end.ts';
+import type { LocalEnd } from './local-end.ts';
+
+/** More would only share the same connection, and each holds a window of memory. */
+const transfersAtOnce = 8;
+
+export interface TransferProgress {
+  readonly step: string;
+  /** Of all its nodes together. A download's total grows as its nodes start. */
+  readonly bytes: number;
+  readonly totalBytes: number;
+}
+
+export type Ending = Pick<OrderResult, 'outcome' | 'cause' | 'exitCode'>;
+
+interface ServedStep {
+  readonly end: LocalEnd;
+  readonly targets: ReadonlySet<string>;
+  /** By node. */
+  readonly progress: Map<string, Omit<TransferProgress, 'step'>>;
+  open: number;
+}
+
+const endingOf = ({ value, rejection }: Future): Ending => {
+  const read = value && readOrderResult(value);
+  return read?.ok === true
+    ? read.value
+    : { outcome: 'lost', cause: rejection?.message ?? 'its result is unreadable' };
+};
+
+const whenAborted = (signal: AbortSignal): Promise<void> =>
+  new Promise((resolve) => {
+    if (signal.aborted) resolve();
+    signal.addEventListener('abort', () => resolve(), { once: true });
+  });
+
+type Stream = Awaited<ReturnType<NonNullable<StoreClient['openStream']>>>;
+
+const channelOver = (stream: Stream, signal: AbortSignal): Channel => {
+  const chunks = stream[Symbol.asyncIterator]();
+  let isFinished = false;
+  stream.finished.then(
+    () => (isFinished = true),
+    () => undefined,
+  );
+  return new Channel({
+    read: async () => {
+      const next = await chunks.next();
+      return next.done === true ? undefined : next.value.bytes;
+    },
+    write: async (bytes) => {
+      signal.throwIfAborted();
+      // The stream would discard the rest of a file silently.
+      if (isFinished) throw new StreamEnded('the node has closed the stream');
+      await stream.write(bytes);
+    },
+  });
+};
+
+export class ServedRun {
+  /** Resolves when the run has finished or `stop` was called, and nothing is open any more. Never rejects. */
+  readonly done: Promise<void>;
+  /** For a run with one order: how it ended. Rejects if the run cannot be followed. */
+  readonly firstEnding: Promise<Ending>;
+  readonly #context: OperationContext;
+  readonly #steps = new Map<string, ServedStep>();
+  readonly #stopping = new AbortController();
+  /** The orders that have been served, by key. */
+  readonly #orders = new Map<string, { readonly over: AbortController; readonly served: Promise<void> }>();
+  readonly #waiting: (() => void)[] = [];
+  #freePlaces = transfersAtOnce;
+
+  /** `ends`: by the name of the step. `steps`: with the targets that get an order. */
+  constructor(
+    context: OperationContext,
+    address: RunAddress,
+    steps: readonly Step[],
+    ends: ReadonlyMap<string, LocalEnd>,
+  ) {
+    this.#context = context;
+    for (const { name, targets } of steps) {
+      const end = ends.get(name);
+      if (end !== undefined)
+        this.#steps.set(name, { end, targets: new Set(targets), progress: new Map(), open: 0 });
+    }
+    let following = Promise.resolve();
+    this.firstEnding = new Promise((resolve, reject) => {
+      following = this.#follow(address, resolve).catch(reject);
+    });
+    this.firstEnding.catch(() => undefined);
+    this.done = following.then(async () => {
+      for (const { over } of this.#orders.values()) over.abort();
+      await Promise.all([...this.#orders.values()].map(({ served }) => served));
+    });
+  }
+
+  /** Of the steps that are transferring files now. */
+  get progress(): readonly TransferProgress[] {
+    return [...this.#steps].flatMap(([step, { end, targets, progress, open }]) => {
+      if (open === 0 || (end.upload ?? end.download) === undefined) return [];
+      let bytes = 0;
+      let totalBytes = (targets.size - progress.size) * (end.upload?.bytes ?? 0);
+      for (const one of progress.values()) {
+        bytes += one.bytes;
+        totalBytes += one.totalBytes;
+      }
+      return { step, bytes, totalBytes };
+    });
+  }
+
+  /** Does not cancel the run: its attached orders fail when they miss their caller. */
+  stop(): Promise<void> {
+    this.#stopping.abort();
+    return this.done;
+  }
+
+  async #follow({ plan, run }: RunAddress, ended: (ending: Ending) => void): Promise<void> {
+    const patterns = [ordersOfRunPattern(run), planResultKey(plan, run)];
+    const { signal } = this.#stopping;
+    let [isCurrent, ofRun]: [boolean, Ending | undefined] = [false, undefined];
+    for await (const event of this.#context.client.subscribe(patterns, { from: 'present', signal })) {
+      if (event.kind === 'reset' || event.kind === 'caught_up') isCurrent = event.kind === 'caught_up';
+      const future = event.kind === 'future' ? event.future : undefined;
+      const part = future && orderPartOf(future.key);
+      if (future !== undefined && part?.kind === 'order_result') {
+        if (future.state === 'pending') this.#start(part.order, part.node, part.name);
+        else {
+          this.#orders.get(part.order)?.over.abort();
+          ended(endingOf(future));
+        }
+      } else if (future?.key === patterns[1] && future?.state !== 'pending') {
+        const read = readPlanResult(future?.value ?? new Uint8Array());
+        const { outcome = 'failed', cause = 'the run has finished' } = read.ok ? read.value : {};
+        ofRun = { outcome: outcome === 'ok' ? 'lost' : outcome, cause };
+      }
+      if (isCurrent && ofRun !== undefined) return ended(ofRun);
+    }
+  }
+
+  /** Anyone who may give orders can add one to this run, but only the step's own targets are served. */
+  #start(order: string, node: string, name: string): void {
+    const step = this.#steps.get(name.replace(/\.\d+$/, ''));
+    if (step?.targets.has(node) !== true || this.#orders.has(order)) return;
+    const over = new AbortController();
+    this.#orders.set(order, { over, served: this.#serve(order, node, step, over) });
+  }
+
+  async #serve(order: string, node: string, step: ServedStep, over: AbortController): Promise<void> {
+    const { signal } = over;
+    let failing: Promise<void> | undefined;
+    const fail = (reason: unknown): void => {
+      if (!signal.aborted && !(reason instanceof StreamEnded))
+        failing ??= this.#failOrder(order, reason).finally(() => over.abort());
+    };
+    let place: Promise<void> | undefined;
+    let stream: Stream | undefined;
+    step.open += 1;
+    try {
+      const request = { order, kind: attachStream, isPrivate: true, timeoutMs: disconnectedMsMax, signal };
+      stream = await this.#context.client.openStream?.(request);
+      if (stream === undefined) throw new FuturestoreError('INVALID_ARGUMENT', 'this client has no streams');
+      stream.finished.catch(fail);
+      await exchange(step.end, {
+        node,
+        channel: channelOver(stream, signal),
+        admitted: async () => {
+          await Promise.race([(place ??= this.#takePlace()), whenAborted(signal)]);
+          signal.throwIfAborted();
+        },
+        progress: (bytes, totalBytes) => step.progress.set(node, { bytes, totalBytes }),
+        fail,
+      });
+    } catch (error) {
+      fail(error);
+    }
+    await whenAborted(signal);
+    stream?.close();
+    void place?.then(() => this.#leavePlace());
+    const totalBytes = step.progress.get(node)?.totalBytes ?? step.end.upload?.bytes ?? 0;
+    step.progress.set(node, { bytes: totalBytes, totalBytes });
+    step.open -= 1;
+    await failing;
+  }
+
+  /** The first result decides, so the node's own one stands if it was there before. The node then stops the work. */
+  async #failOrder(order: string, error: unknown): Promise<void> {
+    const { client, timeoutMs } = this.#context;
+    const cause = error instanceof Error ? error.message : String(error);
+    const value = writeOrderResult({ outcome: 'failed', cause, runs: [] });
+    const operation = resolveTo(orderResultKey(order), value, { contentType: recordContentType });
+    // If this write fails, the node fails the order when it misses its caller.
+    await client.batch([operation], { timeoutMs }).catch(() => undefined);
+  }
+
+  #takePlace(): Promise<void> {
+    if (this.#freePlaces === 0) return new Promise((resolve) => this.#waiting.push(resolve));
+    this.#freePlaces -= 1;
+    return Promise.resolve();
+  }
+
+  #leavePlace(): void {
+    const next = this.#waiting.shift();
+    if (next === undefined) this.#freePlaces += 1;
+    else next();
+  }
+}

@@ -1,0 +1,46 @@
+/** The steps `upload` and `download`, with Bolt's keywords. */
+import { aNodePath, isDownloadDirectory, isNodePath, lastNameOf } from '../file-work.ts';
+import type { FileWork } from '../file-work.ts';
+import type { Part } from './parts.ts';
+import { shown } from './problems.ts';
+
+/** Only a program that stays connected during the run has them. */
+export interface LocalFiles {
+  /** The source of an upload, as the work names it. A string is a problem. */
+  readonly sourceOf: (path: string) => { readonly source: string } | string;
+}
+
+const noCaller =
+  'needs a machine that stays connected during the run, which a schedule or a published plan does not have: use futurestore plan run, or manage the file in a class';
+
+export const fileWork = (
+  action: FileWork['action'],
+  step: Part,
+  files: LocalFiles | undefined,
+  { parallel }: Pick<FileWork, 'parallel'>,
+): FileWork | undefined => {
+  const common = { kind: 'file', ...(parallel && { parallel }) } as const;
+  const part = step.field(action);
+  const source = part?.text();
+  const target = step.field('destination');
+  const destination = target?.text();
+  if (target === undefined)
+    step.problem(`has no destination: add one, such as destination: ${examples[action]}`);
+  if (files === undefined) return part?.problem(noCaller);
+  if (source === undefined || destination === undefined) return undefined;
+  if (action === 'download') {
+    if (!isNodePath(source) || lastNameOf(source) === '')
+      return part?.problem(`${shown(source)} must be ${aNodePath}, and not / itself`);
+    if (isDownloadDirectory(destination)) return { ...common, action, source, destination };
+    return target?.problem(
+      `${shown(destination)} must be a relative path without . or ..: it is created in the directory downloads`,
+    );
+  }
+  const found = files.sourceOf(source);
+  if (typeof found === 'string') return part?.problem(found);
+  if (!isNodePath(destination)) return target?.problem(`${shown(destination)} must be ${aNodePath}`);
+  const replace = step.field('replace')?.flag() === true;
+  return { ...common, action, ...found, destination, ...(replace && { replace }) };
+};
+
+const examples = { upload: '/etc/motd', download: 'logs' } as const;

@@ -1,0 +1,78 @@
+/** Messages over the byte stream of an attached order. A frame is its type (1 byte), the length of its payload (4), and the payload. */
+import { TransferError } from './errors.ts';
+
+/** Either end gives up after this long without a connection to the other. */
+export const disconnectedMsMax = 90_000;
+
+export interface ByteStream {
+  /** Undefined at the end. */
+  read(): Promise<Uint8Array | undefined>;
+  /** Called again only when it has resolved. It may keep `bytes`. */
+  write(bytes: Uint8Array): Promise<void>;
+}
+
+const messageTypes = ['note', 'data', 'stderr'] as const;
+export type MessageType = (typeof messageTypes)[number];
+
+export interface Message {
+  readonly type: MessageType;
+  /** The payload as it has arrived. Joining it would copy every byte. */
+  readonly parts: readonly Uint8Array[];
+  readonly length: number;
+}
+
+const headerBytes = 5;
+export const payloadBytesMax = 256 * 1024 - headerBytes;
+/** More parts of one payload are joined, because each costs memory of its own. */
+const partsMax = 64;
+
+/** A frame with room for its payload, which the caller fills. */
+export const newFrame = (length: number): { readonly frame: Buffer; readonly payload: Buffer } => {
+  const frame = Buffer.allocUnsafe(headerBytes + length);
+  return { frame, payload: frame.subarray(headerBytes) };
+};
+
+/** The other end has finished early. It reports why in the order's result. */
+export class StreamEnded extends TransferError {}
+
+export class Channel {
+  readonly #stream: ByteStream;
+  #unread: Uint8Array = new Uint8Array();
+  #written: Promise<void> = Promise.resolve();
+
+  constructor(stream: ByteStream) {
+    this.#stream = stream;
+  }
+
+  /** `frame`: from `newFrame`, or a prefix of it. Several senders may call this at once. */
+  send(type: MessageType, frame: Buffer): Promise<void> {
+    frame.writeUInt8(messageTypes.indexOf(type), 0);
+    frame.writeUInt32BE(frame.length - headerBytes, 1);
+    return (this.#written = this.#written.then(() => this.#stream.write(frame)));
+  }
+
+  async receive(): Promise<Message> {
+    const header = Buffer.concat(await this.#take(headerBytes));
+    const type = messageTypes[header.readUInt8(0)];
+    const length = header.readUInt32BE(1);
+    if (type === undefined || length > payloadBytesMax)
+      throw new TransferError('the other end sent an invalid frame');
+    return { type, length, parts: await this.#take(length) };
+  }
+
+  async #take(length: number): Promise<readonly Uint8Array[]> {
+    let parts: Uint8Array[] = [];
+    for (let left = length; left > 0;) {
+      if (this.#unread.length === 0) {
+        const next = await this.#stream.read();
+        if (next === undefined) throw new StreamEnded('the other end closed the stream early');
+        this.#unread = next;
+      }
+      const part = this.#unread.subarray(0, left);
+      this.#unread = this.#unread.subarray(part.length);
+      left -= part.length;
+      if (parts.push(part) > partsMax) parts = [Buffer.concat(parts)];
+    }
+    return parts;
+  }
+}

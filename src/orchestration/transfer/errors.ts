@@ -1,0 +1,14 @@
+/** Why a transfer failed. The message becomes the cause of the order. */
+import { getSystemErrorMap } from 'node:util';
+
+export class TransferError extends Error {}
+
+export const codeOf = (error: unknown): unknown =>
+  error instanceof Error && 'code' in error ? error.code : undefined;
+
+/** Node's own message names staging paths, which mean nothing to the user. `action`: 'cannot write /etc/motd'. */
+export const fileProblem = (action: string, error: unknown): unknown => {
+  const errno = error instanceof Error && 'errno' in error ? Number(error.errno) : NaN;
+  const [code, text] = getSystemErrorMap().get(errno) ?? [];
+  return code === undefined ? error : new TransferError(`${action}: ${text} (${code})`);
+};

@@ -1,0 +1,168 @@
+/**
+ * Reads a file or a directory, to send it or to compute its checksum. Links are followed, as in Bolt, so a tree has only regular
+ * files and directories. Reads are synchronous, which costs far less than the thread pool; the event loop runs between them.
+ */
+import { closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
+import type { Stats } from 'node:fs';
+import { setImmediate } from 'node:timers/promises';
+import type { FileContent } from '../plans/index.ts';
+import { newFrame, payloadBytesMax } from './channel.ts';
+import type { Channel } from './channel.ts';
+import { codeOf, fileProblem, TransferError } from './errors.ts';
+import { sendNote } from './notes.ts';
+import type { Entry } from './notes.ts';
+import { TreeLimits, TreeSum } from './tree-sum.ts';
+
+export interface ReadOptions {
+  /** Why this open file must not be read. It is asked after the open, so that no link can be swapped in between. */
+  readonly refusal?: (descriptor: number) => string | undefined;
+  /** Gets each entry that is omitted, with the reason: '/run/x.sock is not a regular file'. */
+  readonly skipped?: (text: string) => void;
+  readonly signal?: AbortSignal;
+}
+
+export const skippedText = (first: string, count: number): string =>
+  count === 1 ? `skipped 1 entry: ${first}` : `skipped ${count} entries, such as this one: ${first}`;
+
+interface Opened {
+  readonly entry: Entry;
+  readonly descriptor: number;
+  readonly stats: Stats;
+  /** For messages. */
+  readonly name: string;
+}
+
+export const pathIn = (root: string, path: string): Buffer =>
+  Buffer.concat([Buffer.from(root), Buffer.from(path === '' ? '' : `/${path}`, 'latin1')]);
+
+const isTransferable = (stats: Stats): boolean => stats.isFile() || stats.isDirectory();
+const notRegular = 'is not a regular file or a directory';
+
+/** A string says why it is omitted. */
+const open = (location: Buffer, isRoot: boolean): number | string => {
+  try {
+    // Opening a device can have effects, and opening a FIFO can block.
+    if (!isTransferable(statSync(location))) return notRegular;
+    return openSync(location, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
+  } catch (error) {
+    const isGone = ['ENOENT', 'ELOOP', 'ENOTDIR'].includes(String(codeOf(error)));
+    if (isGone && !isRoot) return 'is a broken link, or was deleted';
+    throw fileProblem(`cannot read ${location.toString()}`, error);
+  }
+};
+
+/** Each directory comes before its entries, which are sorted. A descriptor is valid until the next entry is requested. */
+function* walk(root: string, { refusal, skipped, signal }: ReadOptions): Generator<Opened> {
+  const limits = new TreeLimits();
+  const left = [{ path: '', ancestors: [] as readonly string[] }];
+  for (let next = left.pop(); next !== undefined; next = left.pop()) {
+    signal?.throwIfAborted();
+    const { path, ancestors } = next;
+    const location = pathIn(root, path);
+    const name = location.toString();
+    const omit = (reason: string): void => {
+      if (path === '') throw new TransferError(`${name} ${reason}`);
+      skipped?.(`${name} ${reason}`);
+    };
+    limits.count(path);
+    const descriptor = open(location, path === '');
+    if (typeof descriptor === 'string') {
+      omit(descriptor);
+      continue;
+    }
+    try {
+      const stats = fstatSync(descriptor);
+      const identity = `${stats.dev}:${stats.ino}`;
+      const loop = ancestors.includes(identity) ? 'is a link to a directory that contains it' : undefined;
+      const reason = isTransferable(stats) ? (refusal?.(descriptor) ?? loop) : notRegular;
+      if (reason !== undefined) omit(reason);
+      else if (stats.isFile()) yield { entry: { path, mode: stats.mode & 0o777 }, descriptor, stats, name };
+      else {
+        // The owner must be able to fill and to remove a directory.
+        const mode = (stats.mode & 0o777) | 0o700;
+        yield { entry: { path, mode, isDirectory: true }, descriptor, stats, name };
+        const inner = [...ancestors, identity];
+        for (const child of readdirSync(location, 'latin1').toSorted().toReversed())
+          left.push({ path: path === '' ? child : `${path}/${child}`, ancestors: inner });
+      }
+    } catch (error) {
+      throw fileProblem(`cannot read ${name}`, error);
+    } finally {
+      closeSync(descriptor);
+    }
+  }
+}
+
+/**
+ * Yields the length of each part after it has read the part into `next(length)`. A file that grows, such as a log, is read up to the size that it
+ * had when it was opened. Files of /proc have no size, and are read to their end.
+ */
+function* parts({ descriptor, stats, name }: Opened, next: (length: number) => Buffer): Generator<number> {
+  if (!stats.isFile()) return;
+  try {
+    for (let left = stats.size === 0 ? Infinity : stats.size; left > 0;) {
+      const length = readSync(descriptor, next(Math.min(left, stats.size === 0 ? 4096 : payloadBytesMax)));
+      if (length === 0) break;
+      left -= length;
+      yield length;
+    }
+  } catch (error) {
+    throw fileProblem(`cannot read ${name}`, error);
+  }
+  const { size, mtimeMs } = fstatSync(descriptor);
+  if (stats.size > 0 && size <= stats.size && mtimeMs !== stats.mtimeMs)
+    throw new TransferError(`${name} changed while it was being read: try again`);
+}
+
+/** Lets timers and sockets run about once in this many steps. */
+const stepsPerPause = 64;
+
+/** The bytes of all files, without reading them. */
+export const sizeOf = async (root: string, options: ReadOptions = {}): Promise<number> => {
+  let [bytes, steps] = [0, 0];
+  for (const { stats } of walk(root, options)) {
+    if (stats.isFile()) bytes += stats.size;
+    if ((steps += 1) % stepsPerPause === 0) await setImmediate();
+  }
+  return bytes;
+};
+
+export const contentOf = async (root: string, options: ReadOptions = {}): Promise<FileContent> => {
+  const sum = new TreeSum();
+  const buffer = Buffer.allocUnsafe(payloadBytesMax);
+  let steps = 0;
+  for (const opened of walk(root, options)) {
+    sum.entry(opened.entry);
+    for (const length of parts(opened, (most) => buffer.subarray(0, most))) {
+      sum.data(buffer.subarray(0, length));
+      if ((steps += 1) % stepsPerPause === 0) await setImmediate(undefined, { signal: options.signal });
+    }
+  }
+  return sum.end();
+};
+
+interface SendOptions extends ReadOptions {
+  /** For a receiver that does not know the checksum from the order. */
+  readonly withSum?: boolean;
+  readonly progress?: (bytes: number) => void;
+}
+
+/** Returns the number of bytes in the files. */
+export const sendTree = async (channel: Channel, root: string, options: SendOptions): Promise<number> => {
+  const sum = options.withSum === true ? new TreeSum() : undefined;
+  let bytes = 0;
+  let last = newFrame(0);
+  for (const opened of walk(root, options)) {
+    sum?.entry(opened.entry);
+    await sendNote(channel, { kind: 'entry', ...opened.entry });
+    for (const length of parts(opened, (most) => (last = newFrame(most)).payload)) {
+      const { frame, payload } = last;
+      sum?.data(payload.subarray(0, length));
+      await channel.send('data', frame.subarray(0, frame.length - payload.length + length));
+      bytes += length;
+      options.progress?.(bytes);
+    }
+  }
+  await sendNote(channel, { kind: 'tree_end', ...(sum !== undefined && { sum: sum.end().sum }) });
+  return bytes;
+};

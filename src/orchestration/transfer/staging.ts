@@ -1,0 +1,85 @@
+/** A private directory beside a destination. Files are written there, and moved to the destination only when they are complete. */
+import { randomBytes } from 'node:crypto';
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  statfsSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import process from 'node:process';
+import { amountOfBytes } from '../../lib/text/index.ts';
+import { TransferError } from './errors.ts';
+import { flush } from './write-tree.ts';
+
+export class Staging {
+  readonly name = `.futurestore-${randomBytes(8).toString('hex')}`;
+  readonly #parent: string;
+  readonly #descriptor: number;
+  /** On Linux, by its descriptor: the owner of the parent could replace the name with a link. */
+  readonly #inside: string;
+
+  constructor(parent: string) {
+    const path = join(parent, this.name);
+    mkdirSync(path, 0o700);
+    this.#parent = parent;
+    this.#descriptor = openSync(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+    this.#inside = process.platform === 'linux' ? `/proc/self/fd/${this.#descriptor}` : path;
+  }
+
+  /** For a privileged writer. Throws if another user has put a directory in its place. */
+  checkOwner(): void {
+    const { uid, mode } = fstatSync(this.#descriptor);
+    if (uid !== process.geteuid?.() || (mode & 0o022) !== 0)
+      throw new TransferError('other users could change the temporary files in the destination directory');
+  }
+
+  /** Refuses a transfer that would only fill the disk. `what` names the destination. */
+  checkSpace(bytes: number, what: string): void {
+    const { blocks, bavail, bsize } = statfsSync(this.#inside);
+    // Some file systems report no size at all.
+    if (blocks > 0 && bavail * bsize < bytes)
+      throw new TransferError(
+        `not enough space for ${what}: it needs ${amountOfBytes(bytes)}, and ${amountOfBytes(bavail * bsize)} are free`,
+      );
+  }
+
+  /** Where to write the new file or directory. */
+  get path(): string {
+    return join(this.#inside, 'new');
+  }
+
+  /** A file replaces a file in one step. A directory cannot, so with `replaces` the old entry is moved away first. */
+  async commit(name: string, replaces: boolean): Promise<void> {
+    const target = join(this.#parent, name);
+    const old = join(this.#inside, 'old');
+    const present = replaces ? lstatSync(target, { throwIfNoEntry: false }) : undefined;
+    const isSwapped = present !== undefined && (present.isDirectory() || lstatSync(this.path).isDirectory());
+    if (isSwapped) renameSync(target, old);
+    try {
+      renameSync(this.path, target);
+    } catch (error) {
+      if (isSwapped) renameSync(old, target);
+      throw error;
+    }
+    const parent = openSync(this.#parent, 'r');
+    await flush(parent).finally(() => closeSync(parent));
+  }
+
+  remove(): void {
+    try {
+      for (const name of ['new', 'old']) rmSync(join(this.#inside, name), { recursive: true, force: true });
+      rmdirSync(join(this.#parent, this.name));
+    } catch {
+      // What is left is hidden and private, and must not change the outcome of the transfer.
+    } finally {
+      closeSync(this.#descriptor);
+    }
+  }
+}

@@ -1,0 +1,54 @@
+/** The checksum of a file is its SHA-256. That of a directory covers the path, mode and content of all its entries. */
+import { createHash } from 'node:crypto';
+import type { Hash } from 'node:crypto';
+import type { FileContent } from '../plans/index.ts';
+import { TransferError } from './errors.ts';
+import type { Entry } from './notes.ts';
+
+const entriesMax = 100_000;
+/** Of all paths together. The receiver keeps those of directories in memory. */
+const pathBytesMax = 16 * 1024 * 1024;
+
+/** Both ends count the entries of a tree with this. */
+export class TreeLimits {
+  #entries = 0;
+  #pathBytes = 0;
+
+  count(path: string): void {
+    this.#entries += 1;
+    this.#pathBytes += path.length;
+    if (this.#entries > entriesMax || this.#pathBytes > pathBytesMax)
+      throw new TransferError(
+        `the directory has more than ${entriesMax} entries, or more than 16 MiB of paths: transfer an archive instead`,
+      );
+  }
+}
+
+export class TreeSum {
+  readonly #tree = createHash('sha256');
+  #file: Hash | undefined;
+  #root: Entry | undefined;
+  bytes = 0;
+
+  entry(entry: Entry): void {
+    this.#root ??= entry;
+    this.#tree.update(`${this.#file?.digest('hex') ?? ''}\n${JSON.stringify([entry.path, entry.mode])}`);
+    this.#file = entry.isDirectory === true ? undefined : createHash('sha256');
+  }
+
+  data(bytes: Uint8Array): void {
+    this.#file?.update(bytes);
+    this.bytes += bytes.length;
+  }
+
+  end(): FileContent {
+    const last = this.#file?.digest('hex') ?? '';
+    const { mode = 0, isDirectory } = this.#root ?? {};
+    const { bytes } = this;
+    if (isDirectory === undefined) return { sum: last, bytes, mode };
+    return { sum: this.#tree.update(last).digest('hex'), bytes, mode, isDirectory };
+  }
+}
+
+export const isSameContent = (one: FileContent, other: FileContent): boolean =>
+  one.sum === other.sum && one.mode === other.mode && one.isDirectory === other.isDirectory;

@@ -1,0 +1,93 @@
+/** Writes a received file or directory. The sender is not trusted: it can create only new files and directories below the root. */
+import { closeSync, fchmodSync, fchownSync, fsync, mkdirSync, openSync, writeSync } from 'node:fs';
+import { promisify } from 'node:util';
+import type { FileContent } from '../plans/index.ts';
+import type { Channel } from './channel.ts';
+import { TransferError } from './errors.ts';
+import { readNote } from './notes.ts';
+import type { Entry } from './notes.ts';
+import { pathIn } from './read-tree.ts';
+import { isSameContent, TreeLimits, TreeSum } from './tree-sum.ts';
+
+/** Asynchronous, because it can take longer than a server waits for a sign of life. */
+export const flush = promisify(fsync);
+
+const isName = (name: string): boolean => /^(?!\.{1,2}$)[^\0\u0100-\uFFFF]+$/.test(name);
+
+const checkPath = ({ path }: Entry, isFirst: boolean): void => {
+  if (isFirst ? path === '' : path.split('/').every(isName)) return;
+  throw new TransferError(`the other end sent the invalid path ${JSON.stringify(path.slice(0, 200))}`);
+};
+
+interface ReceiveOptions {
+  /** The permission bits that an entry may have. */
+  readonly modeMask: number;
+  /** Absent: this process's user. */
+  readonly owner?: { readonly uid: number; readonly gid: number } | undefined;
+  /** From the order. Absent: the sender ends the tree with its checksum. */
+  readonly expected?: FileContent;
+  readonly progress?: (bytes: number) => void;
+}
+
+const mismatch = (): TransferError =>
+  new TransferError('the received files do not match their checksum: the source changed during the transfer');
+
+/** `root` must not exist, and its directory must be private. Resolves when all of it is verified and on disk. */
+export const receiveTree = async (
+  channel: Channel,
+  root: string,
+  { modeMask, owner, expected, progress }: ReceiveOptions,
+): Promise<FileContent> => {
+  const setAccess = (descriptor: number, mode: number): void => {
+    if (owner !== undefined) fchownSync(descriptor, owner.uid, owner.gid);
+    fchmodSync(descriptor, mode);
+  };
+  const sum = new TreeSum();
+  const limits = new TreeLimits();
+  const directories: Entry[] = [];
+  let file: number | undefined;
+  const finishFile = async (): Promise<void> => {
+    const finished = file;
+    file = undefined;
+    if (finished !== undefined) await flush(finished).finally(() => closeSync(finished));
+  };
+  try {
+    for (let isFirst = true; ; isFirst = false) {
+      const message = await channel.receive();
+      if (message.type === 'data' && file !== undefined) {
+        if (sum.bytes + message.length > (expected?.bytes ?? Infinity)) throw mismatch();
+        for (const part of message.parts) {
+          for (let at = 0; at < part.length;) at += writeSync(file, part, at);
+          sum.data(part);
+        }
+        progress?.(sum.bytes);
+        continue;
+      }
+      const note = isFirst ? readNote(message, 'entry') : readNote(message, 'entry', 'tree_end');
+      await finishFile();
+      if (note.kind === 'tree_end') {
+        const content = sum.end();
+        if (expected === undefined ? content.sum !== note.sum : !isSameContent(content, expected))
+          throw mismatch();
+        for (const { path, mode } of directories) {
+          file = openSync(pathIn(root, path), 'r');
+          setAccess(file, (mode & modeMask) | 0o700);
+          await finishFile();
+        }
+        return content;
+      }
+      checkPath(note, isFirst);
+      limits.count(note.path);
+      sum.entry(note);
+      if (note.isDirectory === true) {
+        mkdirSync(pathIn(root, note.path), 0o700);
+        directories.push(note);
+      } else {
+        file = openSync(pathIn(root, note.path), 'wx', 0o600);
+        setAccess(file, note.mode & modeMask);
+      }
+    }
+  } finally {
+    if (file !== undefined) closeSync(file);
+  }
+};

@@ -1,0 +1,131 @@
+/** Executes an attached order in its process. The phases and their messages are described in `orchestration/transfer/notes.ts`. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { isOk } from '../../../orchestration/plans/index.ts';
+import type { OrderResult } from '../../../orchestration/plans/index.ts';
+import {
+  Channel,
+  expectNote,
+  readNote,
+  sendBytes,
+  sendNote,
+  TransferError,
+} from '../../../orchestration/transfer/index.ts';
+import type { Verdict } from '../../../orchestration/transfer/index.ts';
+import { accountOf, asUser } from '../other-user.ts';
+import { failedBy, taskFiles } from '../task.ts';
+import type { AttachedTask, Command, ProgramStreams } from '../task.ts';
+import { CallerLink } from './caller-link.ts';
+import { InputPipe } from './input-pipe.ts';
+import { receiveUpload, sendDownload } from './node-files.ts';
+import type { Transferred } from './node-files.ts';
+
+interface AttachedOrder {
+  readonly directory: string;
+  readonly attached: AttachedTask;
+  /** Undefined for a transfer alone. */
+  readonly command: Command | undefined;
+  readonly run: (command: Command, streams: ProgramStreams, stop: AbortSignal) => Promise<OrderResult>;
+  /** Adds to the order's own output. */
+  readonly print: (bytes: Uint8Array) => void;
+}
+
+export const carryOutAttached = async (order: AttachedOrder, stop: AbortSignal): Promise<OrderResult> => {
+  const link = new CallerLink(order.directory, stop);
+  try {
+    await link.connected();
+    return await exchange(order, link);
+  } catch (error) {
+    return failedBy(error);
+  } finally {
+    await link.close();
+  }
+};
+
+const withLine = async (command: Command, sum: string, channel: Channel): Promise<Command> => {
+  const { line } = await expectNote(channel, 'line');
+  if (createHash('sha256').update(line).digest('hex') !== sum)
+    throw new TransferError('the shell line does not match the checksum in the order');
+  // Its first line is a comment, which only salts the checksum.
+  return { ...command, arguments: [...command.arguments, line.slice(line.indexOf('\n') + 1)] };
+};
+
+/** Reads all that the caller sends after an upload. Input that the program does not read is discarded. */
+const readUntilVerdict = async (
+  channel: Channel,
+  input: InputPipe | undefined,
+  onReady: () => void,
+): Promise<Verdict> => {
+  for (;;) {
+    const message = await channel.receive();
+    if (message.type === 'data') for (const part of message.parts) await input?.write(part);
+    else {
+      const note = readNote(message, 'input_end', 'ready', 'verdict');
+      if (note.kind === 'verdict') return note;
+      if (note.kind === 'ready') onReady();
+      else input?.end();
+    }
+  }
+};
+
+const exchange = async (order: AttachedOrder, link: CallerLink): Promise<OrderResult> => {
+  const { directory, attached } = order;
+  const { lineSum, upload, download, directories } = attached;
+  const channel = new Channel(link);
+  const context = { channel, signal: link.failed, directories };
+  const command =
+    order.command && lineSum !== undefined ? await withLine(order.command, lineSum, channel) : order.command;
+  const owner =
+    (upload ?? download) === undefined ? undefined : command?.runAs && accountOf(command.runAs.user);
+  const staging = (path: string): void =>
+    writeFileSync(join(directory, taskFiles.staging), path, { flush: true });
+  let transferred = upload && (await receiveUpload(upload, { ...context, owner, staging }));
+  // The file is in place, whatever becomes of the caller.
+  if (command === undefined && transferred !== undefined) return resultOf(transferred, order);
+  const input = attached.input && new InputPipe(join(directory, 'input'));
+  const ready = new AbortController();
+  const verdict = readUntilVerdict(channel, input, () => ready.abort());
+  const whenReady = (): Promise<unknown> => Promise.race([once(ready.signal, 'abort'), verdict]);
+  verdict.catch((error: unknown) => link.fail(error));
+  // A failed link stops the program.
+  const sender = (type: 'data' | 'stderr') => (bytes: Uint8Array) =>
+    sendBytes(channel, type, bytes).catch(() => undefined);
+  const raw = attached.raw && { stdout: sender('data'), stderr: sender('stderr') };
+  const ran =
+    command &&
+    (await order.run(command, { input: input?.output, raw }, link.failed).finally(() => input?.close()));
+  // All of its output is on the node.
+  if (ran !== undefined && raw === undefined && download === undefined && !link.failed.aborted) return ran;
+  if (download !== undefined && isOk(ran?.outcome ?? 'changed'))
+    transferred = await asUser(owner, () =>
+      sendDownload(resolve(owner?.home ?? homedir(), download), context, whenReady),
+    );
+  const exitCode = ran?.exitCode;
+  try {
+    await sendNote(channel, { kind: 'exit', ...(exitCode !== undefined && { exitCode }) });
+    const { path, ...judged } = await verdict;
+    if (ran !== undefined) return withVerdict(ran, judged);
+    if (transferred === undefined) throw new TransferError('the order has no work');
+    return resultOf(
+      { ...transferred, data: { ...transferred.data, ...(path !== undefined && { path }) } },
+      order,
+    );
+  } catch (error) {
+    return { ...ran, ...failedBy(error) };
+  }
+};
+
+const withVerdict = (ran: OrderResult, { outcome, cause }: Verdict): OrderResult => ({
+  ...ran,
+  ...(outcome !== undefined && isOk(ran.outcome) && { outcome }),
+  ...(cause !== undefined && { cause }),
+});
+
+const resultOf = ({ text, ...result }: Transferred, { print }: AttachedOrder): OrderResult => {
+  const line = Buffer.from(`${text}\n`);
+  print(line);
+  return { ...result, runs: [], output: { text: line.toString(), bytes: line.length } };
+};

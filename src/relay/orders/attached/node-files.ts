@@ -1,0 +1,161 @@
+/**
+ * Places uploaded files on the node, and reads files for a download. A limit to some directories applies to what was actually opened,
+ * as the kernel names it. Later steps use that descriptor, so a link that is swapped in cannot lead elsewhere.
+ */
+import {
+  closeSync,
+  constants,
+  lstatSync,
+  openSync,
+  readdirSync,
+  readlinkSync,
+  realpathSync,
+  statSync,
+} from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { amountOfBytes } from '../../../lib/text/index.ts';
+import type { FileContent, OrderResult, Placement } from '../../../orchestration/plans/index.ts';
+import {
+  contentOf,
+  fileProblem,
+  isSameContent,
+  receiveTree,
+  sendNote,
+  sendTree,
+  sizeOf,
+  skippedText,
+  Staging,
+  TransferError,
+} from '../../../orchestration/transfer/index.ts';
+import type { Channel, ReadOptions } from '../../../orchestration/transfer/index.ts';
+import { isWithin, notInDirectories } from '../allowed-directories.ts';
+
+export interface TransferContext {
+  readonly channel: Channel;
+  readonly signal: AbortSignal;
+  /** Undefined: all. */
+  readonly directories: readonly string[] | undefined;
+}
+
+export interface Transferred extends Pick<OrderResult, 'outcome' | 'data'> {
+  /** For people. */
+  readonly text: string;
+}
+
+const pathOf = (descriptor: number): string => `/proc/self/fd/${descriptor}`;
+
+const refusalOf = (directories: readonly string[] | undefined): NonNullable<ReadOptions['refusal']> => {
+  const real = directories?.flatMap((directory) => {
+    try {
+      return [realpathSync(directory)];
+    } catch {
+      return [];
+    }
+  });
+  return (descriptor) =>
+    real === undefined || isWithin(readlinkSync(pathOf(descriptor)), real) ? undefined : notInDirectories;
+};
+
+export interface Upload extends Placement {
+  readonly replace?: true;
+}
+
+interface UploadContext extends TransferContext {
+  readonly owner: { readonly uid: number; readonly gid: number } | undefined;
+  /** Gets the path of the staging directory, which must be removed if this process dies. */
+  readonly staging: (path: string) => void;
+}
+
+const isDirectory = (path: string): boolean => {
+  try {
+    return statSync(path).isDirectory();
+  } catch {
+    return false;
+  }
+};
+
+const isThere = async (path: string, content: FileContent, options: ReadOptions): Promise<boolean> => {
+  const present = lstatSync(path, { throwIfNoEntry: false });
+  const mayBe =
+    content.isDirectory === true
+      ? present?.isDirectory()
+      : present?.isFile() && present.size === content.bytes;
+  if (mayBe !== true) return false;
+  let isComplete = true;
+  const found = await contentOf(path, { ...options, skipped: () => (isComplete = false) }).catch(
+    () => undefined,
+  );
+  return found !== undefined && isComplete && isSameContent(found, content);
+};
+
+/** Why the upload must not replace what is there. */
+const obstacleAt = (path: string, { content, replace }: Upload): string | undefined => {
+  const present = lstatSync(path, { throwIfNoEntry: false });
+  if (present === undefined) return undefined;
+  if (!present.isDirectory() && !present.isFile() && !present.isSymbolicLink()) return 'is a special file';
+  if (present.isDirectory() !== (content.isDirectory === true))
+    return present.isDirectory()
+      ? 'is a directory, but the source is a file'
+      : 'is not a directory, but the source is one';
+  if (present.isDirectory() && replace === undefined && readdirSync(path).length > 0)
+    return 'is a directory with other contents: to delete these, upload with --replace, or replace: true in a plan';
+  return undefined;
+};
+
+export const receiveUpload = async (upload: Upload, context: UploadContext): Promise<Transferred> => {
+  const { channel, signal, directories, owner } = context;
+  const { destination, content } = upload;
+  const goesInside = destination.endsWith('/') || isDirectory(destination);
+  const path = goesInside ? join(destination, upload.name) : destination;
+  const data = { path, bytes: content.bytes, sum: content.sum };
+  const refusal = refusalOf(directories);
+  let parent: number | undefined;
+  let staging: Staging | undefined;
+  try {
+    parent = openSync(dirname(path), constants.O_RDONLY | constants.O_DIRECTORY);
+    const refused = refusal(parent);
+    if (refused !== undefined) throw new TransferError(`${path} ${refused}`);
+    const target = join(pathOf(parent), basename(path));
+    if (owner === undefined && (await isThere(target, content, { refusal, signal }))) {
+      await sendNote(channel, { kind: 'ready', isUnchanged: true });
+      return { outcome: 'unchanged', text: `${path} is up to date`, data };
+    }
+    const obstacle = obstacleAt(target, upload);
+    if (obstacle !== undefined) throw new TransferError(`${path} ${obstacle}`);
+    staging = new Staging(pathOf(parent));
+    context.staging(join(readlinkSync(pathOf(parent)), staging.name));
+    if (directories !== undefined) staging.checkOwner();
+    staging.checkSpace(content.bytes, path);
+    await sendNote(channel, { kind: 'ready' });
+    await receiveTree(channel, staging.path, { modeMask: 0o777, owner, expected: content });
+    signal.throwIfAborted();
+    await staging.commit(basename(path), upload.replace === true);
+    return { outcome: 'changed', text: `uploaded ${amountOfBytes(content.bytes)} to ${path}`, data };
+  } catch (error) {
+    throw fileProblem(`cannot write ${path}`, error);
+  } finally {
+    staging?.remove();
+    if (parent !== undefined) closeSync(parent);
+  }
+};
+
+export const sendDownload = async (
+  source: string,
+  { channel, signal, directories }: TransferContext,
+  whenReady: () => Promise<unknown>,
+): Promise<Transferred> => {
+  const options = { refusal: refusalOf(directories), signal };
+  const size = { kind: 'size', bytes: await sizeOf(source, options) } as const;
+  await Promise.all([whenReady(), sendNote(channel, size)]);
+  let [first, count] = ['', 0];
+  const skipped = (text: string): void => {
+    first ||= text;
+    count += 1;
+  };
+  const bytes = await sendTree(channel, source, { ...options, skipped, withSum: true });
+  return {
+    outcome: 'changed',
+    text: `downloaded ${amountOfBytes(bytes)} from ${source}${count === 0 ? '' : `; ${skippedText(first, count)}`}`,
+    data: { bytes, skipped: count },
+  };
+};

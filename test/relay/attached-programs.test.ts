@@ -1,0 +1,226 @@
+/** Programs with input and raw output, orders beside each other, and what stays of a script after its run. */
+import { randomBytes } from 'node:crypto';
+import { chmodSync, existsSync, readFileSync } from 'node:fs';
+import process from 'node:process';
+import { PassThrough } from 'node:stream';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { listShownRuns, runShell } from '../../src/orchestration/operations/index.ts';
+import { attachStream, orderResultKey } from '../../src/orchestration/plans/index.ts';
+import type { Work } from '../../src/orchestration/plans/index.ts';
+import { Operator, write } from './support/operator.ts';
+import { eventually } from './support/site.ts';
+
+let operator: Operator;
+const remote = (name: string): string => operator.remote(name);
+
+beforeAll(async () => {
+  operator = await Operator.start();
+  await operator.relay({});
+});
+afterAll(() => operator.close());
+afterEach(() => operator.node.idle());
+
+const withSettings = async (settings: Parameters<Operator['relay']>[0]): Promise<void> => {
+  await operator.relay(settings);
+  onTestFinished(() => operator.relay({}));
+};
+
+const command = (line: string, flags: readonly string[], input: readonly Uint8Array[] = []) =>
+  operator.run(['command', 'run', line, '--nodes', 'web1', ...flags], { input });
+
+const shell = async (line: string, rest: Partial<Parameters<typeof runShell>[1]> = {}) => {
+  const [stdout, stderr]: [Uint8Array[], Uint8Array[]] = [[], []];
+  const outcome = await runShell(operator.context, {
+    node: 'web1',
+    label: 'a test',
+    line,
+    stdout: (bytes) => void stdout.push(bytes),
+    stderr: (bytes) => void stderr.push(bytes),
+    ...rest,
+  });
+  return { ...outcome, stdout: Buffer.concat(stdout).toString(), stderr: Buffer.concat(stderr).toString() };
+};
+
+describe('command run', () => {
+  test('--stdin passes input, also as /dev/stdin after its end, and the output is reported as usual', async () => {
+    const { code, stdout } = await command(
+      'sleep 0.2; wc -c /dev/stdin',
+      ['--stdin'],
+      [Buffer.from('confidential')],
+    );
+    expect([code, stdout]).toEqual([0, expect.stringMatching(/^web1: 12 \/dev\/stdin\n/)]);
+    expect(await operator.stored()).not.toContain('confidential');
+    expect((await command('true', ['--stdin'], [randomBytes(5e6)])).code).toBe(0);
+    expect((await operator.run(['rerun', 'web1', '--yes'])).stderr).toMatch(/enter the command again/);
+  });
+
+  test('--raw returns any amount of any bytes, stderr apart, and the exit code', async () => {
+    const input = randomBytes(20e6);
+    const { code, stdoutBytes, stderr } = await command(
+      'cat; printf "pri%s" vate >/dev/stderr; exit 7',
+      ['--stdin', '--raw'],
+      [input],
+    );
+    expect([code, stderr, stdoutBytes.equals(input)]).toEqual([7, 'private', true]);
+    expect(await operator.stored()).not.toContain('private');
+    expect(await command('kill -9 $$', ['--raw'])).toMatchObject({
+      code: 255,
+      stderr: expect.stringMatching(/signal/),
+    });
+  });
+
+  test('--output-dir saves both outputs for each node', async () => {
+    expect(
+      (await command(String.raw`printf '\377\0'; echo no >&2; false`, ['--output-dir', 'out'])).code,
+    ).toBe(3);
+    const saved = ['stdout', 'stderr'].map((name) =>
+      readFileSync(operator.local('out/web1', name), 'latin1'),
+    );
+    expect(saved).toEqual(['\xFF\0', 'no\n']);
+  });
+
+  test('a profile that lists its commands gives them no input', async () => {
+    await withSettings({ commands: ['sh'] });
+    const { stdout } = await command('sh', ['--stdin'], [Buffer.from(`touch ${remote('escaped')}`)]);
+    expect([stdout, existsSync(remote('escaped'))]).toEqual([
+      expect.stringMatching(/refused to pass input/),
+      false,
+    ]);
+  });
+});
+
+describe('a shell line', () => {
+  test('gets its files first, and input that is written late and never ends; only its label is stored', async () => {
+    write(operator.local('spool/task'), 'echo ready >&2; read answer; echo "$answer $1"; sleep 5 &', 0o755);
+    const stdin = new PassThrough();
+    const result = await shell(`${remote('work')}/task hunter2`, {
+      label: 'task demo::echo',
+      name: 'bolt',
+      files: { source: operator.local('spool'), destination: remote('work') },
+      stdin,
+      stderr: () => void stdin.write('hello\n'),
+    });
+    expect(result).toMatchObject({ outcome: 'changed', exitCode: 0, stdout: 'hello hunter2\n' });
+    expect(await operator.stored()).not.toContain('hunter2');
+    expect(await listShownRuns(operator.context, 'bolt')).toMatchObject([
+      { plan: 'task demo::echo on web1' },
+    ]);
+  });
+
+  test('has the outcome that its caller sees in the output, unless it has failed', async () => {
+    expect(await shell('true', { judge: () => ({ outcome: 'failed', cause: 'an _error' }) })).toMatchObject({
+      outcome: 'failed',
+      cause: 'an _error',
+      exitCode: 0,
+    });
+    expect(await shell('exit 3', { judge: () => ({ outcome: 'unchanged' }) })).toMatchObject({
+      outcome: 'failed',
+      exitCode: 3,
+    });
+  });
+
+  test('loses no byte in either direction when the relay restarts', async () => {
+    const text = randomBytes(3e6).toString('hex');
+    async function* stdin(): AsyncGenerator<Uint8Array> {
+      for (const half of [text.slice(0, 3e6), text.slice(3e6)]) {
+        yield Buffer.from(half);
+        await operator.relay();
+      }
+    }
+    const { outcome, stdout } = await shell('cat', { stdin: stdin() });
+    expect([outcome, stdout === text]).toEqual(['changed', true]);
+  });
+
+  test('is stopped before it can take a failed input for a complete one', async () => {
+    async function* stdin(): AsyncGenerator<Uint8Array> {
+      yield Buffer.from('half');
+      await eventually('it has started', () => existsSync(remote('part')));
+      throw new Error('the input broke');
+    }
+    const result = await shell(`cat >${remote('part')} && touch ${remote('whole')}`, { stdin: stdin() });
+    await operator.node.idle();
+    expect([result.cause, existsSync(remote('whole'))]).toEqual(['the input broke', false]);
+  });
+
+  test('is cancelled by its signal, and serves nobody but its caller meanwhile', async () => {
+    const cancel = new AbortController();
+    const running = shell(`touch ${remote('started')}; sleep 100`, { signal: cancel.signal });
+    await eventually('it has started', () => existsSync(remote('started')));
+    const { futures } = await operator.client.list(orderResultKey('nodes/web1/orders/*/*'));
+    const order = futures.find(({ state }) => state === 'pending')?.key.replace(/\/result$/, '') ?? '';
+    const other = operator.site.connect(await operator.site.certificateOf('other'));
+    await expect(other.openStream({ order, kind: attachStream, isPrivate: true })).rejects.toMatchObject({
+      code: 'PERMISSION_DENIED',
+    });
+    cancel.abort();
+    await expect(running).rejects.toMatchObject({ code: 'CANCELLED' });
+  });
+
+  test('runs as another user, who owns its files', async ({ skip }) => {
+    skip(process.getuid?.() !== 0, 'only root can run programs as another user');
+    chmodSync(operator.site.directory, 0o755);
+    const files = { source: write(operator.local('own'), 'mine', 0o600), destination: remote('own') };
+    expect((await shell(`id -un; cat ${remote('own')}`, { runAs: 'nobody', files })).stdout).toBe(
+      'nobody\nmine',
+    );
+  });
+});
+
+describe('parallel orders', () => {
+  const waiting = (name: string, parallel: boolean): Work => ({
+    kind: 'command',
+    command: `echo >>${remote(name)}; until [ -e ${remote(`${name}.go`)} ]; do sleep 0.05; done`,
+    ...(parallel && { parallel }),
+  });
+  const started = (name: string) => eventually(`${name} has started`, () => existsSync(remote(name)));
+
+  test('run beside the queue up to their limit, and each once across a relay restart', async () => {
+    await withSettings({ parallelMax: 2 });
+    const names = ['queued', 'one', 'two', 'three'];
+    const orders: string[] = [];
+    for (const name of names) orders.push(await operator.node.give(waiting(name, name !== 'queued')));
+    await Promise.all(['queued', 'one', 'two'].map(started));
+    await operator.relay();
+    write(remote('queued.go'), '');
+    expect((await command('true', [])).code).toBe(0);
+    expect(await operator.client.get(orderResultKey(orders[3] ?? ''))).toBeUndefined();
+    write(remote('two.go'), '');
+    await started('three');
+    for (const name of names) write(remote(`${name}.go`), '');
+    for (const order of orders) expect((await operator.node.result(order)).outcome).toBe('changed');
+    expect(names.map((name) => readFileSync(remote(name), 'utf8'))).toEqual(['\n', '\n', '\n', '\n']);
+  });
+
+  test('--parallel does not wait for a running order', async () => {
+    const order = await operator.node.give(waiting('long', false));
+    await started('long');
+    expect((await command(`touch ${remote('long.go')}`, ['--parallel'])).code).toBe(0);
+    expect((await operator.node.result(order)).outcome).toBe('changed');
+  });
+});
+
+describe('a script', () => {
+  const packages = async (): Promise<number> =>
+    (await operator.client.list('shared/futurestore/packages/**')).futures.length;
+
+  test('is deleted from the store when its run has finished, and the node can still repeat it', async () => {
+    write(operator.local('count.sh'), `echo >>${remote('count')}`);
+    expect((await operator.run(['script', 'run', 'count.sh', '--nodes', 'web1'])).code).toBe(0);
+    await eventually('the package is deleted', async () => (await packages()) === 0);
+    expect((await operator.run(['rerun', 'web1', '--yes'])).code).toBe(0);
+    expect(readFileSync(remote('count'), 'utf8')).toBe('\n\n');
+  });
+
+  test('stays there for a resumed run while a node has not received it', async () => {
+    write(operator.local('late.sh'), 'echo late');
+    const steps = [
+      { name: 'gate', command: `test -e ${remote('open')}`, targets: 'web1' },
+      { name: 'late', script: 'late.sh', targets: 'web1' },
+    ];
+    write(operator.local('late.yaml'), JSON.stringify({ steps }));
+    expect((await operator.run(['plan', 'run', './late.yaml'])).code).toBe(3);
+    write(remote('open'), '');
+    expect((await operator.run(['plan', 'resume', 'late', '--yes'])).code).toBe(0);
+    await eventually('the package is deleted', async () => (await packages()) === 0);
+  });
+});
