@@ -95,10 +95,21 @@ const mayImport: Record<string, readonly string[]> = {
     'orchestration/schedules',
     'orchestration/waits',
   ],
+  console: [
+    ...protocol,
+    'client',
+    'dashboard',
+    'orchestration/operations',
+    'orchestration/outputs',
+    'orchestration/plans',
+    'orchestration/schedules',
+    'orchestration/waits',
+  ],
   cli: [
     ...protocol,
     'client',
     'client/sealed',
+    'console',
     'dashboard',
     'orchestration/nets',
     'orchestration/operations',
@@ -141,7 +152,8 @@ const wingMayImport: Record<string, readonly string[]> = {
   orchestration: ['client', 'lib', 'protocol'],
   relay: ['client', 'lib', 'orchestration', 'protocol'],
   dashboard: ['client', 'lib', 'orchestration', 'protocol'],
-  cli: ['client', 'dashboard', 'lib', 'orchestration', 'protocol', 'relay', 'store'],
+  console: ['client', 'dashboard', 'lib', 'orchestration', 'protocol'],
+  cli: ['client', 'console', 'dashboard', 'lib', 'orchestration', 'protocol', 'relay', 'store'],
 };
 
 const wingOf = (module: string): string => module.split('/')[0] ?? '';

@@ -33,6 +33,14 @@ export const commandModules: readonly CommandModule[] = [
     load: async () => (await import('./daemons/dashboard-command.ts')).addDashboardCommand,
   },
   {
+    names: ['console'],
+    load: async () => (await import('./console/console-commands.ts')).addConsoleCommands,
+  },
+  {
+    names: ['login', 'logout'],
+    load: async () => (await import('./console/login-commands.ts')).addLoginCommands,
+  },
+  {
     names: ['drain', 'rebalance'],
     load: async () => (await import('./cluster/drain-commands.ts')).addDrainCommands,
   },

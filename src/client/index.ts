@@ -25,6 +25,8 @@ export type {
 } from './awaits.ts';
 export { claimKey } from './claims.ts';
 export type { Claim, ClaimOptions, ClaimPort } from './claims.ts';
+export { consoleToken, endConsoleLogin, isConsoleUrl } from './console-login.ts';
+export type { ConsoleLogin, ConsoleToken } from './console-login.ts';
 export type {
   AccessChange,
   ApplyPoliciesOptions,
@@ -62,7 +64,7 @@ export {
 export type { AnnouncedWait, WaitVerdict } from './announced-wait.ts';
 export type { BlockingOptions } from './blocking.ts';
 export type { LearnedServers, ServerMemory } from './known-servers.ts';
-export { shownProxy } from './proxy.ts';
+export { openTunnel, proxyProblem, shownProxy } from './proxy.ts';
 export { connect, connectWithProfile } from './node-environment.ts';
 export type { ConnectOptions } from './node-environment.ts';
 export {

@@ -16,6 +16,7 @@ import {
   retryAfterMsOfField,
 } from '../protocol/index.ts';
 import { Client } from './client.ts';
+import { consoleToken } from './console-login.ts';
 import type { ClientOptions } from './options.ts';
 import { endpointProblem } from './endpoints.ts';
 import type { ClientEnvironment, ClientSocket, SocketFailure, SocketHandlers } from './environment.ts';
@@ -88,7 +89,9 @@ export function connectWithProfile(file: string, options: ProfileOptions = {}): 
   // The files are read again later, when the program may have another working directory.
   const profile = resolve(file);
   const path = tokenFile === undefined ? first.tokenFile : resolve(tokenFile);
-  const token = path === undefined ? rest.token : (): Promise<string> => readToken(path);
+  const { login } = first;
+  const ofLogin = login && (async (): Promise<string> => (await consoleToken(login)).token);
+  const token = path === undefined ? (rest.token ?? ofLogin) : (): Promise<string> => readToken(path);
   const credentialsOf = ({ ca, cert, key }: Profile): Credentials => ({
     ca,
     ...(cert !== undefined && { cert }),

@@ -6,6 +6,7 @@ import type { YamlFile } from '../lib/text/index.ts';
 import { readPem } from '../lib/certificates/index.ts';
 import { decodeTextFile, encodingProblem, nearestName, parseYaml, YamlError } from '../lib/text/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
+import { isConsoleUrl, type ConsoleLogin } from './console-login.ts';
 import { endpointProblem } from './endpoints.ts';
 import { proxyProblem } from './proxy.ts';
 
@@ -18,6 +19,8 @@ export interface Profile {
   readonly key?: string;
   /** The path of the file with this client's token (JWT). */
   readonly tokenFile?: string;
+  /** A session at a console, which gives this client its tokens. */
+  readonly login?: ConsoleLogin;
   /** The HTTP proxy through which the servers are reached. */
   readonly proxy?: string;
   /** False: only `endpoints` are used, also by a client that would remember other servers. */
@@ -40,6 +43,7 @@ const settings = [
   'relay',
   'orders',
   'facts',
+  'login',
 ] as const;
 type Setting = (typeof settings)[number];
 
@@ -63,7 +67,9 @@ export function loadProfile(file: string, hasToken = false): Profile {
   const endpoints = endpointsOf(document, problems);
   const ca = pemOf(document, 'ca', 'certificate', problems);
   const tokenFile = tokenFileOf(document, problems);
-  const withoutCertificate = (hasToken || tokenFile !== undefined) && !given.has('cert') && !given.has('key');
+  const login = loginOf(document, problems);
+  const withoutCertificate =
+    (hasToken || tokenFile !== undefined || given.has('login')) && !given.has('cert') && !given.has('key');
   const pair = withoutCertificate
     ? {}
     : {
@@ -72,7 +78,23 @@ export function loadProfile(file: string, hasToken = false): Profile {
       };
   const route = routeOf(document, problems);
   if (problems.length > 0) throw invalid(file, problems);
-  return { endpoints, ca, ...pair, ...(tokenFile !== undefined && { tokenFile }), ...route };
+  return {
+    endpoints,
+    ca,
+    ...pair,
+    ...(tokenFile !== undefined && { tokenFile }),
+    ...(login && { login }),
+    ...route,
+  };
+}
+
+function loginOf({ settings: given, located }: Document, problems: string[]): ConsoleLogin | undefined {
+  if (!given.has('login')) return undefined;
+  const { url, secret, ca } = (given.get('login') ?? {}) as Readonly<Record<string, unknown>>;
+  if (typeof url === 'string' && isConsoleUrl(url) && typeof secret === 'string' && /^[\w-]+$/.test(secret))
+    return { url, secret, ...(typeof ca === 'string' && { ca }) };
+  problems.push(`${located('login')} is damaged: remove the file, and run futurestore login again`);
+  return undefined;
 }
 
 function routeOf(

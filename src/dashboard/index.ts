@@ -2,16 +2,21 @@
  * The dashboard: a local web page that shows current incidents and how to fix them.
  *
  * Owns the page, its view models, the incident history in the store, and the local server. That server runs on the operator's machine,
- * with the operator's identity, as an ordinary client of the cluster. It also serves the Petri net simulator (the token game). May call
- * client, nets, orchestration, plans, protocol and scopes.
+ * with the operator's identity, as an ordinary client of the cluster. It also serves the Petri net simulator (the token game). The console
+ * serves the same page on the network, from the parts that are exported here. May call client, nets, orchestration, plans, protocol and scopes.
  *
  * Promises:
- * - Access requires the one-time link, and works only from this machine. Other sites in the same browser and other users get no data.
+ * - Access to the local server requires the one-time link, and works only from this machine. Other sites in the same browser and other users get no data.
  * - No sensitive value leaves the local server.
  * - The page shows only the data and actions that the viewer's policies allow.
  */
 export { openBrowser } from './server/browser.ts';
-export { openDashboard } from './server/dashboard.ts';
+export { argument, livePath } from './models/index.ts';
+export { scopeIn } from './server/actions/rights.ts';
+export { readAssets, sendAsset, versionOf } from './server/assets.ts';
+export { ClusterSource } from './server/cluster-source.ts';
+export { headersOf, isFromOtherSite } from './server/guard.ts';
+export { LiveSockets, refuseUpgrade, type Entry } from './server/live-sockets.ts';
 export { openNetGame } from './server/net-game/open.ts';
 export type { NetGameOptions } from './server/net-game/source.ts';
-export type { DashboardServer } from './server/server.ts';
+export { startServer, type DashboardServer } from './server/server.ts';

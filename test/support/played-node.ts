@@ -10,7 +10,7 @@ export interface PlayedNode {
 
 /** Its certificate must be there. */
 export const playNode = async (
-  cluster: ProcessCluster,
+  cluster: Pick<ProcessCluster, 'connect' | 'path'>,
   node: string,
   options: { readonly sessionGraceMs?: number } = {},
 ): Promise<PlayedNode> => {

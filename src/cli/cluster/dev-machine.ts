@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import { extname } from 'node:path';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
-import { openDashboard } from '../../dashboard/index.ts';
+import { openDashboard } from '../../console/index.ts';
 import type { HostAndPort } from '../configuration/scalars.ts';
 
 export interface DaemonProcess {

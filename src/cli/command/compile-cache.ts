@@ -9,7 +9,7 @@ import process from 'node:process';
 const { enableCompileCache } = module as { readonly enableCompileCache?: (directory: string) => unknown };
 
 /** They run for months, and would only need more memory. */
-const lasting: ReadonlySet<string> = new Set(['server', 'relay', 'dev', 'dashboard', 'puppetdb']);
+const lasting: ReadonlySet<string> = new Set(['server', 'relay', 'dev', 'dashboard', 'console', 'puppetdb']);
 
 /** Compiled code is trusted. So it is never taken from the home of somebody else, as `sudo` may leave it set. */
 const isOwn = (directory: string): boolean => statSync(directory).uid === process.getuid?.();

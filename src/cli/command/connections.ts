@@ -1,16 +1,21 @@
 /** How the command connects to the servers or to a relay. */
-import { connectWithProfile } from '../../client/index.ts';
+import { connectWithProfile, consoleToken, loadProfile, sectionOfProfile } from '../../client/index.ts';
 import type { CommandClient } from './environment.ts';
 import { RelayClient } from './relay-client.ts';
 import { rememberedServers } from './servers-directory.ts';
 
 export { relayOfProfile } from '../../client/index.ts';
 
-export const connect = (profileFile: string, tokenFile?: string): CommandClient =>
-  connectWithProfile(profileFile, {
+export const connect = async (profileFile: string, tokenFile?: string): Promise<CommandClient> => {
+  const hasLogin = !tokenFile && sectionOfProfile(profileFile, 'login') !== undefined;
+  const login = hasLogin ? loadProfile(profileFile).login : undefined;
+  // The client would retry a session that has ended until the command's timeout.
+  if (login !== undefined) await consoleToken(login);
+  return connectWithProfile(profileFile, {
     name: 'futurestore',
     ...rememberedServers(),
     ...(tokenFile && { tokenFile }),
   });
+};
 
 export const connectToRelay = (socket: string): RelayClient => new RelayClient(socket);

@@ -17,11 +17,11 @@ type Place = Pick<CommandEnvironment, 'variables' | 'workingDirectory'>;
 export const hasProfile = (chosen: string | undefined, place: Place): boolean =>
   namedProfile(chosen, place) !== undefined ||
   (place.variables[socketVariable] ?? '') !== '' ||
-  usualProfile(administratorsProfile(place)) !== undefined;
+  usualProfile(administratorsProfile(place), place) !== undefined;
 
 /**
  * The profile of `--profile`, else of the variable, else `administrators`: the administrator's profile in the cluster's
- * directory, by default below the working directory. Else that of the machine's relay.
+ * directory, by default below the working directory. Else that of `futurestore login`, or of the machine's relay.
  */
 export const locateProfile = (
   chosen: string | undefined,
@@ -36,7 +36,7 @@ export const locateProfile = (
       `the profile ${named} (from ${by}) does not exist: specify a profile that init or cert created`,
     );
   }
-  const found = usualProfile(administrators);
+  const found = usualProfile(administrators, place);
   if (found !== undefined) return found;
   throw new UsageError(
     `no profile found: specify one with --profile FILE or ${profileVariable}, ` +

@@ -23,6 +23,14 @@ export const namedProfile = (chosen: string | undefined, place: Place): string |
   return named === undefined ? undefined : resolve(place.workingDirectory, named);
 };
 
+/** Where `futurestore login` writes its profile. Undefined without a home directory. */
+export const loginProfile = ({ variables }: Place): string | undefined => {
+  const directory = variables['XDG_CONFIG_HOME'] || (variables['HOME'] && join(variables['HOME'], '.config'));
+  return directory ? join(directory, 'futurestore', 'login.yaml') : undefined;
+};
+
 /** The first of the usual files that exists. */
-export const usualProfile = (administrators: string): string | undefined =>
-  [administrators, machineProfile].find((file) => existsSync(file));
+export const usualProfile = (administrators: string, place: Place): string | undefined =>
+  [administrators, loginProfile(place), machineProfile].find(
+    (file) => file !== undefined && existsSync(file),
+  );

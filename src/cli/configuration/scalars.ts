@@ -18,6 +18,12 @@ const shown = (input: unknown): string => {
 
 const text = (expected: string) => v.string((issue) => `must be ${expected}, got ${shown(issue.input)}`);
 
+export const textThat = (expected: string, test: (value: string) => boolean) =>
+  v.pipe(
+    text(expected),
+    v.check(test, (issue) => `must be ${expected}, got ${shown(issue.input)}`),
+  );
+
 /** `portMin`: 0 also allows port 0, which means any free port. */
 const address = (expected: string, portMin: number) =>
   v.pipe(

@@ -8,6 +8,7 @@ const hasEntries = (
   schema: Schema,
 ): schema is Schema & { readonly entries: Readonly<Record<string, Schema>> } => 'entries' in schema;
 const hasItem = (schema: Schema): schema is Schema & { readonly item: Schema } => 'item' in schema;
+const hasValue = (schema: Schema): schema is Schema & { readonly value: Schema } => schema.type === 'record';
 const hasWrapped = (schema: Schema): schema is Schema & { readonly wrapped: Schema } => 'wrapped' in schema;
 
 const unwrapped = (schema: Schema): Schema => (hasWrapped(schema) ? unwrapped(schema.wrapped) : schema);
@@ -49,7 +50,7 @@ export interface SettingProblem {
  */
 export const unknownSettings = (table: Schema, value: unknown, place = ''): SettingProblem[] => {
   const schema = unwrapped(table);
-  if (hasEntries(schema) && Array.isArray(value)) {
+  if ((hasEntries(schema) || hasValue(schema)) && Array.isArray(value)) {
     return [{ place, problem: 'must be a group of settings, got a list' }];
   }
   if (hasEntries(schema) && isGroup(value)) {
@@ -62,6 +63,10 @@ export const unknownSettings = (table: Schema, value: unknown, place = ''): Sett
       return [{ place, name, problem: `unknown setting ${shownName(name)} (${advice})` }];
     });
   }
+  if (hasValue(schema) && isGroup(value))
+    return Object.entries(value).flatMap(([name, inner]) =>
+      unknownSettings(schema.value, inner, below(place, name)),
+    );
   if (hasItem(schema) && Array.isArray(value)) {
     const items: readonly unknown[] = value;
     return items.flatMap((item, index) => unknownSettings(schema.item, item, `${place}[${index}]`));

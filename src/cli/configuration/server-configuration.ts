@@ -1,15 +1,12 @@
 /** Reads server.yaml: returns the checked configuration, or reports all problems at once. */
 import { dirname, resolve, sep } from 'node:path';
-import * as v from 'valibot';
 import { defaultGatewayThreads, gatewayLimits } from '../../store/index.ts';
 import type { MemberSettings } from '../../store/index.ts';
-import type { YamlFile } from '../../lib/text/index.ts';
-import { parseYaml, placeOfPath, YamlError } from '../../lib/text/index.ts';
-import { FuturestoreError } from '../../protocol/index.ts';
 import type { ServerSettings } from './settings.ts';
 import { serverSettings } from './settings.ts';
 import type { SettingProblem } from './schema-walk.ts';
-import { describeSettings, placeOf, unknownSettings } from './schema-walk.ts';
+import { describeSettings } from './schema-walk.ts';
+import { checkedFile, invalid } from './settings-file.ts';
 
 export interface BackupSettings {
   readonly publicKeys: readonly string[];
@@ -35,24 +32,6 @@ export interface ServerConfiguration extends MemberSettings {
   /** Absent: the server saves no snapshots. */
   readonly backup?: BackupSettings;
 }
-
-/** A file of another kind can have a problem on each line, and the first ones tell enough. */
-const problemsShownMax = 20;
-
-const invalid = (file: string, problems: readonly string[]): FuturestoreError => {
-  const shown = problems.slice(0, problemsShownMax);
-  if (problems.length > shown.length) shown.push(`and ${problems.length - shown.length} more`);
-  return new FuturestoreError('CONFIGURATION_INVALID', `${file}: ${shown.join('; ')}`);
-};
-
-const readYaml = (text: string, file: string): YamlFile => {
-  try {
-    return parseYaml(text);
-  } catch (error) {
-    if (error instanceof YamlError) throw invalid(file, error.problems);
-    throw error;
-  }
-};
 
 const duplicates = (values: readonly string[]): string[] => [
   ...new Set(values.filter((value, index) => values.indexOf(value) !== index)),
@@ -170,25 +149,12 @@ export const parseServerConfiguration = (text: string, file: string, dataIn?: st
   resolved(checkedSettings(text, file), resolve(file), dataIn ?? dirname(resolve(file)));
 
 /** The settings as written in the file, with defaults. Throws CONFIGURATION_INVALID with all problems. */
-const checkedSettings = (text: string, file: string): ServerSettings => {
-  const { data, located } = readYaml(text, file);
-  if (data === undefined) throw invalid(file, ['it is empty: futurestore init creates a server.yaml']);
-  const told = ({ place, name, problem }: SettingProblem): string => {
-    const where = located(name === undefined ? place : placeOfPath([place, name]), place);
-    return `${where === '' ? 'the file' : where}: ${problem}`;
-  };
-  const unknown = unknownSettings(serverSettings, data);
-  const parsed = v.safeParse(serverSettings, data);
-  const wrong = (parsed.issues ?? []).map((issue) => ({
-    place: placeOf(issue),
-    // For a missing entry, valibot's own message would name only its type.
-    problem: issue.input === undefined ? 'is missing' : issue.message,
-  }));
-  if (!parsed.success) throw invalid(file, [...unknown, ...wrong].map(told));
-  const problems = [...unknown, ...contradictions(parsed.output), ...missingBackupKey(data, parsed.output)];
-  if (problems.length > 0) throw invalid(file, problems.map(told));
-  return parsed.output;
-};
+const checkedSettings = (text: string, file: string): ServerSettings =>
+  checkedFile(serverSettings, text, {
+    file,
+    ifEmpty: 'it is empty: futurestore init creates a server.yaml',
+    contradictions: (settings, data) => [...contradictions(settings), ...missingBackupKey(data, settings)],
+  });
 
 /** The output of `server --print-settings`. */
 export const settingsAsText = (): string => {

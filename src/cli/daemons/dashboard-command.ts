@@ -4,7 +4,7 @@ import { wholeNumber } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { locateProfile } from '../command/profile-location.ts';
 import { profileVariable } from '../command/profile-places.ts';
-import { openDashboard } from '../../dashboard/index.ts';
+import { openDashboard } from '../../console/index.ts';
 import { serveUntilInterrupted } from '../command/served-page.ts';
 import { rememberedServers } from '../command/servers-directory.ts';
 

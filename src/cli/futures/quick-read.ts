@@ -59,7 +59,7 @@ const askerOf = (profile: string): Ask | undefined => {
 const valueOf = async ({ profile, ...question }: Asked, place: Place): Promise<Buffer | undefined> => {
   const socket = place.variables[socketVariable];
   if (profile === undefined && socket) return askRelay(resolve(place.workingDirectory, socket), question);
-  const file = namedProfile(profile, place) ?? usualProfile(administratorsProfile(place));
+  const file = namedProfile(profile, place) ?? usualProfile(administratorsProfile(place), place);
   return file === undefined ? undefined : askerOf(file)?.(question);
 };
 

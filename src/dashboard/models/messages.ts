@@ -40,13 +40,13 @@ export type ServerMessage =
       readonly principal: string;
       /** '' if nobody has named the cluster. */
       readonly clusterName: string;
-      /** The command that starts the local server again, at the same address. */
+      /** The command that starts the local server again, at the same address. Empty in a console. */
       readonly restart: string;
       /** Of the files of the page. */
       readonly version: string;
     }
-  /** `advice` says what to do: the link was used before, or the dashboard was started anew. */
-  | { readonly kind: 'refused'; readonly reason: string; readonly advice: string }
+  /** `advice` says what to do: the link was used before, or the dashboard was started anew. `login`: a console's page to go to instead. */
+  | { readonly kind: 'refused'; readonly reason: string; readonly advice: string; readonly login?: string }
   /** `nowMs` is the cluster time of this message, so that ages can be shown without the clock of the browser. */
   | { readonly kind: 'line'; readonly nowMs: number; readonly line: Line }
   | { readonly kind: 'view'; readonly id: number; readonly nowMs: number; readonly view: View }

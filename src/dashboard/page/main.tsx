@@ -70,7 +70,7 @@ function Dashboard(): JSX.Element {
     return () => removeEventListener('hashchange', move);
   }, []);
   const { contact } = useContact();
-  if (contact.kind === 'refused') return <Refused reason={contact.reason} advice={contact.advice} />;
+  if (contact.kind === 'refused') return <Refused {...contact} />;
   return (
     <>
       <Navigation place={place} />

@@ -1,6 +1,7 @@
 /** The page's static files. The local server serves only these, by their exact names. */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
+import type { ServerResponse } from 'node:http';
 import { createRequire } from 'node:module';
 import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -68,6 +69,11 @@ export const readAssets = (directory = builtFiles, start = 'page.html'): Readonl
 const withPreloads = (page: Buffer): Buffer => {
   const links = packages.map((name) => `<link rel="modulepreload" href="${addressOfPackage(name)}" />`);
   return Buffer.from(page.toString().replace('</head>', `${links.join('')}</head>`));
+};
+
+export const sendAsset = (response: ServerResponse, { type, content }: Asset): void => {
+  response.writeHead(200, { 'Content-Type': type, 'Content-Length': String(content.length) });
+  response.end(content);
 };
 
 /** Changes when any of the files does. */

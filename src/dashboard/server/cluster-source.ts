@@ -277,11 +277,12 @@ export class ClusterSource implements Source {
     };
   }
 
-  async #askRights({ rightsReader }: Known): Promise<void> {
+  async #askRights({ rightsReader, facts }: Known): Promise<void> {
     try {
       const rights = await rightsReader.read(this.principal);
       if (rights === this.#rights) return;
       this.#rights = rights;
+      facts.allowPlans(rights.plans ?? []);
       this.#offers = offersFor(rights, this.#connection);
       this.#changed();
     } catch {

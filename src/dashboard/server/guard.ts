@@ -13,11 +13,14 @@ export const originOf = (port: number): string => `http://${loopback}:${port}`;
 export const problemOfRequest = ({ headers }: IncomingMessage, port: number): string | undefined => {
   if (headers.host !== `${loopback}:${port}`)
     return `the dashboard is served only at ${originOf(port)}: open that URL`;
+  return isFromOtherSite({ headers }) ? 'the dashboard refuses cross-origin requests' : undefined;
+};
+
+/** Another site may link to a page, but neither embed nor fetch anything. */
+export const isFromOtherSite = ({ headers }: Pick<IncomingMessage, 'headers'>): boolean => {
   const isNavigation = headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document';
   const site = headers['sec-fetch-site'];
-  if (!isNavigation && site !== undefined && site !== 'same-origin' && site !== 'none')
-    return 'the dashboard refuses cross-origin requests';
-  return undefined;
+  return !isNavigation && site !== undefined && site !== 'same-origin' && site !== 'none';
 };
 
 /** A browser always names the origin of a WebSocket. */
@@ -25,13 +28,13 @@ export const problemOfUpgrade = (request: IncomingMessage, port: number): string
   problemOfRequest(request, port) ??
   (request.headers.origin === originOf(port) ? undefined : 'the dashboard refuses cross-origin requests');
 
-export const headersOf = (port: number): Readonly<Record<string, string>> => ({
+export const headersOf = (origin: string): Readonly<Record<string, string>> => ({
   'Content-Security-Policy': [
     "default-src 'none'",
     "script-src 'self'",
     "style-src 'self'",
     "img-src 'self'",
-    `connect-src 'self' ws://${loopback}:${port}`,
+    `connect-src 'self' ${origin.replace(/^http/, 'ws')}`,
     "base-uri 'none'",
     "form-action 'none'",
     "frame-ancestors 'none'",

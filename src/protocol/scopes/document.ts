@@ -93,6 +93,8 @@ export interface RealmDocument {
   readonly jwt?: JwtRealmDocument;
   /** Variables for patterns, and the sources of their values. See `parseVariableSource`. */
   readonly vars?: Readonly<Record<string, string>>;
+  /** Its principals can only read, request and approve, whatever their policies allow. See `cap.ts`. */
+  readonly capped?: boolean;
 }
 
 export interface LimitDocument {
@@ -112,10 +114,12 @@ export interface LimitDocument {
   readonly connections?: number;
 }
 
-/** Exactly one of allow, deny, limit and start. */
+/** Exactly one of allow, deny, limit, start and follow. */
 export interface RuleDocument {
   /** The published plans that the principal may start, follow, cancel and resume. */
   readonly start?: string | readonly string[];
+  /** The published plans whose runs and output the principal may read. */
+  readonly follow?: string | readonly string[];
   /** Verbs, or '*' for all verbs of keys. */
   readonly allow?: readonly string[];
   readonly deny?: readonly string[];

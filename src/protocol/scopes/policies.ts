@@ -4,6 +4,7 @@
  * Compiling a document checks it completely and reports every problem with its place. Principals with the same policies
  * share the compiled rules. The scope of a single principal has only the values of its variables.
  */
+import { cappedScope } from './cap.ts';
 import {
   isKeyVerb,
   jwtAlgorithms,
@@ -222,7 +223,8 @@ class CompiledPolicies implements Policies {
     const { values, common, own } = this.#bound(principal);
     // The common policies have a trie of their own, so that many principals can share it. The principal's own trie is small.
     const ruleSets = [common, own].filter(({ size }) => size > 0).map((names) => this.#ruleSetOf(names));
-    return new BoundScope(ruleSets, this.#numbered(values), values);
+    const scope = new BoundScope(ruleSets, this.#numbered(values), values);
+    return this.document.realms[principal.realm]?.capped === true ? cappedScope(scope, principal) : scope;
   }
 
   boundTo(principal: Principal): readonly string[] {
@@ -297,6 +299,7 @@ class RuleSet {
   readonly clusterDenies: ReadonlySet<ClusterVerb>;
   readonly limits: Partial<ScopeLimits>;
   readonly starts: ReadonlySet<string>;
+  readonly follows: ReadonlySet<string>;
 
   constructor(rules: readonly Rule[], variables: ReadonlyMap<string, number>) {
     this.rules = rules;
@@ -305,6 +308,7 @@ class RuleSet {
     this.clusterDenies = clusterVerbsOf(rules, 'deny');
     this.limits = mostGenerous(rules.map(({ limits }) => limits));
     this.starts = new Set(rules.flatMap(({ starts = [] }) => starts));
+    this.follows = new Set(rules.flatMap(({ follows = [] }) => follows));
   }
 }
 
@@ -368,9 +372,13 @@ class BoundScope implements Scope {
     return this.#ruleSets.some(({ starts }) => starts.has(plan));
   }
 
+  followedPlans(): readonly string[] {
+    return [...new Set(this.#ruleSets.flatMap(({ follows }) => [...follows]))];
+  }
+
   #followsRun(verb: KeyVerb, keyOrPattern: string): boolean {
     const plan = planOfOrders(verb, keyOrPattern);
-    return plan !== undefined && this.mayStart(plan);
+    return plan !== undefined && this.#ruleSets.some(({ follows }) => follows.has(plan));
   }
 
   #allowsCluster(verb: ClusterVerb): boolean {
@@ -461,7 +469,7 @@ class BoundScope implements Scope {
     const asked = patternOrNone(keyOrPattern);
     if (asked === undefined || !rule.keyVerbs.has(verb)) return undefined;
     const plan = planOfOrders(verb, keyOrPattern);
-    if (plan !== undefined && rule.starts?.includes(plan) === true)
+    if (plan !== undefined && rule.follows?.includes(plan) === true)
       return `the orders of the runs of ${plan}`;
     for (const pattern of rule.patterns) {
       if (effect === 'deny') {

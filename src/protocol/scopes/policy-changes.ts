@@ -90,10 +90,11 @@ function oneByOne<T extends PolicyPart>(
 
 const asSet = (texts: readonly string[]): readonly string[] => [...new Set(texts)].toSorted();
 
-const meaningOfRule = ({ allow, deny, on, start, ...more }: RuleDocument): string =>
+const meaningOfRule = ({ allow, deny, on, start, follow, ...more }: RuleDocument): string =>
   canonicalJson({
     ...more,
     start: start && asSet([start].flat()),
+    follow: follow && asSet([follow].flat()),
     allow: allow && asSet(allow),
     deny: deny && asSet(deny),
     on: on === undefined ? undefined : asSet(typeof on === 'string' ? [on] : on),

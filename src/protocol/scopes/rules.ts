@@ -29,6 +29,8 @@ export interface Rule {
   readonly limits: Partial<ScopeLimits>;
   /** The plans of a `start` rule. */
   readonly starts?: readonly string[];
+  /** The plans of a `start` or `follow` rule. */
+  readonly follows?: readonly string[];
 }
 
 type Effect = Rule['effect'];
@@ -44,7 +46,7 @@ export function compileRules(
   return rules.flatMap((rule, index) => {
     const place = `policies.${policy}[${index}]`;
     const bodies =
-      rule.start === undefined
+      (rule.start ?? rule.follow) === undefined
         ? [compileRule(place, rule, variables, report)]
         : compileStartRule(place, rule, report);
     return bodies.map((body) => ({ policy, index, ...body }));

@@ -68,6 +68,8 @@ export interface Scope {
   patternsOf(verb: KeyVerb): { readonly allow: readonly Pattern[]; readonly deny: readonly Pattern[] };
   /** Whether a `start` rule names this plan. */
   mayStart(plan: string): boolean;
+  /** The plans that a `start` or a `follow` rule names. */
+  followedPlans(): readonly string[];
   /** The principal's quotas and rate limits. */
   readonly limits: ScopeLimits;
   /**

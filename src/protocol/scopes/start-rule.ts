@@ -1,6 +1,7 @@
 /**
  * The rule `start: PLAN`, which lets a principal request runs of a published plan and follow them. It is compiled to ordinary allow
  * rules, except for the orders of these runs: no pattern can match a part of a segment, such as the plan's name in a run id.
+ * The rule `follow: PLAN` grants only the reading.
  */
 import type { KeyVerb, PolicyDocument, RuleDocument } from './document.ts';
 import { parsePattern, type Pattern } from './patterns.ts';
@@ -46,13 +47,14 @@ const patternOf = (text: string): Pattern => {
 };
 
 export const compileStartRule = (place: string, rule: RuleDocument, report: Report): readonly RuleBody[] => {
-  const { start = [], ...others } = rule;
+  const kind = rule.start === undefined ? 'follow' : 'start';
+  const { [kind]: named = [], ...others } = rule;
   for (const setting of Object.keys(others))
-    report(`${place}.${setting}`, 'must be omitted: a start rule only names plans');
-  const names = [start].flat();
-  if (names.length === 0) report(`${place}.start`, 'must list at least one plan');
+    report(`${place}.${setting}`, `must be omitted: a ${kind} rule only names plans`);
+  const names = [named].flat();
+  if (names.length === 0) report(`${place}.${kind}`, 'must list at least one plan');
   for (const name of names.filter((one) => !isPublishableName(one)))
-    report(`${place}.start`, `'${name}' is not the name of a plan: list each plan, without wildcards`);
+    report(`${place}.${kind}`, `'${name}' is not the name of a plan: list each plan, without wildcards`);
   const plans = names.filter(isPublishableName);
   const requests = plans.map((plan) => patternOf(`plans/${plan}/requests/\${realm}/\${name}/*`));
   const records = plans.flatMap((plan) =>
@@ -65,11 +67,12 @@ export const compileStartRule = (place: string, rule: RuleDocument, report: Repo
     ttlMaxMs: Number.POSITIVE_INFINITY,
     limits: {},
   } as const;
+  if (kind === 'follow') return [{ ...allow, keyVerbs: readVerbs, patterns: records, follows: plans }];
   return [
-    { ...allow, keyVerbs: readVerbs, patterns: [...records, ...requests], starts: plans },
+    { ...allow, keyVerbs: readVerbs, patterns: [...records, ...requests], starts: plans, follows: plans },
     { ...allow, keyVerbs: new Set(['resolve', 'delete']), patterns: requests },
   ];
 };
 
 export const hasStartRule = ({ policies }: PolicyDocument): boolean =>
-  Object.values(policies).some((rules) => rules.some(({ start }) => start !== undefined));
+  Object.values(policies).some((rules) => rules.some(({ start, follow }) => (start ?? follow) !== undefined));

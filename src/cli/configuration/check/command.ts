@@ -17,6 +17,7 @@ import {
   checkRevocationList,
   checkToken,
 } from './credentials-check.ts';
+import { checkConsole } from './console-check.ts';
 import { checkNet, checkSnapshot } from './data-check.ts';
 
 interface CheckOptions {
@@ -28,6 +29,8 @@ const check = async (kind: FileKind, asked: FileToCheck): Promise<Findings> => {
   switch (kind) {
     case 'server':
       return checkServer(asked);
+    case 'console':
+      return checkConsole(asked);
     case 'profile':
       return checkProfile(asked);
     case 'policy':

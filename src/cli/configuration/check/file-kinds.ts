@@ -9,12 +9,16 @@ import { fileKinds } from './findings.ts';
 /** The names at the top of each kind of YAML file. */
 const topNames: readonly (readonly [FileKind, RegExp])[] = [
   ['server', /^["']?(cluster|member|data|agents|peers|admin|policy|election_timeout|log)["']?\s*:/gm],
+  ['console', /^["']?(url|listen|tls|servers|session|oidc|ldap|ci|roles)["']?\s*:/gm],
   ['profile', /^["']?(endpoints|ca|cert|key|token_file|relay)["']?\s*:/gm],
   ['policy', /^["']?(realms|policies|bindings)["']?\s*:/gm],
 ];
 
 const ofText = (text: string): FileKind | undefined => {
   const trimmed = text.trim();
+  // A console's settings can contain its key.
+  if (['url', 'roles'].every((name) => new RegExp(`^["']?${name}["']?\\s*:`, 'm').test(text)))
+    return 'console';
   // A profile can contain its certificates and its key.
   if (/^["']?endpoints["']?\s*:/m.test(text) && text.includes('-----BEGIN')) return 'profile';
   // A file can have several of them. The key comes first, since nothing else may be done with it.

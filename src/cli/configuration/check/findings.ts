@@ -2,6 +2,7 @@
 
 export const fileKinds = [
   'server',
+  'console',
   'profile',
   'policy',
   'expectations',

@@ -30,7 +30,8 @@ const realmRow = (name: string, { tls, jwt, vars = {} }: RealmDocument): string[
 ];
 
 const ruleRow = (policy: string, rule: RuleDocument): string[] => {
-  if (rule.start !== undefined) return [policy, 'start', '-', [rule.start].flat().join(', '), '-'];
+  for (const kind of ['start', 'follow'] as const)
+    if (rule[kind] !== undefined) return [policy, kind, '-', [rule[kind]].flat().join(', '), '-'];
   const { allow, deny, limit, on = [], value_max: valueMax, ttl_max: ttlMax } = rule;
   const most = {
     ...limit,

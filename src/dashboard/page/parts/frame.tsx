@@ -93,11 +93,12 @@ function GoTo(): JSX.Element {
 
 /** As whom the page looks. */
 export function Viewer(): JSX.Element | null {
-  const { contact } = useContact();
+  const { contact, restart } = useContact();
   if (contact.kind !== 'open') return null;
   return (
     <footer>
-      Connected as <bdi>{contact.principal}</bdi>. You see only what this principal has permission to see.
+      Connected as <bdi>{contact.principal}</bdi>. You see only what this principal has permission to see.{' '}
+      {restart === '' && <a href="/login">Your session</a>}
     </footer>
   );
 }
@@ -111,10 +112,13 @@ export function LineNotice(): JSX.Element {
         <div class="line-cut">
           <SignOf sign="caution" />
           <p>
-            The dashboard process is not responding, so this page is out of date{' '}
-            <AgoUnheard sinceMs={contact.sinceMs} />. If the process has exited, restart it with:
+            The {restart === '' ? 'console' : 'dashboard process'} is not responding, so this page is out of
+            date <AgoUnheard sinceMs={contact.sinceMs} />.{' '}
+            {restart === ''
+              ? 'The page reconnects automatically.'
+              : 'If the process has exited, restart it with:'}
           </p>
-          <Command text={restart} />
+          {restart !== '' && <Command text={restart} />}
         </div>
       ) : (
         line.kind === 'cut' && (
@@ -142,14 +146,18 @@ const AgoUnheard = ({ sinceMs }: { readonly sinceMs: number }): JSX.Element => (
 export const Refused = ({
   reason,
   advice,
+  login,
 }: {
   readonly reason: string;
   readonly advice: string;
+  readonly login?: string;
 }): JSX.Element => (
   <main class="refused">
-    <h1>This page needs a new link</h1>
+    <h1>{login === undefined ? 'This page needs a new link' : 'Log in'}</h1>
     <p>{reason}</p>
     <p>{advice}</p>
-    <p>Once you open the new link in another tab, this tab reconnects automatically.</p>
+    {login === undefined && (
+      <p>Once you open the new link in another tab, this tab reconnects automatically.</p>
+    )}
   </main>
 );

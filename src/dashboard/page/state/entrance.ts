@@ -27,6 +27,12 @@ export function enter(): Live {
       : { kind: 'hello', link };
   };
   const again = connect(live, hello);
+  // A console's login returns to this address.
+  live.watch(() => {
+    const { contact } = live;
+    if (contact.kind === 'refused' && contact.login !== undefined)
+      location.replace(`${contact.login}?next=${encodeURIComponent(`/${location.hash}`)}`);
+  });
   // Another tab has opened a new link, for example after the dashboard was started again.
   addEventListener('storage', ({ key }) => {
     if (key === sessionName && live.contact.kind === 'refused') again();

@@ -23,7 +23,7 @@ export type Contact =
   /** The local server has ended, or the page can't reach it. */
   | { readonly kind: 'away'; readonly sinceMs: number }
   /** The local server doesn't know this browser. */
-  | { readonly kind: 'refused'; readonly reason: string; readonly advice: string };
+  | { readonly kind: 'refused'; readonly reason: string; readonly advice: string; readonly login?: string };
 
 export type Shown<SomeView extends View = View> =
   | { readonly kind: 'asked' }
@@ -80,7 +80,7 @@ export class Live {
     return this.#line;
   }
 
-  /** The command that starts the local server again, at the same address. */
+  /** The command that starts the local server again, at the same address. Empty in a console. */
   get restart(): string {
     return this.#restart;
   }
@@ -179,7 +179,7 @@ export class Live {
           this.#sendIfOpen({ kind: 'follow', id, topic });
         return;
       case 'refused':
-        this.#setContact({ kind: 'refused', reason: message.reason, advice: message.advice });
+        this.#setContact(message);
         return;
       case 'line':
         this.#line = message.line;

@@ -13,7 +13,7 @@ export function connect(live: Live, helloOf: () => PageMessage): () => void {
   let failures = 0;
   const open = (): void => {
     const address = new URL(livePath, location.href);
-    address.protocol = 'ws:';
+    address.protocol = location.protocol === 'https:' ? 'wss:' : 'ws:';
     address.hash = '';
     const socket = new WebSocket(address);
     socket.addEventListener('open', () => {

@@ -239,8 +239,9 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
     },
     forPlanRun: ({ facts, title, startedBy, isResumable }, { nodeRecords }) => {
       const { plan, id, result, run } = facts;
+      const mayRequest = run.publication !== undefined && rights.mayStart?.(plan) === true;
       if (result === undefined)
-        return rights.may('resolve', planResultKey(plan, id))
+        return mayRequest || rights.may('resolve', planResultKey(plan, id))
           ? [
               {
                 request: { name: 'cancel', plan, run: id },
@@ -253,12 +254,13 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
           : [];
       const { steps } = run.plan;
       const nodes = new Set(steps.flatMap(({ targets }) => targets));
-      if (!isResumable() || !canRepeat(steps, nodeRecords) || !mayRun(plan, nodes)) return [];
+      if (!isResumable() || !(mayRequest || (canRepeat(steps, nodeRecords) && mayRun(plan, nodes))))
+        return [];
       return [
         {
           request: { name: 'resume', plan, run: id },
           label: 'Resume',
-          question: `A new run of ${title} will do the work that did not succeed in this one, using your permissions. ${startedBy} defined its steps:`,
+          question: `A new run of ${title} will do the work that did not succeed in this one${run.publication === undefined ? `, using your permissions. ${startedBy} defined its steps:` : '. The published plan has these steps:'}`,
           work: shownWork(steps.map((step) => `${step.name}: ${stepText(step)}`)),
           command: command('plan', 'resume', id),
           isFinal: false,

@@ -2,9 +2,10 @@
 import { FuturestoreError, type AccessState, type Client } from '../../../client/index.ts';
 import { nameOf } from '../../../orchestration/waits/index.ts';
 import {
-  compilePolicies,
+  ownScope,
   parsePrincipal,
   type PolicyDocument,
+  type Scope,
   type Verb,
 } from '../../../protocol/scopes/index.ts';
 
@@ -15,6 +16,10 @@ export interface Rights {
   readonly principal?: string;
   /** `on`: a key, or '' for a verb of the cluster. */
   readonly may: (verb: Verb, on?: string) => boolean;
+  /** The plans that a `start` or `follow` rule names. */
+  readonly plans?: readonly string[];
+  /** Whether a `start` rule names the plan. */
+  readonly mayStart?: (plan: string) => boolean;
   /** Principals whose access is revoked, as `realm:name`. Empty if the viewer may not know. */
   readonly revoked: ReadonlySet<string>;
 }
@@ -36,11 +41,14 @@ export class RightsReader {
   /** The same object as before if nothing has changed. */
   async read(principal: string): Promise<Rights> {
     const { document } = await this.#ownAccess();
-    const may = scopeIn(document, principal);
+    const scope = scopeIn(document, principal);
+    const may: Rights['may'] = (verb, on = '') => scope?.explain(verb, on).allowed ?? false;
+    const mayStart = (plan: string): boolean => scope?.mayStart(plan) ?? false;
+    const plans = scope?.followedPlans() ?? [];
     const revoked = may('acl.get') ? revokedIn(await this.#client.access({ timeoutMs })) : [];
     const text = JSON.stringify([principal, Buffer.from(document).toString(), revoked]);
     if (text !== this.#text)
-      this.#rights = { name: nameOf(principal), principal, may, revoked: new Set(revoked) };
+      this.#rights = { name: nameOf(principal), principal, may, plans, mayStart, revoked: new Set(revoked) };
     this.#text = text;
     return this.#rights;
   }
@@ -56,12 +64,12 @@ export class RightsReader {
   }
 }
 
-const scopeIn = (document: Uint8Array, principal: string): Rights['may'] => {
+/** `document`: the answer to `Client.rights`. Undefined if it has no policies, or the principal is not known yet. */
+export const scopeIn = (document: Uint8Array, principal: string): Scope | undefined => {
   const parsed = parsePrincipal(principal);
-  if (parsed === undefined || document.length === 0) return noRights.may;
+  if (parsed === undefined || document.length === 0) return undefined;
   const policies = JSON.parse(new TextDecoder().decode(document)) as PolicyDocument;
-  const scope = compilePolicies(policies).scopeFor(parsed);
-  return (verb, on = '') => scope.explain(verb, on).allowed;
+  return ownScope(policies, parsed);
 };
 
 const revokedIn = ({ revocations }: AccessState): readonly string[] =>

@@ -50,6 +50,7 @@ import {
 import type { HistoryFacts } from '../history/recorder.ts';
 import { isDown, problemOfServer } from '../incidents/server-symptoms.ts';
 import { FollowedKeys, pause, withoutValue, type Subscribing } from './followed-keys.ts';
+import { FollowedPlans } from './followed-plans.ts';
 import { FollowedSchedules } from './followed-schedules.ts';
 import { FollowedFurtherFacts } from './further-facts.ts';
 import { staleReader, type Surveying } from './survey.ts';
@@ -102,6 +103,7 @@ export class ClusterFacts implements Facts {
   readonly #planRuns = new Map<string, PlanRunFact>();
   /** By what the viewer calls them. */
   readonly #followed: ReadonlyMap<string, FollowState>;
+  readonly #followedPlans: FollowedPlans;
   readonly #shownKeys: () => readonly string[] | undefined;
   /** Whose states were asked for, the earliest first. */
   readonly #askedKeys = new Set<string>();
@@ -151,8 +153,21 @@ export class ClusterFacts implements Facts {
     ): FollowedKeys<Fact> => {
       const own = withNode(pattern, name);
       const patterns = own === pattern ? [pattern] : [pattern, own];
-      return new FollowedKeys({ client, patterns, read, put, changed, signal });
+      const onChange = (): void => {
+        this.#followedPlans.review();
+        changed();
+      };
+      return new FollowedKeys({ client, patterns, read, put, changed: onChange, signal });
     };
+    this.#followedPlans = new FollowedPlans({
+      client,
+      runs: this.#planRuns,
+      lacks: (what) => this.#followed.get(what)?.isLimited === true,
+      read: planPartOf,
+      put: (key, future) => this.#putPlanPart(key, future),
+      changed,
+      signal,
+    });
     this.#followed = new Map<string, FollowState>([
       ['Puppet runs', follow(runsPattern, runOf, (key, run) => this.#putRun(key, run))],
       ['waits', follow(waitingRecordsPattern, recordOf, (key, record) => this.#putRecord(key, record))],
@@ -266,12 +281,20 @@ export class ClusterFacts implements Facts {
   }
 
   get #hidden(): readonly string[] {
+    const { plans } = this.#followedPlans;
+    if (plans.length > 0 && [...this.#followed.values()].every(({ isLimited }) => isLimited))
+      return [`You have permission to see only the runs of ${plans.join(', ')}.`];
     return [
       ...[...this.#followed]
         .filter(([, keys]) => keys.isLimited)
         .map(([what]) => `You lack permission to see the ${what} of all nodes.`),
       ...(this.#maySeeServers ? [] : ['You lack permission to see the status of the servers.']),
     ];
+  }
+
+  /** The plans that the viewer's policies name. They are followed one by one if the viewer may not follow all runs. */
+  allowPlans(plans: readonly string[]): void {
+    this.#followedPlans.allow(plans);
   }
 
   /** Somebody looks at something else: the next survey begins earlier. */

@@ -57,7 +57,7 @@ export class FollowedKeys<Fact> {
       }
       // After any other end, what has come is the last that is known.
       this.isComplete = this.#pattern === undefined;
-      if (this.isComplete) this.#forget();
+      if (this.isComplete) this.forget();
       this.#options.changed();
       await pause(retryAfterMs, signal);
     }
@@ -71,7 +71,7 @@ export class FollowedKeys<Fact> {
       for await (const event of client.subscribe([pattern], { signal })) {
         if (isFirst || event.kind === 'reset') {
           this.isComplete = false;
-          this.#forget();
+          this.forget();
         }
         isFirst = false;
         this.#isLimited = pattern !== patterns[0];
@@ -94,7 +94,7 @@ export class FollowedKeys<Fact> {
     put(key, fact);
   }
 
-  #forget(): void {
+  forget(): void {
     for (const key of this.#keys) this.#options.put(key, undefined);
     this.#keys.clear();
   }

@@ -43,6 +43,7 @@ const realmSchema = v.strictObject({
   tls: v.exactOptional(tlsSchema),
   jwt: v.exactOptional(jwtSchema),
   vars: v.exactOptional(v.record(v.string(), text)),
+  capped: v.exactOptional(v.boolean()),
 });
 
 const limitSchema = v.strictObject({
@@ -60,6 +61,7 @@ const ruleSchema = v.strictObject({
   deny: v.exactOptional(names),
   limit: v.exactOptional(limitSchema),
   start: v.exactOptional(v.union([text, names], 'must be the name of a plan, or a list of names')),
+  follow: v.exactOptional(v.union([text, names], 'must be the name of a plan, or a list of names')),
   on: v.exactOptional(v.union([text, names], 'must be a pattern or a list of patterns')),
   value_max: v.exactOptional(text),
   ttl_max: v.exactOptional(text),

@@ -42,6 +42,10 @@ const documentParts: readonly {
 }[] = [
   { since: startRuleSince, isIn: hasStartRule },
   {
+    since: startRuleSince,
+    isIn: ({ realms }) => Object.values(realms).some(({ capped }) => capped !== undefined),
+  },
+  {
     since: listClaimsSince,
     isIn: ({ realms }) =>
       Object.values(realms).some(

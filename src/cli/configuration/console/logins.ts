@@ -1,0 +1,102 @@
+/** The sections of console.yaml that say who may log in, and with which roles. */
+import * as v from 'valibot';
+import { isLoopback, reservedRoleNames } from '../../../console/index.ts';
+import { consoleName, isPublishableName, isSegment } from '../../../protocol/scopes/index.ts';
+import { choice, integer, textThat, yesOrNo } from '../scalars.ts';
+import type { SettingFiles } from './files.ts';
+
+export const section = <const Entries extends v.ObjectEntries>(entries: Entries) =>
+  v.object(entries, 'must be a group of settings');
+
+export const listOf = <Item extends v.GenericSchema>(item: Item) =>
+  v.optional(v.array(item, 'must be a list, such as [one, two]'), []);
+
+const words = (expected: string) => textThat(expected, (text) => text !== '');
+
+const urlThat = (expected: string, test: (url: URL) => boolean) =>
+  textThat(expected, (text) => URL.canParse(text) && test(new URL(text)));
+
+export const isProtected = ({ protocol, hostname }: URL): boolean =>
+  protocol === 'https:' || (protocol === 'http:' && isLoopback(hostname));
+
+const issuer = () =>
+  urlThat(
+    "the issuer's https:// URL, without /.well-known",
+    (url) => isProtected(url) && !url.pathname.includes('/.well-known') && url.search === '',
+  );
+
+export const oidcSection = (files: SettingFiles) =>
+  section({
+    issuer: issuer(),
+    client_id: words('the client ID, in quotes'),
+    client_secret: v.exactOptional(files.secret()),
+    ca: v.exactOptional(files.pem('certificate')),
+    scopes: v.optional(v.array(words('a scope'), 'must be a list'), ['openid', 'profile', 'email']),
+    name_claim: v.optional(words('the name of a claim'), 'preferred_username'),
+    groups_claim: v.optional(words('the name of a claim'), 'groups'),
+  });
+
+const distinguishedName = () =>
+  textThat('a distinguished name, such as ou=people,dc=example,dc=com', (text) => text.includes('='));
+
+const isBalanced = (filter: string): boolean => filter.split('(').length === filter.split(')').length;
+
+const filter = (expected: string, placeholder: RegExp) =>
+  textThat(expected, (text) => /^\(.*\)$/.test(text) && isBalanced(text) && placeholder.test(text));
+
+export const ldapSection = (files: SettingFiles) =>
+  section({
+    url: urlThat(
+      'ldaps://host, or ldap://host for StartTLS',
+      ({ protocol, hostname, pathname }) =>
+        /^ldaps?:$/.test(protocol) && hostname !== '' && pathname.length <= 1,
+    ),
+    ca: v.exactOptional(files.pem('certificate')),
+    bind_dn: v.exactOptional(words("the name of the console's account")),
+    bind_password: v.exactOptional(files.secret()),
+    user_base: distinguishedName(),
+    user_filter: v.optional(filter('a filter with {name}, such as (uid={name})', /\{name\}/), '(uid={name})'),
+    name_attribute: v.optional(words('the name of an attribute'), 'uid'),
+    group_base: distinguishedName(),
+    group_filter: v.optional(
+      filter('a filter with {dn} or {name}, such as (member={dn})', /\{(dn|name)\}/),
+      '(|(member={dn})(uniqueMember={dn})(memberUid={name}))',
+    ),
+  });
+
+export const ciRule = (files: SettingFiles) =>
+  section({
+    name: textThat(
+      `a name in lower case such as shop-ci, other than ${consoleName}`,
+      (name) => isSegment(name) && name === name.toLowerCase() && name !== consoleName,
+    ),
+    provider: choice(['github', 'gitlab']),
+    issuer: v.exactOptional(issuer()),
+    ca: v.exactOptional(files.pem('certificate')),
+    repository: textThat('a path such as acme/shop', (path) => /^[\w.-]+(\/[\w.-]+)+$/.test(path)),
+    repository_id: v.exactOptional(integer(1, Number.MAX_SAFE_INTEGER)),
+    ref: textThat('a full ref such as refs/heads/main or refs/tags/v*', (ref) =>
+      /^refs\/[^*\s]*\*?$/.test(ref),
+    ),
+    environment: v.exactOptional(words('the name of an environment')),
+    roles: v.pipe(
+      v.array(words('a role'), 'must be a list of roles'),
+      v.minLength(1, 'must list at least one role'),
+    ),
+  });
+
+const plans = () => listOf(textThat("a published plan's name, without wildcards", isPublishableName));
+
+export const role = section({
+  groups: listOf(words("a group's name, in quotes")),
+  users: listOf(words("a person's name, in quotes")),
+  view: v.optional(yesOrNo(), false),
+  notes: v.optional(yesOrNo(), false),
+  start: plans(),
+  approve: plans(),
+});
+
+export const roleName = textThat(
+  `a name such as release-managers. ${reservedRoleNames.join(', ')} are built-in policies`,
+  (name) => /^[A-Za-z][\w.-]{0,63}$/.test(name) && !reservedRoleNames.includes(name),
+);

@@ -1,0 +1,50 @@
+/** The table of console.yaml's settings. docs/reference/console.md describes them. */
+import * as v from 'valibot';
+import { proxyProblem } from '../../../client/index.ts';
+import { consoleKeyProblem } from '../../../console/index.ts';
+import { agentsUrl, duration, file, listenAddress, network, textThat } from '../scalars.ts';
+import type { SettingFiles } from './files.ts';
+import { ciRule, isProtected, ldapSection, listOf, oidcSection, role, roleName, section } from './logins.ts';
+
+const isAddress = (text: string): boolean => {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  return url !== undefined && isProtected(url) && url.href === `${url.origin}/`;
+};
+
+const without = (problemOf: (text: string) => string | undefined) =>
+  v.check<string, (issue: v.CheckIssue<string>) => string>(
+    (text) => problemOf(text) === undefined,
+    ({ input }) => problemOf(input) ?? '',
+  );
+
+export const consoleTable = (files: SettingFiles) =>
+  section({
+    url: v.pipe(
+      textThat('the address that people open, as https://host or https://host:port', isAddress),
+      v.transform((text) => new URL(text).origin),
+    ),
+    listen: v.exactOptional(listenAddress()),
+    tls: v.exactOptional(section({ cert: files.pem('certificate'), key: files.pem('private key') })),
+    trusted_proxies: listOf(network()),
+    servers: section({
+      endpoints: v.pipe(
+        v.array(agentsUrl(), 'must be a list'),
+        v.minLength(1, 'must list at least one server'),
+      ),
+      ca: files.pem('certificate'),
+    }),
+    key: v.pipe(files.pem('private key'), without(consoleKeyProblem)),
+    data: v.optional(file('a directory'), 'console-data'),
+    proxy: v.exactOptional(v.pipe(v.string('must be a URL'), without(proxyProblem))),
+    session: v.optional(
+      section({
+        lifetime: v.optional(duration('5m', '30d'), '12h'),
+        recheck: v.optional(duration('10s', '1h'), '2m'),
+      }),
+      {},
+    ),
+    oidc: v.exactOptional(oidcSection(files)),
+    ldap: v.exactOptional(ldapSection(files)),
+    ci: listOf(ciRule(files)),
+    roles: v.record(roleName, role, 'must be a group of roles, each with its name'),
+  });

@@ -1,0 +1,55 @@
+/** Checks a YAML file against a table of settings, and reports all problems at once, each with its line. */
+import * as v from 'valibot';
+import { parseYaml, placeOfPath, YamlError, type YamlFile } from '../../lib/text/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import { placeOf, unknownSettings, type SettingProblem } from './schema-walk.ts';
+
+/** A file of another kind can have a problem on each line, and the first ones tell enough. */
+const problemsShownMax = 20;
+
+export const invalid = (file: string, problems: readonly string[]): FuturestoreError => {
+  const shown = problems.slice(0, problemsShownMax);
+  if (problems.length > shown.length) shown.push(`and ${problems.length - shown.length} more`);
+  return new FuturestoreError('CONFIGURATION_INVALID', `${file}: ${shown.join('; ')}`);
+};
+
+const readYaml = (text: string, file: string): YamlFile => {
+  try {
+    return parseYaml(text);
+  } catch (error) {
+    if (error instanceof YamlError) throw invalid(file, error.problems);
+    throw error;
+  }
+};
+
+interface FileChecks<Settings> {
+  readonly file: string;
+  readonly ifEmpty: string;
+  /** Problems between settings that are valid by themselves. `data`: the file's content, without defaults. */
+  readonly contradictions: (settings: Settings, data: unknown) => readonly SettingProblem[];
+}
+
+/** The settings as written in the file, with defaults. Throws CONFIGURATION_INVALID with all problems. */
+export const checkedFile = <Table extends v.GenericSchema>(
+  table: Table,
+  text: string,
+  { file, ifEmpty, contradictions }: FileChecks<v.InferOutput<Table>>,
+): v.InferOutput<Table> => {
+  const { data, located } = readYaml(text, file);
+  if (data === undefined) throw invalid(file, [ifEmpty]);
+  const told = ({ place, name, problem }: SettingProblem): string => {
+    const where = located(name === undefined ? place : placeOfPath([place, name]), place);
+    return `${where === '' ? 'the file' : where}: ${problem}`;
+  };
+  const unknown = unknownSettings(table, data);
+  const parsed = v.safeParse(table, data);
+  const wrong = (parsed.issues ?? []).map((issue) => ({
+    place: placeOf(issue),
+    // For a missing entry, valibot's own message would name only its type.
+    problem: issue.input === undefined ? 'is missing' : issue.message,
+  }));
+  if (!parsed.success) throw invalid(file, [...unknown, ...wrong].map(told));
+  const problems = [...unknown, ...contradictions(parsed.output, data)];
+  if (problems.length > 0) throw invalid(file, problems.map(told));
+  return parsed.output;
+};

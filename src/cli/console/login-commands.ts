@@ -1,0 +1,143 @@
+/** The commands login and logout, which give the command line the identity that a person has in a console. */
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import type { Command } from 'commander';
+import { stringify } from 'yaml';
+import {
+  consoleToken,
+  endConsoleLogin,
+  isConsoleUrl,
+  loadProfile,
+  sectionOfProfile,
+} from '../../client/index.ts';
+import type { ConsoleLogin, ConsoleToken } from '../../client/index.ts';
+import { commandLoginOf, newSecret } from '../../console/index.ts';
+import { openBrowser } from '../../dashboard/index.ts';
+import { FuturestoreError, hasErrorCode } from '../../protocol/index.ts';
+import { durationOption } from '../command/command-options.ts';
+import type { CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { shellWord, visible } from '../command/output.ts';
+import { locateProfile } from '../command/profile-location.ts';
+import { loginProfile } from '../command/profile-places.ts';
+import { readPemFile } from '../daemons/server-files.ts';
+
+const pollMs = 1000;
+
+interface LoginOptions {
+  readonly profile?: string;
+  readonly ca?: string;
+  readonly timeout: string;
+  readonly open: boolean;
+}
+
+const fileOf = (environment: CommandEnvironment, chosen: string | undefined): string => {
+  const file = chosen ?? loginProfile(environment);
+  if (file === undefined) throw new UsageError('HOME is not set: name a file with --profile');
+  return resolve(environment.workingDirectory, file);
+};
+
+/** Refuses any other profile, because it may hold the only copy of a private key. */
+const earlierLogin = (file: string): ConsoleLogin | undefined => {
+  if (!existsSync(file)) return undefined;
+  if (sectionOfProfile(file, 'login') !== undefined) return loadProfile(file).login;
+  throw new UsageError(`${file} was not written by futurestore login: name another file with --profile`);
+};
+
+const urlOf = (typed: string): string => {
+  const whole = typed.includes('://') ? typed : `https://${typed}`;
+  const url = URL.canParse(whole) ? new URL(whole).origin : '';
+  if (isConsoleUrl(url)) return url;
+  throw new UsageError(
+    `${JSON.stringify(typed)} is not the address of a console, such as https://console.example.com`,
+  );
+};
+
+const ifConfirmed = (login: ConsoleLogin): Promise<ConsoleToken | undefined> =>
+  consoleToken(login).catch((error: unknown) => {
+    if (hasErrorCode(error, 'UNAUTHENTICATED')) return undefined;
+    throw error;
+  });
+
+const confirmed = async (
+  environment: CommandEnvironment,
+  login: ConsoleLogin,
+  options: LoginOptions,
+): Promise<ConsoleToken> => {
+  const untilMs = environment.now() + (await durationOption('--timeout', options.timeout));
+  // A wrong address is reported before anybody is sent there.
+  await ifConfirmed(login);
+  const { link, code } = commandLoginOf(login.url, login.secret);
+  environment.stderr.write(`Open this page, and enter the code ${code}:\n  ${link}\n`);
+  const forget = options.open ? openBrowser(link, environment.variables) : undefined;
+  try {
+    while (environment.now() < untilMs) {
+      await environment.pause(pollMs);
+      const token = await ifConfirmed(login);
+      if (token !== undefined) return token;
+    }
+  } finally {
+    forget?.();
+  }
+  throw new FuturestoreError('TIMED_OUT', `the code was not entered within ${options.timeout}: log in again`);
+};
+
+const logIn = async (
+  environment: CommandEnvironment,
+  typed: string | undefined,
+  options: LoginOptions,
+): Promise<void> => {
+  const file = fileOf(environment, options.profile);
+  const earlier = earlierLogin(file);
+  const url = typed === undefined ? earlier?.url : urlOf(typed);
+  if (url === undefined)
+    throw new UsageError('name the console: futurestore login https://console.example.com');
+  const ca =
+    options.ca === undefined
+      ? earlier?.url === url && earlier.ca
+      : readPemFile(resolve(environment.workingDirectory, options.ca), "the console's CA", 'certificate');
+  const login = { url, secret: newSecret(), ...(typeof ca === 'string' && { ca }) };
+  const { principal, roles, ...servers } = await confirmed(environment, login, options);
+  const settings = stringify({ endpoints: servers.endpoints, ca: servers.ca, login }, { lineWidth: 0 });
+  mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+  const draft = `${file}.${newSecret().slice(0, 8)}`;
+  writeFileSync(draft, `# Written by futurestore login. Keep it secret.\n${settings}`, {
+    mode: 0o600,
+    flag: 'wx',
+  });
+  renameSync(draft, file);
+  environment.stdout.write(`Logged in as ${visible(principal)}. Your roles: ${visible(roles.join(', '))}.\n`);
+  if (options.profile !== undefined || locateProfile(undefined, environment) !== file)
+    environment.stdout.write(`To use this login, add --profile ${shellWord(file)} to your commands.\n`);
+};
+
+const logOut = async (
+  environment: CommandEnvironment,
+  options: Pick<LoginOptions, 'profile'>,
+): Promise<void> => {
+  const file = fileOf(environment, options.profile);
+  const login = earlierLogin(file);
+  if (login === undefined) return void environment.stdout.write('You are not logged in.\n');
+  // The secret is removed even if the console is down.
+  rmSync(file);
+  await endConsoleLogin(login);
+  environment.stdout.write(`Logged out of ${login.url}.\n`);
+};
+
+export const addLoginCommands = (program: Command, environment: CommandEnvironment): void => {
+  const profileHelp = 'the profile of the login (default: ~/.config/futurestore/login.yaml)';
+  program
+    .command('login')
+    .description('log in to a console with your browser, and use that identity in commands')
+    .argument('[url]', "the console's address (default: that of the last login)")
+    .option('--profile <file>', profileHelp)
+    .option('--ca <file>', "the CA of the console's certificate (default: the CAs that Node.js trusts)")
+    .option('--timeout <duration>', 'how long to wait for the browser', '10m')
+    .option('--no-open', 'only print the link')
+    .action((url: string | undefined, options: LoginOptions) => logIn(environment, url, options));
+  program
+    .command('logout')
+    .description('end the session of futurestore login')
+    .option('--profile <file>', profileHelp)
+    .action((options: LoginOptions) => logOut(environment, options));
+};

@@ -1,0 +1,26 @@
+/** Adds the console's realm and roles to a policy file, and keeps its comments. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { isSeq, parseDocument } from 'yaml';
+import { withConsole, type ConsoleSettings } from '../../console/index.ts';
+import { canonicalJson } from '../../protocol/scopes/index.ts';
+import { parsedPolicies } from '../daemons/server-files.ts';
+
+export const addConsoleToFile = (path: string, settings: ConsoleSettings): void => {
+  const before = parsedPolicies(path);
+  const after = withConsole(before, settings);
+  if (canonicalJson(before) === canonicalJson(after)) return;
+  const file = parseDocument(readFileSync(path, 'utf8'));
+  const inline = (value: object): unknown =>
+    file.createNode(value, { flow: true, aliasDuplicateObjects: false });
+  file.setIn(['realms', 'console'], file.createNode(after.realms['console']));
+  for (const name of Object.keys(before.policies))
+    if (!Object.hasOwn(after.policies, name)) file.deleteIn(['policies', name]);
+  for (const [name, rules] of Object.entries(after.policies))
+    if (rules !== before.policies[name]) file.setIn(['policies', name], file.createNode(rules.map(inline)));
+  const bindings = file.get('bindings', true);
+  if (!isSeq(bindings)) throw new Error(`the bindings of ${path} are not a plain list`);
+  bindings.items = after.bindings.map(
+    (binding) => bindings.items[before.bindings.indexOf(binding)] ?? inline(binding),
+  );
+  writeFileSync(path, file.toString({ lineWidth: 0 }));
+};

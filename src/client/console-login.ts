@@ -1,0 +1,97 @@
+/** A session at a console, as `futurestore login` stores it in a profile. The console gives short-lived tokens for it. */
+import { request as httpRequest, type IncomingMessage } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import { FuturestoreError } from '../protocol/index.ts';
+
+export interface ConsoleLogin {
+  /** The console's origin. */
+  readonly url: string;
+  readonly secret: string;
+  /** PEM. Absent: the CAs of Node.js. */
+  readonly ca?: string;
+}
+
+export interface ConsoleToken {
+  readonly token: string;
+  readonly principal: string;
+  readonly roles: readonly string[];
+  /** How to reach the servers. */
+  readonly endpoints: readonly string[];
+  readonly ca: string;
+}
+
+const timeoutMs = 30_000;
+const answerLengthMax = 1024 * 1024;
+
+/** The secret must not travel without TLS, except within this machine. */
+export const isConsoleUrl = (url: string): boolean =>
+  URL.canParse(url) &&
+  new URL(url).origin === url &&
+  /^(https:|http:\/\/(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$)/.test(url);
+
+const post = async (
+  { url, secret, ca }: ConsoleLogin,
+  path: string,
+): Promise<{ status: number; text: string }> => {
+  const options = {
+    method: 'POST',
+    headers: { authorization: `Bearer ${secret}` },
+    agent: false,
+    signal: AbortSignal.timeout(timeoutMs),
+    ...(ca !== undefined && { ca }),
+  };
+  try {
+    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      (url.startsWith('https:') ? httpsRequest : httpRequest)(url + path, options, resolve)
+        .on('error', reject)
+        .end();
+    });
+    let text = '';
+    for await (const part of answer.setEncoding('utf8') as AsyncIterable<string>) {
+      text += part;
+      if (text.length > answerLengthMax) break;
+    }
+    return { status: answer.statusCode ?? 0, text };
+  } catch (cause) {
+    const why = cause instanceof Error ? cause.message : 'unknown error';
+    const advice = /certificate/i.test(why)
+      ? '. If your site has its own CA, pass it to futurestore login with --ca'
+      : '';
+    throw new FuturestoreError('UNAVAILABLE', `cannot reach the console at ${url}: ${why}${advice}`, {
+      cause,
+    });
+  }
+};
+
+const fieldsIn = (text: string): Partial<ConsoleToken & { readonly detail: string }> => {
+  try {
+    return (JSON.parse(text) as object | null) ?? {};
+  } catch {
+    return {};
+  }
+};
+
+const failure = ({ url }: ConsoleLogin, status: number, text: string): FuturestoreError =>
+  new FuturestoreError(
+    'UNAVAILABLE',
+    `${url} responded with status ${status}: ${fieldsIn(text).detail ?? 'is it a console?'}`,
+  );
+
+/** Rejects with UNAUTHENTICATED if the session has ended, or has not been confirmed yet. */
+export const consoleToken = async (login: ConsoleLogin): Promise<ConsoleToken> => {
+  const { status, text } = await post(login, '/auth/token');
+  const { token, principal, roles, endpoints, ca, detail } = fieldsIn(text);
+  if (status === 401 && detail !== undefined)
+    throw new FuturestoreError(
+      'UNAUTHENTICATED',
+      `your session has ended: run futurestore login ${login.url}`,
+    );
+  if (status !== 200 || !token || !principal || !roles || !endpoints || !ca)
+    throw failure(login, status, text);
+  return { token, principal, roles, endpoints, ca };
+};
+
+export const endConsoleLogin = async (login: ConsoleLogin): Promise<void> => {
+  const { status, text } = await post(login, '/auth/logout');
+  if (status !== 204) throw failure(login, status, text);
+};

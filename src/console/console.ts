@@ -1,0 +1,103 @@
+/** Assembles a console, starts it, and stops it. */
+import { mkdirSync } from 'node:fs';
+import { connect } from '../client/index.ts';
+import { Networks } from '../lib/admission/index.ts';
+import { consoleName } from '../protocol/scopes/index.ts';
+import { HttpError, sendJson } from './http/problems.ts';
+import { Router } from './http/router.ts';
+import { listen, type Listener } from './http/server.ts';
+import { Callers } from './logins/callers.ts';
+import { CiTokens } from './logins/ci.ts';
+import { callbackPath, Logins } from './logins/routes.ts';
+import { Sessions } from './logins/sessions.ts';
+import { startParts, type Logger, type Route, type StartedParts, type StartPart } from './part.ts';
+import { parts } from './parts.ts';
+import { ConsoleKey } from './people/console-key.ts';
+import { People, type Connect } from './people/people.ts';
+import { lastingPerson, reconnectPauseMs, type Person } from './people/person.ts';
+import type { ConsoleSettings } from './settings.ts';
+import { keepUp } from './upkeep.ts';
+
+export interface ConsoleOptions {
+  readonly settings: ConsoleSettings;
+  readonly logger: Logger;
+  /** Only tests set the rest. */
+  readonly parts?: readonly StartPart[];
+  readonly files?: string;
+  readonly now?: () => number;
+  readonly watchEveryMs?: number;
+}
+
+export type RunningConsole = Listener;
+
+/** For load balancers. */
+const readyRoute = (own: Person): Route => ({
+  method: 'GET',
+  path: '/readyz',
+  isPublic: true,
+  handle: ({ response }) => {
+    if (own.client.state.kind !== 'connected')
+      throw new HttpError(503, 'the console is not connected to a server');
+    sendJson(response, 200, { ready: true });
+  },
+});
+
+/** Starts even if the servers or the identity provider are down. */
+export const startConsole = async (options: ConsoleOptions): Promise<RunningConsole> => {
+  const { settings, logger, now = Date.now, watchEveryMs = 15_000 } = options;
+  const { url, proxy } = settings;
+  mkdirSync(settings.data, { recursive: true, mode: 0o700 });
+  const key = new ConsoleKey(settings.key);
+  // The local dashboard shares this module, and needs neither library.
+  const oidc =
+    settings.oidc &&
+    new (await import('./logins/oidc.ts')).Oidc(settings.oidc, url + callbackPath, proxy, logger);
+  const ldap = settings.ldap && new (await import('./logins/ldap.ts')).Ldap(settings.ldap);
+  const connectAs: Connect = ({ name, roles }, onStateChange) =>
+    connect({
+      ...settings.servers,
+      name: 'futurestore-console',
+      token: () => key.token(name, roles),
+      reconnectPauseMs,
+      onStateChange,
+    });
+  const own = lastingPerson([], (onStateChange) =>
+    connectAs({ name: consoleName, roles: [] }, onStateChange),
+  );
+  const people = new People(connectAs);
+  const sessions = new Sessions({ settings, key, own, providers: { oidc, ldap }, logger, now });
+  const callers = new Callers({
+    url,
+    sessions,
+    ci: new CiTokens(settings, logger, now),
+    people,
+    now,
+    watchEveryMs,
+  });
+  const proxies = new Networks(settings.trusted_proxies);
+  const logins = new Logins({ settings, key, own, sessions, callers, oidc, ldap, proxies, logger, now });
+  const stop = new AbortController();
+  const host = { kind: 'console', settings, own, logger, signal: stop.signal } as const;
+  let started: StartedParts | undefined;
+  let listener: Listener | undefined;
+  const close = async (): Promise<void> => {
+    stop.abort();
+    await listener?.close();
+    await started?.close();
+    await Promise.all([people.close(), own.source().close()]);
+  };
+  try {
+    started = await startParts(options.parts ?? parts, host);
+    listener = await listen({
+      settings,
+      router: new Router([readyRoute(own), ...logins.routes, ...started.routes], logger),
+      authenticate: (request, call) => callers.authenticate(request, call),
+      files: options.files,
+    });
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  void keepUp(host);
+  return { ...listener, close };
+};

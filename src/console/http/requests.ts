@@ -1,0 +1,58 @@
+/** Reads the parts of a request: credentials, the caller's address, and the body. */
+import type { IncomingMessage } from 'node:http';
+import { isIP } from 'node:net';
+import type { Networks } from '../../lib/admission/index.ts';
+import { HttpError } from './problems.ts';
+
+/** Empty if the header has another scheme, so that the request does not fall back to its cookie. */
+export const bearerOf = ({ headers: { authorization } }: IncomingMessage): string | undefined =>
+  authorization === undefined ? undefined : (/^Bearer +(\S+) *$/i.exec(authorization)?.[1] ?? '');
+
+export const cookieOf = ({ headers: { cookie = '' } }: IncomingMessage, name: string): string | undefined =>
+  cookie
+    .split(';')
+    .map((one) => one.trim())
+    .find((one) => one.startsWith(`${name}=`))
+    ?.slice(name.length + 1);
+
+/** Each trusted proxy appends the address that it saw. Everything before the first untrusted one is the caller's own claim. */
+export const addressOf = ({ socket, headers }: IncomingMessage, proxies: Networks): string => {
+  const forwarded = String(headers['x-forwarded-for'] ?? '').split(',');
+  let address = socket.remoteAddress ?? '';
+  while (proxies.has(address)) {
+    const next = forwarded.pop()?.trim() ?? '';
+    if (isIP(next) === 0) break;
+    address = next;
+  }
+  return address;
+};
+
+export const readBody = (request: IncomingMessage, bytesMax: number): Promise<Buffer> =>
+  new Promise((resolve, reject) => {
+    const tooLarge = (): void =>
+      reject(
+        new HttpError(413, `the body is larger than ${bytesMax} bytes`, { headers: { Connection: 'close' } }),
+      );
+    const cut = (): void => reject(new HttpError(400, 'the body is incomplete'));
+    if (Number(request.headers['content-length']) > bytesMax) return tooLarge();
+    if (request.destroyed) return cut();
+    const chunks: Buffer[] = [];
+    let bytes = 0;
+    request.on('data', (chunk: Buffer) => {
+      bytes += chunk.length;
+      if (bytes > bytesMax) tooLarge();
+      else chunks.push(chunk);
+    });
+    request.once('end', () => resolve(Buffer.concat(chunks)));
+    request.once('close', cut);
+  });
+
+export const parseJson = ({ headers }: IncomingMessage, body: Buffer): unknown => {
+  if (!/^application\/json\s*(;|$)/i.test(headers['content-type'] ?? ''))
+    throw new HttpError(415, 'the body must be JSON: set Content-Type to application/json');
+  try {
+    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(body));
+  } catch {
+    throw new HttpError(400, 'the body is not valid JSON in UTF-8');
+  }
+};

@@ -1,0 +1,97 @@
+/** `futurestore dashboard`: the console for one user of this machine, who has a profile instead of a login. */
+import { resolve } from 'node:path';
+import { FuturestoreError, connectWithProfile } from '../client/index.ts';
+import { argument, startServer, type DashboardServer } from '../dashboard/index.ts';
+import { HttpError } from './http/problems.ts';
+import { bearerOf } from './http/requests.ts';
+import { Router } from './http/router.ts';
+import { startParts, type Logger, type StartedParts, type StartPart } from './part.ts';
+import { parts } from './parts.ts';
+import { lastingPerson, reconnectPauseMs } from './people/person.ts';
+
+/** Below the ephemeral range (from 32768), so it is rarely in use. It is fixed so that shared URLs work for colleagues. */
+const usualPort = 7470;
+
+/** Standard output has only the link. */
+const logger: Logger = {
+  info: () => undefined,
+  warn: () => undefined,
+  error: (fields, message) => console.error(`futurestore: ${message}`, fields),
+};
+
+export interface DashboardOptions {
+  readonly profile: string;
+  readonly tokenFile?: string;
+  /** As for `connectWithProfile`. */
+  readonly rememberServersIn?: string;
+  /** Absent: the usual port, or another one if that is taken. */
+  readonly port?: number;
+  /** How to get a new link, as a sentence. */
+  readonly advice: string;
+  /** Only tests have other parts. */
+  readonly parts?: readonly StartPart[];
+}
+
+/** Connects as the owner of the profile, and serves the page. Works without a cluster, too: the page says what is missing. */
+export const openDashboard = async (options: DashboardOptions): Promise<DashboardServer> => {
+  const { tokenFile, rememberServersIn, port, advice } = options;
+  // Commands are copied into other terminals, where neither the directory nor the environment is the same.
+  const profile = resolve(options.profile);
+  const connection = [
+    '--profile',
+    profile,
+    ...(tokenFile === undefined ? [] : ['--token-file', resolve(tokenFile)]),
+  ];
+  const restart = (port: number): string =>
+    ['futurestore', 'dashboard', ...connection, '--port', String(port)].map(argument).join(' ');
+  const person = lastingPerson(connection, (onStateChange) =>
+    connectWithProfile(profile, {
+      name: 'futurestore-dashboard',
+      reconnectPauseMs,
+      ...(tokenFile !== undefined && { tokenFile }),
+      ...(rememberServersIn !== undefined && { rememberServersIn }),
+      onStateChange,
+    }),
+  );
+  const source = person.source();
+  const stop = new AbortController();
+  let started: StartedParts | undefined;
+  let server: DashboardServer | undefined;
+  const close = async (): Promise<void> => {
+    stop.abort();
+    await server?.close();
+    await started?.close();
+    await source.close();
+  };
+  try {
+    started = await startParts(options.parts ?? parts, { kind: 'local', logger, signal: stop.signal });
+    const router = new Router(started.routes, logger);
+    const routes: Parameters<typeof startServer>[0]['routes'] = (request, response, isSession) =>
+      router.answer(request, response, async () => {
+        if (isSession(bearerOf(request) ?? '')) return person;
+        throw new HttpError(401, `this request has no dashboard session. ${advice}`);
+      });
+    const running = await startOnPort(port, (port) => startServer({ source, port, advice, restart, routes }));
+    server = running;
+    return { port: running.port, newLink: () => running.newLink(), close };
+  } catch (error) {
+    await close();
+    throw error;
+  }
+};
+
+const startOnPort = async (
+  port: number | undefined,
+  start: (port: number) => Promise<DashboardServer>,
+): Promise<DashboardServer> => {
+  try {
+    return await start(port ?? usualPort);
+  } catch (error) {
+    if (!(error instanceof Error && 'code' in error && error.code === 'EADDRINUSE')) throw error;
+    if (port === undefined) return start(0);
+    const advice = 'choose another with --port, or omit the option';
+    throw new FuturestoreError('CONFIGURATION_INVALID', `port ${port} is in use: ${advice}`, {
+      cause: error,
+    });
+  }
+};

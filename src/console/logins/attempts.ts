@@ -1,0 +1,47 @@
+/** Limits how often something may be tried. Each console counts for itself. */
+import { HttpError } from '../http/problems.ts';
+
+const keysMax = 50_000;
+
+export class Attempts {
+  readonly #max: number;
+  readonly #windowMs: number;
+  readonly #now: () => number;
+  /** The oldest first. */
+  readonly #windows = new Map<string, { count: number; readonly endsAtMs: number }>();
+
+  constructor(max: number, windowMs: number, now: () => number) {
+    this.#max = max;
+    this.#windowMs = windowMs;
+    this.#now = now;
+  }
+
+  /** Throws if the key has used up its attempts. */
+  count(key: string): void {
+    const nowMs = this.#now();
+    for (const [oldest, { endsAtMs }] of this.#windows) {
+      if (endsAtMs > nowMs && this.#windows.size < keysMax) break;
+      this.#windows.delete(oldest);
+    }
+    const window = this.#windows.get(key) ?? { count: 0, endsAtMs: nowMs + this.#windowMs };
+    this.#windows.set(key, window);
+    window.count += 1;
+    if (window.count <= this.#max) return;
+    const seconds = Math.ceil((window.endsAtMs - nowMs) / 1000);
+    throw new HttpError(429, `too many login attempts: try again in ${seconds} s`, {
+      headers: { 'Retry-After': String(seconds) },
+    });
+  }
+
+  forget(key: string): void {
+    this.#windows.delete(key);
+  }
+}
+
+/** One machine can have all addresses of an IPv6 /64. */
+export const networkOf = (address: string): string => {
+  if (address.includes('.') || !address.includes(':')) return address.replace(/^::ffff:/i, '');
+  const [head = [], tail = []] = address.split('::').map((part) => part.split(':').filter(Boolean));
+  const zeros = Array<string>(Math.max(0, 8 - head.length - tail.length)).fill('0');
+  return [...head, ...zeros, ...tail].slice(0, 4).join(':');
+};

@@ -1,0 +1,94 @@
+/** Who has sent a request: the owner of a session cookie, of a command's secret, or of a CI token. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { HttpError } from '../http/problems.ts';
+import { bearerOf, cookieOf } from '../http/requests.ts';
+import { identityText, type People } from '../people/people.ts';
+import type { Person } from '../people/person.ts';
+import type { CiTokens } from './ci.ts';
+import { idOf, isSecret } from './secrets.ts';
+import type { Session, Sessions } from './sessions.ts';
+
+export interface CallersOptions {
+  readonly url: string;
+  readonly sessions: Sessions;
+  readonly ci: CiTokens;
+  readonly people: People;
+  readonly now: () => number;
+  /** How often the session of an open tab or stream is looked up again. */
+  readonly watchEveryMs: number;
+}
+
+export class Callers {
+  readonly #options: CallersOptions;
+  /** With the prefix, browsers accept the cookie only from this host and over TLS. */
+  readonly #prefix: string;
+
+  constructor(options: CallersOptions) {
+    this.#options = options;
+    this.#prefix = options.url.startsWith('https:') ? '__Host-futurestore-' : 'futurestore-';
+  }
+
+  cookie(request: IncomingMessage, name: string): string | undefined {
+    return cookieOf(request, `${this.#prefix}${name}`);
+  }
+
+  /** A lifetime of 0 removes the cookie. */
+  setCookie(response: ServerResponse, name: string, value: string, lifetimeMs: number): void {
+    const secure = this.#prefix.startsWith('__Host-') ? '; Secure' : '';
+    const attributes = `Max-Age=${Math.floor(lifetimeMs / 1000)}; Path=/; HttpOnly; SameSite=Lax${secure}`;
+    response.appendHeader('Set-Cookie', `${this.#prefix}${name}=${value}; ${attributes}`);
+  }
+
+  /** Browsers name the origin of every request that changes something, and of every WebSocket. */
+  checkOrigin({ headers: { origin } }: IncomingMessage): void {
+    const { url } = this.#options;
+    if (origin !== url)
+      throw new HttpError(403, `this request did not come from a page of ${url}: open that URL`);
+  }
+
+  /** The id of the session that the request claims. */
+  sessionId(request: IncomingMessage): string | undefined {
+    const bearer = bearerOf(request);
+    const secret = bearer ?? this.cookie(request, 'session');
+    if (secret === undefined || !isSecret(secret)) return undefined;
+    if (bearer === undefined && request.method !== 'GET') this.checkOrigin(request);
+    return idOf(secret);
+  }
+
+  /** Undefined if the request has no valid session. */
+  async find(request: IncomingMessage): Promise<Session | undefined> {
+    const bearer = bearerOf(request);
+    if (bearer?.includes('.') === true) return this.#options.ci.verify(bearer);
+    const id = this.sessionId(request);
+    return id === undefined ? undefined : this.#options.sessions.find(id);
+  }
+
+  async require(request: IncomingMessage): Promise<Session> {
+    const session = await this.find(request);
+    if (session !== undefined) return session;
+    throw new HttpError(
+      401,
+      `you are not logged in, or your session has ended: log in at ${this.#options.url}`,
+    );
+  }
+
+  /** Aborts `call` when the session ends or its roles change. */
+  async authenticate(request: IncomingMessage, call: AbortController): Promise<Person> {
+    const { people, now, watchEveryMs } = this.#options;
+    let session = await this.require(request);
+    const person = people.hold(session, call);
+    const look = async (): Promise<void> => {
+      // While nobody can tell, the last answer applies until its own end.
+      const found = await this.find(request).catch(() => session);
+      if (found === undefined || identityText(found) !== identityText(session) || found.validUntilMs <= now())
+        return call.abort();
+      session = found;
+      if (!call.signal.aborted) timer.refresh();
+    };
+    const timer = setTimeout(() => void look(), watchEveryMs);
+    call.signal.addEventListener('abort', () => clearTimeout(timer));
+    // The servers may have revoked the person, and some routes read nothing from them.
+    await person.scope();
+    return person;
+  }
+}

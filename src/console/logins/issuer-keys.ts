@@ -1,0 +1,83 @@
+/**
+ * The public keys of a CI system. A token with an unknown key waits for a new fetch instead of being refused, so a rotation locks nobody
+ * out. While the issuer is down, the known keys stay valid for a day.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose';
+import { reasonOf, type Fetch } from '../http/outgoing.ts';
+import { HttpError } from '../http/problems.ts';
+import type { Logger } from '../part.ts';
+
+/** A key that the issuer has withdrawn is accepted for at most this long. */
+const freshMs = 5 * 60_000;
+const staleMsMax = 24 * 3_600_000;
+/** Anybody can send tokens with unknown keys. */
+const fetchEveryMs = 1000;
+const retryMs = 60_000;
+
+export class IssuerKeys {
+  readonly #issuer: string;
+  readonly #fetch: Fetch;
+  readonly #logger: Logger;
+  readonly #now: () => number;
+  #known: { readonly keys: JWTVerifyGetKey; readonly atMs: number } | undefined;
+  #fetching: Promise<boolean> | undefined;
+  #startedMs = -Infinity;
+  #failedAtMs = -Infinity;
+
+  constructor(issuer: string, fetch: Fetch, logger: Logger, now: () => number) {
+    this.#issuer = issuer;
+    this.#fetch = fetch;
+    this.#logger = logger;
+    this.#now = now;
+  }
+
+  readonly keyFor: JWTVerifyGetKey = async (header, token) => {
+    const ageMs = (): number => this.#now() - (this.#known?.atMs ?? -Infinity);
+    if (ageMs() > freshMs && this.#now() - this.#failedAtMs > retryMs) await this.#refresh();
+    try {
+      if (this.#known !== undefined && ageMs() <= staleMsMax) return await this.#known.keys(header, token);
+    } catch (error) {
+      if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
+    }
+    if (!(await this.#refresh()) || this.#known === undefined)
+      throw new HttpError(
+        503,
+        `cannot fetch the keys of ${this.#issuer}: see the console's log, and try again`,
+      );
+    return this.#known.keys(header, token);
+  };
+
+  /** False if it has failed. */
+  #refresh(): Promise<boolean> {
+    return (this.#fetching ??= this.#load().finally(() => (this.#fetching = undefined)));
+  }
+
+  async #load(): Promise<boolean> {
+    await sleep(Math.max(0, this.#startedMs + fetchEveryMs - performance.now()));
+    this.#startedMs = performance.now();
+    try {
+      const discovery = `${this.#issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
+      const { jwks_uri: address } = (await this.#json(discovery)) as { readonly jwks_uri?: unknown };
+      if (typeof address !== 'string') throw new Error(`${discovery} has no jwks_uri`);
+      this.#known = {
+        keys: createLocalJWKSet((await this.#json(address)) as JSONWebKeySet),
+        atMs: this.#now(),
+      };
+      return true;
+    } catch (error) {
+      this.#failedAtMs = this.#now();
+      this.#logger.warn(
+        { issuer: this.#issuer, problem: reasonOf(error) },
+        'cannot fetch the keys of a CI system',
+      );
+      return false;
+    }
+  }
+
+  async #json(address: string): Promise<unknown> {
+    const response = await this.#fetch(address, { headers: { 'user-agent': 'futurestore-console' } });
+    if (response.status !== 200) throw new Error(`${address} responded with status ${response.status}`);
+    return response.json();
+  }
+}

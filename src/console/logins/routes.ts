@@ -1,0 +1,282 @@
+/** The routes by which people log in and out, and by which the command gets its tokens. */
+import type { Networks } from '../../lib/admission/index.ts';
+import { consoleName } from '../../protocol/scopes/index.ts';
+import { reasonOf } from '../http/outgoing.ts';
+import { HttpError, httpErrorOf, sendJson } from '../http/problems.ts';
+import { addressOf, bearerOf } from '../http/requests.ts';
+import type { Call, Logger, Route } from '../part.ts';
+import type { ConsoleKey } from '../people/console-key.ts';
+import type { Person } from '../people/person.ts';
+import { principalOf, rolesOf } from '../people/policies.ts';
+import type { ConsoleSettings } from '../settings.ts';
+import { Attempts, networkOf } from './attempts.ts';
+import type { Callers } from './callers.ts';
+import type { Ldap } from './ldap.ts';
+import { useLoginLink } from './links.ts';
+import { nameFor } from './names.ts';
+import type { Flow, Oidc } from './oidc.ts';
+import { commandPage, linkPage, loginPage, messagePage, sendPage, sessionPage } from './pages.ts';
+import type { LoginChoices } from './pages.ts';
+import { codeOf, idOf, isSecret, newSecret } from './secrets.ts';
+import type { Account, Login, ProviderKind, Sessions } from './sessions.ts';
+
+export const callbackPath = '/login/callback';
+
+const formBytesMax = 8 * 1024;
+const flowMs = 10 * 60_000;
+const attemptsPerAddressMax = 60;
+const failuresPerNameMax = 10;
+const typedLengthMax = 256;
+const groupsShownMax = 30;
+
+export interface LoginsOptions {
+  readonly settings: ConsoleSettings;
+  readonly key: ConsoleKey;
+  readonly own: Person;
+  readonly sessions: Sessions;
+  readonly callers: Callers;
+  readonly oidc: Oidc | undefined;
+  readonly ldap: Ldap | undefined;
+  readonly proxies: Networks;
+  readonly logger: Logger;
+  readonly now: () => number;
+}
+
+/** Where to go after a login. It is never another site. */
+const nextOf = (fields: URLSearchParams): string => {
+  const next = fields.get('next') ?? '';
+  return /^\/(#[\x21-\x7e]{0,1000}|login\/command\?id=[\w-]{43})$/.test(next) ? next : '/';
+};
+
+const redirect = ({ response }: Call, location: string): void => {
+  response.writeHead(303, { Location: location }).end();
+};
+
+const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}`;
+
+/** A cookie for each login, since several tabs can start one at the same time. */
+const flowCookie = (state: string): string => `login-${idOf(state).slice(0, 8)}`;
+
+export class Logins {
+  readonly #options: LoginsOptions;
+  readonly #byAddress: Attempts;
+  readonly #byName: Attempts;
+
+  constructor(options: LoginsOptions) {
+    this.#options = options;
+    this.#byAddress = new Attempts(attemptsPerAddressMax, 60_000, options.now);
+    this.#byName = new Attempts(failuresPerNameMax, 5 * 60_000, options.now);
+  }
+
+  get routes(): readonly Route[] {
+    const { oidc, ldap } = this.#options;
+    return [
+      this.#page('GET', '/login', (call, fields) => this.#start(call, nextOf(fields))),
+      this.#page('GET', '/login/link', ({ response }, fields) =>
+        sendPage(response, 200, linkPage(fields.get('secret') ?? '')),
+      ),
+      this.#page('POST', '/login/link', (call, fields) => this.#withLink(call, fields.get('secret') ?? '')),
+      this.#page('GET', '/login/command', (call, fields) => this.#forCommand(call, fields)),
+      this.#page('POST', '/login/command', (call, fields) => this.#forCommand(call, fields)),
+      this.#page('POST', '/logout', (call) => this.#logOut(call)),
+      ...(oidc === undefined
+        ? []
+        : [
+            this.#page('GET', '/login/oidc', (call, fields) => this.#toProvider(call, oidc, nextOf(fields))),
+            this.#page('GET', callbackPath, (call) => this.#fromProvider(call, oidc)),
+          ]),
+      ...(ldap === undefined
+        ? []
+        : [this.#page('POST', '/login/ldap', (call, fields) => this.#withPassword(call, ldap, fields))]),
+      { method: 'POST', path: '/auth/token', isPublic: true, handle: (call) => this.#token(call) },
+      { method: 'POST', path: '/auth/logout', isPublic: true, handle: (call) => this.#endSession(call) },
+    ];
+  }
+
+  /** A route for browsers. Its errors are pages. */
+  #page(
+    method: 'GET' | 'POST',
+    path: string,
+    handle: (call: Call, fields: URLSearchParams) => Promise<void> | void,
+  ): Route {
+    const { settings, callers, logger } = this.#options;
+    const withErrors = async (call: Call): Promise<void> => {
+      try {
+        if (method === 'GET') return await handle(call, call.url.searchParams);
+        callers.checkOrigin(call.request);
+        return await handle(call, new URLSearchParams((await call.body()).toString()));
+      } catch (error) {
+        const { status, message, headers } =
+          httpErrorOf(error) ??
+          new HttpError(503, "the identity provider cannot be used now: see the console's log");
+        if (status !== 429)
+          logger.warn({ from: this.#address(call), problem: reasonOf(error) }, 'refused a login');
+        for (const [name, value] of Object.entries(headers)) call.response.setHeader(name, value);
+        const page = messagePage('Cannot log in', sentence(message), `${settings.url}/login`, 'Try again');
+        return sendPage(call.response, status, page);
+      }
+    };
+    return { method, path, isPublic: true, bodyBytesMax: formBytesMax, handle: withErrors };
+  }
+
+  #address({ request }: Call): string {
+    return addressOf(request, this.#options.proxies);
+  }
+
+  #countAttempt(call: Call): void {
+    this.#byAddress.count(networkOf(this.#address(call)));
+  }
+
+  #choices(next: string): LoginChoices {
+    return { hasOidc: this.#options.oidc !== undefined, hasLdap: this.#options.ldap !== undefined, next };
+  }
+
+  async #start(call: Call, next: string): Promise<void> {
+    const { callers, oidc, ldap } = this.#options;
+    const session = await callers.find(call.request);
+    if (session !== undefined) {
+      const problem = await callers.authenticate(call.request, endOf(call)).then(
+        () => undefined,
+        (error: unknown) => `The servers do not accept your session: ${reasonOf(error)}`,
+      );
+      return sendPage(call.response, 200, sessionPage(session, next, problem));
+    }
+    if (oidc !== undefined && ldap === undefined) return this.#toProvider(call, oidc, next);
+    return sendPage(call.response, 200, loginPage(this.#choices(next)));
+  }
+
+  async #toProvider(call: Call, oidc: Oidc, next: string): Promise<void> {
+    const { key, callers, now } = this.#options;
+    this.#countAttempt(call);
+    const { flow, url } = await oidc.begin();
+    const sealed = key.seal(`login ${flow.state}`, { flow, next, untilMs: now() + flowMs });
+    callers.setCookie(call.response, flowCookie(flow.state), sealed.toString('base64url'), flowMs);
+    redirect(call, url);
+  }
+
+  async #fromProvider(call: Call, oidc: Oidc): Promise<void> {
+    const { key, callers, now } = this.#options;
+    this.#countAttempt(call);
+    const state = call.url.searchParams.get('state') ?? '';
+    const sealed = Buffer.from(callers.cookie(call.request, flowCookie(state)) ?? '', 'base64url');
+    const started = key.open(`login ${state}`, sealed) as
+      { flow: Flow; next: string; untilMs: number } | undefined;
+    if (started === undefined || started.untilMs <= now())
+      throw new HttpError(400, 'this login has expired, or was not started in this browser');
+    callers.setCookie(call.response, flowCookie(state), '', 0);
+    await this.#admit(call, 'oidc', await oidc.finish(call.url.search, started.flow), started.next);
+  }
+
+  async #withPassword(call: Call, ldap: Ldap, fields: URLSearchParams): Promise<void> {
+    this.#countAttempt(call);
+    const typed = (fields.get('name') ?? '').trim();
+    let counted = '';
+    const account =
+      typed === '' || typed.length > typedLengthMax
+        ? undefined
+        : await ldap.login(typed, fields.get('password') ?? '', (name) =>
+            this.#byName.count((counted = name)),
+          );
+    if (account !== undefined) {
+      this.#byName.forget(counted);
+      return this.#admit(call, 'ldap', account, nextOf(fields));
+    }
+    // What was typed is not logged: it may be a password in the wrong field.
+    this.#options.logger.warn(
+      { from: this.#address(call), problem: 'wrong name or password' },
+      'refused a login',
+    );
+    const problem = 'The name or the password is wrong, or the account is disabled.';
+    return sendPage(call.response, 403, loginPage({ ...this.#choices(nextOf(fields)), problem }));
+  }
+
+  async #withLink(call: Call, secret: string): Promise<void> {
+    this.#countAttempt(call);
+    const link = await useLoginLink(this.#options.own, secret);
+    if (link === undefined)
+      throw new HttpError(403, 'this link has been used, or has expired: ask for a new one');
+    const { name, roles, by } = link;
+    if (this.#reservedNames.includes(name)) throw new HttpError(403, `the name ${name} is reserved`);
+    await this.#open(call, { kind: 'link', name, roles }, { name, roles, by }, '/');
+  }
+
+  get #reservedNames(): readonly string[] {
+    return [consoleName, ...this.#options.settings.ci.map(({ name }) => name)];
+  }
+
+  async #admit(call: Call, kind: ProviderKind, account: Account, next: string): Promise<void> {
+    const { settings, own, now } = this.#options;
+    const { groups, credentials } = account;
+    const name = await nameFor(own, account, this.#reservedNames, (one) => {
+      if (rolesOf(settings, one, groups).length > 0) return;
+      const known = groups.slice(0, groupsShownMax).join(', ') || 'none';
+      throw new HttpError(
+        403,
+        `you have no role: ask an administrator. Your name is ${one}. Your groups: ${known}`,
+      );
+    });
+    const login = { kind, name, groups, credentials, checkedAtMs: now() };
+    await this.#open(call, login, { name, roles: rolesOf(settings, name, groups) }, next);
+  }
+
+  async #open(call: Call, login: Login, logged: object, next: string): Promise<void> {
+    const { settings, sessions, callers, logger } = this.#options;
+    const secret = newSecret();
+    await sessions.add(idOf(secret), login);
+    logger.info({ ...logged, with: login.kind, from: this.#address(call) }, 'logged in');
+    callers.setCookie(call.response, 'session', secret, settings.session.lifetime);
+    redirect(call, next);
+  }
+
+  async #forCommand(call: Call, fields: URLSearchParams): Promise<void> {
+    const { callers, sessions, logger } = this.#options;
+    const { request, response } = call;
+    const id = fields.get('id') ?? '';
+    if (!isSecret(id)) throw new HttpError(400, 'this link is incomplete: copy all of it from the terminal');
+    const parent = callers.sessionId(request);
+    const session = parent === undefined ? undefined : await sessions.find(parent, true);
+    if (parent === undefined || session === undefined)
+      return redirect(call, `/login?next=${encodeURIComponent(`/login/command?id=${id}`)}`);
+    if (request.method === 'GET') return sendPage(response, 200, commandPage(session, id));
+    this.#countAttempt(call);
+    const typed = (fields.get('code') ?? '').toUpperCase().replaceAll(/[\s-]/g, '');
+    if (typed !== codeOf(id).replace('-', ''))
+      return sendPage(response, 403, commandPage(session, id, 'That is not the code of this login.'));
+    if (!(await sessions.add(id, { kind: 'command', parent })))
+      throw new HttpError(409, 'this link has been used: run futurestore login again');
+    logger.info({ name: session.name, with: 'command', from: this.#address(call) }, 'logged in');
+    const text = 'You can return to the terminal. Logging out in this browser also logs the command out.';
+    return sendPage(response, 200, messagePage('The command is logged in', text, '/', 'Open the console'));
+  }
+
+  async #logOut({ request, response }: Call): Promise<void> {
+    const { callers, sessions } = this.#options;
+    const id = callers.sessionId(request);
+    if (id !== undefined) await sessions.end(id);
+    callers.setCookie(response, 'session', '', 0);
+    sendPage(response, 200, messagePage('Logged out', 'Your session has ended.', '/login', 'Log in again'));
+  }
+
+  /** Never for a cookie, so that a script in the page cannot take a token elsewhere. */
+  async #token({ request, response }: Call): Promise<void> {
+    const { callers, key, settings } = this.#options;
+    if (bearerOf(request) === undefined) throw new HttpError(401, 'this path needs an Authorization header');
+    const { name, roles } = await callers.require(request);
+    const token = await key.token(name, roles);
+    sendJson(response, 200, { token, principal: principalOf(name), roles, ...settings.servers });
+  }
+
+  async #endSession({ request, response }: Call): Promise<void> {
+    const id = this.#options.callers.sessionId(request);
+    if (id !== undefined) await this.#options.sessions.end(id);
+    response.writeHead(204).end();
+  }
+}
+
+/** Aborted with the call. */
+const endOf = ({ signal }: Call): AbortController => {
+  const end = new AbortController();
+  if (signal.aborted) end.abort();
+  signal.addEventListener('abort', () => end.abort());
+  return end;
+};

@@ -1,0 +1,202 @@
+/**
+ * Sessions are encrypted futures, so they survive a restart and all consoles share them. A session of an identity provider is confirmed
+ * again at intervals. Only one console does that at a time, because a refresh token may be used only once.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { hasErrorCode } from '../../protocol/index.ts';
+import { consolePrefix } from '../../protocol/scopes/index.ts';
+import { reasonOf } from '../http/outgoing.ts';
+import { HttpError } from '../http/problems.ts';
+import type { Logger } from '../part.ts';
+import type { ConsoleKey } from '../people/console-key.ts';
+import type { Person } from '../people/person.ts';
+import { rolesOf, type Identity } from '../people/policies.ts';
+import type { ConsoleSettings } from '../settings.ts';
+
+export const sessionKey = (id: string): string => `${consolePrefix}/sessions/${id}`;
+
+export const storeTimeoutMs = 10_000;
+/** Longer than the requests of one check can take. Then another console takes over. */
+const claimMs = 45_000;
+/** After a check has failed, while the last one is still recent enough. */
+const retryMs = 10_000;
+const waitingMsMax = 15_000;
+
+/** What a provider needs to confirm a person again. */
+export type Credentials = Readonly<Record<string, string>>;
+
+/** A person, as an identity provider knows them. */
+export interface Account {
+  /** Unique among all providers, and never given to another person. */
+  readonly subject: string;
+  readonly name: string;
+  readonly groups: readonly string[];
+  readonly credentials: Credentials;
+}
+
+export interface Provider {
+  /** The person's present groups, or undefined if the provider no longer confirms the person. Rejects if it cannot tell. */
+  recheck(
+    credentials: Credentials,
+    keep: (renewed: Credentials) => void,
+  ): Promise<readonly string[] | undefined>;
+}
+
+export type ProviderKind = 'oidc' | 'ldap';
+
+interface Checked extends Pick<Account, 'name' | 'groups' | 'credentials'> {
+  readonly kind: ProviderKind;
+  readonly checkedAtMs: number;
+  /** No other check starts before this time. */
+  readonly claimedUntilMs?: number;
+}
+
+export type Login =
+  | Checked
+  | ({ readonly kind: 'link' } & Identity)
+  /** Of `futurestore login`. It lasts as long as the browser's session. */
+  | { readonly kind: 'command'; readonly parent: string };
+
+interface Stored<Kind extends Login = Login> {
+  readonly login: Kind;
+  readonly expiresAtMs: number;
+  readonly revision: number;
+}
+
+export interface Session extends Identity {
+  /** Until then it may be used without asking again. */
+  readonly validUntilMs: number;
+}
+
+export interface SessionsOptions {
+  readonly settings: ConsoleSettings;
+  readonly key: ConsoleKey;
+  readonly own: Person;
+  readonly providers: Partial<Record<ProviderKind, Provider | undefined>>;
+  readonly logger: Logger;
+  readonly now: () => number;
+}
+
+export class Sessions {
+  readonly #options: SessionsOptions;
+
+  constructor(options: SessionsOptions) {
+    this.#options = options;
+  }
+
+  /** False if the id is in use. */
+  async add(id: string, login: Login): Promise<boolean> {
+    const { settings, now } = this.#options;
+    return (
+      (await this.#write(id, login, now() + settings.session.lifetime, { ifAbsent: true })) !== undefined
+    );
+  }
+
+  async end(id: string): Promise<void> {
+    await this.#options.own.client
+      .delete(sessionKey(id), { timeoutMs: storeTimeoutMs })
+      .catch((error: unknown) => {
+        if (!hasErrorCode(error, 'NOT_FOUND')) throw unavailable(error);
+      });
+  }
+
+  /** Undefined if there is no such session, it has ended, or its person has no role. Rejects if that is unknown.
+   * `isParent`: a command's session does not count, so that sessions form no chains. */
+  async find(id: string, isParent = false): Promise<Session | undefined> {
+    const { settings, now } = this.#options;
+    const { recheck } = settings.session;
+    for (const startMs = performance.now(); performance.now() - startMs < waitingMsMax;) {
+      const stored = await this.#read(id);
+      if (stored === undefined) return undefined;
+      const { login, expiresAtMs } = stored;
+      if (login.kind === 'command') return isParent ? undefined : this.find(login.parent, true);
+      const roles =
+        login.kind === 'link'
+          ? login.roles.filter((role) => Object.hasOwn(settings.roles, role))
+          : rolesOf(settings, login.name, login.groups);
+      const sessionUntil = (untilMs: number): Session | undefined =>
+        roles.length === 0
+          ? undefined
+          : { name: login.name, roles, validUntilMs: Math.min(untilMs, expiresAtMs) };
+      if (login.kind === 'link') return sessionUntil(expiresAtMs);
+      const ageMs = now() - login.checkedAtMs;
+      const isClaimed = now() < (login.claimedUntilMs ?? 0);
+      if (ageMs < recheck || (isClaimed && ageMs < 2 * recheck))
+        return sessionUntil(login.checkedAtMs + 2 * recheck);
+      if (isClaimed) await sleep(100);
+      else await this.#recheck(id, { ...stored, login });
+    }
+    throw unconfirmed();
+  }
+
+  async #recheck(id: string, { login, expiresAtMs, revision }: Stored<Checked>): Promise<void> {
+    const { providers, settings, logger, now } = this.#options;
+    const { kind, name } = login;
+    const startMs = now();
+    const claim = { ...login, claimedUntilMs: startMs + claimMs };
+    const ifRevision = await this.#write(id, claim, expiresAtMs, { ifRevision: revision });
+    if (ifRevision === undefined) return;
+    let { credentials } = login;
+    let groups: readonly string[] | undefined;
+    try {
+      groups = await providers[kind]?.recheck(credentials, (renewed) => (credentials = renewed));
+    } catch (error) {
+      logger.warn({ name, problem: reasonOf(error) }, 'cannot confirm a session with the identity provider');
+      const validUntilMs = login.checkedAtMs + 2 * settings.session.recheck;
+      const claimedUntilMs = Math.min(now() + retryMs, validUntilMs);
+      await this.#write(id, { ...login, credentials, claimedUntilMs }, expiresAtMs, { ifRevision });
+      if (now() >= validUntilMs) throw unconfirmed();
+      return;
+    }
+    if (groups !== undefined) {
+      await this.#write(id, { kind, name, groups, credentials, checkedAtMs: startMs }, expiresAtMs, {
+        ifRevision,
+      });
+      return;
+    }
+    logger.info({ name }, 'ended a session that the identity provider no longer confirms');
+    await this.end(id);
+  }
+
+  async #read(id: string): Promise<Stored | undefined> {
+    const { own, key, now } = this.#options;
+    const future = await own.client
+      .get(sessionKey(id), { timeoutMs: storeTimeoutMs })
+      .catch((error: unknown) => {
+        throw unavailable(error);
+      });
+    if (future?.value === undefined) return undefined;
+    const opened = key.open(future.key, future.value) as Omit<Stored, 'revision'> | undefined;
+    return opened === undefined || opened.expiresAtMs <= now()
+      ? undefined
+      : { ...opened, revision: future.revision };
+  }
+
+  /** The new revision. Undefined if the condition does not hold. */
+  async #write(
+    id: string,
+    login: Login,
+    expiresAtMs: number,
+    condition: { readonly ifAbsent: true } | { readonly ifRevision: number },
+  ): Promise<number | undefined> {
+    const { own, key, now } = this.#options;
+    const sealed = key.seal(sessionKey(id), { login, expiresAtMs });
+    const ttlMs = Math.max(1000, Math.ceil(expiresAtMs - now()));
+    const options = { ...condition, supersede: true, sensitive: true, ttlMs, timeoutMs: storeTimeoutMs };
+    try {
+      return (await own.client.resolve(sessionKey(id), sealed, options)).revision;
+    } catch (error) {
+      if (hasErrorCode(error, 'PRECONDITION_FAILED') || hasErrorCode(error, 'NOT_FOUND')) return undefined;
+      throw unavailable(error);
+    }
+  }
+}
+
+/** The caller may be anybody, so the servers' names and reasons are only in the log. */
+export const unavailable = (cause: unknown): HttpError =>
+  new HttpError(503, "the console cannot reach the servers, or they refuse it: see the console's log", {
+    cause,
+  });
+
+const unconfirmed = (): HttpError =>
+  new HttpError(503, 'the identity provider cannot confirm your session now: try again later');

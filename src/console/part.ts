@@ -1,0 +1,74 @@
+/** What a part of the console is given, and what it adds. `parts.ts` lists the parts. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Person } from './people/person.ts';
+import type { ConsoleSettings } from './settings.ts';
+
+export type Logger = Readonly<Record<'info' | 'warn' | 'error', (fields: object, message: string) => void>>;
+
+export type Host = {
+  readonly logger: Logger;
+  /** Aborted when the console stops. */
+  readonly signal: AbortSignal;
+} & (
+  | {
+      readonly kind: 'console';
+      readonly settings: ConsoleSettings;
+      /** The console's own principal, for work that is done for nobody in particular. */
+      readonly own: Person;
+    }
+  | { readonly kind: 'local' }
+);
+
+export interface Call {
+  readonly request: IncomingMessage;
+  /** It has the security headers already. */
+  readonly response: ServerResponse;
+  /** Only its path and query come from the request. */
+  readonly url: URL;
+  readonly params: Readonly<Record<string, string>>;
+  /** Aborted when the response is complete, the caller has left or lost access, or the console stops. */
+  readonly signal: AbortSignal;
+  readonly body: () => Promise<Buffer>;
+  readonly json: () => Promise<unknown>;
+}
+
+export type Route = {
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
+  /** A segment `:name` is a parameter. A last `*` matches the rest of the path. */
+  readonly path: string;
+  /** Default: 64 KiB. */
+  readonly bodyBytesMax?: number;
+} & (
+  | { readonly isPublic?: false; handle(call: Call & { readonly person: Person }): Promise<void> | void }
+  | { readonly isPublic: true; handle(call: Call): Promise<void> | void }
+);
+
+export interface Part {
+  readonly routes?: readonly Route[];
+  close?(): Promise<void> | void;
+}
+
+export type StartPart = (host: Host) => Part | Promise<Part>;
+
+export interface StartedParts {
+  readonly routes: readonly Route[];
+  close(): Promise<void>;
+}
+
+/** If a part fails to start, the earlier ones are closed. */
+export const startParts = async (parts: readonly StartPart[], host: Host): Promise<StartedParts> => {
+  const started: Part[] = [];
+  const failed = new AbortController();
+  const close = async (): Promise<void> => {
+    failed.abort();
+    for (const part of started.toReversed()) await part.close?.();
+  };
+  const signal = AbortSignal.any([host.signal, failed.signal]);
+  try {
+    for (const start of parts) started.push(await start({ ...host, signal }));
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  return { routes: started.flatMap(({ routes = [] }) => routes), close };
+};

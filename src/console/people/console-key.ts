@@ -1,0 +1,83 @@
+/** The console's one secret. It signs the tokens that the servers accept, and encrypts what the console stores and puts into cookies. */
+import {
+  createCipheriv,
+  createDecipheriv,
+  createPrivateKey,
+  createPublicKey,
+  generateKeyPairSync,
+  hkdfSync,
+  randomBytes,
+  type KeyObject,
+} from 'node:crypto';
+import { SignJWT } from 'jose';
+
+export const tokenIssuer = 'futurestore-console';
+export const tokenAudience = 'futurestore';
+/** A token outlives the end of its session by at most this long, and the servers' tolerance for clocks. */
+const tokenSeconds = 180;
+
+const nonceBytes = 12;
+const tagBytes = 16;
+
+/** As PEM. */
+export const newConsoleKey = (): string =>
+  generateKeyPairSync('ec', { namedCurve: 'P-256' })
+    .privateKey.export({ type: 'pkcs8', format: 'pem' })
+    .toString();
+
+export const consoleKeyProblem = (pem: string): string | undefined => {
+  try {
+    if (createPrivateKey(pem).asymmetricKeyDetails?.namedCurve === 'prime256v1') return undefined;
+  } catch {
+    // The advice is the same.
+  }
+  return 'is not a P-256 private key: create one with futurestore console new-key';
+};
+
+export class ConsoleKey {
+  readonly #signing: KeyObject;
+  readonly #sealing: Uint8Array;
+
+  constructor(pem: string) {
+    this.#signing = createPrivateKey(pem);
+    const { d = '' } = this.#signing.export({ format: 'jwk' });
+    this.#sealing = new Uint8Array(hkdfSync('sha256', d, '', 'futurestore console sessions', 32));
+  }
+
+  /** The public key, as the text of a JWKS. The Puppet module writes the same text. */
+  get keySet(): string {
+    const { x, y } = createPublicKey(this.#signing).export({ format: 'jwk' });
+    return JSON.stringify({ keys: [{ kty: 'EC', crv: 'P-256', x, y }] });
+  }
+
+  token(name: string, roles: readonly string[]): Promise<string> {
+    return new SignJWT({ roles })
+      .setProtectedHeader({ alg: 'ES256' })
+      .setIssuer(tokenIssuer)
+      .setAudience(tokenAudience)
+      .setSubject(name)
+      .setIssuedAt()
+      .setExpirationTime(`${tokenSeconds}s`)
+      .sign(this.#signing);
+  }
+
+  /** The result can be opened only for the same `place`, so it cannot be copied to another key or cookie. */
+  seal(place: string, value: unknown): Buffer {
+    const nonce = randomBytes(nonceBytes);
+    const cipher = createCipheriv('aes-256-gcm', this.#sealing, nonce).setAAD(Buffer.from(place));
+    return Buffer.concat([nonce, cipher.update(JSON.stringify(value)), cipher.final(), cipher.getAuthTag()]);
+  }
+
+  /** Undefined if this key has not sealed it for this place. */
+  open(place: string, sealed: Uint8Array): unknown {
+    try {
+      const nonce = sealed.subarray(0, nonceBytes);
+      const decipher = createDecipheriv('aes-256-gcm', this.#sealing, nonce, { authTagLength: tagBytes });
+      decipher.setAAD(Buffer.from(place)).setAuthTag(sealed.subarray(-tagBytes));
+      const text = Buffer.concat([decipher.update(sealed.subarray(nonceBytes, -tagBytes)), decipher.final()]);
+      return JSON.parse(text.toString());
+    } catch {
+      return undefined;
+    }
+  }
+}

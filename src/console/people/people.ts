@@ -1,0 +1,94 @@
+/** One connection and one set of views for each person, shared by all of that person's tabs and requests. */
+import type { Client, ClientState } from '../../client/index.ts';
+import { ClusterSource } from '../../dashboard/index.ts';
+import { HttpError } from '../http/problems.ts';
+import { personOf, type Person } from './person.ts';
+import { principalOf, type Identity } from './policies.ts';
+
+const peopleMax = 1000;
+const callsPerPersonMax = 256;
+/** So long, the next page or request finds the views still loaded. */
+const idleMs = 60_000;
+
+export type Connect = (identity: Identity, onStateChange: (state: ClientState) => void) => Client;
+
+interface Present {
+  readonly person: Person;
+  readonly calls: Set<AbortController>;
+  readonly close: () => Promise<void>;
+  idle?: NodeJS.Timeout;
+}
+
+/** A person whose roles change gets another connection. */
+export const identityText = ({ name, roles }: Identity): string => JSON.stringify([name, roles.toSorted()]);
+
+export class People {
+  readonly #connect: Connect;
+  readonly #present = new Map<string, Present>();
+  #isClosed = false;
+
+  constructor(connect: Connect) {
+    this.#connect = connect;
+  }
+
+  /** Keeps the person connected until `call` is aborted. Aborts it if the servers end the connection, as after a revocation. */
+  hold(identity: Identity, call: AbortController): Person {
+    if (this.#isClosed || call.signal.aborted) throw new HttpError(503, 'the request was cancelled');
+    const key = identityText(identity);
+    const present = this.#present.get(key) ?? this.#add(key, identity);
+    if (present.calls.size >= callsPerPersonMax)
+      throw new HttpError(
+        429,
+        `${identity.name} has ${callsPerPersonMax} open tabs and requests: close some`,
+      );
+    clearTimeout(present.idle);
+    present.calls.add(call);
+    call.signal.addEventListener('abort', () => {
+      present.calls.delete(call);
+      if (present.calls.size === 0) present.idle = setTimeout(() => void present.close(), idleMs).unref();
+    });
+    return present.person;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all([...this.#present.values()].map(({ close }) => close()));
+  }
+
+  #add(key: string, identity: Identity): Present {
+    if (this.#present.size >= peopleMax)
+      throw new HttpError(503, `this console serves ${peopleMax} people already: try again in a minute`);
+    let source: ClusterSource | undefined;
+    let report: ((state: ClientState) => void) | undefined;
+    const client = this.#connect(identity, (state) => {
+      report?.(state);
+      if (state.kind === 'closed') void close();
+    });
+    const connect = (onStateChange: (state: ClientState) => void): Client => {
+      report = onStateChange;
+      queueMicrotask(() => onStateChange(client.state));
+      return client;
+    };
+    const close = async (): Promise<void> => {
+      if (this.#present.get(key) !== present) return;
+      this.#present.delete(key);
+      await (source ?? client).close();
+      // Requests that have failed with the connection report its error first.
+      await new Promise(setImmediate);
+      for (const call of present.calls) call.abort();
+      clearTimeout(present.idle);
+    };
+    const person = personOf({
+      principal: () => principalOf(identity.name),
+      client: () => client,
+      source: () => {
+        if (source === undefined && this.#present.get(key) !== present)
+          throw new HttpError(503, 'the connection to the servers has ended: try again');
+        return (source ??= new ClusterSource({ connect, connection: [] }));
+      },
+    });
+    const present: Present = { person, calls: new Set(), close };
+    this.#present.set(key, present);
+    return present;
+  }
+}

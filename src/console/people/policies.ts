@@ -1,0 +1,99 @@
+/** The console's realm, and a policy for each of its roles. The Puppet module's function `console_policies` builds the same. */
+import { FuturestoreError } from '../../protocol/index.ts';
+import { consoleName, consolePrefix } from '../../protocol/scopes/index.ts';
+import type { BindingDocument, PolicyDocument, RuleDocument } from '../../protocol/scopes/index.ts';
+import type { ConsoleSettings, RoleSettings } from '../settings.ts';
+import { ConsoleKey, tokenAudience, tokenIssuer } from './console-key.ts';
+
+export interface Identity {
+  readonly name: string;
+  readonly roles: readonly string[];
+}
+
+const realm = 'console';
+
+export const principalOf = (name: string): string => `${realm}:${name}`;
+
+/** Policies that every site has. */
+export const reservedRoleNames: readonly string[] = ['admin', 'agent', 'viewer', consoleName];
+
+export const rolesOf = ({ roles }: ConsoleSettings, name: string, groups: readonly string[]): string[] =>
+  Object.entries(roles)
+    .filter(
+      ([, role]) =>
+        role.users.some((user) => user.toLowerCase() === name) ||
+        role.groups.some((one) => groups.includes(one)),
+    )
+    .map(([role]) => role);
+
+const viewRules: readonly RuleDocument[] = [
+  { allow: ['get', 'await', 'list', 'subscribe'], on: '**' },
+  { allow: ['cluster.status', 'member.list'] },
+];
+
+const ownRules: readonly RuleDocument[] = [
+  ...viewRules,
+  { allow: ['*'], on: [`${consolePrefix}/**`, 'incidents/**'] },
+];
+
+const rulesOf = ({ view, notes, start, approve }: RoleSettings): readonly RuleDocument[] => [
+  ...(view ? viewRules : []),
+  ...(notes ? [{ allow: ['resolve', 'delete'], on: 'incidents/*/notes/${user}' }] : []),
+  ...(start.length > 0 ? [{ start }] : []),
+  ...(approve.length > 0
+    ? [
+        { follow: approve },
+        { allow: ['resolve', 'reject'], on: approve.map((plan) => `plans/${plan}/runs/*/approvals/**`) },
+      ]
+    : []),
+];
+
+/** Whether `withConsole` has added it. */
+const isGenerated = ({ realm: own, principal, where, policies }: BindingDocument): boolean =>
+  own === realm &&
+  policies.length === 1 &&
+  (principal === undefined
+    ? Object.keys(where ?? {}).length === 1 && where?.['roles'] === policies[0]
+    : principal === consoleName && policies[0] === consoleName);
+
+/** Replaces the realm, policies and bindings of earlier settings. Everything else stays. */
+export const withConsole = (
+  document: PolicyDocument,
+  { key, roles }: Pick<ConsoleSettings, 'key' | 'roles'>,
+): PolicyDocument => {
+  const taken = (what: string, advice: string): FuturestoreError =>
+    new FuturestoreError('CONFIGURATION_INVALID', `the cluster has another ${what}: ${advice}`);
+  if (Object.hasOwn(document.realms, realm) && document.realms[realm]?.jwt?.issuer !== tokenIssuer)
+    throw taken(`realm named ${realm}`, 'rename it');
+  const earlier = new Set(document.bindings.filter(isGenerated).flatMap(({ policies }) => policies));
+  const bindings = document.bindings.filter((binding) => !isGenerated(binding));
+  const added = {
+    [consoleName]: ownRules,
+    ...Object.fromEntries(Object.entries(roles).map(([name, role]) => [name, rulesOf(role)])),
+  };
+  for (const name of Object.keys(added))
+    if (Object.hasOwn(document.policies, name) && !earlier.has(name))
+      throw taken(`policy named ${name}`, 'rename it, or the role');
+  const isKept = (name: string): boolean =>
+    !earlier.has(name) || bindings.some(({ policies }) => policies.includes(name));
+  const keys = new ConsoleKey(key).keySet;
+  return {
+    realms: {
+      ...document.realms,
+      [realm]: {
+        jwt: { issuer: tokenIssuer, audience: tokenAudience, algorithms: ['ES256'], keys, identity: 'sub' },
+        vars: { user: 'cn', roles: 'list:roles' },
+        capped: true,
+      },
+    },
+    policies: {
+      ...Object.fromEntries(Object.entries(document.policies).filter(([name]) => isKept(name))),
+      ...added,
+    },
+    bindings: [
+      ...bindings,
+      { realm, principal: consoleName, policies: [consoleName] },
+      ...Object.keys(roles).map((role) => ({ realm, where: { roles: role }, policies: [role] })),
+    ],
+  };
+};

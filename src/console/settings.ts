@@ -1,0 +1,68 @@
+/** The settings of console.yaml, with the names that they have there. Files have been read, and durations are in milliseconds. */
+import type { HostAndPort } from '../protocol/index.ts';
+
+export interface RoleSettings {
+  /** Who has the role: the members of these groups, and the people with these names. */
+  readonly groups: readonly string[];
+  readonly users: readonly string[];
+  readonly view: boolean;
+  readonly notes: boolean;
+  /** Names of published plans. */
+  readonly start: readonly string[];
+  readonly approve: readonly string[];
+}
+
+export interface OidcSettings {
+  readonly issuer: string;
+  readonly client_id: string;
+  readonly client_secret?: string;
+  readonly ca?: string;
+  readonly scopes: readonly string[];
+  readonly name_claim: string;
+  readonly groups_claim: string;
+}
+
+export interface LdapSettings {
+  readonly url: string;
+  readonly ca?: string;
+  readonly bind_dn?: string;
+  readonly bind_password?: string;
+  readonly user_base: string;
+  readonly user_filter: string;
+  readonly name_attribute: string;
+  readonly group_base: string;
+  readonly group_filter: string;
+}
+
+export interface CiRule {
+  readonly name: string;
+  readonly provider: 'github' | 'gitlab';
+  readonly issuer?: string;
+  readonly ca?: string;
+  readonly repository: string;
+  readonly repository_id?: number;
+  readonly ref: string;
+  readonly environment?: string;
+  readonly roles: readonly string[];
+}
+
+export interface ConsoleSettings {
+  /** An origin, without a slash at its end. */
+  readonly url: string;
+  readonly listen: HostAndPort;
+  /** Absent: plain HTTP on a loopback address. */
+  readonly tls?: { readonly cert: string; readonly key: string };
+  readonly trusted_proxies: readonly string[];
+  readonly servers: { readonly endpoints: readonly string[]; readonly ca: string };
+  /** The private key that signs tokens and encrypts sessions, as PEM. */
+  readonly key: string;
+  /** An absolute path. */
+  readonly data: string;
+  /** For requests to identity providers and other services, but not to the servers. */
+  readonly proxy?: string;
+  readonly session: { readonly lifetime: number; readonly recheck: number };
+  readonly oidc?: OidcSettings;
+  readonly ldap?: LdapSettings;
+  readonly ci: readonly CiRule[];
+  readonly roles: Readonly<Record<string, RoleSettings>>;
+}

@@ -1,0 +1,45 @@
+/** What a console does in the background: it publishes its address, reports why the servers refuse it, and deletes expired keys. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { textOf } from '../client/index.ts';
+import { hasErrorCode } from '../protocol/index.ts';
+import { reasonOf } from './http/outgoing.ts';
+import { linkKey, siteKey } from './logins/links.ts';
+import { sessionKey, storeTimeoutMs as timeoutMs } from './logins/sessions.ts';
+import type { Host } from './part.ts';
+
+const everyMs = 3_600_000;
+const retryMs = 5000;
+
+type ConsoleHost = Extract<Host, { kind: 'console' }>;
+
+const tidy = async ({ own: { client }, settings }: ConsoleHost): Promise<void> => {
+  const site = JSON.stringify({ url: settings.url, roles: Object.keys(settings.roles) });
+  const known = await client.get(siteKey, { timeoutMs });
+  if (known?.state !== 'resolved' || textOf(known) !== site)
+    await client.resolve(siteKey, site, { supersede: true, timeoutMs });
+  for (const pattern of [sessionKey('*'), linkKey('*')])
+    for await (const { key, state, revision } of client.listAll(pattern, { timeoutMs }))
+      if (state === 'expired')
+        await client.delete(key, { ifRevision: revision, timeoutMs }).catch((error: unknown) => {
+          // Another console was faster.
+          if (!hasErrorCode(error, 'NOT_FOUND') && !hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
+        });
+};
+
+/** Resolves when the console stops. */
+export const keepUp = async (host: ConsoleHost): Promise<void> => {
+  const { signal, logger } = host;
+  let reported: string | undefined;
+  while (!signal.aborted) {
+    const problem = await tidy(host).then(() => '', reasonOf);
+    if (signal.aborted) return;
+    if (problem === '' && reported !== '') logger.info({}, 'connected to the servers');
+    else if (problem !== reported)
+      logger.warn(
+        { problem },
+        'cannot use the servers, so nobody can log in. If they refuse the console, run Puppet on them, or futurestore console apply',
+      );
+    reported = problem;
+    await sleep(problem === '' ? everyMs : retryMs, undefined, { signal }).catch(() => undefined);
+  }
+};
