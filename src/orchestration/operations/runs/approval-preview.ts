@@ -11,7 +11,7 @@ import {
 } from '../../plans/index.ts';
 import type { PlanRun, RunFacts, Step } from '../../plans/index.ts';
 
-export interface PreviewedStep {
+interface PreviewedStep {
   readonly name: string;
   /** All of them, without those that a resumed run has finished. */
   readonly targets: readonly string[];
