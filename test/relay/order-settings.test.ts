@@ -54,6 +54,11 @@ test.each([
   ],
   ['directories that limit nothing', 'take: [script], directories: [/srv]', /has no effect without file/],
   ['a limit that is no number', 'take: [file], parallel_max: many', /parallel_max must be a whole number/],
+  [
+    'signed classes that the Puppet server would read from the store',
+    'take: [apply], signed: [apply], classes: server',
+    /cannot contain apply/,
+  ],
   ['updates that nobody could sign', 'take: [update]', /must list the operators who may sign updates/],
   ['a key that is not there', 'take: [update], keys: { ops: none.pub }', /orders.keys.ops cannot be used/],
 ])('refuses %s', (_what, settings, problem) => {

@@ -8,15 +8,16 @@ import {
   startPublished,
   withdrawPlan,
 } from '../../orchestration/operations/index.ts';
-import type { PublishedPlan, PublishOutcome } from '../../orchestration/operations/index.ts';
+import type { PublishedPlan, PublishOutcome, PublishRequest } from '../../orchestration/operations/index.ts';
 import { jsonText, proofLines } from '../../orchestration/plans/index.ts';
 import { clientCommand, collect, optionalDuration, timeoutOf } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { EndedWith, exitCodes } from '../command/exit-codes.ts';
+import { EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
 import { Table, visible } from '../command/output.ts';
 import { parametersOf } from './check-commands.ts';
 import { showStartedRun } from './follow-command.ts';
+import { signerOf } from './order-commands.ts';
 import { withOperations } from './with-operations.ts';
 
 interface PublishOptions extends ClientOptions {
@@ -24,6 +25,8 @@ interface PublishOptions extends ClientOptions {
   readonly commit?: string;
   readonly prune?: true;
   readonly force?: true;
+  readonly key?: string;
+  readonly validFor?: string;
 }
 
 const writeLines = ({ stdout }: CommandEnvironment, lines: readonly string[]): void =>
@@ -33,10 +36,17 @@ const writeLines = ({ stdout }: CommandEnvironment, lines: readonly string[]): v
 const writeData = (environment: CommandEnvironment, data: object): void =>
   writeLines(environment, [withoutUnprintable(jsonText(data))]);
 
-const publishedLines = ({ plan, change, version = 0, proof }: PublishOutcome): readonly string[] => {
+const signatureTexts = ({ signature }: Pick<PublishedPlan, 'signature'>): readonly string[] =>
+  signature === undefined ? [] : [`with the key ${signature.key}, until ${signature.until}`];
+
+const publishedLines = ({ plan, change, version = 0, proof, ...rest }: PublishOutcome): readonly string[] => {
   if (change === 'withdrawn') return [`${visible(plan)} was withdrawn`];
   if (change === 'unchanged') return [`${plan} is unchanged: version ${version}`];
-  return [`${plan} was published as version ${version}`, ...(proof === undefined ? [] : proofLines(proof))];
+  return [
+    `${plan} was published as version ${version}`,
+    ...signatureTexts(rest).map((text) => `Signed ${visible(text)}`),
+    ...(proof === undefined ? [] : proofLines(proof)),
+  ];
 };
 
 const differenceLines = ({
@@ -57,6 +67,16 @@ const differenceLines = ({
   return [`${plan} differs from version ${version}:`, ...changes.map((line) => visible(line)), ...report];
 };
 
+const planSignerOf = async (
+  environment: CommandEnvironment,
+  { key, validFor }: PublishOptions,
+): Promise<PublishRequest['key']> => {
+  if (key === undefined && validFor !== undefined) throw new UsageError('--valid-for needs --key');
+  if (key === undefined) return undefined;
+  const { name, privateKey } = await signerOf(environment, { key });
+  return { name, privateKey, ...(await optionalDuration('validForMs', '--valid-for', validFor)) };
+};
+
 const publish = async (
   environment: CommandEnvironment,
   [plan, words]: readonly [string, readonly string[]],
@@ -65,7 +85,8 @@ const publish = async (
 ): Promise<void> => {
   const timeoutMs = await timeoutOf(options);
   const { nodes, commit, prune, force } = options;
-  const request = { plan, fixed: parametersOf(words), nodes, commit, prune, force, dryRun };
+  const key = await planSignerOf(environment, options);
+  const request = { plan, fixed: parametersOf(words), nodes, commit, prune, force, key, dryRun };
   await withOperations(environment, options, timeoutMs, async (context) => {
     const plans = await publishPlans(context, request);
     if (options.json === true) writeData(environment, { plans });
@@ -84,6 +105,7 @@ const detailLines = (published: PublishedPlan): readonly string[] => {
     ['version', [`${version}, published at ${publishedAt}`]],
     ['commit', commit === undefined ? [] : [commit]],
     ['by', [`${by} (runs use this user's permissions)`]],
+    ['signed', signatureTexts(published)],
     ['nodes', [nodes?.join(', ') ?? "the plan's own targets"]],
     ['fixed', Object.entries(fixed).map(([name, value]) => `${name}=${jsonText(value)}`)],
     ['parameters', parameters.map(parameterText)],
@@ -169,7 +191,12 @@ const fileCommand = (plan: Command, name: string): Command =>
     )
     .argument('[parameter...]', 'fixed parameters, which requesters cannot set, as name=value')
     .option('--nodes <selector>', 'the plan can use only these nodes; can be repeated', collect)
-    .option('--prune', 'with a directory: withdraw the other plans that you have published');
+    .option('--prune', 'with a directory: withdraw the other plans that you have published')
+    .option(
+      '--key <file>',
+      'sign with your private key, for nodes that demand it; relays identify NAME.key as NAME',
+    )
+    .option('--valid-for <duration>', 'with --key: how long the signature is valid (default: 30d)');
 
 export const addPublishCommands = (plan: Command, environment: CommandEnvironment): void => {
   clientCommand(plan, 'start', 'request')

@@ -155,6 +155,11 @@ const decideRun = (tools: DecidingTools, asked: Asked<RunRequest>, requester: Ri
         refused('unreadable', `the servers cannot read the published plan ${plan}: publish it again`),
       );
     const published = { publication: read.value, version: future.generation };
+    const { untilMs = Infinity } = read.value.signature ?? {};
+    if (untilMs < asked.atMs)
+      return done(
+        refused('unfit_nodes', `the signature of ${plan} has expired: ask its publisher to publish it again`),
+      );
     const compile = compilerOf(asked, requester, published, futures);
     if (typeof compile !== 'function') return done(compile);
     countRunning(tools, plan, (running) => {

@@ -117,3 +117,7 @@ export { namedMax, namesOf, recordsOf, unfitNodesProblem } from './unfit-nodes.t
 export type { NodeRecords } from './unfit-nodes.ts';
 export { provePlan, type PlanProof } from './proof/prove.ts';
 export { proofLines } from './proof/report.ts';
+export { withControls } from './proof/controls.ts';
+export * from './signed-plan.ts';
+export { readSignedPlan, readSignedText, signedPlanBytesMax } from './records/signed-plans.ts';
+export { noScripts, storedSources, type PlanHolder } from './stored-sources.ts';

@@ -1,6 +1,7 @@
 /** Orders: what a node is asked to do, and how it went. Both are stored as JSON. */
 import type { CatalogValues } from './check/catalog-values.ts';
 import type { ParameterValue } from './parameter-values.ts';
+import type { SignedStep } from './signed-plan.ts';
 import { endsRelay, type Work } from './work.ts';
 
 export interface Order {
@@ -13,6 +14,8 @@ export interface Order {
   readonly timeoutMs: number;
   /** What it is for, in words: 'release, step web'. */
   readonly purpose: string;
+  /** Only for a node that demands a signature for this work. Other nodes ignore it. */
+  readonly signedPlan?: SignedStep;
 }
 
 /** With `noop`, the relay keeps running and reports the result like that of any other work. */

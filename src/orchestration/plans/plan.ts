@@ -1,6 +1,7 @@
 /** A plan that is ready to run: sub-plans, parameters and targets are filled in. It is stored as JSON with each run. */
 import { type OrderResult, type Outcome } from './order.ts';
 import type { RunPublication } from './publication.ts';
+import type { SignedStep } from './signed-plan.ts';
 import { isProgramWork, type RebootWork, type Work } from './work.ts';
 
 export interface Plan {
@@ -113,6 +114,8 @@ export interface Step {
   readonly noop: boolean;
   /** A failure of this step does not fail the plan. */
   readonly catchErrors: boolean;
+  /** For its orders, if a target demands a signature. */
+  readonly signedPlan?: SignedStep;
 }
 
 /** Whether an operator has signed a part of it. A signature is good for one order on each node, so nobody else can repeat the work. */

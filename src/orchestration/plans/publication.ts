@@ -2,6 +2,7 @@
 import type { Future } from '../../protocol/index.ts';
 import { acceptedContentType, refusedContentType } from '../../protocol/keys/index.ts';
 import type { ParameterValue } from './parameter-values.ts';
+import type { PlanSignature } from './signed-plan.ts';
 import type { TaskDescription } from './tasks.ts';
 
 export type Parameters = Readonly<Record<string, ParameterValue>>;
@@ -31,6 +32,8 @@ export interface Publication extends StoredPlan {
   readonly commit?: string;
   /** Cluster time. It also makes each write a new value, so that the store records its author. */
   readonly publishedAtMs: number;
+  /** For nodes that demand signatures. */
+  readonly signature?: PlanSignature;
 }
 
 /** What a run records of its publication. The requester is the producer of the run's future, and the publisher is its author. */

@@ -37,5 +37,7 @@ export const lastStepOf = ({ facts, run, result, orders }: EndedRun, node: strin
   });
   const step = planned.plan.steps.find(({ name }) => name === last?.name);
   if (step?.targets.includes(node) !== true) return undefined;
-  return { ...step, targets: [node], noop: step.noop || planned.noop };
+  // A plan's signature is valid only in a run of that plan.
+  const { signedPlan: _, ...unsigned } = step;
+  return { ...unsigned, targets: [node], noop: step.noop || planned.noop };
 };

@@ -3,7 +3,8 @@ import { visible } from '../../lib/text/index.ts';
 import type { KnownNode } from './language/nodes.ts';
 import { knowsKind, type NodeRecord } from './node-record.ts';
 import type { Step } from './plan.ts';
-import { isProgramWork, settingsUsedBy, type WorkKind } from './work.ts';
+import { hasOwnSignature, kindText, signedPlansFeature, signingAdvice, worksOf } from './signed-plan.ts';
+import { settingsUsedBy, type WorkKind } from './work.ts';
 
 /** By node. */
 export type NodeRecords = Pick<ReadonlyMap<string, NodeRecord | undefined>, 'get'>;
@@ -69,11 +70,19 @@ const settingsProblem = (steps: readonly Step[], records: NodeRecords): string |
 };
 
 const unsignedProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
-  for (const { work, targets } of steps) {
-    if (!isProgramWork(work) || work.signed !== undefined) continue;
-    const asking = new Set(targets.filter((node) => records.get(node)?.signed?.includes(work.kind)));
-    if (asking.size > 0)
-      return `${namesOf(asking)} ${asking.size === 1 ? 'accepts' : 'accept'} a ${work.kind} only with an operator's signature: use futurestore ${work.kind} run with --key, because plans cannot be signed`;
-  }
+  for (const step of steps)
+    for (const work of worksOf(step).filter((one) => !hasOwnSignature(one))) {
+      const { name, targets, signedPlan, values } = step;
+      const asking = new Set(targets.filter((node) => records.get(node)?.signed?.includes(work.kind)));
+      if (asking.size === 0) continue;
+      const demand = `${namesOf(asking)} ${asking.size === 1 ? 'accepts' : 'accept'} ${kindText(work.kind)} only with an operator's signature`;
+      if (signedPlan === undefined) return `${demand}: ${signingAdvice(work)}`;
+      if (values !== undefined)
+        return `${demand}, which cannot cover the result of another step that step ${name} uses: pass it as a parameter of the plan`;
+      const older = new Set(
+        targets.filter((node) => records.get(node)?.knows?.includes(signedPlansFeature) !== true),
+      );
+      if (older.size > 0) return `the relay on ${namesOf(older)} is too old for signed plans: update it`;
+    }
   return undefined;
 };

@@ -27,16 +27,16 @@ export interface SignedText {
 /** What the text of a signature says, as JSON. */
 export interface SignedWork {
   /** An older relay knows no `encrypted_catalog`, and refuses it. */
-  readonly kind: 'catalog' | 'encrypted_catalog' | 'update' | 'program';
+  readonly kind: 'catalog' | 'encrypted_catalog' | 'update' | 'program' | 'plan';
   /** Only these nodes may carry it out. */
   readonly nodes: readonly string[];
   /** Only for orders that ask what would change. */
   readonly noop?: true;
   /** Not after this cluster time, in milliseconds since 1970. */
   readonly untilMs: number;
-  /** A node carries out each id once. */
+  /** A node carries out each id once. That of a plan names its version instead. */
   readonly id: string;
-  /** As JSON text: the catalog; the `StoredPackage` with the encrypted catalog; `PackageFacts`; or the work, as `programText` has it. */
+  /** As JSON text: the catalog; the `StoredPackage` with the encrypted catalog; `PackageFacts`; the work, as `programText` has it; or a `SignedPlan`. */
   readonly content: string;
 }
 

@@ -15,5 +15,5 @@ export { dueAt, type Due } from './due.ts';
 export { knownSchedule, readKnownSchedule, type KnownSchedule } from './known-schedule.ts';
 export { continuedRun, parameterProblems, refused, startedRun } from './published-run.ts';
 export type { PresentFacts, PublishedRun, PublishedVersion } from './published-run.ts';
-export { noScripts, noSecrets, scheduledPlan, unavailableFacts } from './stored-plan.ts';
-export type { CompiledStoredPlan, PlanHolder } from './stored-plan.ts';
+export { noSecrets, scheduledPlan, unavailableFacts } from './stored-plan.ts';
+export type { CompiledStoredPlan } from './stored-plan.ts';

@@ -6,6 +6,8 @@ import {
   resumedRun,
   selectGroup,
   unfitNodesProblem,
+  withControls,
+  withSignature,
   type FinishedRun,
   type FurtherFacts,
   type KnownNode,
@@ -111,7 +113,7 @@ export const startedRun = (
   if (overridden.length > 0) return refused('invalid_plan', ...overridden);
   const allowed = allowedNodes(publication, facts);
   if (!('nodes' in allowed)) return allowed;
-  const { fixed, commit } = publication;
+  const { fixed, commit, signature } = publication;
   const parameters = { ...given, ...fixed };
   const made = compileStored(publication, holder, { ...facts, nodes: allowed.nodes, parameters });
   if ('wanted' in made) return made;
@@ -121,7 +123,12 @@ export const startedRun = (
     return refused('invalid_plan', ...told);
   }
   const source = { version, ...(commit !== undefined && { commit }), parameters: given };
-  return ifFit({ plan: made.plan, noop, skip: [], publication: source }, allowed.nodes);
+  const controlled = withControls(made.plan);
+  const plan =
+    signature === undefined
+      ? controlled
+      : withSignature(controlled, signature, given, recordsOf(allowed.nodes));
+  return ifFit({ plan, noop, skip: [], publication: source }, allowed.nodes);
 };
 
 /** The steps and nodes are those of the earlier run, so it must be a run of this version, on nodes that are still allowed. */

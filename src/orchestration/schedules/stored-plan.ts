@@ -1,23 +1,17 @@
 /** Compiles a plan that the store holds as text: that of a schedule, or a published plan. */
 import {
   compilePlan,
-  knownTaskOf,
   planProblemText,
+  storedSources,
   type FurtherFacts,
   type KnownNode,
   type Plan,
   type PlanContext,
-  type PlanSources,
+  type PlanHolder,
   type Schedule,
   type StoredPlan,
   type Wanted,
 } from '../plans/index.ts';
-
-/** What holds the plan, as the subject of a sentence. */
-export type PlanHolder = 'a schedule' | 'a published plan';
-
-export const noScripts = (holder: PlanHolder): string =>
-  `${holder} cannot store scripts, because they can contain secrets: use a task from a module that the nodes have`;
 
 export const noSecrets = (holder: PlanHolder): string =>
   `${holder} cannot store sensitive parameters: have the task read a file on the node, or get the value of a future`;
@@ -30,18 +24,6 @@ export const unavailableFacts = (holder: PlanHolder, wanted: readonly Wanted[]):
   };
   return [...new Set(wanted.flatMap(({ kind }) => problems[kind] ?? []))];
 };
-
-const storedSources = ({ files, tasks }: StoredPlan, holder: PlanHolder): PlanSources => ({
-  read: (plan) => {
-    const found = Object.hasOwn(files, plan) ? files[plan] : undefined;
-    return found && { file: found.file, content: new TextEncoder().encode(found.text) };
-  },
-  script: () => noScripts(holder),
-  task: (name) => {
-    const found = Object.hasOwn(tasks, name) ? tasks[name] : undefined;
-    return found === undefined ? `the${holder.slice(1)} has no task ${name}` : knownTaskOf(name, found);
-  },
-});
 
 export type CompiledStoredPlan =
   | { readonly plan: Plan }

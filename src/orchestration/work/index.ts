@@ -6,6 +6,7 @@
  *
  * Guarantees:
  * - Signed work is valid only on the nodes that it names, until it expires, and once on each node.
+ * - A signed plan permits only the work of its steps, on their nodes, with values that its parameters allow.
  * - The same module files give the same task description on every machine.
  */
 export { encryptCatalog } from './catalog-encryption.ts';
@@ -14,6 +15,7 @@ export { manifestOf } from './puppet-literals.ts';
 export { puppetErrorsIn, puppetPath } from './puppet-program.ts';
 export { checkOperatorKey, checkSigned, makeOperatorKey, signWork } from './signatures.ts';
 export type { OperatorKey, SignatureCheck } from './signatures.ts';
+export { checkSignedStep, encryptSignature, type PlanVersion } from './signed-plans.ts';
 export { answerAboutTask } from './task-answers.ts';
 export { inOwnModule, TaskLibrary } from './task-library.ts';
 export { taskPlacesOf } from './task-places.ts';

@@ -1,5 +1,12 @@
 /** Checks whether the relay's profile allows an order, and determines the work to do. */
-import { programText, readPackageFacts, readStoredPackage } from '../../orchestration/plans/index.ts';
+import {
+  hasOwnSignature,
+  kindText,
+  programText,
+  readPackageFacts,
+  readStoredPackage,
+  signingAdvice,
+} from '../../orchestration/plans/index.ts';
 import type {
   CatalogSection,
   Order,
@@ -37,6 +44,8 @@ export interface CheckedBy extends Pick<SignatureCheck, 'node' | 'ownNames' | 'n
   readonly settings: OrderSettings | undefined;
   /** Who else could change what the relay carries out. */
   readonly strangers: string | undefined;
+  /** The order was found to be a step of a signed plan. */
+  readonly isSignedStep: boolean;
 }
 
 export const notOwn = (strangers: string): string => `the relay's state directory is insecure (${strangers})`;
@@ -50,6 +59,8 @@ export const checkOrder = ({ work, noop }: Order, by: CheckedBy): Allowed | stri
   const { take, services, commands, tasks, directories } = settings;
   if (!take.includes(work.kind))
     return `${node} does not accept ${work.kind} orders: its relay profile allows only ${take.join(', ')}`;
+  if (settings.signed?.includes(work.kind) === true && !by.isSignedStep && !hasOwnSignature(work))
+    return `${node} accepts ${kindText(work.kind)} only with an operator's signature: ${signingAdvice(work)}`;
   if ('onlyCompile' in work && settings.classes !== 'server')
     return `${node} does not compile its classes on a Puppet server: see orders.classes in its relay profile`;
   switch (work.kind) {
@@ -121,9 +132,7 @@ const allowedProgram = (
   const takesScripts = take.includes('script');
   const contents = new Map('sent' in work && work.sent !== undefined ? [[work, work.sent]] : []);
   if (work.signed === undefined)
-    return kinds.includes(work.kind)
-      ? `${by.node} accepts a ${work.kind} only with an operator's signature: sign the order with --key`
-      : { ...unsigned, work, contents, takesFiles: takesScripts && !kinds.includes('script') };
+    return { ...unsigned, work, contents, takesFiles: takesScripts && !kinds.includes('script') };
   const checked = checkSigned(work.signed, { ...by, kinds: ['program'], keys });
   if (typeof checked === 'string') return `${by.node} refused to run the ${work.kind}: ${checked}`;
   if (checked.content !== programText(work))

@@ -194,12 +194,23 @@ export class OrderIntake {
       await this.#refuse(key, late.outcome, late.cause ?? '');
       return;
     }
+    const nowMs = Math.max(clusterMs, this.#relay.host.wallMs());
+    const signedStep =
+      this.#relay.settings?.signed?.includes(order.work.kind) === true ? order.signedPlan : undefined;
+    const refusal =
+      signedStep &&
+      (await (await import('./signed-plans.ts')).signedStepRefusal(this.#relay, order, signedStep, nowMs));
+    if (refusal !== undefined) {
+      await this.#refuse(key, 'failed', refusal);
+      return;
+    }
     const allowed = checkOrder(order, {
+      isSignedStep: signedStep !== undefined,
       settings: this.#relay.settings,
       strangers: this.#relay.strangers,
       ownNames: this.#relay.ownNames,
       node: this.#relay.node(),
-      nowMs: Math.max(clusterMs, this.#relay.host.wallMs()),
+      nowMs,
       isUsed: (signature) => this.#relay.records.isUsed(signature),
     });
     if (typeof allowed === 'string') {

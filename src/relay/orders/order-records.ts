@@ -1,6 +1,7 @@
 /** The relay's on-disk record of each accepted order, which ensures that no order is executed twice or forgotten. */
 import { strict as assert } from 'node:assert';
 import type { OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
+import type { PlanVersion } from '../../orchestration/work/index.ts';
 import { Bell } from '../bell.ts';
 import type { StateDirectory } from '../state-directory.ts';
 
@@ -40,6 +41,7 @@ interface Stored {
 
 const orderPrefix = 'order/';
 const signedPrefix = 'signed/';
+const planPrefix = 'plan/';
 
 export class OrderRecords {
   /** Rings when a record is set. */
@@ -48,6 +50,8 @@ export class OrderRecords {
   readonly #orders = new Map<string, Stored>();
   /** The ids of signed work that was carried out, and until when their signatures are valid. */
   readonly #signed = new Map<string, number>();
+  /** By name: the latest version of each signed plan that this node has accepted. */
+  readonly #plans = new Map<string, PlanVersion>();
 
   readonly #storedKey: (order: string) => string | undefined;
 
@@ -62,6 +66,8 @@ export class OrderRecords {
       this.#orders.set(key, stored as Stored);
     for await (const [id, untilMs] of this.#state.readAll(signedPrefix))
       this.#signed.set(id, untilMs as number);
+    for await (const [plan, version] of this.#state.readAll(planPrefix))
+      this.#plans.set(plan, version as PlanVersion);
   }
 
   get(key: string): OrderRecord | undefined {
@@ -126,6 +132,17 @@ export class OrderRecords {
   use(signedId: string, untilMs: number): void {
     this.#signed.set(signedId, untilMs);
     this.#state.put(signedPrefix + signedId, untilMs);
+  }
+
+  latestVersionOf(plan: string): PlanVersion | undefined {
+    return this.#plans.get(plan);
+  }
+
+  /** Has no effect if a later version is known. On disk after `synced`. */
+  noteVersion(version: PlanVersion): void {
+    if (version.signedAtMs <= (this.#plans.get(version.plan)?.signedAtMs ?? -1)) return;
+    this.#plans.set(version.plan, version);
+    this.#state.put(planPrefix + version.plan, version);
   }
 
   synced(): Promise<void> {

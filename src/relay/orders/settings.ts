@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { sectionOfProfile } from '../../client/index.ts';
 import type { ProfileSection } from '../../client/index.ts';
-import { classSources, isNodePath, isProgramWork, workKinds } from '../../orchestration/plans/index.ts';
+import { classSources, isNodePath, workKinds } from '../../orchestration/plans/index.ts';
 import type { ClassSource, WorkKind } from '../../orchestration/plans/index.ts';
 import { checkOperatorKey } from '../../orchestration/work/index.ts';
 
@@ -20,7 +20,7 @@ export interface OrderSettings {
   readonly directories?: readonly string[];
   /** How many orders may run beside the others. Absent: `defaultParallelMax`. */
   readonly parallelMax?: number;
-  /** The kinds that need an operator's signature. Catalogs and updates always do. */
+  /** The kinds that need an operator's signature, of the order or of its plan. Catalogs and updates always do. */
   readonly signed?: readonly WorkKind[];
   /** The public keys of operators as PEM, by name. */
   readonly keys: Readonly<Record<string, string>>;
@@ -91,8 +91,8 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
   if (taken.includes('update') && !given.has('keys'))
     report('keys', 'must list the operators who may sign updates, each with a public key file');
   const signed = workKinds.filter((kind) => list('signed').includes(kind));
-  if (signed.length < list('signed').length || !signed.every((kind) => isProgramWork({ kind })))
-    report('signed', 'must be a list that contains only command, script, task or file');
+  if (signed.length < list('signed').length)
+    report('signed', `must be a list of order kinds: ${workKinds.join(', ')}`);
   if (signed.length > 0 && !given.has('keys'))
     report('keys', 'must list the operators whose signatures are accepted, each with a public key file');
   if (given.has('env_vars') && !given.has('commands'))
@@ -110,6 +110,11 @@ export const readOrderSettings = (profile: string): OrderSettings | undefined =>
     report('modulepath', 'must be a string, as in puppet.conf');
   const classes = classSources.find((source) => source === (given.get('classes') ?? 'node'));
   if (classes === undefined) report('classes', `must be ${classSources.join(' or ')}`);
+  if (classes === 'server' && signed.includes('apply'))
+    report(
+      'signed',
+      'cannot contain apply together with classes: server, because the Puppet server reads the class from the store',
+    );
   const node = given.get('node');
   if (node !== undefined && (typeof node !== 'string' || node === ''))
     report('node', 'must be the name of this node');

@@ -1,9 +1,14 @@
 /** Collects what the servers need to compile a plan later: its files, and its tasks as the nodes have them. */
 import { decodeTextFile, visible } from '../../../lib/text/index.ts';
-import { knownTaskOf } from '../../plans/index.ts';
-import type { KnownNode, PlanSources, StoredFile, StoredPlan, TaskDescription } from '../../plans/index.ts';
-import { noScripts } from '../../schedules/index.ts';
-import type { PlanHolder } from '../../schedules/index.ts';
+import { knownTaskOf, noScripts } from '../../plans/index.ts';
+import type {
+  KnownNode,
+  PlanSources,
+  StoredFile,
+  StoredPlan,
+  TaskDescription,
+  PlanHolder,
+} from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
 import { askTasks, takersOf } from '../work/asked-tasks.ts';
 import type { OpenedPlan } from './plan-source.ts';

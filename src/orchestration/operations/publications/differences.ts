@@ -3,7 +3,7 @@ import { jsonText } from '../../plans/index.ts';
 import type { Publication, TaskDescription } from '../../plans/index.ts';
 
 export interface Difference {
-  /** `plan NAME`, `task NAME`, `nodes` or `fixed parameters`. */
+  /** `plan NAME`, `task NAME`, `nodes`, `fixed parameters`, `publisher` or `signature`. */
   readonly what: string;
   /** Each starts with `-` for what is published, or with `+` for what would be. */
   readonly lines: readonly string[];

@@ -5,12 +5,23 @@ import { planOfPublication, publicationKey } from '../../../protocol/keys/index.
 import { isPublishableName } from '../../../protocol/scopes/index.ts';
 import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
 import { readPlanHeader, readPublication } from '../../plans/index.ts';
-import type { DeclaredParameter, Parameters, Publication } from '../../plans/index.ts';
+import type { DeclaredParameter, Parameters, PlanSignature, Publication } from '../../plans/index.ts';
 import { nameOf } from '../../waits/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
 import { ifAllowed, listAll } from '../reads.ts';
+
+export interface ShownSignature {
+  /** The name of the publisher's key. */
+  readonly key: string;
+  readonly until: string;
+}
+
+export const shownSignature = ({ key, untilMs }: PlanSignature): ShownSignature => ({
+  key,
+  until: new Date(untilMs).toISOString(),
+});
 
 export interface PublishedPlan {
   readonly plan: string;
@@ -25,6 +36,7 @@ export interface PublishedPlan {
   readonly fixed: Parameters;
   /** The selectors of the nodes that it may use. Absent: its own targets. */
   readonly nodes?: readonly string[];
+  readonly signature?: ShownSignature;
 }
 
 export const checkPublishedName = (plan: string): void => {
@@ -46,7 +58,7 @@ export const publicationIn = (future: Future | undefined): Publication | undefin
 
 export const publishedPlan = (
   { generation, producer }: Pick<Future, 'generation' | 'producer'>,
-  { plan, files, fixed, nodes, commit, publishedAtMs }: Publication,
+  { plan, files, fixed, nodes, commit, publishedAtMs, signature }: Publication,
 ): PublishedPlan => {
   const { file = plan, text = '' } = files[plan] ?? {};
   const { description, parameters } = readPlanHeader({ file, content: new TextEncoder().encode(text) });
@@ -60,6 +72,7 @@ export const publishedPlan = (
     parameters: parameters.filter(({ name }) => !Object.hasOwn(fixed, name)),
     fixed,
     ...(nodes !== undefined && { nodes }),
+    ...(signature !== undefined && { signature: shownSignature(signature) }),
   };
 };
 

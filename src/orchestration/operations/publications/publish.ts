@@ -4,7 +4,7 @@ import { resolveTo } from '../../../protocol/index.ts';
 import type { Future } from '../../../protocol/index.ts';
 import { planOfPublication, publicationKey } from '../../../protocol/keys/index.ts';
 import { planProblemText, readPlanHeader, recordContentType, writePublication } from '../../plans/index.ts';
-import type { PlanProof } from '../../plans/index.ts';
+import type { PlanProof, PlanSignature } from '../../plans/index.ts';
 import { nameOf } from '../../waits/index.ts';
 import { clusterTime, ownPrincipal } from '../context.ts';
 import type { OperationContext } from '../context.ts';
@@ -13,9 +13,18 @@ import { knownNodes } from '../nodes/known-nodes.ts';
 import type { OpenedPlan } from '../plans/plan-source.ts';
 import { differences } from './differences.ts';
 import type { Difference } from './differences.ts';
-import { checkPublishedName, notPublished, publicationFutures, publicationIn } from './known-publications.ts';
+import {
+  checkPublishedName,
+  notPublished,
+  publicationFutures,
+  publicationIn,
+  shownSignature,
+} from './known-publications.ts';
+import type { ShownSignature } from './known-publications.ts';
 import { preparePublication } from './prepare.ts';
 import type { PreparedPublication, PublicationSettings } from './prepare.ts';
+import { deleteSignature, isAsGood, signPublication } from './signature.ts';
+import type { PlanSigner, PreparedSignature } from './signature.ts';
 
 export interface PublishRequest extends PublicationSettings {
   /** A plan, as the plan source understands it. Or a directory, for all of its plans that have `publish`. */
@@ -24,6 +33,8 @@ export interface PublishRequest extends PublicationSettings {
   readonly prune?: boolean | undefined;
   /** Writes a new version even if nothing has changed, which records the caller's present claims. */
   readonly force?: boolean | undefined;
+  /** Signs the plans, for nodes that demand signatures. */
+  readonly key?: PlanSigner | undefined;
   /** Only reports what would change. */
   readonly dryRun?: boolean | undefined;
 }
@@ -36,6 +47,11 @@ export interface PublishOutcome {
   readonly differences: readonly Difference[];
   /** What a requester can do. Absent for a plan that is withdrawn. */
   readonly proof?: PlanProof;
+  readonly signature?: ShownSignature;
+}
+
+interface ReadyPublication extends PreparedPublication {
+  readonly signed: PreparedSignature | undefined;
 }
 
 /** Throws for a file that is not YAML: it may be a published plan, which must not be withdrawn for that. */
@@ -73,7 +89,7 @@ const plansOf = ({ source }: OperationContext, request: PublishRequest): readonl
 const prepareAll = async (
   context: OperationContext,
   request: PublishRequest,
-): Promise<readonly PreparedPublication[]> => {
+): Promise<readonly ReadyPublication[]> => {
   const plans = plansOf(context, request);
   const known = await knownNodes(context.client, context.timeoutMs);
   const cluster = { known, nowMs: await clusterTime(context) };
@@ -87,12 +103,19 @@ const prepareAll = async (
       problems.push(...error.problems);
     }
   if (problems.length > 0) throw new InvalidPlanError([...new Set(problems)]);
-  return prepared;
+  const { key } = request;
+  return prepared.map((one) => ({
+    ...one,
+    signed: key && signPublication(context, one.publication, one.proof, key),
+  }));
 };
+
+const signatureLines = (mark: '-' | '+', signature: PlanSignature | undefined): readonly string[] =>
+  signature === undefined ? [] : [`${mark} key ${signature.key}, until ${shownSignature(signature).until}`];
 
 const publishOne = async (
   context: OperationContext,
-  { publication, proof }: PreparedPublication,
+  { publication, proof, signed }: ReadyPublication,
   { force, dryRun }: PublishRequest,
 ): Promise<PublishOutcome> => {
   const { client, timeoutMs } = context;
@@ -103,11 +126,25 @@ const publishOne = async (
   const own = await ownPrincipal(context);
   if (before !== undefined && before.producer !== own)
     found.unshift({ what: 'publisher', lines: [`- ${nameOf(before.producer)}`, `+ ${nameOf(own)}`] });
+  const [earlier, fresh] = [publicationIn(before)?.signature, signed?.signature];
+  if (!(earlier && fresh ? await isAsGood(context, earlier, fresh) : earlier === fresh))
+    found.push({
+      what: 'signature',
+      lines: [...signatureLines('-', earlier), ...signatureLines('+', fresh)],
+    });
   const isSame = found.length === 0 && force !== true;
   const change = isSame ? 'unchanged' : before === undefined ? 'added' : 'replaced';
-  const outcome = { plan, change, differences: found, proof } as const;
+  const signature = isSame ? earlier : fresh;
+  const outcome = {
+    plan,
+    change,
+    differences: found,
+    proof,
+    ...(signature && { signature: shownSignature(signature) }),
+  } as const;
   if (isSame || dryRun === true) return { ...outcome, ...(before && { version: before.generation }) };
-  const operation = resolveTo(key, writePublication(publication), {
+  await signed?.store();
+  const operation = resolveTo(key, writePublication({ ...publication, ...(signature && { signature }) }), {
     contentType: recordContentType,
     supersede: true,
     preconditions: before === undefined ? { ifAbsent: true } : { ifRevision: before.revision },
@@ -116,8 +153,12 @@ const publishOne = async (
   return { ...outcome, version: results[0]?.generation ?? 0 };
 };
 
-const withdraw = ({ client, timeoutMs }: OperationContext, { key, revision }: Future): Promise<unknown> =>
-  client.batch([deleteOperation(key, { ifRevision: revision })], { timeoutMs });
+const withdraw = async (context: OperationContext, future: Future): Promise<void> => {
+  const { client, timeoutMs } = context;
+  await client.batch([deleteOperation(future.key, { ifRevision: future.revision })], { timeoutMs });
+  const signature = publicationIn(future)?.signature;
+  if (signature !== undefined) await deleteSignature(context, signature);
+};
 
 /** Nothing is written if any plan has a mistake. A plan that has not changed keeps its version. */
 export const publishPlans = async (
@@ -139,7 +180,7 @@ export const publishPlans = async (
   return outcomes;
 };
 
-/** Runs in progress continue. Returns the version that was published. */
+/** Runs in progress continue, except on nodes that demand signatures. Returns the version that was published. */
 export const withdrawPlan = async (context: OperationContext, plan: string): Promise<number> => {
   checkPublishedName(plan);
   const future = await context.client.get(publicationKey(plan), { timeoutMs: context.timeoutMs });

@@ -56,12 +56,13 @@ export const encryptFor = async (
 export const publish = async (
   { client, timeoutMs }: OperationContext,
   { place, parts }: Package,
+  ttlMs = validForMs,
 ): Promise<void> => {
   for (const [number, value] of parts.entries()) {
     const operation = resolveTo(packagePartKey(place.digest, number), value, {
       contentType: 'application/octet-stream',
       supersede: true,
-      ttlMs: validForMs,
+      ttlMs,
     });
     await client.batch([operation], { timeoutMs });
   }

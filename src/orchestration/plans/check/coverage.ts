@@ -124,6 +124,7 @@ const fields: Readonly<Record<keyof Step, 'played' | Keyword>> = {
   beginWithinMs: 'played',
   noop: 'played',
   catchErrors: 'played',
+  signedPlan: 'played',
   turn: 'turn',
   tries: 'tries',
   reboot: 'reboot',

@@ -230,5 +230,6 @@ const orderOf = (facts: RunFacts, step: Step, work: Work, nowMs: number, isFirst
     beginByMs: Math.min(nowMs + step.beginWithinMs, lastMs, Number.MAX_SAFE_INTEGER),
     timeoutMs: Math.max(1, Math.min(step.timeoutMs, work.kind === 'reboot' ? work.backWithinMs : Infinity)),
     purpose: `${run.plan.name}, step ${step.name}`,
+    ...(step.signedPlan !== undefined && { signedPlan: step.signedPlan }),
   };
 };

@@ -85,7 +85,7 @@ export class PlanReader {
     this.#further = further;
   }
 
-  /** The plan as it is written. Undefined if it can't be read. */
+  /** The plan as it is written. Undefined if it cannot be read. */
   root(name: string): Part | undefined {
     return this.#file(name, undefined);
   }

@@ -43,7 +43,7 @@ const mayStart = (step: Step, earlier: Earlier): boolean => {
   return needsOf(step).every(mayBeMet);
 };
 
-/** The names of the steps that can start while `approval` is unanswered, refused or left out. */
+/** The names of the steps that can start while `approval`, a control, is unanswered, refused or left out. */
 export const stepsWithout = (approval: Step, steps: readonly Step[]): ReadonlySet<string> => {
   const earlier = new Map<string, Possible>();
   const starting = new Set<string>();
@@ -53,10 +53,7 @@ export const stepsWithout = (approval: Step, steps: readonly Step[]): ReadonlySe
       ends.push(...ended('skipped'));
       if (mayStart(step, earlier)) {
         starting.add(step.name);
-        // Nobody is asked in a sub-plan with `noop`.
-        ends.push(
-          ...(step === approval && !step.noop ? ended('failed') : ended('failed', 'changed', 'unchanged')),
-        );
+        ends.push(...(step === approval ? ended('failed') : ended('failed', 'changed', 'unchanged')));
       }
       // Targets that were skipped count as failures. If the step tolerates as many, it succeeds without starting.
       else if ((step.maxFailures ?? 0) > 0) ends.push(...ended('unchanged'));

@@ -81,7 +81,7 @@ const boundOf = (syntax: Syntax | undefined, open: number): number =>
 
 const number = ([from, to]: readonly Syntax[], isInteger: boolean): Domain => {
   const [least, most] = [Math.ceil(boundOf(from, -Infinity)), Math.floor(boundOf(to, Infinity))];
-  const digits = [...Array.from('0123456789'), ...(boundOf(from, -Infinity) < 0 || !isInteger ? ['-'] : [])];
+  const digits = [...'0123456789'.split(''), ...(boundOf(from, -Infinity) < 0 || !isInteger ? ['-'] : [])];
   const isExact = isInteger && Number.isSafeInteger(most);
   const isFew = isExact && most - least < rangeMax;
   return {
@@ -89,7 +89,7 @@ const number = ([from, to]: readonly Syntax[], isInteger: boolean): Domain => {
     choices: isFew ? Array.from({ length: most - least + 1 }, (_, at) => least + at) : undefined,
     isListed: isFew,
     text: {
-      characters: new Set([...digits, ...(isInteger ? [] : Array.from('.eE+'))]),
+      characters: new Set([...digits, ...(isInteger ? [] : ['.', 'e', 'E', '+'])]),
       first: new Set(digits.filter((digit) => digit !== '-' || boundOf(from, -Infinity) < 0)),
       canBeEmpty: false,
     },

@@ -1,7 +1,8 @@
 /**
  * Proves what the requester of a published plan can do with any values of its parameters, or refuses the plan.
- * docs/reference/published-plans.md states the rules.
+ * docs/reference/plan-proofs.md states the rules.
  */
+import { ruleOf } from '../approvals/rule.ts';
 import { selectNodes } from '../language/nodes.ts';
 import type { FurtherFacts, KnownNode, SelectedNodes, Wanted } from '../language/nodes.ts';
 import type { Part } from '../language/parts.ts';
@@ -42,11 +43,15 @@ interface RequestParameter {
 interface ProvedStep {
   readonly name: string;
   readonly isApproval: boolean;
+  /** It is an approval that the requester may give. */
+  readonly requesterMayAnswer: boolean;
   /** The alternatives. `<version>` stands for the requester's value. */
   readonly work: readonly string[];
   readonly nodes: readonly string[];
-  /** The approvals without which it changes nothing. */
+  /** The approvals without which it gives no order. */
   readonly approvals: readonly string[];
+  /** A parameter of its work is the result of another step. */
+  readonly usesResults: boolean;
 }
 
 /** Plain data. Nodes are those that the selectors choose today. */
@@ -89,11 +94,12 @@ const parameterOf = (name: string, part: Part): Omit<RequestParameter, 'keywords
 
 /** `variants`: the same step with different values. */
 const provedStep = (name: string, variants: readonly VariantStep[]): ProvedStep => {
-  const real = variants.filter(({ step }) => !step.noop);
-  const [first, ...others] = real.length > 0 ? real : variants;
+  const [first, ...others] = variants;
   return {
     name,
     isApproval: variants.every(({ step }) => step.work.kind === 'approve'),
+    requesterMayAnswer: variants.some(({ step }) => ruleOf(step)?.requesterMayAnswer),
+    usesResults: variants.some(({ step }) => step.values !== undefined),
     work: unique(variants.map(({ step }) => withNames(stepText(step)))),
     nodes: unique([...new Set(variants.map(({ nodes }) => nodes))].flat()),
     approvals: (first?.approvals ?? []).filter((one) =>

@@ -29,6 +29,9 @@ const approvalLines = ({ steps }: PlanProof): readonly string[] => {
         ? `The approval ${name} guards no step.`
         : `No value or failure leads around the approval ${name} to: ${namesOf(guarded)}.`;
     }),
+    ...gates.flatMap(({ name, requesterMayAnswer }) =>
+      requesterMayAnswer ? `The requester may answer the approval ${name}.` : [],
+    ),
     ...(free.length === 0 ? [] : [`These steps run without an approval: ${namesOf(free)}.`]),
   ];
 };

@@ -13,7 +13,7 @@ const interpreters =
 const launchers = `${interpreters} sudo doas su runuser pkexec setpriv ssh eval exec xargs chroot nsenter`;
 
 const programs = `${launchers}
-  \\. source command builtin trap alias hash set unset export readonly local declare typeset read getopts let for case select function coproc
+  \\. source cd pushd command builtin trap alias hash set unset export readonly local declare typeset read getopts let for case select function coproc
   env nice ionice chrt taskset time timeout nohup setsid stdbuf flock watch unshare systemd-run start-stop-daemon busybox sg script screen
   tmux at batch crontab parallel strace gdb find [gmn]?awk sed ed ex vim? make npx bundle rake psql mysql mariadb sqlite3 mongo(?:sh)?
   redis-cli puppet bolt futurestore ansible(?:-playbook)? salt(?:-call)? systemctl service`;

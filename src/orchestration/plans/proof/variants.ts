@@ -1,4 +1,5 @@
 /** Compiles a plan with placeholders for the requester's parameters, once for each combination of the listed values that matter. */
+import { bypassProblem } from '../approvals/rule.ts';
 import { compilePlan } from '../language/compile.ts';
 import type { SelectedNodes, Wanted } from '../language/nodes.ts';
 import type { Part } from '../language/parts.ts';
@@ -9,6 +10,7 @@ import type { ParameterValue } from '../parameter-values.ts';
 import type { Plan, Step } from '../plan.ts';
 import type { KnownTask } from '../tasks.ts';
 import { stepsWithout } from './approval-paths.ts';
+import { asControl } from './controls.ts';
 import type { Domain } from './domains.ts';
 import { reviewedStep } from './keyword-rules.ts';
 import { hasPlaceholder, parametersIn, placeholderOf, withNames } from './placeholders.ts';
@@ -87,10 +89,10 @@ const approvalsOf = (
       (approval) => approval !== step && unguarded.get(approval)?.has(step.name) === false,
     );
     if (step.work.kind === 'approve') last = step;
-    else if (last !== undefined && !step.noop && !guards.includes(last)) {
+    else if (last !== undefined && !guards.includes(last)) {
       const fix =
-        last.when.length > 0 || last.noop || last.catchErrors
-          ? 'remove when, noop and catch_errors from the approval and its sub-plan'
+        last.when.length > 0 || last.catchErrors
+          ? 'remove when and catch_errors from the approval and its sub-plan'
           : `add ${last.name.split('.')[0] ?? ''} to the step's require`;
       report(
         step,
@@ -158,7 +160,9 @@ const compileOne = (
     return undefined;
   }
   if (compiled.secrets.size > 0) add({ file: subject.file, message: noSecrets });
-  const { plan } = compiled;
+  const plan = { ...compiled.plan, steps: compiled.plan.steps.map(asControl) };
+  const bypass = bypassProblem({ plan, skip: [] });
+  if (bypass !== undefined) add({ file: subject.file, message: bypass });
   const approvals = approvalsOf(plan.steps, ({ name, line, targets }, message) =>
     add({
       file: parts.get(targets[0] ?? '')?.file ?? subject.file,

@@ -17,6 +17,7 @@ import { outcomes } from '../order.ts';
 import type { Order, OrderResult, OutputPart } from '../order.ts';
 import { catalogValues } from './catalog-values.ts';
 import { data, fromOne, fromZero, readJson, written } from './json.ts';
+import { signedStep } from './signed-plans.ts';
 import { work } from './work.ts';
 
 export const recordContentType = 'application/json';
@@ -42,6 +43,7 @@ const orderSchema = strictObject({
   beginByMs: fromZero,
   timeoutMs: fromOne,
   purpose: text,
+  signedPlan: optional(signedStep),
 });
 
 /**

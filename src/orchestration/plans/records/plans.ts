@@ -24,6 +24,7 @@ import { enclosed, enclosedIn, isKnownToFirstServers } from './first-servers.ts'
 import { fromOne, fromZero, readJson, written } from './json.ts';
 import { runPublication } from './publications.ts';
 import { fromStoredResumes, toStoredResumes } from './resumes.ts';
+import { signedStep } from './signed-plans.ts';
 import { work } from './work.ts';
 
 const names = list(segment);
@@ -77,6 +78,7 @@ const step = strictObject({
   beginWithinMs: fromZero,
   noop: yesOrNo,
   catchErrors: yesOrNo,
+  signedPlan: optional(signedStep),
 });
 
 /** So no run can wait for itself. */

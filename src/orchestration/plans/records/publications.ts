@@ -19,15 +19,10 @@ import { requestBytesMax } from '../../../protocol/scopes/index.ts';
 import { requestRefusalReasons } from '../publication.ts';
 import type { PlanRequest, Publication, RequestAnswer } from '../publication.ts';
 import { data, fromOne, fromZero, readJson, written } from './json.ts';
-import { taskDescription } from './tasks.ts';
+import { planSignature } from './signed-plans.ts';
+import { storedPlanFields } from './stored-plans.ts';
 
 const parameters = dictionary(data);
-
-export const storedPlanFields = {
-  plan: segment,
-  files: dictionary(strictObject({ file: text, text })),
-  tasks: dictionary(taskDescription),
-};
 
 export const runPublication = strictObject({ version: fromOne, commit: optional(text), parameters });
 
@@ -37,6 +32,7 @@ const publication = strictObject({
   nodes: optional(list(text, 1)),
   commit: optional(text),
   publishedAtMs: fromZero,
+  signature: optional(planSignature),
 });
 
 const timing = {

@@ -13,7 +13,7 @@ import {
 import type { Read } from '../../../protocol/schemas/index.ts';
 import type { Begins, Schedule, ScheduleState } from '../schedule.ts';
 import { fromOne, fromZero, readJson, written } from './json.ts';
-import { storedPlanFields } from './publications.ts';
+import { storedPlanFields } from './stored-plans.ts';
 
 const schedule = strictObject({
   ...storedPlanFields,

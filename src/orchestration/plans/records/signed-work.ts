@@ -12,12 +12,12 @@ import {
 } from '../../../protocol/schemas/index.ts';
 import type { Read } from '../../../protocol/schemas/index.ts';
 import { jsonText } from '../parameter-values.ts';
-import type { PackageFacts, ProgramWork, Sent, SignedWork, StoredPackage } from '../work.ts';
+import type { PackageFacts, Sent, SignedWork, StoredPackage, Work } from '../work.ts';
 import { fromZero, readJson } from './json.ts';
 import { packageFields, storedPackage, taskParameters, work } from './work.ts';
 
 const signedWork = strictObject({
-  kind: oneOf(['catalog', 'encrypted_catalog', 'update', 'program']),
+  kind: oneOf(['catalog', 'encrypted_catalog', 'update', 'program', 'plan']),
   nodes: list(text, 1),
   noop: flag,
   untilMs: fromZero,
@@ -32,10 +32,9 @@ const modes = dictionary(fromZero);
 export const readSignedWork = (json: string): Read<SignedWork> =>
   readJson(json, 'the signed text', signedWork);
 
-/** What an operator signs of a command, a script or a task: all of it, in the one way in which it is written here. */
-export const programText = (program: ProgramWork): string => {
-  const { signed: _, ...unsigned } = program;
-  const read = readJson(jsonText(unsigned), 'the work', work);
+/** What an operator signs of some work: all of it, in the one way in which it is written here. */
+export const programText = (program: Work): string => {
+  const read = readJson(jsonText({ ...program, signed: undefined }), 'the work', work);
   if (!read.ok) throw new FuturestoreError('INVALID_ARGUMENT', `The work is invalid: ${read.problem}`);
   return jsonText(read.value);
 };

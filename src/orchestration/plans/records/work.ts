@@ -61,7 +61,7 @@ export const taskParameters = named(
 
 export const packageFields = { digest, parts: fromOne };
 export const storedPackage = strictObject(packageFields);
-const signedText = strictObject({ text, key: text, signature: text });
+export const signedText = strictObject({ text, key: text, signature: text });
 const signed = optional(signedText);
 const sent = optional(storedPackage);
 

@@ -43,7 +43,7 @@ test.each([
     [gate, `web, ${work}, catch_errors: $flag`, `last, ${work}, require: web`],
   ],
   ['follows an approval with a condition', [`look, ${work}`, `${gate}, when: look.changed`, `last, ${work}`]],
-  ['follows a sub-plan that the requester sets to noop', ['ask, plan: ask, noop: $flag', `last, ${work}`]],
+  ['only reports what would change', [gate, `last, ${work}, noop: true, require: []`]],
   ['requires only the first of two', [gate, 'second, approve: Really?', `last, ${work}, require: gate`]],
 ])('a step below an approval is refused if it %s', (_, steps) => {
   expect(provedSteps(steps).problems).toMatch(
@@ -79,6 +79,27 @@ test('an approval in a sub-plan with a condition guards the steps that share the
       'These steps run without an approval: web.',
     ]),
   );
+});
+
+test('an approval is asked also in a sub-plan with noop, and its refusal cannot be caught', () => {
+  expect(provedSteps(['ask, plan: ask, noop: $flag', `last, ${work}`]).proof?.steps[1]?.approvals).toEqual([
+    'ask.gate',
+  ]);
+  expect(provedSteps(['ask, plan: ask, catch_errors: $flag']).problems).toContain('catch_errors');
+});
+
+test.each(['roles: [$line]', 'users: $line', 'count: $some', 'requester: $flag'])(
+  'the requester has no say in %s',
+  (rule) => {
+    expect(provedSteps([`gate, approve: { question: Ready?, ${rule} }`]).problems).toContain(
+      'must not decide this',
+    );
+  },
+);
+
+test('the report says plainly that the requester may answer', () => {
+  const { proof } = provedSteps(['gate, approve: { question: Ready?, requester: true }', `web, ${work}`]);
+  expect(proof && proofLines(proof)).toContain('The requester may answer the approval gate.');
 });
 
 test('the report says plainly that a plan has no approval', () => {

@@ -1,0 +1,105 @@
+/** Signs a publication, so that nodes which demand signatures can take part in its runs. */
+import { deleteOperation } from '../../../client/index.ts';
+import { hasErrorCode, limits } from '../../../protocol/index.ts';
+import { jsonText, packagePartKey, readSignedWork } from '../../plans/index.ts';
+import type { PlanProof, PlanSignature, Publication, SignedPlan, SignedText } from '../../plans/index.ts';
+import { checksumOf, encryptSignature, signWork } from '../../work/index.ts';
+import { warn } from '../context.ts';
+import type { OperationContext } from '../context.ts';
+import { checkPositive, OrchestrationError } from '../errors.ts';
+import { packageOf, publish } from '../work/packages.ts';
+
+export interface PlanSigner {
+  /** What the key is called in the relays' profiles. */
+  readonly name: string;
+  /** PEM. */
+  readonly privateKey: string;
+  /** Default: 30 days. */
+  readonly validForMs?: number | undefined;
+}
+
+const dayMs = 24 * 3600 * 1000;
+const defaultValidForMs = 30 * dayMs;
+/** Expiry is the only way to take a signature away from a compromised server. */
+const validForMsMax = 366 * dayMs;
+
+const checksumOfText = (text: string): string => checksumOf(Buffer.from(text));
+
+export interface PreparedSignature {
+  readonly signature: PlanSignature;
+  /** Must be called before the signature is used. */
+  readonly store: () => Promise<void>;
+}
+
+/** Writes nothing. The times are this machine's, so that no server can extend them. */
+export const signPublication = (
+  context: OperationContext,
+  { plan, files, tasks, fixed, nodes: allowed }: Publication,
+  { nodes, selections, hasOpenTargets, steps }: PlanProof,
+  { name, privateKey, validForMs = defaultValidForMs }: PlanSigner,
+): PreparedSignature => {
+  checkPositive('validForMs', validForMs);
+  const refuse = (problem: string): never => {
+    throw new OrchestrationError('invalid_request', `${plan} cannot be signed: ${problem}`);
+  };
+  if (validForMs > validForMsMax) refuse('a signature can be valid for at most 366 days');
+  if (nodes.length === 0) refuse('it has no nodes');
+  for (const step of steps.filter(({ usesResults }) => usesResults))
+    warn(
+      context,
+      `step ${step.name} of ${plan} uses the result of another step, so it cannot run on nodes that demand a signature for its work`,
+    );
+  const places = new Map(nodes.map((node, at) => [node, at]));
+  const id = checksumOfText(jsonText({ plan, files, tasks, fixed, allowed }));
+  const signedFor = (signedAtMs: number, untilMs: number): SignedText => {
+    const content: SignedPlan = {
+      plan,
+      files,
+      tasks,
+      fixed,
+      signedAtMs,
+      selections: selections.map((one) => ({
+        ...one,
+        nodes: one.nodes.flatMap((node) => places.get(node) ?? []),
+      })),
+      hasOpenTargets,
+    };
+    return signWork({ kind: 'plan', nodes, untilMs, id, content: jsonText(content) }, name, privateKey);
+  };
+  const nowMs = Math.floor(context.now());
+  const untilMs = nowMs + validForMs;
+  const signed = signedFor(nowMs, untilMs);
+  if (!readSignedWork(signed.text).ok)
+    refuse(`with its tasks and nodes it exceeds ${limits.valueBytesMax} bytes: publish it for fewer nodes`);
+  const { bytes, secret } = encryptSignature(signed);
+  const packed = packageOf(bytes);
+  // Ed25519 has no random part, so the same key gives the same signature for the same text.
+  const fingerprint = checksumOfText(`${name} ${validForMs} ${signedFor(0, 0).signature}`);
+  return {
+    signature: { key: name, untilMs, fingerprint, place: { ...packed.place, secret } },
+    store: () => publish(context, packed, validForMs),
+  };
+};
+
+/** Whether the earlier signature can stay: it covers the same, has half of its time left, and is still in the store. */
+export const isAsGood = async (
+  { client, timeoutMs, now }: OperationContext,
+  earlier: PlanSignature,
+  fresh: PlanSignature,
+): Promise<boolean> =>
+  earlier.fingerprint === fresh.fingerprint &&
+  2 * (earlier.untilMs - now()) > fresh.untilMs - now() &&
+  (await client.get(packagePartKey(earlier.place.digest, 0), { timeoutMs }))?.value !== undefined;
+
+/** Nodes fetch the signature for each order, so they accept no further one. */
+export const deleteSignature = async (context: OperationContext, { place }: PlanSignature): Promise<void> => {
+  try {
+    await context.client.batch([deleteOperation(packagePartKey(place.digest, 0))], {
+      timeoutMs: context.timeoutMs,
+    });
+  } catch (error) {
+    if (hasErrorCode(error, 'PERMISSION_DENIED'))
+      warn(context, `its signature stays in the store until it expires: ${error.message}`);
+    else if (!hasErrorCode(error, 'NOT_FOUND')) throw error;
+  }
+};

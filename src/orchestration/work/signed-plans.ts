@@ -1,0 +1,124 @@
+/**
+ * Checks an order against a signed plan. The node compiles the plan itself, with the parameters that the order names, and accepts only
+ * work that is equal to that of the step. So it trusts nothing but the signature.
+ */
+import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
+import {
+  compilePlan,
+  programText,
+  readSignedPlan,
+  readSignedText,
+  storedSources,
+  worksOf,
+} from '../plans/index.ts';
+import type {
+  Order,
+  Read,
+  SelectedNodes,
+  SignedPlan,
+  SignedStep,
+  SignedText,
+  SignedWork,
+} from '../plans/index.ts';
+import { checkSigned } from './signatures.ts';
+import type { SignatureCheck } from './signatures.ts';
+
+/** Each secret encrypts one text, so the counter can always start at zero. The signature protects the text from changes. */
+const cipher = 'aes-256-ctr';
+const counter = new Uint8Array(16);
+const secretBytes = 32;
+
+export const encryptSignature = (
+  signed: SignedText,
+): { readonly bytes: Uint8Array; readonly secret: string } => {
+  const secret = randomBytes(secretBytes);
+  const bytes = createCipheriv(cipher, secret, counter).update(JSON.stringify(signed));
+  return { bytes, secret: secret.toString('base64') };
+};
+
+const decryptSignature = (bytes: Uint8Array, secret: string): Read<SignedText> => {
+  const key = Buffer.from(secret, 'base64');
+  return key.length === secretBytes
+    ? readSignedText(createDecipheriv(cipher, key, counter).update(bytes))
+    : { ok: false, problem: 'its secret has the wrong length' };
+};
+
+/** A version of a signed plan. A renewed signature has the same id. */
+export interface PlanVersion {
+  readonly plan: string;
+  readonly id: string;
+  readonly signedAtMs: number;
+}
+
+export interface StepCheck extends Pick<SignatureCheck, 'keys' | 'node' | 'ownNames' | 'nowMs'> {
+  /** The latest version of the plan that this node has accepted. */
+  readonly latestOf: (plan: string) => PlanVersion | undefined;
+}
+
+/** Stands for the targets of a step that this node is not one of. */
+const otherNode = '~';
+
+const selectorFor =
+  ({ nodes }: SignedWork, { selections, hasOpenTargets }: SignedPlan, node: string) =>
+  (selectors: readonly string[]): SelectedNodes => {
+    const known = selections.find((one) => JSON.stringify(one.selectors) === JSON.stringify(selectors));
+    const isTarget = known === undefined ? hasOpenTargets : known.nodes.includes(nodes.indexOf(node));
+    return { ok: true, nodes: [isTarget ? node : otherNode] };
+  };
+
+const stepProblem = (
+  order: Order,
+  { step: name, parameters }: SignedStep,
+  signed: SignedWork,
+  plan: SignedPlan,
+  node: string,
+): string | undefined => {
+  const fixed = Object.keys(parameters).find((parameter) => Object.hasOwn(plan.fixed, parameter));
+  if (fixed !== undefined) return `the publisher of ${plan.plan} has fixed the parameter ${fixed}`;
+  const compiled = compilePlan(storedSources(plan, 'a published plan'), plan.plan, {
+    parameters: { ...parameters, ...plan.fixed },
+    nodes: [],
+    hooks: { select: selectorFor(signed, plan, node) },
+  });
+  if (!compiled.ok)
+    return `${plan.plan} does not permit these values: ${compiled.problems[0]?.message ?? ''}`;
+  const step = compiled.plan.steps.find((one) => one.name === name);
+  if (step === undefined) return `${plan.plan} has no step ${name}`;
+  const about = `step ${name} of ${plan.plan}`;
+  if (!step.targets.includes(node)) return `${about} was not signed for ${node}`;
+  if (step.values !== undefined) return `${about} uses the result of another step, which no signature covers`;
+  if (!worksOf(step).some((work) => programText(work) === programText(order.work)) || 'signed' in order.work)
+    return `its work is not that of ${about}`;
+  if (step.noop && !order.noop) return `${about} was signed only for noop`;
+  if (order.timeoutMs > Math.max(1, step.timeoutMs)) return `its timeout is longer than that of ${about}`;
+  // Logs show it, and so do the terminals of a machine that reboots.
+  return order.purpose === `${plan.plan}, step ${name}` ? undefined : `its purpose does not name ${about}`;
+};
+
+/** The version of the plan that permits the order, or why it must not be carried out. `bytes`: the package that the order names. */
+export const checkSignedStep = (
+  order: Order,
+  signedStep: SignedStep,
+  bytes: Uint8Array,
+  { latestOf, ...check }: StepCheck,
+): PlanVersion | string => {
+  const text = decryptSignature(bytes, signedStep.place.secret);
+  if (!text.ok) return `the signed plan cannot be read: ${text.problem}`;
+  // A plan's signature is valid for any number of orders.
+  const signed = checkSigned(text.value, {
+    ...check,
+    kinds: ['plan'],
+    noop: order.noop,
+    isUsed: () => false,
+  });
+  if (typeof signed === 'string') return signed;
+  const read = readSignedPlan(signed.content);
+  if (!read.ok) return `the signed plan cannot be read: ${read.problem}`;
+  const { plan, signedAtMs } = read.value;
+  const latest = latestOf(plan);
+  if (latest !== undefined && latest.id !== signed.id && latest.signedAtMs > signedAtMs)
+    return `this version of ${plan} was replaced at ${new Date(latest.signedAtMs).toISOString()}: start a new run`;
+  return (
+    stepProblem(order, signedStep, signed, read.value, check.node) ?? { plan, id: signed.id, signedAtMs }
+  );
+};
