@@ -16,6 +16,8 @@ export { isLoopback } from './http/outgoing.ts';
 export { openDashboard } from './local.ts';
 export { createLoginLink } from './logins/links.ts';
 export { commandLoginOf, newSecret } from './logins/secrets.ts';
+export { sendTestNotification } from './notifications/part.ts';
+export { notificationTypes, signingKeysOf, type Destination } from './notifications/settings.ts';
 export { newConsoleKey, consoleKeyProblem } from './people/console-key.ts';
 export { reservedRoleNames, withConsole } from './people/policies.ts';
 export type { ConsoleSettings } from './settings.ts';

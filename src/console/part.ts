@@ -1,5 +1,6 @@
 /** What a part of the console is given, and what it adds. `parts.ts` lists the parts. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Person } from './people/person.ts';
 import type { ConsoleSettings } from './settings.ts';
 
@@ -71,4 +72,9 @@ export const startParts = async (parts: readonly StartPart[], host: Host): Promi
     throw error;
   }
   return { routes: started.flatMap(({ routes = [] }) => routes), close };
+};
+
+/** Waits briefly for a part's loop to end. While no server answers, its last request ends only when the connection is closed. */
+export const withinGrace = async (running: Promise<unknown>): Promise<void> => {
+  await Promise.race([running, sleep(2000, undefined, { ref: false })]);
 };

@@ -1,4 +1,6 @@
 /** The parts of the console and of the local dashboard. They start in this order, and close in reverse. */
+import { startHistory } from './history/part.ts';
+import { startNotifications } from './notifications/part.ts';
 import type { StartPart } from './part.ts';
 
-export const parts: readonly StartPart[] = [];
+export const parts: readonly StartPart[] = [startHistory, startNotifications];

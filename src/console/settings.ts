@@ -1,5 +1,6 @@
 /** The settings of console.yaml, with the names that they have there. Files have been read, and durations are in milliseconds. */
 import type { HostAndPort } from '../protocol/index.ts';
+import type { Destination } from './notifications/settings.ts';
 
 export interface RoleSettings {
   /** Who has the role: the members of these groups, and the people with these names. */
@@ -65,4 +66,6 @@ export interface ConsoleSettings {
   readonly ldap?: LdapSettings;
   readonly ci: readonly CiRule[];
   readonly roles: Readonly<Record<string, RoleSettings>>;
+  readonly history: { readonly retain_days: number };
+  readonly notifications: Readonly<Record<string, Destination>>;
 }

@@ -20,3 +20,4 @@ export { LiveSockets, refuseUpgrade, type Entry } from './server/live-sockets.ts
 export { openNetGame } from './server/net-game/open.ts';
 export type { NetGameOptions } from './server/net-game/source.ts';
 export { startServer, type DashboardServer } from './server/server.ts';
+export type { Watched } from './server/watched.ts';

@@ -24,6 +24,7 @@ import { readPolicyDocument } from '../daemons/server-files.ts';
 import { notifySystemd } from '../daemons/systemd-notify.ts';
 import { packageVersion } from '../package-version.ts';
 import { addConsoleToFile } from './policy-file.ts';
+import { testNotifications } from './test-notification.ts';
 
 const defaultFile = '/etc/futurestore/console.yaml';
 
@@ -125,6 +126,12 @@ export const addConsoleCommands = (program: Command, environment: CommandEnviron
     .command('new-key')
     .description('print a new private key for the setting key')
     .action(() => void environment.stdout.write(newConsoleKey()));
+  group
+    .command('test-notification')
+    .description('send a test message to the destinations of notifications')
+    .argument('[names...]', 'only these destinations')
+    .option('--config <file>', 'path to console.yaml', defaultFile)
+    .action((names: string[], { config }: FileOptions) => testNotifications(environment, names, config));
   clientCommand(group, 'apply')
     .description("add the console's realm and roles to the cluster's policies")
     .option('--config <file>', 'path to console.yaml', defaultFile)

@@ -12,6 +12,7 @@ interface Init {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: unknown;
+  readonly signal?: AbortSignal | null | undefined;
 }
 
 export type Fetch = (url: string, init?: Init) => Promise<Response>;
@@ -42,10 +43,11 @@ const responseOf = async (answer: IncomingMessage): Promise<Response> => {
 /** `ca`: PEM, trusted instead of the CAs of Node.js. The proxy is used for HTTPS only. */
 export const fetchWith =
   ({ ca, proxy }: { readonly ca?: string | undefined; readonly proxy?: string | undefined }): Fetch =>
-  async (address, { method = 'GET', headers = {}, body } = {}) => {
+  async (address, { method = 'GET', headers = {}, body, signal: stop } = {}) => {
     const url = new URL(address);
     const host = bareHost(url.hostname);
-    const signal = AbortSignal.timeout(timeoutMs);
+    const timeout = AbortSignal.timeout(timeoutMs);
+    const signal = stop ? AbortSignal.any([stop, timeout]) : timeout;
     const isSecure = url.protocol === 'https:';
     if (!isSecure && !isLoopback(host)) throw new Error(`${url.origin} does not use HTTPS`);
     const trust = ca === undefined ? {} : { ca };
@@ -70,7 +72,7 @@ export const fetchWith =
       });
       return await responseOf(answer);
     } catch (error) {
-      throw signal.aborted ? new Error(`${url.origin} did not respond within ${timeoutMs / 1000} s`) : error;
+      throw timeout.aborted ? new Error(`${url.origin} did not respond within ${timeoutMs / 1000} s`) : error;
     } finally {
       tunnel?.destroy();
     }

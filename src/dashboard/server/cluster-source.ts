@@ -24,6 +24,7 @@ import { Painter } from './views/painter.ts';
 import { planNetView } from './views/plan-net.ts';
 import { planRunsView, planRunView } from './views/plans.ts';
 import { waitsView, waitView } from './views/waits.ts';
+import { watchedOf, type Watched } from './watched.ts';
 
 const rightsPauseMs = 5000;
 /** A client that the servers refuse ends for good. Its certificate may be renewed, or its access given back. */
@@ -84,6 +85,13 @@ export class ClusterSource implements Source {
 
   nowMs(): number {
     return this.#known?.facts.nowMs ?? Date.now();
+  }
+
+  /** Undefined while the data is loading or out of date. */
+  watched(): Watched | undefined {
+    const known = this.#known;
+    if (known === undefined || this.#line.kind !== 'live' || !known.facts.isRead) return undefined;
+    return watchedOf(known.painter, known.facts.isWhole);
   }
 
   #stateChanged(state: ClientState): void {

@@ -8,9 +8,14 @@ import {
 } from '../../protocol/events/index.ts';
 import type { RunEvent } from '../../protocol/events/index.ts';
 import type { Future } from '../../protocol/index.ts';
-import type { OperationContext, StorePage } from './context.ts';
+import type { StorePage, StoreReader } from './context.ts';
 import { checkPositive, OrchestrationError } from './errors.ts';
 import { pageFuturesMax } from './reads.ts';
+
+interface EventsContext {
+  readonly client: Pick<StoreReader, 'get' | 'list'>;
+  readonly timeoutMs: number;
+}
 
 export interface EventsRequest {
   /** The id of the last event that the caller has, or 'start' for the oldest ones. Absent: the newest events. */
@@ -50,7 +55,7 @@ const eventOf = (future: Future | undefined): RunEvent | undefined => jsonOf(fut
 
 /** The events with these numbers, as far as they are still there. */
 async function* eventsBetween(
-  { client, timeoutMs }: OperationContext,
+  { client, timeoutMs }: EventsContext,
   first: number,
   last: number,
 ): AsyncGenerator<RunEvent, void, undefined> {
@@ -76,7 +81,7 @@ async function* eventsBetween(
 }
 
 export const listEvents = async (
-  context: OperationContext,
+  context: EventsContext,
   { after, limit = 100 }: EventsRequest = {},
 ): Promise<EventsPage> => {
   const { client, timeoutMs } = context;

@@ -2,9 +2,10 @@
 import * as v from 'valibot';
 import { proxyProblem } from '../../../client/index.ts';
 import { consoleKeyProblem } from '../../../console/index.ts';
-import { agentsUrl, duration, file, listenAddress, network, textThat } from '../scalars.ts';
+import { agentsUrl, duration, file, integer, listenAddress, network, textThat } from '../scalars.ts';
 import type { SettingFiles } from './files.ts';
 import { ciRule, isProtected, ldapSection, listOf, oidcSection, role, roleName, section } from './logins.ts';
+import { notificationsSection } from './notifications.ts';
 
 const isAddress = (text: string): boolean => {
   const url = URL.canParse(text) ? new URL(text) : undefined;
@@ -47,4 +48,6 @@ export const consoleTable = (files: SettingFiles) =>
     ldap: v.exactOptional(ldapSection(files)),
     ci: listOf(ciRule(files)),
     roles: v.record(roleName, role, 'must be a group of roles, each with its name'),
+    history: v.optional(section({ retain_days: v.optional(integer(1, 36_500), 400) }), {}),
+    notifications: v.optional(notificationsSection(files), {}),
   });

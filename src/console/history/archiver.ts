@@ -1,0 +1,227 @@
+/**
+ * Copies events and runs from the store into the database.
+ *
+ * Events say who did what, and are kept for long. Only a run's own futures have its nodes and their outcomes, and may be deleted seconds
+ * after its end. A periodic sweep finds the runs that have no events: those of older servers, and those whose events are gone.
+ */
+import { listEvents, type StoreReader } from '../../orchestration/operations/index.ts';
+import { readRunFacts } from '../../orchestration/plans/index.ts';
+import { lastEventKey, type RunEvent } from '../../protocol/events/index.ts';
+import type { Future } from '../../protocol/index.ts';
+import { planPartOf, planRunKey, planRunsPattern, resultKeyOfRun } from '../../protocol/keys/index.ts';
+import type { Gap, HistoryDatabase, Progress } from './database.ts';
+import { entryOfEvent, isPartial, newRun, timePrefix, withEvent, withResult, withRun } from './records.ts';
+import type { StoredEntry, Summary } from './records.ts';
+
+export interface ArchiveClient extends Pick<StoreReader, 'get' | 'list'> {
+  readonly state: { readonly kind: string; readonly server?: { readonly clusterId: string } };
+  clock(options: { readonly timeoutMs: number }): Promise<number>;
+}
+
+const timeoutMs = 10_000;
+/** Each can add a run with thousands of nodes to one write. */
+const eventsAtOnce = 50;
+const sweepEachMs = 60_000;
+/** While nothing happens, the progress is saved only this often. */
+const saveEachMs = 10_000;
+
+/** Unlike `listAll`, this fails if the list is denied: the runs would seem to be deleted. */
+const listed = async (client: ArchiveClient, pattern: string): Promise<readonly Future[]> => {
+  const futures: Future[] = [];
+  for (let after: string | undefined = ''; after !== undefined;) {
+    const page = await client.list(pattern, { timeoutMs, after, limit: 1000 });
+    futures.push(...page.futures);
+    after = page.next;
+  }
+  return futures;
+};
+
+const isOfRun = ({ generation, startedAtMs }: Summary, future: Future): boolean =>
+  startedAtMs === future.changedAtMs || generation === future.generation;
+
+/** One catch-up with the servers. */
+class Round {
+  readonly #database: HistoryDatabase;
+  readonly #client: ArchiveClient;
+  readonly #nowMs: number;
+  #progress: Progress;
+  /** By id. They are written together with the position in the events. */
+  readonly #changed = new Map<string, StoredEntry>();
+  #gaps: Gap[] = [];
+
+  constructor(database: HistoryDatabase, client: ArchiveClient, nowMs: number, progress: Progress) {
+    this.#database = database;
+    this.#client = client;
+    this.#nowMs = nowMs;
+    this.#progress = progress;
+  }
+
+  /** The bounds are those of the console's absence, so they reveal no hidden run. */
+  addGap(reason: Gap['reason']): void {
+    const { currentAsOfMs: fromMs } = this.#progress;
+    const untilMs = this.#nowMs;
+    this.#gaps.push(
+      fromMs === undefined ? { reason: 'before_first_start', untilMs } : { reason, fromMs, untilMs },
+    );
+  }
+
+  async save(progress: Partial<Progress> = {}): Promise<void> {
+    const entries = [...this.#changed.values()];
+    this.#progress = { ...this.#progress, ...progress };
+    await this.#database.write({ entries, gaps: this.#gaps, progress: this.#progress });
+    this.#changed.clear();
+    this.#gaps = [];
+  }
+
+  async readEvents(): Promise<void> {
+    for (let isMore = true; isMore;) {
+      const request = { after: this.#progress.after, limit: eventsAtOnce };
+      const { events, missed, isRewound } = await listEvents({ client: this.#client, timeoutMs }, request);
+      if (isRewound) {
+        // A cluster that has started over uses the same ids again, so no position is valid.
+        this.addGap('restored');
+        await this.save({ after: 'start' });
+        continue;
+      }
+      if (missed > 0) this.addGap('runs_missing');
+      for (const event of events) await this.#apply(event);
+      for (const entry of this.#changed.values()) await this.#complete(entry, false);
+      await this.save({ after: events.at(-1)?.id ?? request.after });
+      isMore = events.length === eventsAtOnce;
+    }
+  }
+
+  /** `archived`: the finished runs that need no second look, as the last sweep returned them. */
+  async sweep(archived: ReadonlySet<string>): Promise<ReadonlySet<string>> {
+    const runs = new Map((await listed(this.#client, planRunsPattern)).map((future) => [future.key, future]));
+    const results = await listed(this.#client, resultKeyOfRun(planRunsPattern));
+    const finished = new Set(results.filter(({ state }) => state !== 'pending').map(({ key }) => key));
+    const done = new Set<string>();
+    for (const [key, future] of runs) {
+      const name = `${key} ${future.revision}`;
+      const isFinished = finished.has(resultKeyOfRun(key));
+      if (isFinished) done.add(name);
+      if (archived.has(name) || future.state !== 'resolved') continue;
+      const entry = await this.#entryOfRun(future);
+      if (entry.summary.generation !== undefined && !(isFinished && entry.summary.endedAtMs === undefined))
+        continue;
+      await this.#complete(entry, isFinished);
+      if (this.#changed.size >= eventsAtOnce) await this.save();
+    }
+    await this.save();
+    for await (const batch of this.#database.find('o'))
+      for (const { summary } of batch) {
+        const future = runs.get(planRunKey(summary.plan, summary.run ?? ''));
+        if (future !== undefined && isOfRun(summary, future)) continue;
+        this.#changed.set(summary.id, { summary: { ...summary, status: 'unknown' } });
+        this.addGap('details_missing');
+      }
+    await this.save();
+    return done;
+  }
+
+  /** The run's latest entry that had started by then. Without `plan`, the run may be of any plan. */
+  async #latest(plan: string | undefined, run: string, atMs: number): Promise<StoredEntry | undefined> {
+    const summaries = [...this.#changed.values()].map(({ summary }) => summary);
+    for await (const batch of this.#database.find(`r/${run}`, { before: timePrefix(atMs + 1) }))
+      summaries.push(...batch.map(({ summary }) => summary));
+    const [latest] = summaries
+      .filter((one) => one.run === run && (plan ?? one.plan) === one.plan && one.startedAtMs <= atMs)
+      .sort((one, other) => other.startedAtMs - one.startedAtMs);
+    if (latest === undefined) return undefined;
+    return (
+      this.#changed.get(latest.id) ?? { summary: latest, details: await this.#database.details(latest.id) }
+    );
+  }
+
+  async #entryOfRun(future: Future): Promise<StoredEntry> {
+    const { plan = '', run = '' } = planPartOf(future.key) ?? {};
+    const known = await this.#latest(plan, run, future.changedAtMs);
+    if (known !== undefined && isOfRun(known.summary, future)) return known;
+    return { summary: newRun(plan, run, future.changedAtMs, future.producer) };
+  }
+
+  async #entryOfEvent(event: RunEvent): Promise<StoredEntry | undefined> {
+    const { kind, plan, run, atMs, by } = event;
+    if (run === undefined) return undefined;
+    const known = await this.#latest(plan, run, atMs);
+    if (plan === undefined) return known;
+    if (kind === 'started')
+      return known?.summary.startedAtMs === atMs ? known : { summary: newRun(plan, run, atMs, by) };
+    if (known !== undefined) return known;
+    const future = await this.#client.get(planRunKey(plan, run), { timeoutMs });
+    if (future !== undefined && future.changedAtMs <= atMs) return this.#entryOfRun(future);
+    return { summary: { ...newRun(plan, run, atMs), status: 'unknown' } };
+  }
+
+  async #apply(event: RunEvent): Promise<void> {
+    const entry = await this.#entryOfEvent(event);
+    const summary = event.run === undefined ? entryOfEvent(event) : undefined;
+    const next = entry === undefined ? summary && { summary } : withEvent(entry, event);
+    if (next !== undefined) this.#changed.set(next.summary.id, next);
+  }
+
+  /** Adds what the entry lacks from the run's futures. `isFinished`: the result exists, though no event has said so. */
+  async #complete(before: StoredEntry, isFinished: boolean): Promise<void> {
+    let entry = before;
+    const { id, plan, run, generation, endedAtMs, resultAtMs } = before.summary;
+    const needsResult = resultAtMs === undefined && (isFinished || endedAtMs !== undefined);
+    if (run !== undefined && (generation === undefined || needsResult)) {
+      const key = planRunKey(plan, run);
+      const keys = needsResult ? [key, resultKeyOfRun(key)] : [key];
+      const futures = await Promise.all(keys.map((one) => this.#client.get(one, { timeoutMs })));
+      const [future] = futures;
+      // A sensitive value must not outlive its future on this disk.
+      const readable = futures.flatMap((one) =>
+        one === undefined || one.sensitive ? [] : [[one.key, one] as const],
+      );
+      const facts = future && isOfRun(before.summary, future) ? readRunFacts(new Map(readable)) : undefined;
+      if (future !== undefined && facts !== undefined) {
+        if (generation === undefined) entry = withRun(entry.summary, facts.run, future.generation);
+        if (facts.result !== undefined && facts.endedAtMs !== undefined)
+          entry = withResult(entry, facts.result, facts.endedAtMs, facts.run.plan);
+      }
+      // Without a start, the run either never existed or lies in another gap.
+      if (isPartial(entry.summary) && entry.summary.startedBy !== undefined) this.addGap('details_missing');
+    }
+    this.#changed.set(id, entry);
+  }
+}
+
+export class Archiver {
+  readonly #database: HistoryDatabase;
+  #archived: ReadonlySet<string> = new Set();
+  #sweptAtMs = -Infinity;
+  /** Identifies the last event at the end of the last round. */
+  #head: string | undefined;
+
+  constructor(database: HistoryDatabase) {
+    this.#database = database;
+  }
+
+  /** Archives everything that has happened so far, and returns cluster time. If it fails, the next call continues. */
+  async catchUp(client: ArchiveClient): Promise<number> {
+    const nowMs = await client.clock({ timeoutMs });
+    const stored = await this.#database.progress();
+    const clusterId = client.state.server?.clusterId ?? stored?.clusterId ?? '';
+    const isSameCluster = stored?.clusterId === clusterId;
+    const progress = isSameCluster ? stored : { ...stored, clusterId, after: 'start' };
+    const round = new Round(this.#database, client, nowMs, progress);
+    // Without an earlier catch-up, this is the gap before the first start.
+    if (!isSameCluster || progress.currentAsOfMs === undefined) round.addGap('restored');
+    const last = await client.get(lastEventKey, { timeoutMs });
+    const head = `${clusterId} ${last?.revision} ${last?.changedAtMs}`;
+    const isSweepDue = !isSameCluster || Math.abs(nowMs - this.#sweptAtMs) >= sweepEachMs;
+    if (head === this.#head && !isSweepDue && nowMs - (progress.currentAsOfMs ?? 0) < saveEachMs)
+      return nowMs;
+    // The sweep comes first, because a long list of events could take until more runs are deleted.
+    if (isSweepDue) {
+      this.#archived = await round.sweep(isSameCluster ? this.#archived : new Set());
+      this.#sweptAtMs = nowMs;
+    }
+    if (head !== this.#head) await round.readEvents();
+    await round.save({ currentAsOfMs: nowMs });
+    this.#head = head;
+    return nowMs;
+  }
+}

@@ -1,0 +1,190 @@
+/**
+ * The history's LevelDB. Ids sort by time, so each index is in the order of starts.
+ *
+ * | Key | Value |
+ * | --- | --- |
+ * | `s/ID`, `d/ID` | an entry's summary and details |
+ * | `n/NODE/ID` | the node's outcome |
+ * | `p/PLAN/ID`, `u/PERSON/ID`, `r/RUN/ID` | empty |
+ * | `o/ID` | empty, while the run is in progress |
+ * | `g/NAME`, `progress`, `format` | gaps, the position in the events, the version of this table |
+ */
+import { mkdir } from 'node:fs/promises';
+import { Level } from 'level';
+import { nameOf } from '../../orchestration/waits/index.ts';
+import { FuturestoreError, hasErrorCode } from '../../protocol/index.ts';
+import type { HistoryGap } from './entries.ts';
+import { nodesOf, timePrefix, type Details, type StoredEntry, type Summary } from './records.ts';
+
+export interface Progress {
+  readonly clusterId: string;
+  /** The id of the last archived event, or 'start'. */
+  readonly after: string;
+  /** Everything that happened before this time has been handled. Absent until the first catch-up is complete. */
+  readonly currentAsOfMs?: number;
+}
+
+export type Gap = Omit<HistoryGap, 'text'>;
+
+export interface Update {
+  readonly entries?: Iterable<StoredEntry>;
+  readonly gaps?: readonly Gap[];
+  readonly progress?: Progress;
+}
+
+export type Index = 's' | 'o' | `${'n' | 'p' | 'u' | 'r'}/${string}`;
+
+/** Of ids, or of prefixes of ids. */
+export interface Range {
+  readonly from?: string | undefined;
+  readonly before?: string | undefined;
+}
+
+export interface Found {
+  readonly summary: Summary;
+  readonly indexValue: string;
+}
+
+const format = '1';
+/** The least that LevelDB allows. It maps open tables into memory, where they count as the process's own. */
+const filesOpenMax = 74;
+const firstReadEntries = 64;
+const readEntriesMax = 1000;
+const prunedAtOnce = 20;
+
+const openError = (directory: string, error: unknown): FuturestoreError => {
+  const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
+  const problem = hasErrorCode(cause, 'LEVEL_LOCKED')
+    ? 'another console is using it: give each console its own directory'
+    : `${cause instanceof Error ? cause.message : 'unknown error'}. Fix its permissions, restore it from a copy, or move it away to start a new history`;
+  return new FuturestoreError(
+    'CONFIGURATION_INVALID',
+    `cannot open the history in ${directory}: ${problem}`,
+    {
+      cause,
+    },
+  );
+};
+
+const indexesOf = ({ plan, run, startedBy, actions }: Summary): readonly Index[] => {
+  const people = [...(startedBy === undefined ? [] : [startedBy]), ...actions.map(({ by }) => by)];
+  return [
+    `p/${plan}`,
+    ...(run === undefined ? [] : [`r/${run}` as const]),
+    ...[...new Set(people.flatMap((by) => [by, nameOf(by)]))].map((name) => `u/${name}` as const),
+  ];
+};
+
+const gapKey = ({ reason, fromMs = 0 }: Gap): string => `g/${timePrefix(fromMs)}${reason}`;
+
+export class HistoryDatabase {
+  readonly #level: Level;
+
+  private constructor(level: Level) {
+    this.#level = level;
+  }
+
+  static async open(directory: string): Promise<HistoryDatabase> {
+    let level: Level;
+    try {
+      await mkdir(directory, { recursive: true, mode: 0o700 });
+      level = new Level(directory, {
+        maxOpenFiles: filesOpenMax,
+        blockSize: 16 * 1024,
+        writeBufferSize: 16 << 20,
+      });
+      await level.open();
+    } catch (error) {
+      throw openError(directory, error);
+    }
+    const stored: string | undefined = await level.get('format');
+    if (stored === undefined) await level.put('format', format);
+    else if (stored !== format) {
+      await level.close();
+      throw new FuturestoreError(
+        'VERSION_NOT_SUPPORTED',
+        `the history in ${directory} was written by a newer version of futurestore: upgrade this console`,
+      );
+    }
+    return new HistoryDatabase(level);
+  }
+
+  close(): Promise<void> {
+    return this.#level.close();
+  }
+
+  async #read<Value>(key: string): Promise<Value | undefined> {
+    const json: string | undefined = await this.#level.get(key);
+    return json === undefined ? undefined : (JSON.parse(json) as Value);
+  }
+
+  progress(): Promise<Progress | undefined> {
+    return this.#read('progress');
+  }
+
+  summary(id: string): Promise<Summary | undefined> {
+    return this.#read(`s/${id}`);
+  }
+
+  details(id: string): Promise<Details | undefined> {
+    return this.#read(`d/${id}`);
+  }
+
+  /** The oldest first. */
+  async gaps(): Promise<readonly Gap[]> {
+    return (await this.#level.values({ gt: 'g/', lt: 'g/~' }).all()).map((json) => JSON.parse(json) as Gap);
+  }
+
+  /** The newest first, in batches. No iterator stays open between them, so a slow export does not hold up compactions. */
+  async *find(index: Index, { from = '', before = '~' }: Range = {}): AsyncGenerator<readonly Found[]> {
+    const prefix = `${index}/`;
+    let lt = prefix + before;
+    for (let limit = firstReadEntries; ; limit = Math.min(4 * limit, readEntriesMax)) {
+      const rows = await this.#level.iterator({ gte: prefix + from, lt, reverse: true, limit }).all();
+      const summaries: readonly (string | undefined)[] =
+        index === 's'
+          ? rows.map(([, value]) => value)
+          : await this.#level.getMany(rows.map(([key]) => `s/${key.slice(prefix.length)}`));
+      yield rows.flatMap(([, indexValue], place) => {
+        const json = summaries[place];
+        return json === undefined ? [] : [{ summary: JSON.parse(json) as Summary, indexValue }];
+      });
+      const last = rows.at(-1);
+      if (last === undefined || rows.length < limit) return;
+      [lt] = last;
+    }
+  }
+
+  /** All or nothing, and durable. An entry never loses a node or a person, so no index key has to be deleted. */
+  async write({ entries = [], gaps = [], progress }: Update): Promise<void> {
+    const batch = this.#level.batch();
+    for (const { summary, details } of entries) {
+      const { id, status } = summary;
+      batch.put(`s/${id}`, JSON.stringify(summary));
+      for (const index of indexesOf(summary)) batch.put(`${index}/${id}`, '');
+      if (status === 'running') batch.put(`o/${id}`, '');
+      else batch.del(`o/${id}`);
+      if (details === undefined) continue;
+      batch.put(`d/${id}`, JSON.stringify(details));
+      for (const [node, group] of nodesOf(details)) batch.put(`n/${node}/${id}`, group.status ?? '');
+    }
+    for (const gap of gaps) batch.put(gapKey(gap), JSON.stringify(gap));
+    if (progress !== undefined) batch.put('progress', JSON.stringify(progress));
+    await batch.write({ sync: true });
+  }
+
+  /** Deletes some of the entries that started before this time. Returns false when none are left. */
+  async prune(beforeMs: number): Promise<boolean> {
+    const range = { gt: 's/', lt: `s/${timePrefix(beforeMs)}`, limit: prunedAtOnce };
+    const summaries = (await this.#level.values(range).all()).map((json) => JSON.parse(json) as Summary);
+    const keys = (await this.gaps()).filter(({ untilMs }) => untilMs < beforeMs).map(gapKey);
+    for (const summary of summaries) {
+      const details = await this.details(summary.id);
+      const nodes = details === undefined ? [] : [...nodesOf(details).keys()];
+      for (const index of ['s', 'd', 'o', ...indexesOf(summary), ...nodes.map((node) => `n/${node}`)])
+        keys.push(`${index}/${summary.id}`);
+    }
+    await this.#level.batch(keys.map((key) => ({ type: 'del', key })));
+    return summaries.length === prunedAtOnce;
+  }
+}

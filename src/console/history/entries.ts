@@ -1,0 +1,88 @@
+/** What the history returns. All times are cluster time, and all strings can contain arbitrary user input. */
+
+export const historyStatuses = [
+  'running',
+  'ok',
+  'failed',
+  'timed_out',
+  'cancelled',
+  /** The run was deleted, and this console never saw its end. */
+  'unknown',
+  // These three are about a published plan, and have no run.
+  'denied',
+  'published',
+  'withdrawn',
+] as const;
+export type HistoryStatus = (typeof historyStatuses)[number];
+
+/** An event of a run between its start and its end. */
+export interface HistoryAction {
+  /** asked, answered, approved, refused, cancelled or altered. Newer servers may record others. */
+  readonly kind: string;
+  readonly atMs: number;
+  /** 'realm:name'. */
+  readonly by: string;
+  readonly step?: string;
+  /** Only the orders of these nodes were cancelled. */
+  readonly nodes?: readonly string[];
+}
+
+export interface HistoryEntry {
+  /** The same on every console. */
+  readonly id: string;
+  readonly plan: string;
+  readonly run?: string;
+  /** The plan's name, or what an ad hoc run does. */
+  readonly title: string;
+  readonly status: HistoryStatus;
+  readonly startedAtMs: number;
+  /** 'realm:name'. Absent if the start was missed. */
+  readonly startedBy?: string;
+  readonly endedAtMs?: number;
+  readonly cause?: string;
+  readonly noop?: boolean;
+  /** The run that this one resumes. */
+  readonly resumes?: string;
+  /** Of the published plan. */
+  readonly version?: number;
+  readonly commit?: string;
+  readonly nodeCount?: number;
+  readonly failedCount?: number;
+  /** The outcome on the node that the query names. */
+  readonly nodeStatus?: string;
+  readonly actions: readonly HistoryAction[];
+  /** The console could not read the run's nodes or their outcomes. */
+  readonly isPartial: boolean;
+}
+
+interface HistoryNode {
+  readonly node: string;
+  /** An order's outcome, or `done_earlier` in a resumed run. Absent until the run has finished. */
+  readonly status?: string;
+  readonly cause?: string;
+}
+
+interface HistoryStep {
+  readonly name: string;
+  readonly work: string;
+  readonly status?: string;
+  readonly cause?: string;
+  readonly nodes: readonly HistoryNode[];
+}
+
+export interface HistoryDetails extends HistoryEntry {
+  /** What the requester of a published plan has sent. */
+  readonly parameters?: Readonly<Record<string, string>>;
+  /** Each node with its worst outcome. */
+  readonly nodes: readonly HistoryNode[];
+  readonly steps: readonly HistoryStep[];
+}
+
+/** A time for which the history may be incomplete. It has no counts, because these would include hidden runs. */
+export interface HistoryGap {
+  readonly reason: 'before_first_start' | 'runs_missing' | 'details_missing' | 'restored';
+  readonly fromMs?: number;
+  readonly untilMs: number;
+  /** A sentence for people. */
+  readonly text: string;
+}

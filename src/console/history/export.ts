@@ -1,0 +1,122 @@
+/** Exports the history as JSON or CSV, one entry at a time. */
+import type { HistoryDatabase } from './database.ts';
+import type { HistoryAction, HistoryEntry } from './entries.ts';
+import { shownDetails } from './records.ts';
+import { checkQuery, coverageOf, matching, type HistoryQuery } from './search.ts';
+import type { HistoryReader } from './visibility.ts';
+
+/** `csv` has a row for each entry, and `csv-nodes` one for each of its nodes. */
+export type HistoryFormat = 'json' | 'csv' | 'csv-nodes';
+
+export interface HistoryExport {
+  readonly contentType: string;
+  readonly fileName: string;
+  readonly chunks: AsyncIterable<string>;
+}
+
+type Cell = string | number | boolean | undefined;
+
+/** What a spreadsheet would turn into a formula, a number, a date or a boolean. */
+const converted =
+  /^[\s\p{Cc}\p{Cf}]*[=+\-@＝＋－＠]|^[\t\r\n']|^[\s$€£(.]*\d[\d\s.,:/%()-]*(?:e[+-]?\d+|[ap]m)?\s*$|^(?:true|false)$|^[\d\s./-]*(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[\s./-]*\d[\d\s.,/-]*$|^\d+[\s./-]*(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*$/iu;
+
+/** A spreadsheet that splits at semicolons or tabs starts a new cell there, whatever the quotes say. */
+const formulaInside = /(?<=[;\t\r\n])(?=[ "]*[=+\-@])/g;
+
+const cellOf = (value: Cell): string => {
+  if (typeof value !== 'string') return String(value ?? '');
+  const text = value.replaceAll(formulaInside, "'");
+  return `"${converted.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`;
+};
+
+const row = (cells: readonly Cell[]): string => `${cells.map(cellOf).join(',')}\r\n`;
+
+const time = (atMs: number | undefined): string | undefined =>
+  atMs === undefined ? undefined : new Date(atMs).toISOString();
+
+const actionsText = (actions: readonly HistoryAction[], kind: string): string =>
+  actions
+    .filter((action) => action.kind === kind)
+    .map(({ by, step, nodes }) => {
+      const what = step ?? (nodes && `${nodes.length} ${nodes.length === 1 ? 'node' : 'nodes'}`);
+      return what === undefined ? by : `${by} (${what})`;
+    })
+    .join(', ');
+
+const columns: Readonly<Record<string, (entry: HistoryEntry) => Cell>> = {
+  started: ({ startedAtMs }) => time(startedAtMs),
+  ended: ({ endedAtMs }) => time(endedAtMs),
+  plan: ({ plan }) => plan,
+  run: ({ run }) => run,
+  title: ({ title }) => title,
+  started_by: ({ startedBy }) => startedBy,
+  status: ({ status }) => status,
+  cause: ({ cause }) => cause,
+  noop: ({ noop }) => noop,
+  version: ({ version }) => version,
+  commit: ({ commit }) => commit,
+  nodes: ({ nodeCount }) => nodeCount,
+  failed_nodes: ({ failedCount }) => failedCount,
+  approved_by: ({ actions }) => actionsText(actions, 'approved'),
+  refused_by: ({ actions }) => actionsText(actions, 'refused'),
+  cancelled_by: ({ actions }) => actionsText(actions, 'cancelled'),
+  partial: ({ isPartial }) => isPartial,
+};
+
+type Chunks = (
+  database: HistoryDatabase,
+  reader: HistoryReader,
+  query: HistoryQuery,
+) => AsyncGenerator<string>;
+
+const csv = (hasNodes: boolean): Chunks =>
+  async function* (database, reader, query) {
+    const names = [...Object.keys(columns), ...(hasNodes ? ['node', 'node_status', 'node_cause'] : [])];
+    // Without the byte-order mark, Excel assumes a legacy encoding.
+    yield `\uFEFF${names.join(',')}\r\n`;
+    for await (const entry of matching(database, reader, query)) {
+      const cells = Object.values(columns).map((of) => cellOf(of(entry)));
+      if (!hasNodes) {
+        yield `${cells.join(',')}\r\n`;
+        continue;
+      }
+      const all = shownDetails(entry, await database.details(entry.id)).nodes;
+      const nodes = all.filter(({ node }) => (query.node ?? node) === node);
+      const ends = nodes.map(({ node, status, cause }) => row([node, status, cause]));
+      yield (ends.length === 0 ? [',,\r\n'] : ends).map((end) => `${cells.join(',')},${end}`).join('');
+    }
+    for (const { fromMs, untilMs, text } of (await coverageOf(database, query)).gaps) {
+      const gap: Readonly<Record<string, Cell>> = {
+        started: time(fromMs),
+        ended: time(untilMs),
+        status: 'gap',
+        cause: text,
+      };
+      yield row(names.map((name) => gap[name]));
+    }
+  };
+
+const json: Chunks = async function* (database, reader, query) {
+  yield `${JSON.stringify(await coverageOf(database, query)).slice(0, -1)},"entries":[`;
+  let separator = '\n';
+  for await (const entry of matching(database, reader, query)) {
+    yield separator + JSON.stringify(shownDetails(entry, await database.details(entry.id)));
+    separator = ',\n';
+  }
+  yield '\n]}\n';
+};
+
+export const exportOf = (
+  database: HistoryDatabase,
+  reader: HistoryReader,
+  query: HistoryQuery,
+  format: HistoryFormat,
+): HistoryExport => {
+  checkQuery(query);
+  const isJson = format === 'json';
+  return {
+    contentType: isJson ? 'application/json' : 'text/csv; charset=utf-8',
+    fileName: `futurestore-history.${isJson ? 'json' : 'csv'}`,
+    chunks: (isJson ? json : csv(format === 'csv-nodes'))(database, reader, query),
+  };
+};

@@ -1,0 +1,35 @@
+/** Keeps a console's history current. The local dashboard has none. */
+import { join } from 'node:path';
+import { withinGrace, type Host, type StartPart } from '../part.ts';
+import type { ConsoleSettings } from '../settings.ts';
+import type { History } from './history.ts';
+
+const opened = new WeakMap<ConsoleSettings, Promise<History>>();
+
+/** All parts of a console get the same one. */
+export const historyOf = (host: Host): Promise<History | undefined> => {
+  if (host.kind === 'local') return Promise.resolve(undefined);
+  const { settings } = host;
+  // The local dashboard does not load the database.
+  const history =
+    opened.get(settings) ??
+    import('./history.ts').then(({ History }) =>
+      History.open(join(settings.data, 'history'), settings.history.retain_days),
+    );
+  opened.set(settings, history);
+  return history;
+};
+
+export const startHistory: StartPart = async (host) => {
+  const history = await historyOf(host);
+  if (history === undefined || host.kind === 'local') return {};
+  const { own, logger, signal, settings } = host;
+  const archiving = history.archive({ client: () => own.client, logger, signal });
+  return {
+    close: async () => {
+      opened.delete(settings);
+      await withinGrace(archiving);
+      await history.close();
+    },
+  };
+};

@@ -1,0 +1,266 @@
+/** The stored form of entries, and how events and a run's futures change it. Pure. */
+import { createHash } from 'node:crypto';
+import { isAdHoc, jsonText, runTitle, shownCause, workText } from '../../orchestration/plans/index.ts';
+import type { Plan, PlanResult, PlanRun, Step, StepResult } from '../../orchestration/plans/index.ts';
+import type { RunEvent } from '../../protocol/events/index.ts';
+import { historyStatuses } from './entries.ts';
+import type { HistoryAction, HistoryDetails, HistoryEntry, HistoryStatus } from './entries.ts';
+
+export interface Summary extends Omit<HistoryEntry, 'nodeStatus' | 'isPartial'> {
+  /** Of the run's future, once the run has been read. */
+  readonly generation?: number;
+  /** The time of the result from which the nodes' outcomes were taken. */
+  readonly resultAtMs?: number;
+}
+
+/** The targets of a step that have the same outcome. */
+interface Group {
+  readonly status?: string;
+  readonly cause?: string;
+  readonly nodes: readonly string[];
+}
+
+interface StoredStep {
+  readonly name: string;
+  readonly work: string;
+  readonly status?: string;
+  readonly cause?: string;
+  readonly groups: readonly Group[];
+}
+
+/** The large part of an entry. A search does not read it. */
+export interface Details {
+  readonly parameters?: Readonly<Record<string, string>>;
+  readonly steps: readonly StoredStep[];
+}
+
+export interface StoredEntry {
+  readonly summary: Summary;
+  readonly details?: Details | undefined;
+}
+
+const doneEarlier = 'done_earlier';
+const workLengthMax = 4000;
+/** Beyond this, only actions that decide something are kept, so that repeating a write cannot fill the disk. */
+const actionsMax = 1000;
+
+/** Ids sort by time. */
+export const timePrefix = (atMs: number): string =>
+  Math.min(Math.max(0, Math.ceil(atMs)), 36 ** 9 - 1)
+    .toString(36)
+    .padStart(9, '0');
+
+export const isEntryId = (id: string): boolean => /^[0-9a-z]{9}[0-9a-f]{12}$/.test(id);
+
+/** A run's id can be used again after the run is deleted, so the time is part of an entry's identity. */
+const entryId = (atMs: number, name: string): string =>
+  timePrefix(atMs) + createHash('sha256').update(name).digest('hex').slice(0, 12);
+
+export const newRun = (plan: string, run: string, startedAtMs: number, startedBy?: string): Summary => ({
+  id: entryId(startedAtMs, `${plan}/${run}`),
+  plan,
+  run,
+  title: plan,
+  status: 'running',
+  startedAtMs,
+  ...(startedBy !== undefined && { startedBy }),
+  actions: [],
+});
+
+const statusNamed = (name: string | undefined): HistoryStatus | undefined =>
+  historyStatuses.find((status) => status === name);
+
+/** For an event that has no run. Undefined if this version does not know its kind. */
+export const entryOfEvent = ({ id, kind, plan, atMs, by }: RunEvent): Summary | undefined => {
+  const status = statusNamed(kind);
+  if (plan === undefined || status === undefined) return undefined;
+  return { id: entryId(atMs, id), plan, title: plan, status, startedAtMs: atMs, startedBy: by, actions: [] };
+};
+
+export const isPartial = ({ run, generation, status, resultAtMs }: Summary): boolean =>
+  run !== undefined && (generation === undefined || (status !== 'running' && resultAtMs === undefined));
+
+const withAction = (
+  actions: readonly HistoryAction[],
+  { kind, atMs, by, step, node }: RunEvent,
+): readonly HistoryAction[] => {
+  // Events are read again after a restore. The cancellations of many orders become one action.
+  const isSame = (action: HistoryAction): boolean =>
+    action.kind === kind &&
+    action.by === by &&
+    action.step === step &&
+    (node === undefined
+      ? action.nodes === undefined && action.atMs === atMs
+      : action.nodes !== undefined && Math.abs(atMs - action.atMs) < 10_000);
+  const same = actions.findLast(isSame);
+  if (same !== undefined) {
+    const { nodes = [] } = same;
+    if (node === undefined || nodes.includes(node)) return actions;
+    return actions.with(actions.indexOf(same), { ...same, nodes: [...nodes, node] });
+  }
+  if (actions.length >= actionsMax && (kind === 'altered' || kind === 'answered')) return actions;
+  return [
+    ...actions,
+    { kind, atMs, by, ...(step !== undefined && { step }), ...(node !== undefined && { nodes: [node] }) },
+  ];
+};
+
+const withoutOutcomes = (details: Details): Details => ({
+  ...details,
+  steps: details.steps.map(({ name, work, groups }) => ({
+    name,
+    work,
+    groups: [
+      ...groups.filter(({ status }) => status === doneEarlier),
+      { nodes: groups.flatMap(({ status, nodes }) => (status === doneEarlier ? [] : nodes)) },
+    ],
+  })),
+});
+
+/** Events outrank the stored result, which anyone who may cancel the run can replace. */
+const ended = ({ summary, details }: StoredEntry, status: HistoryStatus, endedAtMs: number): StoredEntry => {
+  if (summary.resultAtMs === undefined || summary.resultAtMs === endedAtMs)
+    return { summary: { ...summary, status, endedAtMs }, details };
+  const { resultAtMs: _at, cause: _cause, failedCount: _failed, ...rest } = summary;
+  return { summary: { ...rest, status, endedAtMs }, details: details && withoutOutcomes(details) };
+};
+
+export const withEvent = (entry: StoredEntry, event: RunEvent): StoredEntry => {
+  const { kind, atMs, outcome, node } = event;
+  if (kind === 'started') return entry;
+  if (kind === 'ended') return ended(entry, statusNamed(outcome) ?? 'failed', atMs);
+  const { summary, details } = entry;
+  const next = { summary: { ...summary, actions: withAction(summary.actions, event) }, details };
+  const isEnd = kind === 'cancelled' && node === undefined && (summary.endedAtMs ?? atMs) === atMs;
+  return isEnd ? ended(next, 'cancelled', atMs) : next;
+};
+
+/** A plan can substitute a sensitive parameter into any string, so only ad hoc work is kept with its command line. */
+const workOf = (plan: Plan, { work }: Step): string => {
+  const isSafe = work.kind === 'task' || work.kind === 'apply' || (isAdHoc(plan) && plan.name !== 'rerun');
+  return isSafe ? workText(work).slice(0, workLengthMax) : work.kind;
+};
+
+const stepOf = ({ plan, resumes }: PlanRun, step: Step): StoredStep => {
+  const done = new Set(resumes && Object.hasOwn(resumes.done, step.name) ? resumes.done[step.name] : []);
+  const earlier = step.targets.filter((node) => done.has(node));
+  return {
+    name: step.name,
+    work: workOf(plan, step),
+    groups: [
+      ...(earlier.length === 0 ? [] : [{ status: doneEarlier, nodes: earlier }]),
+      { nodes: step.targets.filter((node) => !done.has(node)) },
+    ],
+  };
+};
+
+export const withRun = (summary: Summary, run: PlanRun, generation: number): StoredEntry => {
+  const { plan, noop, resumes, publication } = run;
+  const parameters = Object.entries(publication?.parameters ?? {}).map(
+    ([name, value]) => [name, typeof value === 'string' ? value : jsonText(value)] as const,
+  );
+  return {
+    summary: {
+      ...summary,
+      generation,
+      title: isAdHoc(plan) ? runTitle(plan) : summary.plan,
+      noop,
+      ...(resumes && { resumes: resumes.run }),
+      ...(publication && { version: publication.version }),
+      ...(publication?.commit !== undefined && { commit: publication.commit }),
+      nodeCount: new Set(plan.steps.flatMap(({ targets }) => targets)).size,
+    },
+    details: {
+      ...(publication && { parameters: Object.fromEntries(parameters) }),
+      steps: plan.steps.map((step) => stepOf(run, step)),
+    },
+  };
+};
+
+const stepWithResult = (
+  step: StoredStep,
+  { outcome, cause, done, unchanged, leftOut }: StepResult,
+): StoredStep => {
+  const outcomes = new Map<string, Omit<Group, 'nodes'>>();
+  for (const node of done) outcomes.set(node, { status: 'changed' });
+  for (const node of unchanged ?? []) outcomes.set(node, { status: 'unchanged' });
+  for (const [node, end] of Object.entries(leftOut))
+    outcomes.set(node, { status: end.outcome, ...(end.cause !== undefined && { cause: end.cause }) });
+  const groups = new Map<string, Group & { readonly nodes: string[] }>();
+  for (const { status, nodes } of step.groups)
+    for (const node of nodes) {
+      const own: Omit<Group, 'nodes'> = status === doneEarlier ? { status } : (outcomes.get(node) ?? {});
+      const name = `${own.status ?? ''} ${own.cause ?? ''}`;
+      const group = groups.get(name);
+      if (group === undefined) groups.set(name, { ...own, nodes: [node] });
+      else group.nodes.push(node);
+    }
+  return { ...step, status: outcome, ...(cause !== undefined && { cause }), groups: [...groups.values()] };
+};
+
+/** `plan` is the run's, if the store still has it. */
+export const withResult = (
+  entry: StoredEntry,
+  result: PlanResult,
+  atMs: number,
+  plan?: Plan,
+): StoredEntry => {
+  const { summary, details: before } = entry;
+  if ((summary.endedAtMs ?? atMs) !== atMs) return entry;
+  const results = new Map(result.steps.map((step) => [step.name, step]));
+  const details = before && {
+    ...before,
+    steps: before.steps.map((step) => {
+      const own = results.get(step.name);
+      return own === undefined ? step : stepWithResult(step, own);
+    }),
+  };
+  const { cause } = result;
+  return {
+    summary: {
+      ...summary,
+      status: summary.endedAtMs === undefined ? result.outcome : summary.status,
+      endedAtMs: atMs,
+      resultAtMs: atMs,
+      ...(cause !== undefined && { cause: plan === undefined ? cause : shownCause(plan, cause) }),
+      ...(details && { failedCount: [...nodesOf(details).values()].filter(hasFailed).length }),
+    },
+    details,
+  };
+};
+
+/** From best to worst. Any other outcome is a failure, and worse than these. */
+const mildStatuses = [undefined, doneEarlier, 'skipped', 'unchanged', 'changed', 'cancelled'];
+
+const hasFailed = ({ status }: Group): boolean => !mildStatuses.includes(status);
+
+const rankOf = (group: Group): number =>
+  hasFailed(group) ? mildStatuses.length : mildStatuses.indexOf(group.status);
+
+/** Each node with its first failure, or else with the outcome that says most. */
+export const nodesOf = ({ steps }: Details): ReadonlyMap<string, Group> => {
+  const worst = new Map<string, Group>();
+  for (const group of steps.flatMap(({ groups }) => groups)) {
+    const rank = rankOf(group);
+    for (const node of group.nodes) {
+      const before = worst.get(node);
+      if (before === undefined || rank > rankOf(before)) worst.set(node, group);
+    }
+  }
+  return worst;
+};
+
+export const shownEntry = (summary: Summary): HistoryEntry => {
+  const { generation: _generation, resultAtMs: _at, ...rest } = summary;
+  return { ...rest, isPartial: isPartial(summary) };
+};
+
+export const shownDetails = (entry: HistoryEntry, details: Details = { steps: [] }): HistoryDetails => ({
+  ...entry,
+  ...(details.parameters && { parameters: details.parameters }),
+  nodes: [...nodesOf(details)].map(([node, { nodes: _nodes, ...outcome }]) => ({ node, ...outcome })),
+  steps: details.steps.map(({ groups, ...step }) => ({
+    ...step,
+    nodes: groups.flatMap(({ nodes, ...outcome }) => nodes.map((node) => ({ node, ...outcome }))),
+  })),
+});

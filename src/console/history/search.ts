@@ -1,0 +1,150 @@
+/** Finds the entries that match a query and that the reader may see. */
+import { nameOf } from '../../orchestration/waits/index.ts';
+import type { Gap, HistoryDatabase, Index } from './database.ts';
+import type { HistoryEntry, HistoryGap, HistoryStatus } from './entries.ts';
+import { isEntryId, shownEntry, timePrefix, type Summary } from './records.ts';
+import { mayRead, withVisibleActions, type HistoryReader } from './visibility.ts';
+
+/** An entry must match all fields. Names are exact. */
+export interface HistoryQuery {
+  readonly node?: string | undefined;
+  readonly plan?: string | undefined;
+  /** 'realm:name' or 'name', of anyone who started, answered, cancelled or altered the run. */
+  readonly person?: string | undefined;
+  readonly status?: HistoryStatus | undefined;
+  /** The start is at or after `fromMs`, and before `untilMs`. */
+  readonly fromMs?: number | undefined;
+  readonly untilMs?: number | undefined;
+}
+
+export interface PageQuery extends HistoryQuery {
+  readonly after?: string | undefined;
+  readonly limit?: number | undefined;
+}
+
+export interface Coverage {
+  /** Those that overlap the query's time. */
+  readonly gaps: readonly HistoryGap[];
+  /** The console has archived everything before this time. Absent if it has never caught up with the servers. */
+  readonly currentAsOfMs?: number;
+}
+
+export interface HistoryPage extends Coverage {
+  /** The newest first. */
+  readonly entries: readonly HistoryEntry[];
+  /** The `after` of the next page: the id of this page's last entry. */
+  readonly next?: string;
+}
+
+export class HistoryQueryError extends Error {
+  override readonly name = 'HistoryQueryError';
+}
+
+export const historyPageMax = 500;
+
+export const checkQuery = ({ after, limit = 1, fromMs = 0, untilMs = 0 }: PageQuery): void => {
+  if (after !== undefined && !isEntryId(after))
+    throw new HistoryQueryError('the cursor is not valid: use the value of "next" from the previous page');
+  if (!Number.isInteger(limit) || limit < 1 || limit > historyPageMax)
+    throw new HistoryQueryError(`the limit is ${limit}: use a whole number from 1 to ${historyPageMax}`);
+  if (Number.isNaN(fromMs) || Number.isNaN(untilMs))
+    throw new HistoryQueryError('the start or end of the time range is not a valid time');
+};
+
+const indexFor = ({ node, person, plan, status }: HistoryQuery): Index => {
+  if (node !== undefined) return `n/${node}`;
+  if (status === 'running') return 'o';
+  if (person !== undefined) return `u/${person}`;
+  return plan === undefined ? 's' : `p/${plan}`;
+};
+
+const involves = ({ startedBy, actions }: Summary, person: string | undefined): boolean => {
+  const isPerson = (by: string | undefined): boolean =>
+    by !== undefined && (by === person || nameOf(by) === person);
+  return person === undefined || isPerson(startedBy) || actions.some(({ by }) => isPerson(by));
+};
+
+export async function* matching(
+  database: HistoryDatabase,
+  reader: HistoryReader,
+  query: PageQuery,
+): AsyncGenerator<HistoryEntry, void, undefined> {
+  const { node, plan, person, status, fromMs, untilMs, after = '~' } = query;
+  const until = untilMs === undefined ? '~' : timePrefix(untilMs);
+  const range = { from: timePrefix(fromMs ?? 0), before: after < until ? after : until };
+  for await (const batch of database.find(indexFor(query), range))
+    for (const { summary, indexValue } of batch) {
+      const isMatch =
+        (plan ?? summary.plan) === summary.plan &&
+        (status ?? summary.status) === summary.status &&
+        involves(summary, person);
+      if (!isMatch || !mayRead(reader, summary)) continue;
+      const visible = withVisibleActions(reader, summary);
+      // A search must not reveal who has answered a step that the reader cannot see.
+      if (!involves(visible, person)) continue;
+      yield {
+        ...shownEntry(visible),
+        ...(node !== undefined && indexValue !== '' && { nodeStatus: indexValue }),
+      };
+    }
+}
+
+const timeText = (atMs: number): string =>
+  `${new Date(atMs).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
+
+const gapText = ({ reason, fromMs = 0, untilMs }: Gap): string => {
+  const between = `between ${timeText(fromMs)} and ${timeText(untilMs)}`;
+  switch (reason) {
+    case 'before_first_start':
+      return `This console started its history at ${timeText(untilMs)}. For earlier runs, it has only what the servers still had then.`;
+    case 'runs_missing':
+      return `Runs, approvals and cancellations ${between} may be missing: the servers deleted their events before this console could read them.`;
+    case 'details_missing':
+      return `This console could not read some of the runs that were in progress ${between}. They are marked as partial, and a search by node may omit them.`;
+    case 'restored':
+      return `The cluster was restored or replaced ${between}. Runs of that time may be missing.`;
+    default:
+      return reason satisfies never;
+  }
+};
+
+/** Joins the gaps of one reason that are less than an hour apart. */
+const joined = (gaps: readonly Gap[]): readonly Gap[] => {
+  const all: Gap[] = [];
+  for (const gap of gaps) {
+    const place = all.findLastIndex(({ reason }) => reason === gap.reason);
+    const last = all[place];
+    if (last === undefined || (gap.fromMs ?? 0) - last.untilMs >= 3600 * 1000) all.push(gap);
+    else all[place] = { ...last, untilMs: Math.max(last.untilMs, gap.untilMs) };
+  }
+  return all;
+};
+
+export const coverageOf = async (
+  database: HistoryDatabase,
+  { fromMs = -Infinity, untilMs = Infinity }: HistoryQuery,
+): Promise<Coverage> => {
+  const { currentAsOfMs } = (await database.progress()) ?? {};
+  const gaps = (await database.gaps()).filter((gap) => gap.untilMs >= fromMs && (gap.fromMs ?? 0) < untilMs);
+  return {
+    gaps: joined(gaps).map((gap) => ({ ...gap, text: gapText(gap) })),
+    ...(currentAsOfMs !== undefined && { currentAsOfMs }),
+  };
+};
+
+export const searchPage = async (
+  database: HistoryDatabase,
+  reader: HistoryReader,
+  query: PageQuery,
+): Promise<HistoryPage> => {
+  checkQuery(query);
+  const { limit = 50 } = query;
+  const coverage = await coverageOf(database, query);
+  const entries: HistoryEntry[] = [];
+  for await (const entry of matching(database, reader, query)) {
+    const last = entries[limit - 1];
+    if (last !== undefined) return { entries, next: last.id, ...coverage };
+    entries.push(entry);
+  }
+  return { entries, ...coverage };
+};

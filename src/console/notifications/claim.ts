@@ -1,0 +1,46 @@
+/**
+ * The right to deliver to one destination: a pending future. The servers reject it when the console's session is lost, or at its deadline.
+ * The deadline also frees the claim of a console that hangs, or that never learned that its write succeeded.
+ */
+import { declareOperation, deleteOperation } from '../../client/index.ts';
+import { hasErrorCode } from '../../protocol/index.ts';
+import { keyOf, timeoutMs, type NotifyClient } from './outbox.ts';
+
+const leaseMs = 30_000;
+/** Longer than an attempt can take. */
+const leftMsMin = 20_000;
+
+export class Claim {
+  readonly #key: string;
+  #generation: number | undefined;
+
+  constructor(destination: string) {
+    this.#key = keyOf(destination, 'claim');
+  }
+
+  /** Takes or extends the claim, and returns its generation. Undefined: another console has it. */
+  async hold(client: NotifyClient, nowMs: number): Promise<number | undefined> {
+    const present = await client.get(this.#key, { timeoutMs });
+    const isPending = present?.state === 'pending';
+    if (isPending) {
+      if (present.generation !== this.#generation) return undefined;
+      if ((present.deadlineAtMs ?? 0) - nowMs >= leftMsMin) return present.generation;
+    }
+    const condition = present === undefined ? { ifAbsent: true } : { ifGeneration: present.generation };
+    const operation = declareOperation(this.#key, { ...condition, renew: !isPending, deadlineMs: leaseMs });
+    try {
+      const [result] = (await client.batch([operation], { timeoutMs })).results;
+      this.#generation = result?.state === 'pending' ? result.generation : undefined;
+    } catch (error) {
+      if (!hasErrorCode(error, 'PRECONDITION_FAILED')) throw error;
+      this.#generation = undefined;
+    }
+    return this.#generation;
+  }
+
+  /** Lets another console take over at once. */
+  async release(client: NotifyClient): Promise<void> {
+    if (this.#generation === undefined) return;
+    await client.batch([deleteOperation(this.#key, { ifGeneration: this.#generation })], { timeoutMs: 1000 });
+  }
+}

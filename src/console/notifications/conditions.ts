@@ -1,0 +1,132 @@
+/** Notifications for what leaves no event and must be observed: missed schedules, stuck turns and incidents. */
+import type { Watched } from '../../dashboard/index.ts';
+import { dueAt, type KnownSchedule } from '../../orchestration/schedules/index.ts';
+import { idOf, pathOf, type Notification } from './notification.ts';
+
+export interface Condition {
+  readonly notification: Notification;
+  /** When the trouble started. A new destination is not notified of older trouble. */
+  readonly sinceMs: number;
+}
+
+export interface Observed {
+  readonly conditions: readonly Condition[];
+  /** False: a condition may be absent only because the console cannot see it. */
+  readonly isWhole: boolean;
+}
+
+/** Nothing older is sent, and a delivery is retried for this long. */
+export const relevantMs = 3 * 24 * 3600 * 1000;
+/** A turn looks stuck, and a schedule overdue, for a moment in normal operation. */
+const patienceMs = 10_000;
+/** Finding the incidents of a large site takes time. */
+const observeEachMs = 5000;
+
+const timeText = (atMs: number): string => new Date(atMs).toISOString();
+
+const missed = (
+  clusterId: string,
+  { name, schedule }: KnownSchedule,
+  atMs: number,
+  reason: string,
+): Condition => ({
+  sinceMs: atMs,
+  notification: {
+    id: idOf('schedule', clusterId, name, atMs),
+    type: 'schedule.missed',
+    atMs,
+    title: `Schedule ${name} was missed`,
+    text: `The run of ${schedule.plan} that was due at ${timeText(atMs)} did not start: ${reason}.`,
+    path: pathOf('plans'),
+    data: { schedule: name, plan: schedule.plan, due: timeText(atMs) },
+  },
+});
+
+const recordedMiss = ({ clusterId, nowMs }: Watched, known: KnownSchedule): readonly Condition[] => {
+  const { leftOut } = known.state;
+  const isRelevant = leftOut !== undefined && Math.abs(nowMs - leftOut.atMs) < relevantMs;
+  return isRelevant ? [missed(clusterId, known, leftOut.atMs, leftOut.reason.slice(0, 200))] : [];
+};
+
+/** The servers cannot record a miss if the schedule's author has lost the permission to write. */
+const overdue = ({ clusterId, nowMs }: Watched, known: KnownSchedule): readonly Condition[] => {
+  const { schedule, state } = known;
+  try {
+    const next = dueAt(schedule, state, state.sinceMs);
+    const first = next.kind === 'later' && next.atMs <= nowMs ? dueAt(schedule, state, next.atMs) : undefined;
+    if (first?.kind !== 'now' || nowMs < first.untilMs) return [];
+    return [missed(clusterId, known, first.atMs, 'run futurestore schedule list for the reason')];
+  } catch {
+    // A schedule with an invalid calendar has no start times.
+    return [];
+  }
+};
+
+const stuckTurns = ({ clusterId, keptTurns }: Watched): readonly Condition[] =>
+  keptTurns.map(({ turn, node, sinceMs, waiting }) => ({
+    sinceMs,
+    notification: {
+      id: idOf('turn', clusterId, turn, node, sinceMs),
+      type: 'turn.stuck',
+      atMs: sinceMs,
+      title: `Turn ${turn} is stuck on ${node}`,
+      text: `${node} still holds turn ${turn}, but its work has failed or stopped. Nodes waiting for the turn: ${waiting}.`,
+      path: pathOf('nodes', node),
+      data: { turn, node, waiting_node_count: waiting },
+    },
+  }));
+
+/** From the shared incident records, so that all consoles agree on when an incident starts and ends. */
+const incidents = ({ clusterId, incidents: records, nowMs }: Watched): readonly Condition[] =>
+  [...records].flatMap(([incident, { times }]) =>
+    times
+      .toReversed()
+      .flatMap(({ sinceMs, untilMs, what: whole, nodes }, place, all): readonly Condition[] => {
+        if (sinceMs < 0 || (untilMs ?? nowMs) < nowMs - relevantMs) return [];
+        // An incident can return with its original start time.
+        const repeat = all.slice(0, place).filter((earlier) => earlier.sinceMs === sinceMs).length;
+        const what = whole.slice(0, 200);
+        const condition = (type: string, atMs: number, title: string, text: string): Condition => ({
+          sinceMs,
+          notification: {
+            id: idOf(type, clusterId, incident, sinceMs, repeat),
+            type,
+            atMs,
+            title,
+            text,
+            path: `${pathOf('incidents', clusterId, incident)}?at=${encodeURIComponent(timeText(sinceMs))}`,
+            data: { incident, since: timeText(sinceMs), node_count: nodes },
+          },
+        });
+        const affected = nodes === 0 ? '' : ` Affected nodes: ${nodes}.`;
+        const since = `It started at ${timeText(sinceMs)}`;
+        const started = condition('incident.started', sinceMs, `Incident: ${what}`, `${since}.${affected}`);
+        if (untilMs === undefined) return [started];
+        const ended = `${since}, and was over by ${timeText(untilMs)}.${affected}`;
+        return [started, condition('incident.ended', untilMs, `Incident ended: ${what}`, ended)];
+      }),
+  );
+
+/** Returns a function that all destinations share. `now` is a monotonic clock. */
+export const observer = (watch: () => Watched | undefined, now: () => number): (() => Observed) => {
+  let firstSeenMs = new Map<string, number>();
+  let last: Observed = { conditions: [], isWhole: false };
+  let lastMs = -Infinity;
+  return () => {
+    const nowMs = now();
+    if (nowMs - lastMs < observeEachMs) return last;
+    // What this console saw before a long pause says nothing about the time in between.
+    if (nowMs - lastMs > 6 * observeEachMs) firstSeenMs.clear();
+    lastMs = nowMs;
+    const watched = watch();
+    if (watched === undefined) return (last = { conditions: [], isWhole: false });
+    const doubtful = [...stuckTurns(watched), ...watched.schedules.flatMap((one) => overdue(watched, one))];
+    firstSeenMs = new Map(doubtful.map(({ notification: { id } }) => [id, firstSeenMs.get(id) ?? nowMs]));
+    const conditions = [
+      ...watched.schedules.flatMap((one) => recordedMiss(watched, one)),
+      ...incidents(watched),
+      ...doubtful.filter(({ notification: { id } }) => nowMs - (firstSeenMs.get(id) ?? nowMs) >= patienceMs),
+    ];
+    return (last = { conditions, isWhole: watched.isWhole });
+  };
+};

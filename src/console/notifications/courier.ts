@@ -1,0 +1,139 @@
+/**
+ * Delivers one destination's notifications, for as long as this console holds its claim. Each destination has its own courier, so a slow
+ * one holds up no other. A notification leaves the outbox only after the destination has accepted it, or after three days of retries.
+ */
+import type { Logger } from '../part.ts';
+import { Claim } from './claim.ts';
+import { collect } from './collect.ts';
+import { relevantMs, type Observed } from './conditions.ts';
+import type { Notification } from './notification.ts';
+import { Outbox, timeoutMs, type NotifyClient, type Queued } from './outbox.ts';
+import type { Destination } from './settings.ts';
+
+/** `problem` is logged and stored, so it never quotes the destination's address or response. */
+export type Attempt =
+  | { readonly isDelivered: true; readonly problem?: string }
+  | { readonly isDelivered: false; readonly problem: string; readonly retryAfterMs?: number | undefined };
+
+export interface CourierOptions {
+  readonly name: string;
+  readonly destination: Destination;
+  readonly client: () => NotifyClient;
+  readonly observe: () => Observed;
+  readonly send: (notification: Notification) => Promise<Attempt>;
+  readonly logger: Logger;
+  /** A monotonic clock. */
+  readonly now: () => number;
+  /** Resolves early when `signal` is aborted. */
+  readonly sleep: (ms: number) => Promise<void>;
+  readonly random: () => number;
+  readonly signal: AbortSignal;
+}
+
+const idleMs = 1000;
+const firstRetryMs = 5000;
+const retryMsMax = 3600 * 1000;
+/** After failures in a row, the whole destination pauses for up to this long. */
+const pauseMsMax = 60_000;
+
+const doubling = (firstMs: number, failures: number, mostMs: number): number =>
+  Math.min(mostMs, firstMs * 2 ** Math.min(failures - 1, 30));
+
+export class Courier {
+  readonly #options: CourierOptions;
+  readonly #claim: Claim;
+  readonly #createdAt: number;
+  #held: { readonly generation: number; readonly client: NotifyClient; readonly outbox: Outbox } | undefined;
+  #failures = 0;
+  #pausedUntilMs = 0;
+  /** Delivered, but perhaps still in the outbox. */
+  #lastDelivered: string | undefined;
+
+  constructor(options: CourierOptions) {
+    this.#options = options;
+    this.#claim = new Claim(options.name);
+    this.#createdAt = options.now();
+  }
+
+  /** Runs until the signal is aborted. */
+  async run(): Promise<void> {
+    const { client, sleep, signal } = this.#options;
+    let problem: string | undefined;
+    while (!signal.aborted) {
+      try {
+        const isBusy = await this.#round(client());
+        problem = undefined;
+        if (isBusy) continue;
+      } catch (error) {
+        this.#held = undefined;
+        const message = error instanceof Error ? error.message : 'unknown error';
+        if (message !== problem && !signal.aborted)
+          this.#log('warn', {}, `notifications are delayed: ${message}`);
+        problem = message;
+      }
+      await sleep(idleMs);
+    }
+    try {
+      await this.#claim.release(client());
+    } catch {
+      // The claim expires by itself.
+    }
+  }
+
+  #log(level: keyof Logger, fields: object, message: string): void {
+    this.#options.logger[level]({ destination: this.#options.name, ...fields }, message);
+  }
+
+  /** Returns whether it has made an attempt. */
+  async #round(client: NotifyClient): Promise<boolean> {
+    const { name, destination, observe, now, signal } = this.#options;
+    const nowMs = await client.clock({ timeoutMs });
+    const startedAtMs = Math.floor(nowMs - (now() - this.#createdAt));
+    const generation = await this.#claim.hold(client, nowMs);
+    if (generation === undefined) return false;
+    if (this.#held?.generation !== generation || this.#held.client !== client) {
+      this.#held = { generation, client, outbox: await Outbox.read(client, name) };
+      for (const key of this.#held.outbox.unreadable)
+        this.#log('warn', { key }, 'ignored an unreadable record');
+    }
+    const { outbox } = this.#held;
+    const warn = (message: string): void => this.#log('warn', {}, message);
+    await collect(outbox, { client, destination, observed: observe(), nowMs, startedAtMs, warn });
+    const queued = nowMs < this.#pausedUntilMs ? undefined : outbox.next(nowMs);
+    if (queued === undefined || signal.aborted) return false;
+    // Collecting can take long, for example during an election.
+    if ((await this.#claim.hold(client, await client.clock({ timeoutMs }))) !== generation) return false;
+    await this.#deliver(client, outbox, queued);
+    return true;
+  }
+
+  async #deliver(client: NotifyClient, outbox: Outbox, queued: Queued): Promise<void> {
+    const { send, random, signal } = this.#options;
+    const { id, type } = queued.notification;
+    if (id === this.#lastDelivered) return outbox.remove(queued);
+    const attempt = await send(queued.notification);
+    const attempts = queued.attempts + 1;
+    const fields = { id, type, attempts };
+    if (attempt.isDelivered) {
+      this.#lastDelivered = id;
+      this.#failures = 0;
+      if (attempt.problem === undefined) this.#log('info', fields, 'delivered a notification');
+      else this.#log('warn', fields, `delivered a notification, but ${attempt.problem}`);
+      return outbox.remove(queued);
+    }
+    // The console has interrupted the attempt, and the destination is not at fault.
+    if (signal.aborted) return undefined;
+    const { problem, retryAfterMs = 0 } = attempt;
+    const nowMs = await client.clock({ timeoutMs });
+    const askedMs = Math.min(retryAfterMs, retryMsMax);
+    this.#failures += 1;
+    this.#pausedUntilMs = nowMs + Math.max(askedMs, doubling(idleMs, this.#failures, pauseMsMax));
+    if (nowMs - queued.queuedAtMs >= relevantMs) {
+      this.#log('error', fields, `gave up a notification after three days: ${problem}`);
+      return outbox.remove(queued);
+    }
+    const waitMs = Math.max(askedMs, doubling(firstRetryMs, attempts, retryMsMax) * (1 - random() / 4));
+    this.#log('warn', fields, `will retry a notification in ${Math.round(waitMs / 1000)} s: ${problem}`);
+    return outbox.postpone({ ...queued, attempts, problem, dueAtMs: Math.round(nowMs + waitMs) });
+  }
+}

@@ -1,0 +1,113 @@
+/** Posts a notification as a signed webhook, a Slack message or a Teams card. */
+import { createHmac } from 'node:crypto';
+import { visible } from '../../lib/text/index.ts';
+import { fetchWith, reasonOf } from '../http/outgoing.ts';
+import type { Attempt } from './courier.ts';
+import { linkOf, type Notification } from './notification.ts';
+import { signingKeysOf, type HttpDestination } from './settings.ts';
+
+const linkText = 'Open in the console';
+
+const webhookBody = ({ type, atMs, title, text, data }: Notification, url: string): object => ({
+  type,
+  timestamp: new Date(atMs).toISOString(),
+  data: { ...data, title, text, url },
+});
+
+const slackEscaped = (text: string): string =>
+  text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
+
+/** Slack finds no markup, links or mentions in `plain_text`. */
+const slackBody = ({ title, text }: Notification, url: string): object => {
+  const plain = (words: string, lengthMax: number): object => ({
+    type: 'plain_text',
+    text: Array.from(slackEscaped(visible(words)))
+      .slice(0, lengthMax)
+      .join(''),
+    emoji: false,
+  });
+  return {
+    text: slackEscaped(visible(title)),
+    mrkdwn: false,
+    parse: 'none',
+    unfurl_links: false,
+    blocks: [
+      { type: 'header', text: plain(title, 150) },
+      { type: 'section', text: plain(text, 3000) },
+      {
+        type: 'section',
+        text: { type: 'mrkdwn', verbatim: true, text: `<${slackEscaped(url)}|${linkText}>` },
+      },
+    ],
+  };
+};
+
+/** A TextBlock would render Markdown, and a TextRun does not. Both expand `{{DATE(…)}}`, so the braces are separated. */
+const teamsBody = ({ title, text }: Notification, url: string): object => {
+  const plain = (words: string, style: object = {}): object => ({
+    type: 'RichTextBlock',
+    inlines: [{ type: 'TextRun', text: visible(words).replaceAll(/\{(?=\{)/g, '{ '), ...style }],
+  });
+  const content = {
+    $schema: 'http://adaptivecards.io/schemas/adaptive-card.json',
+    type: 'AdaptiveCard',
+    version: '1.4',
+    body: [plain(title, { weight: 'Bolder', size: 'Medium' }), plain(text)],
+    actions: [{ type: 'Action.OpenUrl', title: linkText, url }],
+  };
+  return {
+    type: 'message',
+    attachments: [{ contentType: 'application/vnd.microsoft.card.adaptive', contentUrl: null, content }],
+  };
+};
+
+const bodies = { webhook: webhookBody, slack: slackBody, teams: teamsBody };
+
+/** See https://www.standardwebhooks.com. The time is that of the attempt, because receivers refuse old ones. */
+const signatureHeaders = (secret: string, id: string, body: string): Record<string, string> => {
+  const timestamp = String(Math.floor(Date.now() / 1000));
+  const signatures = (signingKeysOf(secret) ?? []).map(
+    (key) => `v1,${createHmac('sha256', key).update(`${id}.${timestamp}.${body}`).digest('base64')}`,
+  );
+  return { 'webhook-id': id, 'webhook-timestamp': timestamp, 'webhook-signature': signatures.join(' ') };
+};
+
+const retryAfterMsOf = (header: string | null): number | undefined => {
+  const ms = /^\d+$/.test(header ?? '') ? Number(header) * 1000 : Date.parse(header ?? '') - Date.now();
+  return ms > 0 ? ms : undefined;
+};
+
+const adviceFor = (status: number): string => {
+  if (status >= 300 && status < 400) return ': redirects are not followed, so set url to the final address';
+  return [401, 403, 404, 410].includes(status) ? ': check the url and the secret' : '';
+};
+
+export interface Sending {
+  readonly consoleUrl: string;
+  readonly proxy: string | undefined;
+  readonly signal: AbortSignal;
+}
+
+export const post = async (
+  destination: HttpDestination,
+  notification: Notification,
+  { consoleUrl, proxy, signal }: Sending,
+): Promise<Attempt> => {
+  const body = JSON.stringify(bodies[destination.type](notification, linkOf(notification, consoleUrl)));
+  const headers = {
+    'content-type': 'application/json',
+    ...(destination.type === 'webhook' && signatureHeaders(destination.secret, notification.id, body)),
+  };
+  const fetch = fetchWith({ ca: destination.ca, proxy: destination.use_proxy ? proxy : undefined });
+  try {
+    const response = await fetch(destination.url, { method: 'POST', headers, body, signal });
+    if (response.ok) return { isDelivered: true };
+    return {
+      isDelivered: false,
+      problem: `the destination answered with HTTP status ${response.status}${adviceFor(response.status)}`,
+      retryAfterMs: retryAfterMsOf(response.headers.get('retry-after')),
+    };
+  } catch (error) {
+    return { isDelivered: false, problem: reasonOf(error) };
+  }
+};

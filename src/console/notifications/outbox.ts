@@ -1,0 +1,158 @@
+/**
+ * One destination's records in the store, below `futurestore/console/notifications/NAME`:
+ *
+ * - `state`: the last event that was handled, and the conditions that were already queued.
+ * - `outbox/ID`: a notification that is not delivered yet. It is written together with the state, so each is queued exactly once.
+ */
+import * as v from 'valibot';
+import { deleteOperation, resolveOperation, type Future, type Operation } from '../../client/index.ts';
+import type { StoreClient } from '../../orchestration/operations/index.ts';
+import { hasErrorCode } from '../../protocol/index.ts';
+import { consolePrefix } from '../../protocol/scopes/index.ts';
+import { notificationSchema, type Notification } from './notification.ts';
+
+export interface NotifyClient extends Pick<StoreClient, 'get' | 'list' | 'batch'> {
+  clock(options: { readonly timeoutMs: number }): Promise<number>;
+}
+
+const stateSchema = v.object({
+  /** The destination's first start. Nothing earlier is sent. */
+  sinceMs: v.number(),
+  /** An event's id, or 'start'. */
+  after: v.pipe(v.string(), v.regex(/^(?:start|\d{1,15}-\d{1,15}-\d{1,15})$/)),
+  /** Until then, conditions that are older than `sinceMs` become known without a notification. */
+  settlesAtMs: v.exactOptional(v.number()),
+  /** By the notification's id: 0 while the condition holds, and afterwards since when it is gone. */
+  known: v.record(v.string(), v.number()),
+});
+
+const queuedSchema = v.object({
+  notification: notificationSchema,
+  queuedAtMs: v.number(),
+  attempts: v.number(),
+  dueAtMs: v.number(),
+  /** Why the last attempt failed. */
+  problem: v.exactOptional(v.string()),
+});
+
+export type State = Readonly<v.InferOutput<typeof stateSchema>>;
+export type Queued = Readonly<v.InferOutput<typeof queuedSchema>>;
+
+export const timeoutMs = 10_000;
+
+export const keyOf = (destination: string, part: string): string =>
+  `${consolePrefix}/notifications/${destination}/${part}`;
+
+const parsed = <Schema extends v.GenericSchema>(
+  schema: Schema,
+  future: Future | undefined,
+): v.InferOutput<Schema> | undefined => {
+  try {
+    return v.parse(schema, JSON.parse(new TextDecoder().decode(future?.value)));
+  } catch {
+    return undefined;
+  }
+};
+
+/** A copy of the records. After any error, read a new one: a write may or may not have happened. */
+export class Outbox {
+  readonly #client: NotifyClient;
+  readonly #name: string;
+  readonly #queued = new Map<string, Queued>();
+  #state: State | undefined;
+  #stateRevision: number | undefined;
+  /** Keys that this version cannot read. */
+  readonly unreadable: string[] = [];
+
+  private constructor(client: NotifyClient, name: string) {
+    this.#client = client;
+    this.#name = name;
+  }
+
+  static async read(client: NotifyClient, name: string): Promise<Outbox> {
+    const outbox = new Outbox(client, name);
+    // The state first: whoever queues more afterwards changes it, and so makes this copy's next write fail.
+    const state = await client.get(keyOf(name, 'state'), { timeoutMs });
+    outbox.#state = parsed(stateSchema, state);
+    outbox.#stateRevision = state?.revision;
+    if (state !== undefined && outbox.#state === undefined) outbox.unreadable.push(state.key);
+    for (let after: string | undefined = ''; after !== undefined;) {
+      const page = await client.list(keyOf(name, 'outbox/*'), {
+        timeoutMs,
+        after,
+        limit: 1000,
+        values: true,
+      });
+      for (const future of page.futures) {
+        const queued = parsed(queuedSchema, future);
+        if (queued !== undefined && future.key === outbox.#keyOf(queued))
+          outbox.#queued.set(queued.notification.id, queued);
+        else outbox.unreadable.push(future.key);
+      }
+      after = page.next;
+    }
+    return outbox;
+  }
+
+  /** Undefined before the destination's first start. */
+  get state(): State | undefined {
+    return this.#state;
+  }
+
+  get size(): number {
+    return this.#queued.size;
+  }
+
+  /** The one that has been due for longest, so that a notification that always fails holds up no other. */
+  next(nowMs: number): Queued | undefined {
+    return [...this.#queued.values()]
+      .filter(({ dueAtMs }) => dueAtMs <= nowMs)
+      .sort(
+        (one, other) => one.dueAtMs - other.dueAtMs || one.notification.atMs - other.notification.atMs,
+      )[0];
+  }
+
+  #keyOf({ notification }: Queued): string {
+    return keyOf(this.#name, `outbox/${notification.id}`);
+  }
+
+  #put(queued: Queued): Operation {
+    return resolveOperation(this.#keyOf(queued), { json: queued }, { supersede: true });
+  }
+
+  /** Fails if another console has changed the state. */
+  async add(state: State, notifications: readonly Notification[], nowMs: number): Promise<void> {
+    const ifRevision = this.#stateRevision;
+    const condition = ifRevision === undefined ? { ifAbsent: true } : { ifRevision, supersede: true };
+    const added = notifications.map((notification) => ({
+      notification,
+      queuedAtMs: nowMs,
+      attempts: 0,
+      dueAtMs: nowMs,
+    }));
+    const { results } = await this.#client.batch(
+      [
+        resolveOperation(keyOf(this.#name, 'state'), { json: state }, condition),
+        ...added.map((queued) => this.#put(queued)),
+      ],
+      { timeoutMs },
+    );
+    this.#state = state;
+    this.#stateRevision = results[0]?.revision;
+    for (const queued of added) this.#queued.set(queued.notification.id, queued);
+  }
+
+  async postpone(queued: Queued): Promise<void> {
+    await this.#client.batch([this.#put(queued)], { timeoutMs });
+    this.#queued.set(queued.notification.id, queued);
+  }
+
+  async remove(queued: Queued): Promise<void> {
+    try {
+      await this.#client.batch([deleteOperation(this.#keyOf(queued))], { timeoutMs });
+    } catch (error) {
+      if (!hasErrorCode(error, 'NOT_FOUND')) throw error;
+    }
+    this.#queued.delete(queued.notification.id);
+  }
+}

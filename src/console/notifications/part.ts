@@ -1,0 +1,52 @@
+/**
+ * Notifications: webhooks, Slack, Teams and mail.
+ *
+ * Guarantees:
+ * - Each is delivered at least once, with one id, whichever consoles or servers die, if the destination accepts it within three days.
+ * - Only the console's settings name destinations. Nothing in the store, and no redirect, can add one.
+ * - No notification or log line contains a secret, a parameter or output.
+ */
+import { setMaxListeners } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { withinGrace, type StartPart } from '../part.ts';
+import type { ConsoleSettings } from '../settings.ts';
+import { observer } from './conditions.ts';
+import { Courier, type Attempt } from './courier.ts';
+import { testNotification } from './notification.ts';
+import { send } from './send.ts';
+import type { Destination } from './settings.ts';
+
+export const startNotifications: StartPart = (host) => {
+  if (host.kind === 'local') return {};
+  const { settings, own, logger, signal } = host;
+  setMaxListeners(0, signal);
+  const now = (): number => performance.now();
+  const observe = observer(() => own.source().watched(), now);
+  const sending = { consoleUrl: settings.url, proxy: settings.proxy, signal };
+  const running = Object.entries(settings.notifications).map(([name, destination]) =>
+    new Courier({
+      name,
+      destination,
+      client: () => own.client,
+      observe,
+      send: (notification) => send(destination, notification, sending),
+      logger,
+      now,
+      sleep: (ms) => sleep(ms, undefined, { signal }).catch(() => undefined),
+      random: Math.random,
+      signal,
+    }).run(),
+  );
+  return { close: () => withinGrace(Promise.all(running)) };
+};
+
+/** Needs no server. */
+export const sendTestNotification = (
+  { url, proxy }: Pick<ConsoleSettings, 'url' | 'proxy'>,
+  destination: Destination,
+): Promise<Attempt> =>
+  send(destination, testNotification(Date.now()), {
+    consoleUrl: url,
+    proxy,
+    signal: new AbortController().signal,
+  });
