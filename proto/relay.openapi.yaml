@@ -569,6 +569,70 @@ paths:
                 properties:
                   state: { enum: [queued] }
         default: { $ref: '#/components/responses/Error' }
+  /v1/stream:
+    get:
+      summary: Opens a stream to the node of an order, such as its output, and sends one line of JSON for each event
+      description: >
+        The kinds of lines are `accepted` (with the stream's `id` and `header`), `data` (with `offset` and `base64`), and in the end
+        `finished` (with `returned`) or `ended` (with an `error`). The relay resumes the stream if a server fails. Closing the
+        connection closes the stream.
+      parameters:
+        - {
+            name: order,
+            in: query,
+            required: true,
+            description: The key of the order,
+            schema: { type: string },
+          }
+        - {
+            name: kind,
+            in: query,
+            required: true,
+            description: 'Such as `output`, `result` or `sensitive`',
+            schema: { type: string },
+          }
+        - {
+            name: private,
+            in: query,
+            description: Needed for `sensitive` and for input,
+            schema: { type: boolean, default: false },
+          }
+        - {
+            name: offset,
+            in: query,
+            description: The first byte that is wanted,
+            schema: { type: integer, default: 0 },
+          }
+        - { name: parameters, in: query, description: For the node; at most 1 KiB, schema: { type: string } }
+        - {
+            name: timeout_ms,
+            in: query,
+            description: How long the node may be unreachable. By default there is no limit,
+            schema: { type: integer },
+          }
+      responses:
+        '200':
+          description: A stream of lines
+          content: { application/x-ndjson: { schema: { type: object } } }
+        default: { $ref: '#/components/responses/Error' }
+  /v1/stream/{id}:
+    post:
+      summary: Writes the body to a private stream, and responds when there is room for more
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: string } }
+        - {
+            name: end,
+            in: query,
+            description: Ends the input after this body,
+            schema: { type: boolean, default: false },
+          }
+      requestBody:
+        content: { application/octet-stream: { schema: { type: string, format: binary } } }
+      responses: *done
+  /v1/caller-key:
+    get:
+      summary: Returns the `key` that an order must carry for this relay to open its private streams
+      responses: *done
   /v1/queue:
     get:
       summary: The writes that still wait to be sent to the servers, in the order of sending

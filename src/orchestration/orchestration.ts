@@ -251,10 +251,13 @@ export class Orchestration {
     return readOutput(this.#context, await this.#find(run), { nodes: listOf(nodes) });
   }
 
-  /** The results of the run's tasks. Large ones are fetched from their nodes. */
-  async taskResults(run: RunReference): Promise<readonly TaskResult[]> {
+  /** The results of the run's tasks. Large ones are fetched from their nodes. `showSensitive`: so is `_sensitive`, if this client started the run. */
+  async taskResults(
+    run: RunReference,
+    options: { readonly showSensitive?: boolean } = {},
+  ): Promise<readonly TaskResult[]> {
     const state = await loadRun(this.#context, await this.#find(run));
-    const fetched = await taskResults(this.#context, state);
+    const fetched = await taskResults(this.#context, state, options);
     return state.view.steps.flatMap(({ name: step, targets }) =>
       targets.flatMap((target) => {
         const result =

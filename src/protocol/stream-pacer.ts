@@ -8,6 +8,7 @@
 import { recordCost, streamLimits } from './stream-packets.ts';
 import type { StreamData, StreamPacket } from './stream-packets.ts';
 
+/** On a long path, half of its round trip is allowed, or the path could not be filled. */
 const queueDelayMsMax = 20;
 const bytesUnderWayMin = streamLimits.recordBytesMax;
 const bytesUnderWayMax = 3 * 1024 * 1024;
@@ -65,7 +66,7 @@ export class StreamPacer {
     // With so little under way, a longer round trip means that the network has changed.
     const isBaseline = this.#allowed === bytesUnderWayMin && answered.atMs >= this.#shrunkAtMs;
     this.#baseMs = isBaseline ? roundTripMs : Math.min(this.#baseMs, roundTripMs);
-    if (roundTripMs - this.#baseMs > queueDelayMsMax) {
+    if (roundTripMs - this.#baseMs > Math.max(queueDelayMsMax, this.#baseMs / 2)) {
       this.#allowed = Math.max(bytesUnderWayMin, this.#allowed - bytes / 2);
       this.#shrunkAtMs = nowMs;
     } else if (this.#wasLimited) this.#allowed = Math.min(bytesUnderWayMax, this.#allowed + bytes / 2);

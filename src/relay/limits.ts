@@ -16,6 +16,8 @@ export const relayLimits = {
   followedGroupsMax: 512,
   /** Each can hold 16 MiB of changes that its program has not read. */
   watchesMax: 32,
+  /** The streams of local programs. Each holds a connection, and another one while it is written to. */
+  streamsMax: 200,
   /** Each holds a connection. A machine has few programs of this kind, such as a Puppet run. */
   lifelinesMax: 64,
   /** Programs that hold a turn or wait for one. Each reads the store every few seconds. */

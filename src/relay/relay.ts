@@ -10,6 +10,7 @@ import { systemHost } from './host.ts';
 import type { Host, Listener } from './host.ts';
 import { Bodies } from './http/incoming.ts';
 import type { Interface } from './http/routes.ts';
+import { LocalStreams } from './http/stream-routes.ts';
 import type { FormatFuture } from './http/watch.ts';
 import { Lifelines } from './lifelines.ts';
 import type { QueueWrites } from './lifelines.ts';
@@ -194,6 +195,7 @@ const startParts = async (running: Running, options: RelayOptions): Promise<void
     metrics,
     formatFuture: options.formatFuture,
     watches,
+    streams: new LocalStreams(uplink, () => host.randomId(), limits.streamsMax),
     lifelines,
     lifelinesMax: limits.lifelinesMax,
     turns,

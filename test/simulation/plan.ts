@@ -323,6 +323,8 @@ export interface Plan {
   readonly oneServerEach?: boolean;
   /** Whether the policies allow each agent only one connection. */
   readonly soleConnections?: boolean;
+  /** Whether two agents move bytes over streams (transfers.ts). */
+  readonly hasTransfers?: boolean;
   /** How many programs need each other's values (dependents.ts). */
   readonly dependents?: number;
   readonly fleet?: FleetPlan;

@@ -8,6 +8,7 @@ export const unrestOf = (world: World): string | undefined => {
     world.dependents.unrest,
     world.fleet?.unrest,
     world.turnTakers.unrest,
+    world.transfers.unrest,
     ...agentsUnrest(world),
   ].filter((problem) => problem !== undefined);
   return problems.length === 0 ? undefined : problems.join('; ');

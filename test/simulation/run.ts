@@ -103,6 +103,7 @@ const phases = (world: World, healing: () => void): void => {
   for (const agent of world.agents) agent.quiet = true;
   world.dependents.rest();
   world.turnTakers.rest();
+  world.transfers.rest();
   const { fleet, plan, time } = world;
   if (plan.fleet !== undefined && !world.runUntil(time.nowMs + plan.fleet.aloneMs)) return;
   fleet?.rest();

@@ -6,6 +6,7 @@ import { withAccess, withQuotas } from './access-faults.ts';
 import { withConnections, withStaleProfiles } from './connection-faults.ts';
 import { withDependents } from './dependents.ts';
 import { withFleet, withLongFleet } from './fleet/scenario.ts';
+import { withTransfers } from './transfers.ts';
 import { withTurns } from './turn-takers.ts';
 import { withDrains } from './drain-faults.ts';
 import { withManyAwaits } from './many-awaits.ts';
@@ -360,7 +361,9 @@ export const benchPlan: Plan = {
   faults: [],
 };
 
-export const drawPlan = (seed: number): Plan =>
+export const drawPlan = (seed: number): Plan => withTransfers(drawWithoutTransfers(seed));
+
+const drawWithoutTransfers = (seed: number): Plan =>
   withTurns(
     withFleet(
       withDependents(

@@ -41,6 +41,7 @@ import { hold, type ProgramWorld } from './programs.ts';
 import { Random } from './random.ts';
 import { Counts, type Statistics } from './statistics.ts';
 import { Trace } from './trace.ts';
+import { Transfers } from './transfers.ts';
 import { TurnTakers } from './turn-takers.ts';
 
 export interface Failure {
@@ -97,6 +98,7 @@ export class World {
   /** Set by `begin`, in runs with relays. */
   fleet: Fleet | undefined;
   readonly turnTakers: TurnTakers;
+  readonly transfers: Transfers;
   readonly faults: Faults;
   readonly operator: Operator;
   readonly accessOperator: AccessOperator;
@@ -223,6 +225,7 @@ export class World {
     };
     this.dependents = new Dependents(programs);
     this.turnTakers = new TurnTakers(programs);
+    this.transfers = new Transfers(programs, this.state.access);
     this.#programs = programs;
     this.copies = new Copies({ time, trace, network: this.agentNetwork, endpoints, random, fail });
     this.faults = new Faults({
@@ -346,6 +349,7 @@ export class World {
       time.at(agent.plan.startMs, time.world, 'input', () => agent.start());
     }
     this.dependents.start();
+    this.transfers.start();
     if (this.plan.fleet !== undefined) {
       const leader = (): Machine | undefined => this.#machineById.get(this.leader ?? 0);
       this.fleet = new Fleet(

@@ -4,6 +4,7 @@ import { request as httpRequest } from 'node:http';
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import { FutureRejectedError } from '../../client/index.ts';
+import type { Stream, StreamRequest } from '../../client/index.ts';
 import { FuturestoreError, isErrorCode, timerMsMax } from '../../protocol/index.ts';
 import type {
   ClusterStatus,
@@ -17,6 +18,7 @@ import type {
   WriteResult,
 } from '../../protocol/index.ts';
 import type { SubscriptionEvent, VerbClient } from './environment.ts';
+import { RelayStream } from './relay-stream.ts';
 
 /** How much longer than the request's own time limit the relay may take to answer. */
 const slackMs = 5_000;
@@ -24,7 +26,8 @@ const slackMs = 5_000;
 interface Asked {
   readonly method: 'GET' | 'POST';
   readonly path: string;
-  readonly body?: Readonly<Record<string, unknown>>;
+  /** Sent as JSON, unless it is bytes. */
+  readonly body?: Readonly<Record<string, unknown>> | Uint8Array;
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   /** The relay puts it into its queue, which outlasts the connection. */
@@ -352,6 +355,35 @@ export class RelayClient implements VerbClient {
     return this.#json({ method: 'POST', path: '/v1/turn', body: { ...body, lifeline }, timeoutMs, signal });
   }
 
+  async openStream(request: StreamRequest): Promise<Stream> {
+    const { order, kind, isPrivate, offset, parameters, timeoutMs, signal } = request;
+    const query = queryOf({ order, kind, private: isPrivate, offset, parameters, timeout_ms: timeoutMs });
+    const response = await this.#open({ method: 'GET', path: `/v1/stream${query}`, signal }).catch(
+      (error: unknown) => {
+        if (signal?.aborted === true) throw new FuturestoreError('CANCELLED', 'the stream was cancelled');
+        if (!isUnknownRoute(error)) throw error;
+        throw new FuturestoreError(
+          'VERSION_NOT_SUPPORTED',
+          `the relay at ${this.#socket} is too old for streams: upgrade it`,
+        );
+      },
+    );
+    const send = (id: string, body: Uint8Array, end: boolean): Promise<unknown> =>
+      this.#json({ method: 'POST', path: `/v1/stream/${id}${queryOf({ end })}`, body });
+    return RelayStream.open(response, send, signal);
+  }
+
+  /** Undefined if the relay is too old for streams. */
+  async callerKey(): Promise<string | undefined> {
+    try {
+      const answer = await this.#json({ method: 'GET', path: '/v1/caller-key', timeoutMs: slackMs });
+      return (answer as { readonly key: string }).key;
+    } catch (error) {
+      if (isUnknownRoute(error)) return undefined;
+      throw error;
+    }
+  }
+
   /** A connection that lasts as long as this process. With its end, the relay rejects what was declared with it. */
   async #ownLifeline(): Promise<string> {
     this.#lifeline ??= this.#openLifeline();
@@ -403,7 +435,7 @@ export class RelayClient implements VerbClient {
 
   #send({ method, path, body, timeoutMs, signal, writes = false }: Asked): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
-      const text = body === undefined ? undefined : JSON.stringify(body);
+      const text = body === undefined || body instanceof Uint8Array ? body : JSON.stringify(body);
       const request: ClientRequest = httpRequest({
         socketPath: this.#socket,
         method,
@@ -415,7 +447,7 @@ export class RelayClient implements VerbClient {
             : {
                 // Tells the relay that this is not the command of the first release, which knows fewer answers.
                 'user-agent': 'futurestore',
-                'content-type': 'application/json',
+                'content-type': typeof text === 'string' ? 'application/json' : 'application/octet-stream',
                 'content-length': Buffer.byteLength(text),
               },
         ...(signal !== undefined && { signal }),
@@ -437,6 +469,12 @@ export class RelayClient implements VerbClient {
     });
   }
 }
+
+/** A node can answer NOT_FOUND, too. Every release names the description of its routes in this error. */
+const isUnknownRoute = (error: unknown): boolean =>
+  error instanceof FuturestoreError &&
+  error.code === 'NOT_FOUND' &&
+  error.message.includes('/v1/openapi.yaml');
 
 const queryOf = (parameters: Readonly<Record<string, string | number | boolean | undefined>>): string => {
   const given = Object.entries(parameters).flatMap(([name, value]) =>

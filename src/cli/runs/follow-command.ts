@@ -1,4 +1,5 @@
 /** Follows a run until it finishes, and exits with the code for its outcome. */
+import { Option } from 'commander';
 import { withoutUnprintable } from '../../lib/text/index.ts';
 import { cancelRun, clusterClock, stateOfRun, taskResults } from '../../orchestration/operations/index.ts';
 import type {
@@ -25,6 +26,16 @@ const howToGoOn = ({ address, argument }: ShownRun): string => {
   return `the run is still in progress: check it with futurestore plan status ${argument}, or cancel it with futurestore ${cancel} ${argument}`;
 };
 
+interface ResultOptions extends ClientOptions {
+  readonly showSensitive?: true;
+}
+
+export const showSensitiveOption = (): Option =>
+  new Option(
+    '--show-sensitive',
+    'print JSON with the _sensitive results of tasks; only for the user who started the run',
+  ).implies({ json: true });
+
 /** What nodes print is what the user wants to see: while they work, or only at the end. */
 export type ShownOutput = 'live' | 'end';
 
@@ -33,7 +44,7 @@ export const showStartedRun = async (
   environment: CommandEnvironment,
   context: OperationContext,
   { plan, run, title, delays, served }: StartedRun,
-  options: ClientOptions & { readonly wait?: boolean },
+  options: ResultOptions & { readonly wait?: boolean },
   output?: ShownOutput,
 ): Promise<void> => {
   const { stdout } = environment;
@@ -58,7 +69,7 @@ export const followRun = async (
   environment: CommandEnvironment,
   context: OperationContext,
   address: RunAddress,
-  options: ClientOptions,
+  options: ResultOptions,
   output?: ShownOutput,
   served?: ServedRun,
 ): Promise<void> => {
@@ -98,7 +109,12 @@ export const followRun = async (
     await showing;
     display?.end();
   }
-  await writeStatus(environment, context, followed, { nowMs: clock(), json, shown: live?.shown });
+  await writeStatus(environment, context, followed, {
+    nowMs: clock(),
+    json,
+    shown: live?.shown,
+    showSensitive: options.showSensitive,
+  });
   const exit = exitCodeOf[followed.view?.result?.outcome ?? 'failed'];
   if (exit !== exitCodes.done) throw new EndedWith(exit);
 };
@@ -106,6 +122,7 @@ export const followRun = async (
 interface StatusFormat {
   readonly nowMs: number;
   readonly json: boolean;
+  readonly showSensitive: boolean | undefined;
   /** The orders whose output was shown already. */
   readonly shown?: ReadonlySet<string> | undefined;
 }
@@ -114,11 +131,11 @@ const writeStatus = async (
   environment: CommandEnvironment,
   context: OperationContext,
   followed: ShownRun,
-  { nowMs, json, shown }: StatusFormat,
+  { nowMs, json, shown, showSensitive }: StatusFormat,
 ): Promise<void> => {
   const state = stateOfRun(followed);
   if (!json) return writeRun(environment.stdout, followed, state, nowMs, shown);
-  const results = await taskResults(context, state);
+  const results = await taskResults(context, state, { showSensitive });
   const asJson = runAsJson(followed, state, results);
   // `jsonText` keeps the numbers in the results of tasks as they were printed.
   environment.stdout.write(`${withoutUnprintable(jsonText(asJson))}\n`);
@@ -136,10 +153,14 @@ export const showRun = async (
   environment: CommandEnvironment,
   context: OperationContext,
   address: RunAddress,
-  options: ClientOptions,
+  options: ResultOptions,
 ): Promise<void> => {
   const clock = await clusterClock(context);
   const followed = new ShownRun(context.client, address, clusterOptions(options, environment), clock);
   await followed.load(context.timeoutMs);
-  await writeStatus(environment, context, followed, { nowMs: clock(), json: options.json === true });
+  await writeStatus(environment, context, followed, {
+    nowMs: clock(),
+    json: options.json === true,
+    showSensitive: options.showSensitive,
+  });
 };

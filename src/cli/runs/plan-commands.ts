@@ -24,7 +24,7 @@ import { roughly, Table, visible } from '../command/output.ts';
 import { addAnswerCommands } from './answer-commands.ts';
 import { addCheckCommands, parametersOf, planHelp, runHelp } from './check-commands.ts';
 import { confirm } from './confirm.ts';
-import { followRun, showRun, showStartedRun } from './follow-command.ts';
+import { followRun, showRun, showSensitiveOption, showStartedRun } from './follow-command.ts';
 import { nodesText } from './plan-outline.ts';
 import { addPublishCommands } from './publish-commands.ts';
 import { cancelledLine } from './run-report.ts';
@@ -146,6 +146,7 @@ const resume = async (
 
 const beginning = (command: Command): Command =>
   command
+    .addOption(showSensitiveOption())
     .option('--window <duration>', 'start no more nodes after this duration, such as 2h')
     .option('--no-wait', 'start the run, print its id and exit');
 
@@ -179,6 +180,7 @@ export const addPlanCommands = (program: Command, environment: CommandEnvironmen
     .description('print the status or result of a run')
     .argument('[run]', `${runHelp} (default: the latest run)`)
     .option('--follow', 'follow the run until it finishes; exit codes as for plan run')
+    .addOption(showSensitiveOption())
     .action((text: string | undefined, options: StatusOptions) => status(environment, text, options));
   clientCommand(plan, 'cancel')
     .description('cancel a run immediately, even on nodes that are offline or waiting')

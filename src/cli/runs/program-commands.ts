@@ -31,6 +31,7 @@ import {
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
 import { badOption, EndedWith, UsageError } from '../command/exit-codes.ts';
+import { showSensitiveOption } from './follow-command.ts';
 import type { ShownOutput } from './follow-command.ts';
 import { limitsOf, runWork, signerOf, withNodeOptions } from './order-commands.ts';
 import type { NodeOptions } from './order-commands.ts';
@@ -311,6 +312,7 @@ export const addProgramCommands = (program: Command, environment: CommandEnviron
       '[parameter...]',
       'name=VALUE (JSON if that fits the type, else a string), name:=JSON, or name=@FILE',
     )
+    .addOption(showSensitiveOption())
     .action((name: string, words: string[], options: TaskOptions) =>
       runTask(environment, name, words, options),
     );

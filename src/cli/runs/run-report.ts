@@ -29,12 +29,12 @@ const instant = (ms: number | undefined): string | undefined =>
   ms === undefined ? undefined : new Date(ms).toISOString();
 
 const targetAsJson = (
-  { sinceMs, data, isResultOnNode, ...target }: TargetView,
+  { sinceMs, data, isResultOnNode, hasSensitive, ...target }: TargetView,
   fetched: FetchedResult | undefined,
 ): object => ({
   ...target,
   ...(target.output !== undefined && { output: { ...target.output, ...streamsOf(target.output) } }),
-  ...(isResultOnNode === true ? fetched : { value: data }),
+  ...((isResultOnNode ?? hasSensitive) === true ? fetched : { value: data }),
   since: instant(sinceMs),
 });
 

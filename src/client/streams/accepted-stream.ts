@@ -50,6 +50,10 @@ export class AcceptedStream implements IncomingStream {
     return this.#open.principal;
   }
 
+  get callerKey(): string | undefined {
+    return this.#open.caller && keyText(this.#open.caller.key);
+  }
+
   get signal(): AbortSignal {
     return this.#over.signal;
   }

@@ -40,6 +40,8 @@ export interface IncomingStream extends AsyncIterable<Uint8Array> {
   readonly order: string;
   /** 'realm:name' of the opener, as its server states it. */
   readonly principal: string;
+  /** The key that the opener of a private stream has proved to hold. */
+  readonly callerKey?: string | undefined;
   readonly parameters: string;
   /** The offset of the first byte to write. */
   readonly offset: number;

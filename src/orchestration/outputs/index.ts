@@ -1,12 +1,15 @@
 /**
  * Outputs: what orders print on their nodes.
  *
- * Owns requests for parts of an output, and the sanitising of printed text. May call the client and plans.
+ * Owns the reading of outputs and results from nodes, and the sanitising of printed text. May call the client and plans.
  *
  * Guarantees:
  * - A node sends only output that a client is reading.
+ * - Reading writes nothing to the store, unless the relay or a server is too old for streams.
  * - A printed line cannot control a terminal or affect the text around it.
  */
 export { OutputReader } from './output-reader.ts';
-export type { OutputClient, Printed } from './output-reader.ts';
+export type { Printed } from './output-reader.ts';
+export type { OutputCursor } from './output-cursor.ts';
+export type { OutputClient, Part } from './parts.ts';
 export { printedLine, printedLines } from './printed-text.ts';

@@ -45,6 +45,11 @@ const firstKinds: readonly string[] = ['apply', 'agent', 'restart', 'update'];
 export const knowsKind = (nodeRecord: NodeRecord | undefined, kind: WorkKind): boolean =>
   (nodeRecord?.knows ?? firstKinds).includes(kind);
 
+/** In `knows`. */
+export const streamsFeature = 'streams';
+
+export const knowsStreams = ({ knows = [] }: NodeRecord): boolean => knows.includes(streamsFeature);
+
 /** The node's own modules, or those of its site's Puppet server. */
 export const classSources = ['node', 'server'] as const;
 export type ClassSource = (typeof classSources)[number];

@@ -60,6 +60,8 @@ export interface OrderResult {
   readonly isDataPartial?: true;
   /** `data` is partial or not exact. The node keeps the whole result as long as the output. */
   readonly isResultOnNode?: true;
+  /** The result had `_sensitive`. The node keeps that for the client that started the run. */
+  readonly hasSensitive?: true;
   /** With `onlyCompile`: one for each class, or for the run of the agent. */
   readonly catalogs?: readonly CatalogValues[];
   /** The node had begun and was lost, and the end of the run has cancelled what it may still do. */
@@ -68,7 +70,13 @@ export interface OrderResult {
   readonly keepsSent?: true;
 }
 
-/** A part of what an order has printed, for somebody who has asked for it. */
+/** What a node keeps of an order. Each is also a kind of stream. */
+export type KeptKind = 'output' | 'result' | 'sensitive';
+
+/** What such a stream returns if the node has nothing of the order, or nothing any more. */
+export const outputIsGone = 'gone';
+
+/** A part of what an order has printed, for a reader without streams. */
 export interface OutputPart {
   /** The place of its first byte. It is later than the wanted one if the node does not keep that any more. */
   readonly at: number;

@@ -5,7 +5,10 @@ import type { PlanResult } from './plan.ts';
 /** `waiting`: something must happen first. `ordered`: the node has not begun. */
 export type TargetStatus = 'waiting' | 'ordered' | 'working' | 'checking' | 'sleeping' | Outcome;
 
-export interface TargetView extends Pick<OrderResult, 'output' | 'exitCode' | 'data' | 'isResultOnNode'> {
+export interface TargetView extends Pick<
+  OrderResult,
+  'output' | 'exitCode' | 'data' | 'isResultOnNode' | 'hasSensitive'
+> {
   readonly node: string;
   readonly status: TargetStatus;
   /** Why it is not running or ok, in a sentence. If it is ok in a run with `noop`: what it would change. */

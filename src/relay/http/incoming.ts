@@ -72,6 +72,10 @@ export class Bodies {
 
   /** The JSON of a request. LIMIT_EXCEEDED, TOO_MANY_REQUESTS or INVALID_ARGUMENT. */
   async json(request: IncomingMessage): Promise<unknown> {
+    return parseExactly(textOf(await this.bytes(request)));
+  }
+
+  async bytes(request: IncomingMessage): Promise<Buffer> {
     const chunks: Buffer[] = [];
     let bytes = 0;
     try {
@@ -90,7 +94,7 @@ export class Bodies {
         }
         chunks.push(chunk);
       }
-      return parseExactly(textOf(Buffer.concat(chunks)));
+      return Buffer.concat(chunks);
     } finally {
       this.#bytes -= bytes;
     }

@@ -29,6 +29,7 @@ import {
 import { holderOf, isCurl, shellBehind } from './callers.ts';
 import type { Bodies } from './incoming.ts';
 import { booleanParameter, checkQuery, decoded, numberParameter, startParameter } from './incoming.ts';
+import type { LocalStreams } from './stream-routes.ts';
 import { serveTurn } from './turn-route.ts';
 import { writeWatch } from './watch.ts';
 import type { FormatFuture } from './watch.ts';
@@ -54,6 +55,7 @@ export interface Interface {
   readonly metrics: RelayMetrics;
   readonly formatFuture: FormatFuture;
   readonly watches: Places;
+  readonly streams: LocalStreams;
   readonly lifelines: Lifelines;
   readonly lifelinesMax: number;
   readonly turns: Turns;
@@ -448,6 +450,22 @@ const turn = async (relay: Interface, call: Call): Promise<void> => {
   answerJson(call.response, ...(await serveTurn(relay, await relay.bodies.json(call.request), call.signal)));
 };
 
+const openStream = (relay: Interface, call: Call): Promise<void> =>
+  relay.streams.serve(call.query, call.response, call.signal);
+
+const writeStream = async (relay: Interface, call: Call): Promise<void> => {
+  await relay.streams.write(
+    call.rest,
+    await relay.bodies.bytes(call.request),
+    booleanParameter(call.query, 'end'),
+  );
+  answerJson(call.response, 200, {});
+};
+
+const callerKey = async (relay: Interface, call: Call): Promise<void> => {
+  answerJson(call.response, 200, { key: await relay.uplink.client.callerKey() });
+};
+
 const status = async (relay: Interface, call: Call): Promise<void> => {
   answerJson(call.response, 200, await relay.status());
 };
@@ -508,6 +526,15 @@ export const routes: readonly Route[] = [
   { method: 'POST', path: '/v1/withdraw', reads: false, serve: withdraw },
   { method: 'POST', path: '/v1/claim', reads: false, serve: claim },
   { method: 'POST', path: '/v1/turn', reads: false, serve: turn },
+  {
+    method: 'GET',
+    path: '/v1/stream',
+    reads: false,
+    parameters: ['order', 'kind', 'private', 'offset', 'parameters', 'timeout_ms'],
+    serve: openStream,
+  },
+  { method: 'POST', path: '/v1/stream/{id}', reads: false, parameters: ['end'], serve: writeStream },
+  { method: 'GET', path: '/v1/caller-key', reads: false, serve: callerKey },
   { method: 'GET', path: '/v1/queue', reads: false, serve: queue },
   { method: 'GET', path: '/v1/queue/{id}', reads: false, serve: queued },
   { method: 'GET', path: '/metrics', reads: true, serve: metrics },

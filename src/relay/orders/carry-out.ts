@@ -26,7 +26,14 @@ import { limits } from '../../protocol/index.ts';
 import { after } from '../timeouts.ts';
 import { becomesFree, disabledWith, takeLock } from './catalog-lock.ts';
 import { causeIn } from './failure-cause.ts';
-import { endOfOutput, keepResult, outputName, OutputWriter, resultName } from './kept-output.ts';
+import {
+  endOfOutput,
+  keepResult,
+  outputName,
+  OutputWriter,
+  resultName,
+  sensitiveName,
+} from './kept-output.ts';
 import { launchOf } from './other-user.ts';
 import { betweenTransactions } from './package-transactions.ts';
 import { makeFifos, Pipe } from './pipe.ts';
@@ -54,7 +61,10 @@ const stderrBytesMax = 256 * 1024;
 
 const causeLengthMax = 600;
 
-type Told = Pick<OrderResult, 'output' | 'exitCode' | 'data' | 'isDataPartial' | 'isResultOnNode'>;
+type Told = Pick<
+  OrderResult,
+  'output' | 'exitCode' | 'data' | 'isDataPartial' | 'isResultOnNode' | 'hasSensitive'
+>;
 
 /** The signal ends it early, and the result says that it was cancelled. */
 export const carryOut = async (directory: string, cancelled: AbortSignal): Promise<void> => {
@@ -235,11 +245,13 @@ const run = async (
   }
   const {
     json,
+    sensitiveJson,
     error,
     isUnchanged = false,
     ...result
   } = object?.end({ exitCode, stderr: longStderr.text }) ?? {};
   if (json !== undefined) keepResult(join(directory, resultName), json);
+  if (sensitiveJson !== undefined) keepResult(join(directory, sensitiveName), sensitiveJson);
   const printed = (): string =>
     endOfOutput(join(directory, outputName), output.size, Math.min(readBytesMax, output.size - start));
   if (puppet !== undefined) {

@@ -11,6 +11,8 @@ import type { Files } from '../files.ts';
 export const outputName = 'output';
 /** The same for the JSON of a task's result. It is one file, in the same layout. */
 export const resultName = 'result';
+/** The same for the JSON of its `_sensitive`. */
+export const sensitiveName = 'sensitive';
 
 const fileBytesMax = 4 * 1024 * 1024;
 const filesMax = 4;

@@ -1,5 +1,5 @@
 /** Keeps the node's own records current: its node record with the facts, its certificate and its connection. */
-import { featureNames, signedPlansFeature, workKinds } from '../../orchestration/plans/index.ts';
+import { featureNames, signedPlansFeature, streamsFeature, workKinds } from '../../orchestration/plans/index.ts';
 import type { NodeRecord } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { nodePartOf, orderPartOf } from '../../protocol/keys/index.ts';
@@ -41,7 +41,7 @@ export class NodeReporter {
     const about = {
       version,
       takes: take,
-      knows: [...workKinds, ...featureNames, signedPlansFeature],
+      knows: [...workKinds, ...featureNames, signedPlansFeature, streamsFeature],
       ...(take.includes('task') && { runsOwnPatch: true as const }),
       ...(signed !== undefined && { signed }),
       ...(take.includes('apply') && classes === 'server' && { classes }),

@@ -67,13 +67,15 @@ export class Orders {
         timers: host,
         onDenied: this.#wasDenied,
       }),
-      outputs: new Outputs(state.directory, write, host),
+      outputs: new Outputs(state.directory, write, host, (order) => records.callerKey(order)),
       updates: new Updates(options),
       catalogs: new NodeCatalogs(options),
       puppet: options.puppet ?? new PuppetConfiguration(options.settings?.puppet ?? ''),
       node: () => nodeOf(uplink.identity?.principal ?? ''),
       connected: () => trial.connected(),
     };
+    for (const kind of ['output', 'result', 'sensitive'] as const)
+      streams.register(kind, this.#relay.outputs.handlerOf(kind));
     this.#questions = new TaskQuestions({ write, tasks: () => this.#tasks(), signal: stopping });
     this.#relay.streams.register(attachStream, attachedStreams(this.#relay));
     this.#reporter = new NodeReporter(this.#relay, new NodeFacts(options));

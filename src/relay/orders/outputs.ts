@@ -1,19 +1,21 @@
 /**
- * Serves the output of orders on request, while they run and for some days afterwards. The output stays on this node's disk. A
- * reader declares a future for the next part (see `outputPartKey`), and only then is that part sent.
+ * Keeps the output and results of orders on this node's disk, and serves them as streams, while the orders run and for some days
+ * afterwards. Readers without streams declare a future for each part (see `outputPartKey`).
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { resolveOperation } from '../../client/index.ts';
-import type { Future, SubscriptionEvent } from '../../client/index.ts';
-import { recordContentType, writeOutputPart } from '../../orchestration/plans/index.ts';
+import type { Future, IncomingStream, StreamHandler, SubscriptionEvent } from '../../client/index.ts';
+import { outputIsGone, recordContentType, writeOutputPart } from '../../orchestration/plans/index.ts';
+import type { KeptKind } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { outputPartOf } from '../../protocol/keys/index.ts';
 import type { WantedOutput } from '../../protocol/keys/index.ts';
+import { Bell, until } from '../bell.ts';
 import type { Files } from '../files.ts';
 import type { Host } from '../host.ts';
 import type { Cancel } from '../timers.ts';
-import { outputName, readOutput, resultName } from './kept-output.ts';
+import { outputName, readOutput, resultName, sensitiveName } from './kept-output.ts';
 
 const lookAgainMs = 200;
 const partBytesMax = 64 * 1024;
@@ -35,13 +37,25 @@ export class Outputs {
   readonly #asked = new Map<string, Asked>();
   /** The directories of the orders that are being carried out, by the keys of the orders. */
   readonly #running = new Map<string, string>();
+  readonly #callerKeyOf: (order: string) => string | undefined;
+  readonly #ended = new Bell();
   #cancelLook: Cancel | undefined;
 
-  constructor(stateDirectory: string, write: (operation: Operation) => Promise<unknown>, host: Host) {
+  constructor(
+    stateDirectory: string,
+    write: (operation: Operation) => Promise<unknown>,
+    host: Host,
+    callerKeyOf: (order: string) => string | undefined,
+  ) {
+    this.#callerKeyOf = callerKeyOf;
     this.#host = host;
     this.#files = host.files;
     this.#parent = join(stateDirectory, 'outputs');
     this.#write = write;
+  }
+
+  handlerOf(kind: KeptKind): StreamHandler {
+    return { isPrivate: kind === sensitiveName, serve: (stream) => this.#serve(kind, stream) };
   }
 
   /** True if the event is about what somebody looks at, and not about an order. */
@@ -64,10 +78,11 @@ export class Outputs {
   /** Keeps what the orders have printed. Their directory can be removed then. */
   end(orders: Iterable<string>, directory: string): void {
     for (const order of orders) {
-      for (const stream of [outputName, resultName]) {
+      const callerKey = this.#callerKeyOf(order);
+      for (const stream of [outputName, resultName, ...(callerKey === undefined ? [] : [sensitiveName])]) {
         const names = this.#files.list(join(directory, stream));
-        if (stream === resultName && names.length === 0) continue;
-        const kept = this.#keptFor(order, stream);
+        if (stream !== outputName && names.length === 0) continue;
+        const kept = this.#keptFor(order, stream, callerKey);
         // A relay that was killed here has kept it already.
         this.#files.remove(kept);
         this.#files.makeDirectory(kept);
@@ -76,6 +91,7 @@ export class Outputs {
       this.#running.delete(order);
     }
     this.removeOld();
+    this.#ended.ring();
     this.#answer();
   }
 
@@ -84,9 +100,45 @@ export class Outputs {
     this.#asked.clear();
   }
 
-  /** The names of orders can be too long for a file. */
-  #keptFor(order: string, stream: string): string {
-    const name = createHash('sha256').update(order).digest('hex').slice(0, 32);
+  async #serve(kind: KeptKind, stream: IncomingStream): Promise<string> {
+    const { order, callerKey, signal } = stream;
+    stream.accept();
+    for (let from = stream.offset; ;) {
+      const running = this.#running.get(order);
+      const directory = running === undefined ? this.#keptFor(order, kind, callerKey) : join(running, kind);
+      // A result is read only when it is complete.
+      const isReadable = running === undefined || kind === outputName;
+      const part = isReadable ? readOutput(directory, from, partBytesMax, this.#files) : undefined;
+      if (part === undefined && running === undefined) return outputIsGone;
+      if (part !== undefined) {
+        stream.skipTo(part.at);
+        await stream.write(part.bytes);
+        from = part.at + part.bytes.length;
+        if (part.isLast && running === undefined) return '';
+      }
+      if (part === undefined || part.bytes.length === 0) await this.#pause(order, running, signal);
+    }
+  }
+
+  /** Until it is time to look for more output, or the order has ended. */
+  async #pause(order: string, running: string | undefined, signal: AbortSignal): Promise<void> {
+    const due = new Bell();
+    let isDue = false;
+    const cancel = this.#host.after(lookAgainMs, () => {
+      isDue = true;
+      due.ring();
+    });
+    const isOver = (): true | undefined => isDue || this.#running.get(order) !== running || undefined;
+    await until([due, this.#ended], isOver, signal).finally(cancel);
+  }
+
+  /**
+   * The names of orders can be too long for a file. A sensitive result is found only with the key that its order had, whatever key the
+   * store shows later.
+   */
+  #keptFor(order: string, stream: string, callerKey = ''): string {
+    const identity = stream === sensitiveName ? `${order} ${callerKey}` : order;
+    const name = createHash('sha256').update(identity).digest('hex').slice(0, 32);
     return join(this.#parent, stream === outputName ? name : `${name}.${stream}`);
   }
 

@@ -20,9 +20,14 @@ const withheld = Buffer.from(
   '\n(the remaining output is withheld, because it contains "_sensitive" and is not a JSON object)\n',
 );
 
-export interface TaskEnding extends Pick<OrderResult, 'data' | 'isDataPartial' | 'isResultOnNode'> {
+export interface TaskEnding extends Pick<
+  OrderResult,
+  'data' | 'isDataPartial' | 'isResultOnNode' | 'hasSensitive'
+> {
   /** The whole result if it stays on the node, unless it is too large. */
   readonly json?: string;
+  /** The value of `_sensitive`. */
+  readonly sensitiveJson?: string;
   /** What the task reports about its failure. */
   readonly error?: string;
   /** The task reports that it has changed nothing. */
@@ -43,6 +48,7 @@ export class TaskOutput {
   #mentionsError = false;
   readonly #decoder = new TextDecoder('utf-8', { fatal: true });
   #isUtf8 = true;
+  #sensitiveJson: string | undefined;
   /** The end of the text so far, if `sensitiveName` could begin with it. Undefined once that has come. */
   #doubtful: Uint8Array | undefined = new Uint8Array();
 
@@ -78,6 +84,7 @@ export class TaskOutput {
       data,
       ...(Object.keys(data).length < Object.keys(result).length && { isDataPartial: true }),
       ...(jsonText(data) !== json && { isResultOnNode: true, json }),
+      ...(this.#sensitiveJson !== undefined && { hasSensitive: true, sensitiveJson: this.#sensitiveJson }),
       ...(error !== undefined && { error }),
       ...(result['_changed'] === false && { isUnchanged: true }),
     };
@@ -100,7 +107,8 @@ export class TaskOutput {
   #printed(): TaskResult | undefined {
     const json = this.#held && this.#isUtf8 ? readTaskJson(Buffer.concat(this.#held).toString()) : undefined;
     if (isObject(json)) {
-      const { _sensitive, ...open } = json;
+      const { _sensitive: sensitive, ...open } = json;
+      if (sensitive !== undefined) this.#sensitiveJson = jsonText(sensitive);
       const { _output: text, _error: error } = open;
       const shown = typeof text === 'string' && error === undefined ? text : jsonText(open);
       this.#pass(Buffer.from(shown.endsWith('\n') ? shown : `${shown}\n`));

@@ -22,8 +22,10 @@ interface ServerGauges {
   readonly keys: number;
   readonly waits: number;
   readonly subscriptions: number;
+  readonly streams: number;
   readonly connections: number;
   readonly sessions: number;
+  readonly streamedBytes: number;
   readonly draining: boolean;
   readonly clockAheadSeconds: number;
 }
@@ -63,7 +65,9 @@ const applyBuckets = [0.00001, 0.00005, 0.0001, 0.0005, 0.001, 0.0025, 0.005, 0.
 /** From the same machine to the other side of the world. */
 const roundTripBuckets = [0.0001, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1];
 
-const gaugeTexts: Readonly<Record<keyof ServerGauges, readonly [name: string, help: string]>> = {
+type GaugeName = Exclude<keyof ServerGauges, 'streamedBytes'>;
+
+const gaugeTexts: Readonly<Record<GaugeName, readonly [name: string, help: string]>> = {
   hasLeader: ['has_leader', 'Whether this server knows a leader'],
   isLeader: ['is_leader', 'Whether this server is the leader'],
   term: ['term', 'The current Raft term'],
@@ -73,6 +77,7 @@ const gaugeTexts: Readonly<Record<keyof ServerGauges, readonly [name: string, he
   keys: ['keys', 'Keys in the store'],
   waits: ['waits', 'Open awaits on this server'],
   subscriptions: ['subscriptions', 'Subscriptions on this server'],
+  streams: ['streams', 'Open streams that pass through this server'],
   connections: ['connections', 'Agents connected to this server'],
   sessions: ['sessions', 'Idempotency sessions in the store'],
   draining: ['draining', 'Whether this server is drained'],
@@ -82,7 +87,7 @@ const gaugeTexts: Readonly<Record<keyof ServerGauges, readonly [name: string, he
   ],
 };
 
-const isGaugeName = (name: string): name is keyof ServerGauges => Object.hasOwn(gaugeTexts, name);
+const isGaugeName = (name: string): name is GaugeName => Object.hasOwn(gaugeTexts, name);
 
 /** Registers all metrics, and those of the process, with `registry`. */
 export const createMetrics = (registry: Registry = new Registry()): Metrics =>
@@ -303,6 +308,15 @@ class PrometheusMetrics implements Metrics {
         collect: () => gauge.set(read(field)),
       });
     }
+    const streamed: Counter = new Counter({
+      name: 'futurestore_streamed_bytes_total',
+      help: 'Bytes of streams that have passed through this server',
+      registers: [this.registry],
+      collect: () => {
+        streamed.reset();
+        streamed.inc(read('streamedBytes'));
+      },
+    });
   }
 
   #eventLoopGauge(): void {

@@ -145,8 +145,11 @@ export class AccessChecks {
   // ---- what is sent ----
 
   /** A gateway writes a frame to a socket, or a frame that had to wait there leaves the server. */
-  sent(sending: Sending, { answers, pushes }: ReceivedServerFrame): void {
+  sent(sending: Sending, { answers, pushes, streams = [] }: ReceivedServerFrame): void {
     this.#notRevoked(sending);
+    // Odd numbers are those of the opener. The simulated policies treat all orders alike.
+    if (streams.some((packet) => packet.kind === 'data' && packet.stream % 2 === 1))
+      this.#shown(sending, 'get', 'nodes/any/orders/any/any/result', sending.toldRevision);
     for (const { body } of answers) {
       if (body.kind === 'got' && body.future !== undefined)
         this.#shown(sending, 'get', body.future.key, body.revision);

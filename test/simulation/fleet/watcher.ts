@@ -1,5 +1,6 @@
-/** A user who follows the output of some orders. It must be what the node has printed. */
+/** A user who follows the output of some orders. It must be what the node has printed. Some watch as older commands do, without streams. */
 import { OutputReader } from '../../../src/orchestration/outputs/index.ts';
+import type { OutputClient } from '../../../src/orchestration/outputs/index.ts';
 import { hold, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
 import type { Work } from './work.ts';
@@ -21,24 +22,31 @@ export class Watcher {
   }
 
   started(work: Work): void {
-    if (this.#random.chance(0.3)) hold(this.#world, check, this.#follow(work));
+    const { client } = this.#program;
+    const withoutStreams: OutputClient = {
+      batch: (operations, limits) => client.batch(operations, limits),
+      await: (alternatives, limits) => client.await(alternatives, limits),
+    };
+    if (this.#random.chance(0.3)) hold(this.#world, check, this.#follow(work, withoutStreams, 'watched'));
+    if (this.#random.chance(0.3)) hold(this.#world, check, this.#follow(work, client, 'streamed'));
   }
 
-  async #follow(work: Work): Promise<void> {
+  async #follow(work: Work, client: OutputClient, how: string): Promise<void> {
     const { time, operations, fail } = this.#world;
-    const { client, life } = this.#program;
+    const { life } = this.#program;
     const [order = ''] = work.orders;
     this.#count += 1;
-    const reader = new OutputReader(client, answerWithinMs, `viewer${this.#count}`);
+    const cursor = new OutputReader(client, answerWithinMs, `viewer${this.#count}`).open({ order });
     let text = '';
     for (let parts = 0; parts < partsMax; parts += 1) {
-      const part = await surely(time, life, () => reader.part(order, text.length));
+      const part = await surely(time, life, () => cursor.next());
       if (part === undefined) continue;
-      operations.add('part of output watched');
-      text += Buffer.from(part.bytes, 'base64').toString();
+      operations.add(`part of output ${how}`);
+      text += Buffer.from(part.bytes).toString();
       if (!work.printed.startsWith(text))
         fail(check, `${order} has printed ${JSON.stringify(work.printed)}, not ${JSON.stringify(text)}`);
-      if (part.isLast) return;
+      if (part.isLast) break;
     }
+    cursor.close();
   }
 }

@@ -17,6 +17,7 @@ import { requestMutations } from './modules/requests.ts';
 import { serverMutations } from './modules/server.ts';
 import { diskMutations } from './modules/disk.ts';
 import { stateMutations } from './modules/state.ts';
+import { streamMutations } from './modules/streams.ts';
 import { turnMutations } from './modules/turns.ts';
 
 export const mutations: readonly Mutation[] = [
@@ -35,4 +36,5 @@ export const mutations: readonly Mutation[] = [
   ...relayMutations,
   ...requestMutations,
   ...turnMutations,
+  ...streamMutations,
 ];

@@ -1,8 +1,10 @@
 /** The full output of a run, as far as the nodes still have it. */
+import { setMaxListeners } from 'node:events';
 import { amountOfBytes } from '../../../lib/text/index.ts';
 import { OutputReader } from '../../outputs/index.ts';
+import type { OutputCursor, Part } from '../../outputs/index.ts';
 import { isOutcome, namesOf, orderKey } from '../../plans/index.ts';
-import type { OutputPart, Plan, PlanView } from '../../plans/index.ts';
+import type { Plan, PlanView } from '../../plans/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
@@ -54,7 +56,7 @@ export interface RunOutput {
   readonly isFinished: boolean;
 }
 
-/** A relay doesn't answer while a running order prints nothing new. */
+/** How long a running order may print nothing new, before its output so far is returned. */
 const runningAnswerMs = 3_000;
 
 /** So the waits for nodes that are away don't add up. */
@@ -93,54 +95,67 @@ export const readOutput = async (
   const { plan } = facts.run;
   const chosen = await nodesWithOutput(context, plan, nodes);
   const reader = new OutputReader(client, timeoutMs);
-  const impatient = new OutputReader(client, Math.min(timeoutMs, runningAnswerMs));
   let running = runningIn(view);
   const wanted = plan.steps.flatMap(({ name, targets: all }) =>
     all.filter((node) => chosen.has(node)).map((node) => ({ step: name, node })),
   );
   const silent = new Set<string>();
   const unfinished = new Set<string>();
-  const ask = async (one: StepOnNode, attempt: number, from: number): Promise<OutputPart | undefined> => {
+  const over = new AbortController();
+  setMaxListeners(0, over.signal);
+  const cursors = new Map<string, OutputCursor>();
+  const ask = async (one: StepOnNode, attempt: number): Promise<Part | undefined> => {
     const { step, node } = one;
     const isRunning = attempt >= (running.get(`${step} ${node}`) ?? Infinity);
-    const asked = isRunning && whenQuiet === 'return' ? impatient : reader;
-    const part = await asked.part(orderKey(node, address.run, `${step}.${attempt}`), from);
+    const order = orderKey(node, address.run, `${step}.${attempt}`);
+    const cursor = cursors.get(order) ?? reader.open({ order, signal: over.signal });
+    cursors.set(order, cursor);
+    const part = await cursor.next(
+      isRunning && whenQuiet === 'return' ? Math.min(timeoutMs, runningAnswerMs) : timeoutMs,
+    );
     if (part !== undefined) return part;
     if (isRunning && whenQuiet === 'follow') {
       running = runningIn((await loadRun(context, address)).view);
-      return ask(one, attempt, from);
+      return ask(one, attempt);
     }
+    cursor.close();
     (isRunning ? unfinished : silent).add(node);
     return undefined;
   };
   const outputs: OrderOutput[] = [];
-  const read = async (one: StepOnNode, attempt: number, first: OutputPart | undefined): Promise<void> => {
+  const read = async (one: StepOnNode, attempt: number, first: Part | undefined): Promise<void> => {
     if (first === undefined || first.isGone === true) return;
     const output = { ...one, attempt, text: '', omittedBytes: 0, isComplete: false };
     outputs.push(output);
     const decoder = new TextDecoder();
     let from = 0;
-    for (let part: OutputPart | undefined = first; part !== undefined; part = await ask(one, attempt, from)) {
+    for (let part: Part | undefined = first; part !== undefined; part = await ask(one, attempt)) {
       const omittedBytes = Math.max(0, part.at - from);
-      const bytes = Buffer.from(part.bytes, 'base64');
+      const { bytes } = part;
       output.omittedBytes += omittedBytes;
-      output.isComplete = part.isLast;
+      output.isComplete = part.isLast && part.isGone !== true;
       if (omittedBytes > 0)
         warn(
           context,
           `${outputTitle({ ...one, attempt })}: the first ${amountOfBytes(omittedBytes)} were discarded`,
         );
       if (onChunk === undefined) output.text += decoder.decode(bytes, { stream: !part.isLast });
-      else onChunk({ ...one, attempt, bytes, isFirst: part === first, hasSiblings: wanted.length > 1 });
+      else if (part === first || bytes.length > 0)
+        onChunk({ ...one, attempt, bytes, isFirst: part === first, hasSiblings: wanted.length > 1 });
       if (part.isLast) break;
       from = part.at + bytes.length;
     }
-    if (output.isComplete) await read(one, attempt + 1, await ask(one, attempt + 1, 0));
+    if (output.isComplete) await read(one, attempt + 1, await ask(one, attempt + 1));
   };
-  for (let at = 0; at < wanted.length; at += askedTogether) {
-    const some = wanted.slice(at, at + askedTogether).filter(({ node }) => !silent.has(node));
-    const firsts = await Promise.all(some.map(async (one) => [one, await ask(one, 1, 0)] as const));
-    for (const [one, first] of firsts) await read(one, 1, first);
+  try {
+    for (let at = 0; at < wanted.length; at += askedTogether) {
+      const some = wanted.slice(at, at + askedTogether).filter(({ node }) => !silent.has(node));
+      const firsts = await Promise.all(some.map(async (one) => [one, await ask(one, 1)] as const));
+      for (const [one, first] of firsts) await read(one, 1, first);
+      cursors.clear();
+    }
+  } finally {
+    over.abort();
   }
   return {
     outputs,

@@ -1,8 +1,8 @@
-/** The results of tasks. A large result is not in the store, so it is fetched from its node. */
-import { formatDuration } from '../../../protocol/index.ts';
+/** The results of tasks. A large result and `_sensitive` are not in the store, so they are fetched from the node. */
+import { formatDuration, FuturestoreError } from '../../../protocol/index.ts';
 import { OutputReader } from '../../outputs/index.ts';
 import { orderKey, readTaskJson } from '../../plans/index.ts';
-import type { ParameterValue, TargetView } from '../../plans/index.ts';
+import type { KeptKind, ParameterValue, TargetView } from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
 import type { RunState } from './status.ts';
 
@@ -11,30 +11,65 @@ export type FetchedResult = { readonly value: ParameterValue } | { readonly valu
 /** So the waits for nodes that are offline don't add up. */
 const askedTogether = 50;
 
-const fetched = async (reader: OutputReader, order: string, timeoutMs: number): Promise<FetchedResult> => {
-  const parts: Buffer[] = [];
-  for (let from = 0, isLast = false; !isLast; from += parts.at(-1)?.length ?? 0) {
-    const part = await reader.resultPart(order, from);
-    if (part === undefined)
-      return { valueProblem: `the node did not send its result within ${formatDuration(timeoutMs)}` };
-    if (part.isGone === true)
-      return { valueProblem: 'the result is too large or too old for the node to keep' };
-    parts.push(Buffer.from(part.bytes, 'base64'));
-    ({ isLast } = part);
+/** As Bolt prints it. */
+const redacted = 'Sensitive [value redacted]';
+
+const goneProblems = {
+  result: 'the result is too large or too old for the node to keep',
+  sensitive: 'the node keeps _sensitive only for three days, and only if a user started the run',
+} as const;
+
+type ResultKind = Exclude<KeptKind, 'output'>;
+
+const fetched = async (
+  reader: OutputReader,
+  order: string,
+  kind: ResultKind,
+  timeoutMs: number,
+): Promise<FetchedResult> => {
+  const cursor = reader.open({ order, kind });
+  const parts: Uint8Array[] = [];
+  try {
+    for (let isLast = false; !isLast;) {
+      const part = await cursor.next(timeoutMs);
+      if (part === undefined)
+        return { valueProblem: `the node did not send its result within ${formatDuration(timeoutMs)}` };
+      if (part.isGone === true) return { valueProblem: goneProblems[kind] };
+      parts.push(part.bytes);
+      ({ isLast } = part);
+    }
+  } catch (error) {
+    // One node's certificate must not hide the results of the others.
+    if (kind === 'sensitive' && error instanceof FuturestoreError) return { valueProblem: error.message };
+    throw error;
+  } finally {
+    cursor.close();
   }
   const value = readTaskJson(Buffer.concat(parts).toString());
   return value === undefined ? { valueProblem: 'the node sent a result that is not JSON' } : { value };
 };
 
+const resultOf = async (
+  { isResultOnNode, hasSensitive, data = {} }: TargetView,
+  fetch: (kind: ResultKind) => Promise<FetchedResult>,
+  showSensitive: boolean,
+): Promise<FetchedResult> => {
+  const open = isResultOnNode === true ? await fetch('result') : { value: data };
+  if (hasSensitive !== true || !('value' in open)) return open;
+  const secret = showSensitive ? await fetch('sensitive') : { value: redacted };
+  return 'value' in secret ? { value: Object.assign({}, open.value, { _sensitive: secret.value }) } : secret;
+};
+
 export const taskResults = async (
   { client, timeoutMs }: OperationContext,
   { facts: { id, orders }, view: { steps } }: RunState,
+  { showSensitive = false }: { readonly showSensitive?: boolean | undefined } = {},
 ): Promise<ReadonlyMap<TargetView, FetchedResult>> => {
   const reader = new OutputReader(client, timeoutMs);
   const results = new Map<TargetView, FetchedResult>();
   const wanted = steps
     .flatMap(({ name, targets }) => targets.map((target) => [name, target] as const))
-    .filter(([, { isResultOnNode }]) => isResultOnNode)
+    .filter(([, { isResultOnNode, hasSensitive }]) => isResultOnNode ?? hasSensitive)
     .values();
   const work = async (): Promise<void> => {
     for (const [step, target] of wanted) {
@@ -42,7 +77,10 @@ export const taskResults = async (
       // An order that was taken back has a number, but is not an attempt.
       let last = target.attempt;
       while (orders.get(order(last + 1))?.result !== undefined) last += 1;
-      results.set(target, await fetched(reader, order(last), timeoutMs));
+      results.set(
+        target,
+        await resultOf(target, (kind) => fetched(reader, order(last), kind, timeoutMs), showSensitive),
+      );
     }
   };
   await Promise.all(Array.from({ length: askedTogether }, work));

@@ -60,6 +60,7 @@ const targetView = (
   ...(last?.exitCode !== undefined && { exitCode: last.exitCode }),
   ...(last?.data !== undefined && { data: last.data }),
   ...(last?.isResultOnNode === true && { isResultOnNode: true }),
+  ...(last?.hasSensitive === true && { hasSensitive: true }),
 });
 
 /** Whoever cancels a run may say nothing about its steps. Then its orders tell, as long as they are there. */

@@ -64,6 +64,7 @@ const resultSchema = object({
   data: optional(dictionary(data)),
   isDataPartial: flag,
   isResultOnNode: flag,
+  hasSensitive: flag,
   catalogs: optional(list(catalogValues)),
   wasLost: flag,
   keepsSent: flag,

@@ -197,12 +197,7 @@ export const calls: readonly Call[] = [
   prints('a text and a warning', 'a', { ok: '{"_output":"a"}' }, 'echo warning >&2'),
   prints('long numbers', '{"a":1766000000123456789,"b":4.0}', { ok: '{"a":1766000000123456789,"b":4.0}' }),
   prints('a comment', '{"a":/* b */"//"}', { ok: '{"a":"//"}' }),
-  {
-    ...prints('_sensitive', '{"a":1,"_sensitive":2}', {
-      ok: '{"a":1,"_sensitive":"Sensitive [value redacted]"}',
-    }),
-    here: { ok: '{"a":1}' },
-  },
+  prints('_sensitive', '{"a":1,"_sensitive":2}', { ok: '{"a":1,"_sensitive":"Sensitive [value redacted]"}' }),
   {
     title: 'a long text',
     script: 'printf %s $(seq -s, 5000)',

@@ -1,0 +1,33 @@
+/** Fetches output through futures, for relays and servers that have no streams. Each part costs three log entries. */
+import { declareOperation, deleteOperation } from '../../client/index.ts';
+import { outputPartKey } from '../../protocol/keys/index.ts';
+import type { WantedOutput } from '../../protocol/keys/index.ts';
+import { readOutputPart } from '../plans/index.ts';
+import { codeOf } from './parts.ts';
+import type { OutputClient, Part } from './parts.ts';
+
+export interface Question extends WantedOutput {
+  /** Makes the key unique. */
+  readonly viewer: string;
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Waits until the order has printed something there, or has ended. Undefined if the node does not answer. */
+export const askForPart = async (client: OutputClient, question: Question): Promise<Part | undefined> => {
+  const { viewer, timeoutMs, signal } = question;
+  const key = outputPartKey(question, viewer);
+  const limits = { timeoutMs, ...(signal !== undefined && { signal }) };
+  await client.batch([declareOperation(key, { deadlineMs: timeoutMs })], limits);
+  try {
+    const { futures } = await client.await({ anyOf: [[key]] }, limits);
+    const read = readOutputPart(futures[0]?.value ?? new Uint8Array());
+    return read.ok ? { ...read.value, bytes: Buffer.from(read.value.bytes, 'base64') } : undefined;
+  } catch (error) {
+    if (codeOf(error) === 'FUTURE_REJECTED' || codeOf(error) === 'TIMED_OUT') return undefined;
+    throw error;
+  } finally {
+    // The same place can be asked for again.
+    await client.batch([deleteOperation(key)], { timeoutMs }).catch(() => undefined);
+  }
+};

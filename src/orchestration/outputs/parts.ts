@@ -1,0 +1,31 @@
+/** What the two ways of fetching output have in common. */
+import type { Future, Stream, StreamRequest } from '../../client/index.ts';
+import type { Operation } from '../../protocol/index.ts';
+
+interface Limits {
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal;
+}
+
+export interface OutputClient {
+  get?(key: string, limits: Limits): Promise<Future | undefined>;
+  openStream?(request: StreamRequest): Promise<Stream>;
+  batch(operations: readonly Operation[], limits: Limits): Promise<unknown>;
+  await(
+    alternatives: { readonly anyOf: readonly (readonly string[])[] },
+    limits: Limits,
+  ): Promise<{ readonly futures: readonly Future[] }>;
+}
+
+export interface Part {
+  /** The offset of its first byte. It is later than the wanted one if the node no longer keeps that. */
+  readonly at: number;
+  readonly bytes: Uint8Array;
+  /** The order has ended, and this is the end. */
+  readonly isLast: boolean;
+  /** The node has nothing of this order, or nothing any more. */
+  readonly isGone?: true;
+}
+
+export const codeOf = (error: unknown): unknown =>
+  error instanceof Error && 'code' in error ? error.code : undefined;

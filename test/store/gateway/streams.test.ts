@@ -1,0 +1,93 @@
+/** What a gateway does with clients that break the rules of streams, or reach their limits. */
+import { afterEach, expect, test } from 'vitest';
+import { closeCodes, streamLimits } from '../../../src/protocol/index.ts';
+import type { RoutedPacket, StreamData, StreamOpen, StreamPacket } from '../../../src/protocol/index.ts';
+import type { GatewayLimits } from '../../../src/store/gateway/index.ts';
+import { startGateway } from './harness.ts';
+import type { Rig, TestAgent } from './harness.ts';
+
+const key = new Uint8Array(33);
+const open = (stream: number, more: Partial<StreamOpen> = {}): StreamOpen => ({
+  kind: 'open',
+  stream,
+  order: 'nodes/web1/orders/r/s.1',
+  name: 'output',
+  window: streamLimits.windowBytesMax,
+  key,
+  principal: '',
+  ...more,
+});
+const accept = { kind: 'accept', stream: 1, window: streamLimits.windowBytesMin, key } as const;
+const record = (length: number): StreamData => ({ kind: 'data', stream: 1, bytes: new Uint8Array(length), seal: new Uint8Array(23) });
+
+let rig: Rig;
+
+afterEach(() => rig.close());
+
+const connected = async (limits: Partial<GatewayLimits> = {}): Promise<TestAgent> => {
+  rig = await startGateway(limits);
+  return rig.greeted();
+};
+
+const passedOn = (): readonly RoutedPacket[] => rig.port.notices.flatMap((notice) => (notice.kind === 'stream' ? [notice.packet] : []));
+const deliver = (...packets: readonly RoutedPacket[]): void => rig.port.deliver(packets.map((packet) => ({ kind: 'stream', connection: 1, packet })));
+const received = (agent: TestAgent): readonly StreamPacket[] => agent.frames.flatMap(({ streams = [] }) => streams);
+
+/** Resolves when the gateway has handled the packets. */
+const send = async (agent: TestAgent, ...streams: readonly StreamPacket[]): Promise<void> => {
+  const answers = (): number => received(agent).filter(({ kind }) => kind === 'probe_answer').length;
+  const before = answers();
+  agent.send({ requests: [], streams: [...streams, { kind: 'probe' }] });
+  await agent.until(() => answers() > before);
+};
+
+test('states who the opener is, whatever the opener claims', async () => {
+  await send(await connected(), open(1, { principal: 'puppet:admin' }));
+  expect(passedOn()).toMatchObject([{ kind: 'open', principal: 'puppet:web1' }]);
+});
+
+// Promise: streams-are-bounded
+test.each<[string, StreamPacket]>([
+  ['use an odd number that is not in use', open(1)],
+  ['use an odd number that is not in use', open(2)],
+  ['cannot be accepted by this client', accept],
+  ['has exceeded its window', record(streamLimits.requestWindowBytes)],
+  ['does not match the records that were received', { kind: 'credit', stream: 1, bytes: 1000 }],
+])('closes the connection of a client that breaks a rule: %s', async (reason, wrong) => {
+  const agent = await connected();
+  await send(agent, open(1));
+  deliver(accept);
+  agent.send({ requests: [], streams: [wrong] });
+  expect(await agent.closed).toEqual({ code: closeCodes.protocolError, reason: expect.stringContaining(reason) });
+  expect(passedOn()).toHaveLength(1);
+});
+
+// Promise: streams-are-bounded
+test.each<[Partial<GatewayLimits>, string]>([
+  [{ streamsOpenedMax: 2 }, 'has 2 streams, which is the maximum'],
+  [{ bytesPerPrincipalMax: 300_000 }, 'streams may use half of the memory of a principal'],
+])('with %j, refuses a third stream until one is closed', async (limits, text) => {
+  const agent = await connected(limits);
+  await send(agent, open(1), open(3), open(5));
+  expect(received(agent)[0]).toMatchObject({ stream: 5, failure: { code: 'TOO_MANY_REQUESTS', message: expect.stringContaining(text) } });
+  await send(agent, { kind: 'close', stream: 1, failure: { code: 'CANCELLED', message: '' } }, open(7));
+  expect(passedOn().map(({ kind, stream }) => `${kind} ${stream}`)).toEqual(['open 1', 'open 3', 'close 1', 'open 7']);
+});
+
+test('lets no client listen that may not register as its node', async () => {
+  await send(await connected(), { kind: 'listen' });
+  deliver(open(2));
+  expect(rig.port.notices).toMatchObject([{ kind: 'stream', packet: { kind: 'close', stream: 2 } }]);
+});
+
+// Promise: streams-delay-nothing-else
+test('sends an answer before the records that wait', async () => {
+  const agent = await connected();
+  await send(agent, open(1));
+  deliver({ ...accept, window: streamLimits.windowBytesMax }, ...Array.from({ length: 20 }, () => record(65_536)));
+  const request = agent.request({ kind: 'await', alternatives: [['shared/x']] });
+  await rig.port.until(({ requests }) => requests.length === 1);
+  rig.port.deliver([{ kind: 'answer', connection: 1, request, body: { kind: 'failed', failure: { code: 'TIMED_OUT', message: '' } } }]);
+  await agent.answer(request);
+  expect(received(agent).filter(({ kind }) => kind === 'data')).toHaveLength(1);
+});
