@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'v
 import { RelayClient } from '../../src/cli/command/relay-client.ts';
 import { FuturestoreError } from '../../src/client/index.ts';
 import type { Client } from '../../src/client/index.ts';
+import { signedProgram } from '../../src/orchestration/operations/index.ts';
 import { OutputReader } from '../../src/orchestration/outputs/index.ts';
 import type { OutputClient } from '../../src/orchestration/outputs/index.ts';
 import {
@@ -16,12 +17,14 @@ import {
   writeNodeRecord,
 } from '../../src/orchestration/plans/index.ts';
 import type { KeptKind } from '../../src/orchestration/plans/index.ts';
-import { TaskLibrary } from '../../src/orchestration/work/index.ts';
+import { makeOperatorKey, TaskLibrary } from '../../src/orchestration/work/index.ts';
 import { certificateKey } from '../../src/protocol/keys/index.ts';
 import type { RelayOptions } from '../../src/relay/index.ts';
 import { Node } from './support/orders.ts';
 import { Site } from './support/site.ts';
 import type { RunningRelay } from './support/site.ts';
+
+const { privateKey, publicKey } = makeOperatorKey();
 
 let site: Site;
 let node: Node;
@@ -32,7 +35,12 @@ let client: Client;
 beforeEach(async () => {
   site = await Site.start();
   node = new Node(site);
-  const settings = { ...node.settings, take: ['command', 'task'], modulepath: site.directory } as const;
+  const settings = {
+    ...node.settings,
+    take: ['command', 'task'],
+    modulepath: site.directory,
+    keys: { ops: publicKey },
+  } as const;
   options = node.with({ settings, certificate: () => site.agent.cert });
   relay = await site.relay(options);
   client = site.connect(await site.certificateOf('alice'));
@@ -135,7 +143,7 @@ describe('output', () => {
 });
 
 describe("a task's _sensitive", () => {
-  const ran = async (callerKey: string | undefined): Promise<string> => {
+  const ran = async (callerKey: string | undefined, signedFor?: string): Promise<string> => {
     mkdirSync(join(site.directory, 'shop/tasks'), { recursive: true });
     writeFileSync(
       join(site.directory, 'shop/tasks/init.sh'),
@@ -143,7 +151,12 @@ describe("a task's _sensitive", () => {
     );
     const task = new TaskLibrary([site.directory]).find('shop');
     if (typeof task === 'string') throw new Error(task);
-    const order = await node.give(taskWorkOf(task, {}), callerKey === undefined ? {} : { callerKey });
+    const signer = { name: 'ops', privateKey, nowMs: Date.now(), noop: false, callerKey: signedFor };
+    const work = taskWorkOf(task, {});
+    const order = await node.give(
+      signedFor === undefined ? work : await signedProgram(work, ['web1'], signer),
+      callerKey === undefined ? {} : { callerKey },
+    );
     const result = await node.result(order);
     expect(result).toMatchObject({ data: { id: 7 }, hasSensitive: true });
     expect(
@@ -159,6 +172,14 @@ describe("a task's _sensitive", () => {
     const contentType = orderContentType(undefined, await other.callerKey());
     await other.resolve(order, (await other.get(order))?.value ?? '', { contentType, supersede: true });
     await site.replaceRelay(options);
+    expect(await read(client, order, 'sensitive')).toBe('{"key":"only-for-me"}');
+    await expect(read(other, order, 'sensitive')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
+  });
+
+  // Promise: private-streams
+  test('of a signed task reaches only the signer, whatever key the order arrives with', async () => {
+    const other = site.connect(await site.certificateOf('mallory'));
+    const order = await ran(await other.callerKey(), await client.callerKey());
     expect(await read(client, order, 'sensitive')).toBe('{"key":"only-for-me"}');
     await expect(read(other, order, 'sensitive')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
   });

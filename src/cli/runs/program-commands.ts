@@ -128,7 +128,10 @@ const runProgram = async (
     const signed = async (work: ProgramWork): Promise<ProgramWork> =>
       key === undefined
         ? work
-        : signedProgram(work, targets.nodes, await signerOf(environment, { ...rest, key }));
+        : signedProgram(work, targets.nodes, {
+            ...(await signerOf(environment, { ...rest, key })),
+            callerKey: await context.client.callerKey?.(),
+          });
     const plain = { ...(await workFor(context, targets)), ...settings };
     if (
       !usesStreams(options) ||

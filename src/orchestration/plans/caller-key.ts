@@ -13,3 +13,9 @@ export const withCallerKey = (contentType: string, callerKey: string | undefined
 
 export const callerKeyOf = (contentType: string): string | undefined =>
   /; caller-key=([\w-]{44})(?:;|$)/.exec(contentType)?.[1];
+
+/** A server could replace the key in a content type. So a signature has it in its id, which older relays accept as it is. */
+export const signatureIdWith = (id: string, callerKey: string | undefined): string =>
+  callerKey === undefined ? id : `${id}~${callerKey}`;
+
+export const callerKeyOfSignature = (id: string): string | undefined => /~([\w-]{44})$/.exec(id)?.[1];

@@ -12,7 +12,7 @@
  * The rules of a plan are defined once, in engine/rules.ts. The engine decides by them, check/ simulates the engine to find a
  * plan's possible outcomes, and drawing/ turns them into a Petri net.
  */
-export { callerKeyOf, usesCallerKey } from './caller-key.ts';
+export { callerKeyOf, callerKeyOfSignature, signatureIdWith, usesCallerKey } from './caller-key.ts';
 export { answerGiven, answerTo } from './answers.ts';
 export * from './approvals/questions.ts';
 export * from './approvals/rule.ts';

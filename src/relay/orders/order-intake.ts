@@ -7,6 +7,8 @@
  * (`order-start.ts`).
  */
 import {
+  callerKeyOfSignature,
+  readSignedWork,
   isParallel,
   isProgram,
   jsonText,
@@ -306,6 +308,10 @@ export class OrderIntake {
     const claimedBefore = new Set([...keys].filter((key) => this.#relay.records.get(key) !== undefined));
     for (const key of keys)
       this.#relay.records.set(key, { phase: 'claimed' }, order.beginByMs, this.#parallel.has(key));
+    if (order.work.kind === 'task' && order.work.signed !== undefined) {
+      const signed = readSignedWork(order.work.signed.text);
+      this.#relay.records.setCallerKey(first, signed.ok ? callerKeyOfSignature(signed.value.id) : undefined);
+    }
     await this.#relay.records.synced();
     const group: Group = new Map();
     for (const key of keys) {

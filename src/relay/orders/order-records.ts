@@ -78,6 +78,16 @@ export class OrderRecords {
     return this.#orders.get(key)?.beginByMs ?? 0;
   }
 
+  /** For signed work, only the key in its signature counts. */
+  setCallerKey(key: string, callerKey: string | undefined): void {
+    const known = this.#orders.get(key);
+    if (known === undefined) return;
+    const { callerKey: _, ...rest } = known;
+    const stored = { ...rest, ...(callerKey !== undefined && { callerKey }) };
+    this.#orders.set(key, stored);
+    this.#state.put(orderPrefix + key, stored);
+  }
+
   /** The one that the order had when it was claimed. */
   callerKey(key: string): string | undefined {
     return this.#orders.get(key)?.callerKey;

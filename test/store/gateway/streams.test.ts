@@ -18,7 +18,12 @@ const open = (stream: number, more: Partial<StreamOpen> = {}): StreamOpen => ({
   ...more,
 });
 const accept = { kind: 'accept', stream: 1, window: streamLimits.windowBytesMin, key } as const;
-const record = (length: number): StreamData => ({ kind: 'data', stream: 1, bytes: new Uint8Array(length), seal: new Uint8Array(23) });
+const record = (length: number): StreamData => ({
+  kind: 'data',
+  stream: 1,
+  bytes: new Uint8Array(length),
+  seal: new Uint8Array(23),
+});
 
 let rig: Rig;
 
@@ -29,9 +34,12 @@ const connected = async (limits: Partial<GatewayLimits> = {}): Promise<TestAgent
   return rig.greeted();
 };
 
-const passedOn = (): readonly RoutedPacket[] => rig.port.notices.flatMap((notice) => (notice.kind === 'stream' ? [notice.packet] : []));
-const deliver = (...packets: readonly RoutedPacket[]): void => rig.port.deliver(packets.map((packet) => ({ kind: 'stream', connection: 1, packet })));
-const received = (agent: TestAgent): readonly StreamPacket[] => agent.frames.flatMap(({ streams = [] }) => streams);
+const passedOn = (): readonly RoutedPacket[] =>
+  rig.port.notices.flatMap((notice) => (notice.kind === 'stream' ? [notice.packet] : []));
+const deliver = (...packets: readonly RoutedPacket[]): void =>
+  rig.port.deliver(packets.map((packet) => ({ kind: 'stream', connection: 1, packet })));
+const received = (agent: TestAgent): readonly StreamPacket[] =>
+  agent.frames.flatMap(({ streams = [] }) => streams);
 
 /** Resolves when the gateway has handled the packets. */
 const send = async (agent: TestAgent, ...streams: readonly StreamPacket[]): Promise<void> => {
@@ -58,7 +66,10 @@ test.each<[string, StreamPacket]>([
   await send(agent, open(1));
   deliver(accept);
   agent.send({ requests: [], streams: [wrong] });
-  expect(await agent.closed).toEqual({ code: closeCodes.protocolError, reason: expect.stringContaining(reason) });
+  expect(await agent.closed).toEqual({
+    code: closeCodes.protocolError,
+    reason: expect.stringContaining(reason),
+  });
   expect(passedOn()).toHaveLength(1);
 });
 
@@ -69,9 +80,17 @@ test.each<[Partial<GatewayLimits>, string]>([
 ])('with %j, refuses a third stream until one is closed', async (limits, text) => {
   const agent = await connected(limits);
   await send(agent, open(1), open(3), open(5));
-  expect(received(agent)[0]).toMatchObject({ stream: 5, failure: { code: 'TOO_MANY_REQUESTS', message: expect.stringContaining(text) } });
+  expect(received(agent)[0]).toMatchObject({
+    stream: 5,
+    failure: { code: 'TOO_MANY_REQUESTS', message: expect.stringContaining(text) },
+  });
   await send(agent, { kind: 'close', stream: 1, failure: { code: 'CANCELLED', message: '' } }, open(7));
-  expect(passedOn().map(({ kind, stream }) => `${kind} ${stream}`)).toEqual(['open 1', 'open 3', 'close 1', 'open 7']);
+  expect(passedOn().map(({ kind, stream }) => `${kind} ${stream}`)).toEqual([
+    'open 1',
+    'open 3',
+    'close 1',
+    'open 7',
+  ]);
 });
 
 test('lets no client listen that may not register as its node', async () => {
@@ -84,10 +103,44 @@ test('lets no client listen that may not register as its node', async () => {
 test('sends an answer before the records that wait', async () => {
   const agent = await connected();
   await send(agent, open(1));
-  deliver({ ...accept, window: streamLimits.windowBytesMax }, ...Array.from({ length: 20 }, () => record(65_536)));
+  deliver(
+    { ...accept, window: streamLimits.windowBytesMax },
+    ...Array.from({ length: 20 }, () => record(65_536)),
+  );
   const request = agent.request({ kind: 'await', alternatives: [['shared/x']] });
   await rig.port.until(({ requests }) => requests.length === 1);
-  rig.port.deliver([{ kind: 'answer', connection: 1, request, body: { kind: 'failed', failure: { code: 'TIMED_OUT', message: '' } } }]);
+  rig.port.deliver([
+    {
+      kind: 'answer',
+      connection: 1,
+      request,
+      body: { kind: 'failed', failure: { code: 'TIMED_OUT', message: '' } },
+    },
+  ]);
   await agent.answer(request);
   expect(received(agent).filter(({ kind }) => kind === 'data')).toHaveLength(1);
+});
+
+// Promise: streams-are-bounded
+test('stops reading from a client that opens streams in a loop and never reads, and then closes it', async () => {
+  const agent = await connected({ silenceMs: Infinity });
+  agent.ws.pause();
+  const denied = open(1, { order: `nodes/db1/orders/${'r'.repeat(128)}/${'s'.repeat(128)}` });
+  const frame = agent.codec.encodeClientFrame({
+    requests: [],
+    streams: Array.from({ length: 256 }, () => denied),
+  });
+  for (let count = 0; count < 200; count += 1) agent.sendRaw(frame);
+  await expect.poll(() => (rig.clock.advance(1000), rig.gateway.connections), { interval: 1 }).toBe(0);
+  expect(rig.log.lines.some((line) => JSON.stringify(line).includes('slow consumer'))).toBe(true);
+});
+
+// Promise: streams-are-bounded
+test('only counts the probes of a client whose socket is full, and closes it if they pile up', async () => {
+  // With this limit, every socket counts as full.
+  const agent = await connected({ pushBufferedBytesMax: 0 });
+  for (let count = 0; count < 5; count += 1)
+    agent.send({ requests: [], streams: Array.from({ length: 256 }, () => ({ kind: 'probe' })) });
+  expect(await agent.closed).toMatchObject({ code: closeCodes.protocolError });
+  expect(received(agent)).toEqual([]);
 });

@@ -1,6 +1,6 @@
 /** Signs work that brings new code. Nodes refuse such work without an operator's signature. */
 import { randomBytes } from 'node:crypto';
-import { programText, runIdAt } from '../../plans/index.ts';
+import { programText, runIdAt, signatureIdWith } from '../../plans/index.ts';
 import type { PackageFacts, ProgramWork, SignedText, SignedWork, Work } from '../../plans/index.ts';
 import { signWork } from '../../work/index.ts';
 
@@ -14,6 +14,8 @@ export interface Signer {
   readonly nowMs: number;
   /** Then nobody can use the signature for more than to ask what would change. */
   readonly noop: boolean;
+  /** The only client that may fetch a task's `_sensitive` result. */
+  readonly callerKey?: string | undefined;
 }
 
 /** The signature is for these nodes alone, and good for one order on each. */
@@ -21,7 +23,7 @@ export const signed = async (
   kind: SignedWork['kind'],
   content: string,
   nodes: readonly string[],
-  { name, privateKey, nowMs, noop }: Signer,
+  { name, privateKey, nowMs, noop, callerKey }: Signer,
 ): Promise<SignedText> =>
   signWork(
     {
@@ -29,7 +31,7 @@ export const signed = async (
       nodes,
       ...(noop && { noop }),
       untilMs: nowMs + validForMs,
-      id: runIdAt(nowMs, randomBytes(6)),
+      id: signatureIdWith(runIdAt(nowMs, randomBytes(6)), callerKey),
       content,
     },
     name,

@@ -51,6 +51,8 @@ interface OpenStream {
 }
 
 const streamOverheadBytes = 1024;
+/** A sender that waits for its answers has a handful. */
+const unansweredProbesMax = 1024;
 
 export class ConnectionStreams {
   readonly #parts: StreamsParts;
@@ -60,6 +62,7 @@ export class ConnectionStreams {
   #pacer: StreamPacer | undefined;
   #scope: Scope;
   #chargedBytes = 0;
+  #unansweredProbes = 0;
   #wantsToListen = false;
   #listens = false;
 
@@ -74,7 +77,10 @@ export class ConnectionStreams {
         this.#wantsToListen = true;
         return this.#reviewListening();
       case 'probe':
-        return this.#toClient({ kind: 'probe_answer' });
+        this.#unansweredProbes += 1;
+        if (this.#unansweredProbes > unansweredProbesMax)
+          this.#parts.connection.violated('too many probes are unanswered: read the answers');
+        return;
       case 'probe_answer':
         return this.#pacer?.probeAnswered(this.#parts.setup.clock.nowMs());
       case 'open':
@@ -103,9 +109,11 @@ export class ConnectionStreams {
     this.#toClient(packet);
   }
 
-  /** Sends records, but only while no answer or push waits. */
+  /** Answers probes and sends records, but only while no answer or push waits. */
   flush(): void {
     const { outbox, setup } = this.#parts;
+    for (; this.#unansweredProbes > 0 && !outbox.congested; this.#unansweredProbes -= 1)
+      this.#toClient({ kind: 'probe_answer' });
     while (this.#pacer !== undefined && !outbox.congested) {
       const streams = this.#pacer.next(setup.clock.nowMs());
       if (streams === undefined) return;

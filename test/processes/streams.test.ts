@@ -1,0 +1,95 @@
+/** Output and sensitive results with the real command, orchestrator and relay. Each server serves its clients on two threads. */
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { Client } from '../../src/client/index.ts';
+import { makeOperatorKey } from '../../src/orchestration/work/index.ts';
+import { OrderNodes } from '../support/order-nodes.ts';
+import { ProcessCluster, run } from '../support/process-cluster.ts';
+
+let cluster: ProcessCluster;
+let nodes: OrderNodes;
+let client: Client;
+
+const as = (user: string, ...line: readonly string[]) =>
+  run([...line, '--profile', cluster.path(`${user}.yaml`)], { cwd: cluster.path() });
+
+beforeAll(async () => {
+  cluster = await ProcessCluster.start({ settings: { gateway: { workers: 2 } } });
+  nodes = new OrderNodes(cluster);
+  client = await cluster.connect();
+  const { privateKey, publicKey } = makeOperatorKey();
+  writeFileSync(cluster.path('ops.key'), privateKey);
+  writeFileSync(cluster.path('ops.pub'), publicKey);
+  mkdirSync(cluster.path('modules/shop/tasks'), { recursive: true });
+  writeFileSync(
+    cluster.path('modules/shop/tasks/init.sh'),
+    `#!/bin/sh\necho '{"id":7,"_sensitive":"secret-'$((6 * 7))'"}'`,
+  );
+  const orders = { take: ['command', 'script', 'task'], keys: { ops: cluster.path('ops.pub') } };
+  await nodes.add('web1', client, { orders });
+  for (const [name, role] of [
+    ['alice', 'admin'],
+    ['bob', 'viewer'],
+  ] as const) {
+    const added = await run(['user', 'add', name, '--role', role, '--dir', cluster.path()], {
+      cwd: cluster.path(),
+    });
+    expect(added.code, added.stderr).toBe(0);
+  }
+});
+
+afterAll(async () => {
+  await nodes?.close();
+  await cluster?.close();
+});
+
+interface Report {
+  readonly run: string;
+  readonly steps: readonly { readonly targets: readonly object[] }[];
+}
+
+const reportOf = ({ stdout }: { readonly stdout: string }): Report => JSON.parse(stdout) as Report;
+const targetOf = (result: { readonly stdout: string }): object | undefined =>
+  reportOf(result).steps[0]?.targets[0];
+
+// Promise: streams-follow-policies
+test('a viewer, who may write nothing, reads all of a large output', async () => {
+  const { run: id } = reportOf(
+    await as('admin', 'command', 'run', 'seq 100000', '--nodes', 'web1', '--json'),
+  );
+  const { code, stdout } = await as('bob', 'output', id);
+  expect([code, stdout]).toEqual([0, `${Array.from({ length: 100_000 }, (_, at) => at + 1).join('\n')}\n`]);
+});
+
+// Promise: private-streams
+test.each([
+  ['unsigned', []],
+  ['signed', ['--key', 'ops.key']],
+])("an %s task's _sensitive reaches its caller, and no other user, server or log", async (_, more) => {
+  const shown = await as('admin', 'task', 'run', 'shop', '--nodes', 'web1', '--show-sensitive', ...more);
+  expect(targetOf(shown)).toMatchObject({ value: { id: 7, _sensitive: 'secret-42' } });
+  const status = ['plan', 'status', reportOf(shown).run];
+  const [later, plain, other] = await Promise.all([
+    as('admin', ...status, '--show-sensitive'),
+    as('admin', ...status, '--json'),
+    as('alice', ...status, '--show-sensitive'),
+  ]);
+  expect([later, plain, other].map(targetOf)).toMatchObject([
+    { value: { _sensitive: 'secret-42' } },
+    { value: { id: 7, _sensitive: 'Sensitive [value redacted]' } },
+    { valueProblem: expect.stringContaining('only the client that gave the order') },
+  ]);
+  const stored = (await client.list('**', { values: true, limit: 1000 })).futures.map(({ value }) =>
+    Buffer.from(value ?? []),
+  );
+  const files = cluster.ids
+    .flatMap((id) =>
+      readdirSync(cluster.serverPath(id), { recursive: true, encoding: 'utf8' }).map((name) =>
+        cluster.serverPath(id, name),
+      ),
+    )
+    .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
+  expect(Buffer.concat([...stored, ...files.map((path) => readFileSync(path))]).includes('secret-42')).toBe(
+    false,
+  );
+});
