@@ -1,5 +1,10 @@
 /** Keeps the node's own records current: its node record with the facts, its certificate and its connection. */
-import { featureNames, signedPlansFeature, streamsFeature, workKinds } from '../../orchestration/plans/index.ts';
+import {
+  featureNames,
+  signedPlansFeature,
+  streamsFeature,
+  workKinds,
+} from '../../orchestration/plans/index.ts';
 import type { NodeRecord } from '../../orchestration/plans/index.ts';
 import type { Operation } from '../../protocol/index.ts';
 import { nodePartOf, orderPartOf } from '../../protocol/keys/index.ts';
