@@ -3,7 +3,7 @@ import { classesIn, groupKey, groupsIn, nodeClassesKey, nodeRecordKey, nodesIn }
 import type { PresentFacts } from '../schedules/index.ts';
 import type { StoreClient } from './store-client.ts';
 
-/** Calls `compile` again with groups and classes if it wants them. `done` gets undefined if the store can't be read now. */
+/** Calls `compile` again with groups and classes if it wants them. `done` gets undefined if the store cannot be read now. */
 export const withPresentFacts = <Made extends object>(
   client: StoreClient,
   compile: (facts: PresentFacts) => Made,

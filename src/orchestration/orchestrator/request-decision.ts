@@ -1,6 +1,6 @@
 /**
  * Decides a request for a published plan. Nothing that a requester can write is trusted here except the request itself: the steps come
- * from the publication, and the state of a run from keys that he can only read.
+ * from the publication, and the state of a run from keys that requesters can only read.
  */
 import { createHash } from 'node:crypto';
 import { FuturestoreError, resolveTo, type Future, type Operation } from '../../protocol/index.ts';
@@ -64,7 +64,7 @@ export interface RequestDecision extends Omit<RequestAnswer, 'digest'> {
   readonly write?: { readonly operations: readonly Operation[]; readonly actors: readonly string[] };
 }
 
-/** Undefined: the store can't be read now. */
+/** Undefined: the store cannot be read now. */
 type Done = (decision: RequestDecision | undefined) => void;
 
 export const requestedRunId = ({ part, atMs }: Pick<Asked, 'part' | 'atMs'>): string => {
@@ -93,7 +93,7 @@ const readAll = (
   visitAll(tools, queries, visit, () => done(futures));
 };
 
-/** Without the `start` rule, a requester gets only what he could do with his own rights. */
+/** Without the `start` rule, a requester gets only what their own rights allow. */
 export const decideRequest = (tools: DecidingTools, asked: Asked, done: Done): void => {
   const { part, actor, request } = asked;
   const { plan } = part;
@@ -116,6 +116,10 @@ export const decideRequest = (tools: DecidingTools, asked: Asked, done: Done): v
 
 const reasonLengthMax = 500;
 
+/** No record can hold half of a surrogate pair. */
+export const cutTo = (text: string, lengthMax: number): string =>
+  text.slice(0, lengthMax).replaceAll(/\p{Surrogate}/gu, '');
+
 /** The run's own author comes first, so a run can be cancelled after its plan was withdrawn. */
 const decideCancel = (
   tools: DecidingTools,
@@ -133,10 +137,15 @@ const decideCancel = (
       const actors = [record, ...published.values()].map(actorOf);
       if (facts.result !== undefined)
         return done({ run, cancelled: false, write: { operations: [], actors } });
-      const why = reason === undefined ? '' : `: ${reason.slice(0, reasonLengthMax)}`;
-      const result = writePlanResult(cancelledResult(facts, `cancelled by ${nameOf(requester.name)}${why}`));
-      const operations = [resolveTo(resultKeyOfRun(key), result, { contentType: recordContentType })];
-      done({ run, cancelled: true, write: { operations, actors } });
+      const why = reason === undefined ? '' : `: ${cutTo(reason, reasonLengthMax)}`;
+      const cancelled = (): RequestDecision => {
+        const result = writePlanResult(
+          cancelledResult(facts, `cancelled by ${nameOf(requester.name)}${why}`),
+        );
+        const operations = [resolveTo(resultKeyOfRun(key), result, { contentType: recordContentType })];
+        return { run, cancelled: true, write: { operations, actors } };
+      };
+      done(safely(tools, plan, cancelled));
     }),
   );
 };
@@ -220,7 +229,7 @@ const compilerOf = (
   if (began === undefined) return refused('not_found', `there is no run ${run}`);
   const finished = resumableRun(run, began, futures.get(planResultKey(plan, run)));
   if ('problem' in finished) return refused(finished.reason, finished.problem);
-  // Anyone who may write runs can claim a version, but only with his own authorship.
+  // Anyone who may write runs can claim a version, but only with their own authorship.
   const publisher = futures.get(publicationKey(plan));
   if (publisher === undefined || actorOf(began) !== actorOf(publisher))
     return refused(

@@ -24,6 +24,7 @@ import {
 import { refused } from '../schedules/index.ts';
 import type { Tools, Work } from './part.ts';
 import {
+  cutTo,
   decideRequest,
   publisherProblem,
   type DecidingTools,
@@ -158,7 +159,7 @@ export class Requests implements Work {
         refused('unanswered', 'no server answered the request in time, so nothing was done: try again'),
       );
     const { requestsMax } = this.#options.limits;
-    // A requester at the limit must still be able to stop his runs.
+    // A requester at the limit must still be able to stop runs.
     if (folder.size > requestsMax && request.kind !== 'cancel')
       return done(
         refused(
@@ -174,8 +175,7 @@ export class Requests implements Work {
     const { future, part } = entry;
     const { logger } = this.#options;
     const { refusal } = said;
-    const problems =
-      refusal?.problems.slice(0, problemsMax).map((one) => one.slice(0, problemLengthMax)) ?? [];
+    const problems = refusal?.problems.slice(0, problemsMax).map((one) => cutTo(one, problemLengthMax)) ?? [];
     const digest = createHash('sha256')
       .update(future.value ?? noBytes)
       .digest('hex');

@@ -56,7 +56,7 @@ type ScheduledRequest =
   /** Why the request would be refused. Nobody reads the answers to a schedule, so it is decided in advance. */
   | { readonly reason: string };
 
-/** Undefined: the store can't be read now. */
+/** Undefined: the store cannot be read now. */
 export const scheduledRequest = (
   tools: DecidingTools,
   due: DueRequest,

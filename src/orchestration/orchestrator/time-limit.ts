@@ -1,11 +1,13 @@
 /** Stops synchronous work that takes too long, even inside a regular expression. */
-import { createContext, Script } from 'node:vm';
+import { createContext, Script, type Context } from 'node:vm';
 
 const call = new Script('work()');
-const context = createContext({});
+/** Made on first use: most processes that load this file never answer a request. */
+let context: Context | undefined;
 
 /** Undefined if the work was stopped. It must change no state that others use. */
 export const withinTime = <Result>(timeoutMs: number, work: () => Result): Result | undefined => {
+  context ??= createContext({});
   context['work'] = work;
   try {
     return call.runInContext(context, { timeout: timeoutMs }) as Result;

@@ -27,7 +27,7 @@ export const unavailableFacts = (holder: PlanHolder, wanted: readonly Wanted[]):
 
 export type CompiledStoredPlan =
   | { readonly plan: Plan }
-  /** Why it can't run. */
+  /** Why it cannot run. */
   | { readonly problems: readonly string[] }
   /** This must be known first. */
   | { readonly wanted: readonly Wanted[] };

@@ -152,6 +152,7 @@ describe('publishing', () => {
     const step = 'steps: [{ name: one, agent: true, targets: web1 }]';
     for (const [text, problem] of [
       ['steps: [{ name: one, script: x.sh, targets: web1 }]', 'a published plan cannot store scripts'],
+      ['steps: [{ name: one, upload: x, destination: /x, targets: web1 }]', 'plan run'],
       [`parameters: { word: { type: 'Sensitive[String]' } }\n${step}`, 'cannot store sensitive parameters'],
       ["steps: [{ name: one, agent: true, targets: '@list' }]", 'cannot read node lists from files'],
       [`publish: { nodes: 'nodes[certname] {}' }\n${step}`, 'cannot query PuppetDB'],
@@ -169,7 +170,7 @@ describe('publishing', () => {
 
 describe('a requester', () => {
   // Promise: requests-stay-within-the-publication
-  test("runs the plan under his own name, with the publisher's values and nodes", async () => {
+  test("runs the plan under their own name, with the publisher's values and nodes", async () => {
     await begin();
     const started = await start();
     expect(await ended(started)).toMatchObject({ outcome: 'ok' });
@@ -424,6 +425,17 @@ describe('limits', () => {
     expect(requests().length).toBeLessThanOrEqual(6);
     expect(await start({ idempotencyKey: 'first' })).toEqual(first);
     expect(cluster.runs).toHaveLength(2);
+  });
+
+  test('long texts are cut between characters', async () => {
+    await begin();
+    cluster.plans.nodes.behave = () => 'works';
+    for (const text of ['🙂'.repeat(300), `a${'🙂'.repeat(300)}`]) {
+      await expect(start({ parameters: { version: '7', [text]: '1' } })).rejects.toThrow('has no parameter');
+      const started = await start();
+      await cluster.act(cancelRun(cluster.as('dev'), started, text));
+      expect((await ended(started)).cause).toMatch(/^cancelled by dev: a?🙂/u);
+    }
   });
 
   test('a value that makes a pattern backtrack is given up', async () => {

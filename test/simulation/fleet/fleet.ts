@@ -48,8 +48,8 @@ export class Fleet {
     this.#scheduledRuns?.start(names);
     const hasControls = plan.workload === undefined && world.random('approvals').chance(0.4);
     this.#controlledRuns = hasControls ? new ControlledRuns(world, names[0] ?? '') : undefined;
-    this.#requestedRuns = plan.hasRequests === true ? new RequestedRuns(world) : undefined;
-    this.#requestedRuns?.start(names);
+    this.#requestedRuns = plan.hasRequests === true ? new RequestedRuns(world, names) : undefined;
+    this.#requestedRuns?.start();
     this.plannedRuns = new PlannedRuns(world, names);
     this.plannedRuns.start();
   }

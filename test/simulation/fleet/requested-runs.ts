@@ -2,19 +2,25 @@
  * A publisher who keeps replacing and withdrawing a plan, and a requester who has only its `start` rule. The requester starts, cancels
  * and resumes runs, often gives up early, and repeats each request with its idempotency key. `RequestChecks` judges what the servers write.
  */
-import { FuturestoreError, resolveOperation } from '../../../src/client/index.ts';
+import { FuturestoreError } from '../../../src/client/index.ts';
 import type { OperationContext } from '../../../src/orchestration/operations/context.ts';
 import { OrchestrationError } from '../../../src/orchestration/operations/errors.ts';
 import { sendRequest } from '../../../src/orchestration/operations/publications/request.ts';
-import { nodeRecordKey, planResultKey, writePublication } from '../../../src/orchestration/plans/index.ts';
+import {
+  nodeRecordKey,
+  planRunKey,
+  resultKeyOfRun,
+  writePlanRequest,
+  writePublication,
+} from '../../../src/orchestration/plans/index.ts';
 import type { PlanRequest } from '../../../src/orchestration/plans/index.ts';
-import { publicationKey } from '../../../src/protocol/keys/index.ts';
-import { publishedPlanName as plan, requesterNumber } from '../agent-policies.ts';
+import { publicationKey, requestKey } from '../../../src/protocol/keys/index.ts';
+import { agentRealm, nameOf, publishedPlanName as plan, requesterNumber } from '../agent-policies.ts';
 import { hold, pause, startProgram, surely, type Program, type ProgramWorld } from '../programs.ts';
 import type { Random } from '../random.ts';
 
 const check = 'requests';
-const meanPublishMs = [100, 1000];
+const meanPublishMs = 1000;
 const meanPauseMs = 200;
 const patientMs = 5000;
 
@@ -27,6 +33,7 @@ steps:
 
 export class RequestedRuns {
   readonly #world: ProgramWorld;
+  readonly #nodes: readonly string[];
   readonly #random: Random;
   readonly #publisher: Program;
   readonly #requester: Program;
@@ -34,7 +41,8 @@ export class RequestedRuns {
   #isOver = false;
   #count = 0;
 
-  constructor(world: ProgramWorld) {
+  constructor(world: ProgramWorld, nodes: readonly string[]) {
+    this.#nodes = nodes;
     this.#world = world;
     this.#random = world.random('plans/requests');
     const options = { random: this.#random, sessionGraceMs: 60_000 };
@@ -42,8 +50,8 @@ export class RequestedRuns {
     this.#requester = startProgram(world, 'developer', requesterNumber, options);
   }
 
-  start(nodes: readonly string[]): void {
-    const both = Promise.all([this.#publish(nodes), this.#request()]);
+  start(): void {
+    const both = Promise.all([this.#publish(), this.#request()]);
     const all = both.then(() => (this.#isOver = true));
     hold(this.#world, check, all);
   }
@@ -56,23 +64,26 @@ export class RequestedRuns {
     return this.#isOver ? undefined : 'a request has no answer, or its run has not ended';
   }
 
-  async #publish(names: readonly string[]): Promise<void> {
+  async #publish(): Promise<void> {
     const { time } = this.#world;
     const { client, life } = this.#publisher;
     const random = this.#random;
-    const meanMs = random.pick(meanPublishMs);
-    for (const node of names) await surely(time, life, () => client.await(nodeRecordKey(node)));
+    for (const node of this.#nodes) await surely(time, life, () => client.await(nodeRecordKey(node)));
     while (!this.#quiet) {
-      const nodes = random.shuffled(names).slice(0, random.whole(1, names.length));
-      const files = { [plan]: { file: `${plan}.yaml`, text } };
-      const publication = { plan, files, tasks: {}, fixed: {}, nodes, publishedAtMs: Math.ceil(time.nowMs) };
-      const operation = resolveOperation(publicationKey(plan), writePublication(publication), {
-        supersede: true,
-      });
-      await surely(time, life, () => client.batch([operation]));
-      await pause(time, life, random.exponential(meanMs));
+      await this.#replace();
+      await pause(time, life, random.exponential(meanPublishMs));
       if (random.chance(0.15)) await surely(time, life, () => client.delete(publicationKey(plan)));
     }
+  }
+
+  async #replace(): Promise<void> {
+    const { time } = this.#world;
+    const { client, life } = this.#publisher;
+    const nodes = this.#random.shuffled(this.#nodes).slice(0, this.#random.whole(1, this.#nodes.length));
+    const files = { [plan]: { file: `${plan}.yaml`, text } };
+    const publication = { plan, files, tasks: {}, fixed: {}, nodes, publishedAtMs: Math.ceil(time.nowMs) };
+    const value = writePublication(publication);
+    await surely(time, life, () => client.resolve(publicationKey(plan), value, { supersede: true }));
   }
 
   async #request(): Promise<void> {
@@ -80,18 +91,39 @@ export class RequestedRuns {
     const { client, life } = this.#requester;
     const random = this.#random;
     const runs: string[] = [];
+    const ended = (key: string): Promise<unknown> =>
+      surely(time, life, () => client.await(resultKeyOfRun(key), { timeoutMs: patientMs }));
     while (!this.#quiet) {
       await pause(time, life, random.exponential(meanPauseMs));
-      const run = await this.#send({ kind: 'start', parameters: { ticket: this.#count }, noop: false });
+      const start = { kind: 'start', parameters: { ticket: this.#count }, noop: false } as const;
+      if (random.chance(0.3)) await this.#race(start);
+      const run = await this.#send(start);
       if (run === undefined) continue;
       runs.push(run);
       if (random.chance(0.7)) await this.#send({ kind: 'cancel', run });
-      await surely(time, life, () => client.await(planResultKey(plan, run), { timeoutMs: patientMs }));
-      const resumed = random.chance(0.5) ? await this.#send({ kind: 'resume', run }) : undefined;
-      if (resumed !== undefined) runs.push(resumed);
+      await ended(planRunKey(plan, run));
+      if (random.chance(0.5)) await this.#send({ kind: 'resume', run: random.pick(runs.slice(-3)) });
     }
-    for (const run of runs)
-      await surely(time, life, () => client.await(planResultKey(plan, run), { timeoutMs: patientMs }));
+    const all = await surely(time, life, () => client.list(planRunKey(plan, '*'), { limit: 1000 }));
+    for (const { key } of all?.futures ?? []) await ended(key);
+  }
+
+  /** While the leader decides about a request, it is taken back, or its plan is replaced. */
+  async #race(request: PlanRequest): Promise<void> {
+    const { time, plan: scenario } = this.#world;
+    const { client, life, agent } = this.#requester;
+    const key = requestKey({
+      plan,
+      realm: agentRealm,
+      name: nameOf(agent),
+      id: `raced-${(this.#count += 1)}`,
+    });
+    const written = surely(time, life, () =>
+      client.resolve(key, writePlanRequest(request), { ifAbsent: true }),
+    );
+    await pause(time, life, this.#random.exponential(this.#random.pick([2, 6]) * scenario.network.latencyMs));
+    await (this.#random.chance(0.5) ? this.#replace() : surely(time, life, () => client.delete(key)));
+    await written;
   }
 
   /** Returns the run, or undefined after a refusal. */
@@ -111,7 +143,7 @@ export class RequestedRuns {
     const { client, life } = this.#requester;
     const hastyMs = 1 + Math.ceil(this.#random.exponential(6 * scenario.network.latencyMs));
     for (let timeoutMs = this.#random.pick([hastyMs, patientMs]); ; timeoutMs = patientMs) {
-      // Only the wait for the answer is cut short, so that the request is taken back while the leader is deciding.
+      // Only the wait for the answer is cut short.
       const hasty = {
         get state() {
           return client.state;

@@ -20,7 +20,7 @@ export interface Recording {
   readonly nodes: readonly KnownNode[];
 }
 
-/** What a node says about the task, since the servers can't send its files. */
+/** What a node says about the task, since the servers cannot send its files. */
 const askedTask = async (
   { client, timeoutMs }: OperationContext,
   task: string,

@@ -50,7 +50,7 @@ export const checkPublishedName = (plan: string): void => {
 export const notPublished = (plan: string): Error =>
   new OrchestrationError('not_found', `no plan ${plan} is published: see futurestore plan published`);
 
-/** Undefined if this version can't read it. */
+/** Undefined if this version cannot read it. */
 export const publicationIn = (future: Future | undefined): Publication | undefined => {
   const read = future?.value && readPublication(future.value);
   return read?.ok === true ? read.value : undefined;
@@ -93,7 +93,7 @@ export const showPublication = async (context: OperationContext, plan: string): 
   return publishedPlan(future, publication);
 };
 
-/** `*`, unless the caller may list only some published plans. Then these are taken from his own rules. */
+/** `*`, unless the caller may list only some published plans. Then these are taken from the caller's own rules. */
 export const visiblePlans = async ({ client, timeoutMs }: OperationContext): Promise<readonly string[]> => {
   const all = await ifAllowed(client.list(publicationKey('*'), { timeoutMs, limit: 1 }));
   const rights = all === undefined ? await client.rights?.({ timeoutMs }) : undefined;

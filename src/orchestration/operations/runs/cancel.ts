@@ -73,7 +73,7 @@ export const cancelRun = async (
   const cancelling = resolveFirst(client, planResultKey(plan, run), result, timeoutMs);
   const cancelled = await (facts.run.publication === undefined ? cancelling : ifAllowed(cancelling));
   if (cancelled !== undefined) return { plan, run, cancelled };
-  // A requester may write no result, since he could claim that steps have succeeded.
+  // A requester may write no result, since a result could claim that steps have succeeded.
   const answer = await sendRequest(context, plan, {
     kind: 'cancel',
     run,

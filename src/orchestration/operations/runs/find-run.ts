@@ -49,7 +49,7 @@ export const listRuns = async (
     .sort((a, b) => b.future.changedAtMs - a.future.changedAtMs);
 };
 
-/** Like `listRuns`, but `*` also finds the runs of a requester, who may list only those of his published plans. */
+/** Like `listRuns`, but `*` also finds the runs of a requester, who may list only those of some published plans. */
 export const visibleRuns = async (
   context: OperationContext,
   plan: string,

@@ -9,6 +9,7 @@ export const requestMutations: readonly Mutation[] = [
     find: 'preconditions: { ifRevision: future.revision },',
     replace: 'preconditions: {},',
     relays: true,
+    likelySeed: 11,
   },
   {
     name: 'publication-unguarded',
@@ -17,6 +18,7 @@ export const requestMutations: readonly Mutation[] = [
     find: 'preconditions: { ifRevision: publication.revision },',
     replace: 'preconditions: {},',
     relays: true,
+    likelySeed: 11,
   },
   {
     name: 'idempotency-key-forgotten',
@@ -25,6 +27,7 @@ export const requestMutations: readonly Mutation[] = [
     find: '(hasWaited || answer.refusal === undefined)',
     replace: 'hasWaited',
     relays: true,
+    likelySeed: 11,
   },
   {
     name: 'published-for-all-nodes',
@@ -33,6 +36,7 @@ export const requestMutations: readonly Mutation[] = [
     find: 'if (selectors === undefined) return { nodes };',
     replace: 'if (selectors === undefined || nodes.length > 0) return { nodes };',
     relays: true,
+    likelySeed: 11,
   },
   {
     name: 'replaced-version-resumed',
@@ -41,5 +45,6 @@ export const requestMutations: readonly Mutation[] = [
     find: 'if (value.publication?.version !== version)',
     replace: 'if (value.publication === undefined)',
     relays: true,
+    likelySeed: 11,
   },
 ];
