@@ -39,4 +39,4 @@ export type {
   ScheduleStatus,
   TurnEntry,
 } from './operations/index.ts';
-export type { StepView, TargetView } from './plans/index.ts';
+export type { RunPreview, StepView, TargetView } from './plans/index.ts';

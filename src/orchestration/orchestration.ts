@@ -19,6 +19,7 @@ import {
   openQuestions,
   pauseSchedule,
   planTexts,
+  previewPublished,
   publishPlans,
   readOutput,
   releaseTurn,
@@ -62,7 +63,7 @@ import type {
   TurnEntry,
 } from './operations/index.ts';
 import { stepText } from './plans/index.ts';
-import type { Step } from './plans/index.ts';
+import type { RunPreview, Step } from './plans/index.ts';
 
 export interface OrchestrationOptions {
   /** Where plans come from. Default: there are none. */
@@ -170,6 +171,14 @@ export class Orchestration {
     await withdrawPlan(this.#context, plan);
   }
 
+  /** The nodes and steps that `startPublished` would use now. Starts nothing. */
+  previewPublished(
+    plan: string,
+    { parameters }: Pick<RequestOptions, 'parameters'> = {},
+  ): Promise<RunPreview> {
+    return previewPublished(this.#context, { plan, parameters });
+  }
+
   /** Asks the servers to run a published plan. Resolves when they have stored the run. */
   async startPublished(plan: string, options: RequestOptions = {}): Promise<RunAddress> {
     return addressOf(await startPublished(this.#context, { ...options, plan }));
@@ -225,10 +234,15 @@ export class Orchestration {
   /** Starts a new run with the work that did not succeed in this one. */
   async resume(
     run: RunReference,
-    { windowMs, confirm }: Confirmation & { readonly windowMs?: number } = {},
+    {
+      windowMs,
+      idempotencyKey,
+      confirm,
+    }: Confirmation & Pick<RequestOptions, 'windowMs' | 'idempotencyKey'> = {},
   ): Promise<RunAddress> {
     const started = await resumeRun(this.#context, await this.#find(run), {
       windowMs,
+      idempotencyKey,
       confirm: ({ left, startedBy }) => confirm?.(previewOf(left, startedBy)),
     });
     return addressOf(started);

@@ -54,7 +54,7 @@ export { listPublications, showPublication } from './publications/known-publicat
 export type { PublishedPlan } from './publications/known-publications.ts';
 export { publishPlans, withdrawPlan } from './publications/publish.ts';
 export type { PublishOutcome, PublishRequest } from './publications/publish.ts';
-export { startPublished } from './publications/request.ts';
+export { previewPublished, sendRequest, startPublished } from './publications/request.ts';
 export type { StartPublishedRequest } from './publications/request.ts';
 export { openQuestions } from './runs/answer-control.ts';
 export { approvalPreview, previewLines } from './runs/approval-preview.ts';

@@ -20,6 +20,7 @@ import {
   resultKeyOfRun,
   resumableRun,
   runIdAt,
+  runPreview,
   startRunWrite,
   writePlanResult,
   type PlanRequest,
@@ -60,7 +61,7 @@ export interface Asked<Request = PlanRequest> {
 }
 
 export interface RequestDecision extends Omit<RequestAnswer, 'digest'> {
-  /** What is written together with the answer, and whose rights are tried for it, in this order. Absent for a refusal. */
+  /** What is written together with the answer, and whose rights are tried for it, in this order. Absent for a refusal or a preview. */
   readonly write?: { readonly operations: readonly Operation[]; readonly actors: readonly string[] };
 }
 
@@ -108,7 +109,7 @@ export const decideRequest = (tools: DecidingTools, asked: Asked, done: Done): v
     !(scope.mayStart(plan) || scope.allows('resolve', ownWrite))
   )
     return done(notPermitted(requester.name, plan));
-  if (request.kind !== 'start' && planOfRunId(request.run) !== plan)
+  if ('run' in request && planOfRunId(request.run) !== plan)
     return done(refused('not_found', `${request.run} is not a run of the published plan ${plan}`));
   if (request.kind === 'cancel') decideCancel(tools, { ...asked, request }, requester, done);
   else decideRun(tools, { ...asked, request }, requester, done);
@@ -173,7 +174,7 @@ const decideRun = (tools: DecidingTools, asked: Asked<RunRequest>, requester: Ri
     if (typeof compile !== 'function') return done(compile);
     countRunning(tools, plan, (running) => {
       const { publishedRunsMax, compileMsMax } = tools.limits;
-      if (running >= publishedRunsMax)
+      if (running >= publishedRunsMax && request.kind !== 'preview')
         return done(
           refused(
             'too_many_requests',
@@ -219,10 +220,10 @@ const compilerOf = (
   published: PublishedVersion,
   futures: ReadonlyMap<string, Future>,
 ): ((facts: PresentFacts) => PublishedRun) | RequestDecision => {
-  if (request.kind === 'start') {
+  if (request.kind !== 'resume') {
     const inventory = [nodeRecordKey('*'), nodeClassesKey('*'), groupKey('*')];
     const seesInventory = inventory.every((pattern) => scope.allowsPattern('get', pattern));
-    return (facts) => startedRun(published, { ...request, seesInventory }, facts);
+    return (facts) => startedRun(published, { noop: false, ...request, seesInventory }, facts);
   }
   const { run } = request;
   const began = futures.get(planRunKey(plan, run));
@@ -265,6 +266,7 @@ const started = (
     logger.warn({ key: publication.key }, `a published plan could not start: ${missing}`);
     return publisherProblem(part.plan);
   }
+  if (request.kind === 'preview') return { preview: runPreview(run.plan, publication.generation) };
   // It changes nothing, but fails if the plan was withdrawn or replaced since it was read.
   const guard: Operation = {
     kind: 'declare',

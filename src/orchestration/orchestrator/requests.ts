@@ -68,6 +68,12 @@ const noBytes = new Uint8Array(0);
 const oldestFirst = (entries: Iterable<Entry>): readonly Entry[] =>
   [...entries].sort((one, other) => one.future.revision - other.future.revision);
 
+/** A preview of invalid values is an answer like any other, and leaves no event. */
+const isPreview = ({ value = noBytes }: Future): boolean => {
+  const read = readPlanRequest(value);
+  return read.ok && read.value.kind === 'preview';
+};
+
 const isConflict = ({ code }: Failure): boolean =>
   code === 'PRECONDITION_FAILED' || code === 'ALREADY_SETTLED' || code === 'NOT_FOUND';
 
@@ -185,7 +191,7 @@ export class Requests implements Work {
       ...(refusal && { refusal: { ...refusal, problems } }),
     });
     const answer = resolveTo(future.key, value, {
-      contentType: refusal === undefined ? acceptedContentType : refusedContentType,
+      contentType: refusal === undefined || isPreview(future) ? acceptedContentType : refusedContentType,
       preconditions: { ifRevision: future.revision },
       supersede: true,
     });

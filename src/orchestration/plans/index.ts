@@ -83,6 +83,7 @@ export { resumableRun, type FinishedRun } from './resumable.ts';
 export { isUnchanged, lastStepOf } from './repeat.ts';
 export { orchestratorName } from '../../protocol/events/index.ts';
 export { isRunId, runIdAt } from './run-id.ts';
+export { runPreview, type RunPreview } from './run-preview.ts';
 export { startRunWrite } from './run-start.ts';
 export { isAdHoc, isAdHocName, runTitle, shownCause, withSelectors } from './run-title.ts';
 export type * from './schedule.ts';

@@ -3,6 +3,7 @@ import type { Future } from '../../protocol/index.ts';
 import { acceptedContentType, refusedContentType } from '../../protocol/keys/index.ts';
 import type { ParameterValue } from './parameter-values.ts';
 import type { PlanSignature } from './signed-plan.ts';
+import type { RunPreview } from './run-preview.ts';
 import type { TaskDescription } from './tasks.ts';
 
 export type Parameters = Readonly<Record<string, ParameterValue>>;
@@ -53,6 +54,8 @@ interface Timing {
 
 export type RunRequest =
   | (Timing & { readonly kind: 'start'; readonly parameters: Parameters; readonly noop: boolean })
+  /** Decided as `start`, but only answered with what the run would do. */
+  | (Timing & { readonly kind: 'preview'; readonly parameters: Parameters })
   | (Timing & { readonly kind: 'resume'; readonly run: string });
 
 /** It names nobody: the requester is who the store says has written it. */
@@ -86,6 +89,7 @@ export interface RequestAnswer {
   /** The run that was started, or that was to be cancelled. */
   readonly run?: string;
   readonly cancelled?: boolean;
+  readonly preview?: RunPreview;
   readonly refusal?: RequestRefusal;
 }
 

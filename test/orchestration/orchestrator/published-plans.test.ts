@@ -11,10 +11,12 @@ import {
   listPlanRuns,
   listPublications,
   listSchedules,
+  previewPublished,
   publishPlans,
   resumeRun,
   runSchedule,
   runStatus,
+  sendRequest,
   setGroup,
   startPlan,
   startPublished,
@@ -25,12 +27,12 @@ import type {
   RunAddress,
   StartPublishedRequest,
 } from '../../../src/orchestration/operations/index.ts';
-import { sendRequest } from '../../../src/orchestration/operations/publications/request.ts';
 import { dropRequests } from '../../../src/orchestration/orchestrator/index.ts';
 import {
   planResultKey,
   planRunKey,
   readRequestAnswer,
+  runPreview,
   writePlanResult,
   writePlanRun,
 } from '../../../src/orchestration/plans/index.ts';
@@ -280,6 +282,31 @@ test('publishing and each request leave an event with the name of the person', a
   ]);
 });
 
+test('a preview shows the run, and leaves no run, event or answer', async () => {
+  await begin();
+  const preview = (version: string, by = 'dev') =>
+    cluster.act(previewPublished(cluster.as(by), { plan: 'deploy', parameters: { version } }));
+  const nodes = ['web1', 'web2'];
+  expect(await preview('7')).toMatchObject({
+    version: 1,
+    nodes,
+    steps: [{ name: 'install.shop', work: expect.stringContaining('profile::shop'), targets: nodes }],
+    isShortened: false,
+  });
+  await expect(preview('x')).rejects.toThrow('parameter version: must be');
+  await expect(preview('7', 'olga')).rejects.toMatchObject({ reason: 'not_permitted' });
+  await pass(100);
+  expect([cluster.runs, requests()]).toEqual([[], []]);
+  const { events } = await cluster.act(listEvents(cluster.as('admin'), {}));
+  expect(events.map(({ kind }) => kind)).toEqual(['published']);
+
+  await start();
+  const { plan } = cluster.runs[0] ?? expect.unreachable();
+  const targets = Array.from({ length: 5000 }, (_, number) => `web${number}.example.com`);
+  const large = runPreview({ ...plan, steps: plan.steps.map((step) => ({ ...step, targets })) }, 1);
+  expect(large).toMatchObject({ isShortened: true, nodeCount: 5000, nodes: targets.slice(0, 100) });
+});
+
 describe('a resumed run', () => {
   const resume = (address: RunAddress, by = 'dev') => cluster.act(resumeRun(cluster.as(by), address));
 
@@ -288,8 +315,10 @@ describe('a resumed run', () => {
     failWeb2();
     const first = await start();
     await ended(first);
-    const second = await resume(first, 'eve');
+    const once = () => cluster.act(resumeRun(cluster.as('eve'), first, { idempotencyKey: 'again' }));
+    const second = await once();
     await ended(second);
+    expect(await once()).toEqual(second);
     expect(cluster.plans.nodes.orders.slice(2)).toEqual(['web2/install.shop.1']);
     expect(cluster.runs[1]).toMatchObject({
       future: { producer: 'agents:eve' },

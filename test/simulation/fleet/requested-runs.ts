@@ -3,9 +3,8 @@
  * and resumes runs, often gives up early, and repeats each request with its idempotency key. `RequestChecks` judges what the servers write.
  */
 import { FuturestoreError } from '../../../src/client/index.ts';
-import type { OperationContext } from '../../../src/orchestration/operations/context.ts';
-import { OrchestrationError } from '../../../src/orchestration/operations/errors.ts';
-import { sendRequest } from '../../../src/orchestration/operations/publications/request.ts';
+import { OrchestrationError, sendRequest } from '../../../src/orchestration/operations/index.ts';
+import type { OperationContext } from '../../../src/orchestration/operations/index.ts';
 import {
   nodeRecordKey,
   planRunKey,

@@ -13,7 +13,7 @@ import {
   requestValidMs,
   writePlanRequest,
 } from '../../plans/index.ts';
-import type { Parameters, PlanRequest, RequestAnswer } from '../../plans/index.ts';
+import type { Parameters, PlanRequest, RequestAnswer, RunPreview } from '../../plans/index.ts';
 import { ownPrincipal, warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { checkPositive, InvalidPlanError, OrchestrationError } from '../errors.ts';
@@ -140,10 +140,8 @@ export const sendRequest = async (
   const { realm = '', name = '' } = parsePrincipal(principal) ?? {};
   const id =
     idempotencyKey === undefined ? randomBytes(16).toString('hex') : keyedPrefix + digestOf(idempotencyKey);
-  const { isRepeated, ...answer } = await exchange(context, {
-    key: requestKey({ plan, realm, name, id }),
-    value,
-  }).catch((error: unknown) => {
+  const key = requestKey({ plan, realm, name, id });
+  const { isRepeated, ...answer } = await exchange(context, { key, value }).catch((error: unknown) => {
     if (error instanceof OrchestrationError || !(error instanceof FuturestoreError)) throw error;
     if (error.code === 'PERMISSION_DENIED')
       throw new OrchestrationError(
@@ -154,6 +152,11 @@ export const sendRequest = async (
       error.message += `; the request may still be carried out within ${formatDuration(requestValidMs)}: check futurestore plan list ${plan}, or repeat it with the same idempotency key`;
     throw error;
   });
+  // A form asks often, and its answers must not use up the limit for stored requests.
+  if (request.kind === 'preview')
+    await context.client
+      .batch([deleteOperation(key)], { timeoutMs: context.timeoutMs })
+      .catch(() => undefined);
   const { refusal, run = '' } = answer;
   if (refusal?.reason === 'invalid_plan') throw new InvalidPlanError(refusal.problems);
   if (refusal !== undefined) throw new OrchestrationError(refusal.reason, refusal.problems.join('; '));
@@ -191,4 +194,14 @@ export const startPublished = async (
   );
   const request = { kind: 'start', parameters, noop, ...(windowMs !== undefined && { windowMs }) } as const;
   return requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));
+};
+
+/** What `startPublished` would do now. It throws the same refusals, and starts nothing. */
+export const previewPublished = async (
+  context: OperationContext,
+  { plan, parameters = {} }: Pick<StartPublishedRequest, 'plan' | 'parameters'>,
+): Promise<RunPreview> => {
+  const { preview } = await sendRequest(context, plan, { kind: 'preview', parameters });
+  if (preview !== undefined) return preview;
+  throw new OrchestrationError('unreadable', 'the answer has no preview: upgrade all servers');
 };

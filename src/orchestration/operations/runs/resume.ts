@@ -38,6 +38,8 @@ export interface ResumePreview {
 }
 
 export interface ResumeRequest {
+  /** Only for a run of a published plan: see `startPublished`. */
+  readonly idempotencyKey?: string | undefined;
   readonly windowMs?: number | undefined;
   /** Called after all checks. If it throws, nothing starts. */
   readonly confirm?: (preview: ResumePreview) => Promise<void> | void;
@@ -55,7 +57,7 @@ export const canRepeat = (steps: readonly Step[], records: NodeRecords): boolean
 export const resumeRun = async (
   context: OperationContext,
   { plan, run }: RunAddress,
-  { windowMs, confirm }: ResumeRequest = {},
+  { windowMs, idempotencyKey, confirm }: ResumeRequest = {},
 ): Promise<StartedRun> => {
   const { client, timeoutMs } = context;
   const [began, ended] = await Promise.all([
@@ -65,6 +67,11 @@ export const resumeRun = async (
   const finished = resumableRun(run, began, ended);
   if ('problem' in finished) throw new OrchestrationError(finished.reason, finished.problem);
   const { value, result, producer } = finished;
+  if (idempotencyKey !== undefined && value.publication === undefined)
+    throw new OrchestrationError(
+      'invalid_request',
+      `run ${run} is not a run of a published plan, so it cannot be resumed with an idempotency key: omit the key`,
+    );
   refuseSigned(value.plan.steps);
   const resumed = resumedRun(value, run, result, producer);
   const left = value.plan.steps.flatMap((step) => {
@@ -81,7 +88,7 @@ export const resumeRun = async (
   if (value.publication !== undefined) {
     await confirm?.(preview);
     const request = { kind: 'resume', run, ...(windowMs !== undefined && { windowMs }) } as const;
-    return requestedRun(plan, await sendRequest(context, plan, request));
+    return requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));
   }
   const known = await knownNodes(client, timeoutMs);
   return launchRun(context, resumed, { known, windowMs, beforeStart: () => confirm?.(preview) });

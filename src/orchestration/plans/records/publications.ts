@@ -42,14 +42,25 @@ const timing = {
 
 const request = byKind<PlanRequest>({
   start: strictObject({ kind: oneOf(['start']), parameters, noop: yesOrNo, ...timing }),
+  preview: strictObject({ kind: oneOf(['preview']), parameters, ...timing }),
   resume: strictObject({ kind: oneOf(['resume']), run: segment, ...timing }),
   cancel: strictObject({ kind: oneOf(['cancel']), run: segment, reason: optional(text) }),
+});
+
+const preview = object({
+  version: fromOne,
+  nodes: list(text),
+  nodeCount: fromZero,
+  steps: list(object({ name: text, work: text, targets: list(text), targetCount: fromZero })),
+  stepCount: fromZero,
+  isShortened: yesOrNo,
 });
 
 const answer = object({
   digest: text,
   run: optional(segment),
   cancelled: optional(yesOrNo),
+  preview: optional(preview),
   refusal: optional(object({ reason: oneOf(requestRefusalReasons), problems: list(text) })),
 });
 

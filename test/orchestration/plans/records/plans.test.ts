@@ -145,7 +145,7 @@ describe('the record of a run', () => {
 
   test('may have fields of later versions only in a result', () => {
     expect(problemOf({ ...run, mood: 1 })).toBe(
-      'the run has an unknown field "mood"; valid fields are plan, noop, skip, resumes, untilMs',
+      'the run has an unknown field "mood"; valid fields are plan, noop, skip, resumes, requesters, untilMs, publication',
     );
     expect(readPlanResult(Buffer.from(JSON.stringify({ ...result, mood: 1, cause: null })))).toEqual({
       ok: true,
