@@ -169,7 +169,7 @@ describe('the record of a run', () => {
     [runWith({ name: 'undo.ask' }), 'plan.steps[1] refers to a step that does not come before it'],
     [
       runWith({ work: { kind: 'shell' } }),
-      'plan.steps[0].work.kind must be one of apply, agent, restart, reboot, update, command, script, task',
+      'plan.steps[0].work.kind must be one of apply, agent, restart, reboot, update, command, script, task, file',
     ],
     [
       runWith({
