@@ -8,10 +8,11 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { parse, stringify } from 'yaml';
 import { serverMemory } from '../../src/cli/daemons/server-memory.ts';
 import { issue, makeCa } from '../../test/support/certificates.ts';
 import { OrderNodes } from '../../test/support/order-nodes.ts';
@@ -99,7 +100,9 @@ const system = await futurestore.start();
 const { cluster } = system;
 const nodes = new OrderNodes(cluster);
 const client = clientOf(system, 2);
-const operator = worker('operator', system.profile, system.endpoints[0] ?? '');
+const admin = parse(readFileSync(system.profile, 'utf8')) as object;
+writeFileSync(cluster.path('operator.yaml'), stringify({ ...admin, endpoints: [system.endpoints[0]] }));
+const operator = worker('operator', cluster.path('operator.yaml'));
 const target = cluster.path('target');
 
 const randomFile = (name: string, size: number): string => {
@@ -118,7 +121,7 @@ const profileOf = (server: number): object => ({
 });
 
 const plainCopy = async (source: string): Promise<{ readonly seconds: number; readonly used: number }> => {
-  const ca = await makeCa('copy');
+  const ca = await makeCa('copies');
   const credentials = { ...(await issue(ca, { cn: 'copy', server: ['127.0.0.1'] })), ca: ca.cert };
   const { cert, key } = credentials;
   const [receiver, sender] = [worker('tls-copy'), worker('tls-copy')];

@@ -1,6 +1,6 @@
 /** Uploads as `futurestore file upload` does, in a process that is already connected. Answers with the seconds until the run's result. */
 import process from 'node:process';
-import { connect, loadProfile } from '../../src/client/index.ts';
+import { connectWithProfile } from '../../src/client/index.ts';
 import {
   attachTransfer,
   namedTargets,
@@ -15,8 +15,8 @@ export interface Upload {
   readonly nodes: readonly string[];
 }
 
-const [, , profile = '', endpoint = ''] = process.argv;
-const client = connect({ ...loadProfile(profile), endpoints: [endpoint] });
+const [, , profile = ''] = process.argv;
+const client = connectWithProfile(profile);
 const context = { client, timeoutMs: 60_000, source: planTexts({}), now: Date.now, notify: () => undefined };
 
 const upload = async ({ source, destination, nodes }: Upload): Promise<void> => {

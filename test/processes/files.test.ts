@@ -1,17 +1,24 @@
 /** Files and input with real servers, relays and order processes, some of which are killed. */
 import { createHash, randomBytes } from 'node:crypto';
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { downloadFrom, planTexts } from '../../src/orchestration/operations/index.ts';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { connectWithProfile } from '../../src/client/index.ts';
+import {
+  attachTransfer,
+  downloadFrom,
+  planTexts,
+  runOnNode,
+} from '../../src/orchestration/operations/index.ts';
+import { interruptedStreams } from '../support/interrupted-streams.ts';
 import { OrderNodes } from '../support/order-nodes.ts';
-import { ProcessCluster, run, sleep } from '../support/process-cluster.ts';
+import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 
 let cluster: ProcessCluster;
 let nodes: OrderNodes;
 
-const large = randomBytes(40_000_000);
+const large = randomBytes(10_000_000);
 const sumOf = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
 beforeAll(async () => {
@@ -33,22 +40,24 @@ afterAll(async () => {
 const futurestore = (line: readonly string[], input = '') =>
   run([...line, '--profile', cluster.path('admin.yaml')], { cwd: cluster.path(), input });
 
-/** Starts an upload, and stops the order's process when it has written a part. */
-const halfUploaded = async (name: string) => {
-  const directory = cluster.path(name);
-  mkdirSync(directory);
-  const ended = futurestore(['file', 'upload', 'large', directory, '--nodes', 'web1']);
-  const staged = (): number => {
-    const [staging = 'none'] = readdirSync(directory);
-    return statSync(join(directory, staging, 'new'), { throwIfNoEntry: false })?.size ?? 0;
-  };
-  while (staged() === 0) await sleep(1);
-  const orders = cluster.path('web1.state', 'orders');
-  const begun = readFileSync(join(orders, readdirSync(orders)[0] ?? '', 'begun'), 'utf8');
-  const { pid } = JSON.parse(begun) as { pid: number };
-  process.kill(pid, 'SIGSTOP');
-  expect(staged()).toBeLessThan(large.length);
-  return { directory, ended, pid };
+const contextOf = () => {
+  const client = connectWithProfile(cluster.path('admin.yaml'));
+  onTestFinished(() => client.close());
+  return { client, timeoutMs: 100_000, source: planTexts({}), now: Date.now, notify: () => undefined };
+};
+
+/** Uploads into a new directory, and calls `interrupt` when the node has a part of the file. */
+const upload = async (destination: string, interrupt: () => unknown) => {
+  const context = contextOf();
+  mkdirSync(destination);
+  const { openStream, bytes } = interruptedStreams(context.client, () => {
+    expect(readdirSync(destination)).toEqual([expect.stringMatching(/^\.futurestore-/)]);
+    return interrupt();
+  });
+  context.client.openStream = openStream;
+  const work = { kind: 'file', action: 'upload', source: 'large', destination } as const;
+  const attached = await attachTransfer(context, work, cluster.path());
+  return { ...(await runOnNode(context, attached, { node: 'web1' })), bytes: bytes() };
 };
 
 test('each of several nodes gets all of the input, and has its own directory in a download', async () => {
@@ -69,14 +78,7 @@ test('each of several nodes gets all of the input, and has its own directory in 
 
 test('a download as another user reads only what that user may', async ({ skip }) => {
   skip(process.getuid?.() !== 0, 'only root can act as another user');
-  const client = await cluster.connect();
-  const context = {
-    client,
-    timeoutMs: 60_000,
-    source: planTexts({}),
-    now: Date.now,
-    notify: () => undefined,
-  };
+  const context = contextOf();
   const request = { node: 'web1', label: 'download', directory: cluster.path('as-nobody'), runAs: 'nobody' };
   expect((await downloadFrom(context, { ...request, source: '/etc/passwd' })).outcome).toBe('changed');
   expect(readFileSync(cluster.path('as-nobody', 'passwd'))).toEqual(readFileSync('/etc/passwd'));
@@ -86,20 +88,26 @@ test('a download as another user reads only what that user may', async ({ skip }
 });
 
 test("an upload leaves no partial file when the order's process is killed", async () => {
-  const { directory, ended, pid } = await halfUploaded('lost');
-  process.kill(pid, 'SIGKILL');
-  expect(await ended).toMatchObject({ code: 3, stdout: expect.stringContaining('died') });
-  await expect.poll(() => readdirSync(directory)).toEqual([]);
+  const { outcome } = await upload(cluster.path('lost'), () => {
+    const orders = cluster.path('web1.state', 'orders');
+    const own = readdirSync(orders).find((name) => existsSync(join(orders, name, 'staging'))) ?? '';
+    const { pid } = JSON.parse(readFileSync(join(orders, own, 'begun'), 'utf8')) as { pid: number };
+    process.kill(pid, 'SIGKILL');
+  });
+  expect(outcome).toBe('lost');
+  await eventually('the partial file is gone', async () => readdirSync(cluster.path('lost')).length === 0);
 });
 
 // Promise: transfers-resume
-test('an upload continues after its server and then its relay are killed', async () => {
-  const { directory, ended, pid } = await halfUploaded('resumed');
-  await cluster.kill(1);
-  await nodes.kill('web1');
-  nodes.start('web1');
-  process.kill(pid, 'SIGCONT');
-  expect(await ended).toMatchObject({ code: 0, stderr: '' });
-  expect(readdirSync(directory)).toEqual(['large']);
-  expect(sumOf(readFileSync(join(directory, 'large')))).toBe(sumOf(large));
+test.each(['relay', 'server'])('an upload resumes at its offset after its %s is killed', async (killed) => {
+  const { outcome, cause, bytes } = await upload(cluster.path(killed), async () => {
+    if (killed === 'server') await cluster.kill(1);
+    else {
+      await nodes.kill('web1');
+      nodes.start('web1');
+    }
+  });
+  expect([outcome, cause, readdirSync(cluster.path(killed))]).toEqual(['changed', undefined, ['large']]);
+  expect(sumOf(readFileSync(cluster.path(killed, 'large')))).toBe(sumOf(large));
+  expect(bytes).toBeLessThan(large.length + 2000);
 });

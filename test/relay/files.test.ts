@@ -31,6 +31,7 @@ import { Orchestration, planDirectory } from '../../src/orchestration/index.ts';
 import { makeOperatorKey } from '../../src/orchestration/work/index.ts';
 import { disconnectedMsMax } from '../../src/orchestration/transfer/index.ts';
 import type { RunOptions } from '../cli/support/command.ts';
+import { interruptedStreams } from '../support/interrupted-streams.ts';
 import { Operator, write } from './support/operator.ts';
 import { eventually } from './support/site.ts';
 
@@ -109,31 +110,10 @@ const oddTree = (root: string): Record<string, string> => {
   return { ...plain, link: '755 echo' };
 };
 
-/** Calls `interrupt` once, and waits for it, when 3 MB have passed in the operator's stream. */
 const midway = (interrupt: (stream: { close(): void }) => unknown): RunOptions & { bytes: () => number } => {
-  let bytes = 0;
-  const openStream: Client['openStream'] = async (request) => {
-    const stream = await operator.client.openStream(request);
-    const passed = async ({ length }: Uint8Array): Promise<void> => {
-      bytes += length;
-      if (bytes >= 3e6 && bytes - length < 3e6) await interrupt(stream);
-    };
-    return {
-      header: stream.header,
-      finished: stream.finished,
-      end: () => stream.end(),
-      close: () => stream.close(),
-      write: (part) => passed(part).then(() => stream.write(part)),
-      async *[Symbol.asyncIterator]() {
-        for await (const chunk of stream) {
-          await passed(chunk.bytes);
-          yield chunk;
-        }
-      },
-    };
-  };
+  const { openStream, bytes } = interruptedStreams(operator.client, interrupt);
   const client: NonNullable<RunOptions['client']> & Pick<Client, 'openStream'> = { openStream };
-  return { client, bytes: () => bytes };
+  return { client, bytes };
 };
 
 const large = randomBytes(12_000_000);

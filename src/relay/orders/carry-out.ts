@@ -24,7 +24,7 @@ import type { CatalogValues, OrderResult } from '../../orchestration/plans/index
 import { processId } from '../../orchestration/processes/index.ts';
 import { limits } from '../../protocol/index.ts';
 import { after } from '../timeouts.ts';
-import { becomesFree, disabledWith, takeLock } from './catalog-lock.ts';
+import { anotherRun, becomesFree, disabledWith, takeLock } from './catalog-lock.ts';
 import { causeIn } from './failure-cause.ts';
 import {
   endOfOutput,
@@ -38,7 +38,6 @@ import { launchOf } from './other-user.ts';
 import { betweenTransactions } from './package-transactions.ts';
 import { makeFifos, Pipe } from './pipe.ts';
 import { endTree, pidsOfTree } from './processes.ts';
-import { anotherRun, disabled, puppetOutcome } from './puppet-outcome.ts';
 import type { Ending } from './puppet-outcome.ts';
 import { versionOf } from './puppet-settings.ts';
 import { StreamTail } from './stream-tail.ts';
@@ -65,6 +64,9 @@ type Told = Pick<
   OrderResult,
   'output' | 'exitCode' | 'data' | 'isDataPartial' | 'isResultOnNode' | 'hasSensitive'
 >;
+
+/** It needs the YAML parser, which would be much of the start-up time of any other order. */
+const puppetOutcomes = () => import('./puppet-outcome.ts');
 
 /** The signal ends it early, and the result says that it was cancelled. */
 export const carryOut = async (directory: string, cancelled: AbortSignal): Promise<void> => {
@@ -134,6 +136,8 @@ const waitToStart = async (
 
 const carryOutAll = async (directory: string, task: Task, stop: AbortSignal): Promise<OrderResult> => {
   const { disabledLock } = task;
+  // Loaded first: a Puppet run can replace this program's files.
+  if (task.commands.some(({ puppet }) => puppet !== undefined)) await puppetOutcomes();
   const release = await waitToStart(task, stop);
   if (typeof release !== 'function') return release;
   const runs: string[] = [];
@@ -145,7 +149,7 @@ const carryOutAll = async (directory: string, task: Task, stop: AbortSignal): Pr
   const output = new OutputWriter(join(directory, outputName));
   try {
     const words = disabledLock === undefined ? undefined : disabledWith(disabledLock);
-    if (words !== undefined) return skipped(disabled(words));
+    if (words !== undefined) return skipped((await puppetOutcomes()).disabled(words));
     if (task.attached !== undefined) {
       const { carryOutAttached } = await import('./attached/attached-order.ts');
       return await carryOutAttached(
@@ -256,7 +260,7 @@ const run = async (
     endOfOutput(join(directory, outputName), output.size, Math.min(readBytesMax, output.size - start));
   if (puppet !== undefined) {
     const report = versionOf(puppet.report) === reportBefore ? undefined : readFileIfThere(puppet.report);
-    return puppetOutcome({ ordered: puppet, exitCode, report, output: printed() });
+    return (await puppetOutcomes()).puppetOutcome({ ordered: puppet, exitCode, report, output: printed() });
   }
   const told =
     tells !== undefined

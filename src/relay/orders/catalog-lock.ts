@@ -89,3 +89,5 @@ const removeIfThere = (file: string): void => {
     if (codeOf(error) !== 'ENOENT') throw error;
   }
 };
+
+export const anotherRun = 'another Puppet run was in progress';

@@ -18,7 +18,7 @@ import {
 } from '../../orchestration/plans/index.ts';
 import type { Order, OrderResult } from '../../orchestration/plans/index.ts';
 import { until } from '../bell.ts';
-import { isLocked } from './catalog-lock.ts';
+import { anotherRun, isLocked } from './catalog-lock.ts';
 import { ClaimedOrders } from './claimed-orders.ts';
 import type { Begun } from './claimed-orders.ts';
 import { checkOrder, notOwn } from './order-check.ts';
@@ -26,7 +26,6 @@ import type { Allowed } from './order-check.ts';
 import type { OrderParts } from './order-parts.ts';
 import type { OrderRecord } from './order-records.ts';
 import type { Group } from './order-start.ts';
-import { anotherRun } from './puppet-outcome.ts';
 import type { SeenOrder } from './seen-orders.ts';
 import { defaultParallelMax } from './settings.ts';
 import { withShortCause } from './task.ts';

@@ -2,6 +2,7 @@
 import { changedInSpiteOfNoop } from '../../orchestration/plans/index.ts';
 import type { OrderResult } from '../../orchestration/plans/index.ts';
 import { puppetErrorsIn } from '../../orchestration/work/index.ts';
+import { anotherRun } from './catalog-lock.ts';
 import { readReport } from './puppet-report.ts';
 import type { PuppetReport } from './puppet-report.ts';
 import type { PuppetRun } from './task.ts';
@@ -83,8 +84,6 @@ const notBegun = (output: string): string | undefined => {
   const hasWaited = output.includes('Another puppet instance is already running');
   return hasWaited && !output.includes('Using environment') ? anotherRun : undefined;
 };
-
-export const anotherRun = 'another Puppet run was in progress';
 
 /** `words`: the administrator's. */
 export const disabled = (words: string): string => `Puppet is disabled on this node: ${shortened(words)}`;

@@ -69,7 +69,7 @@ describe('an order', () => {
     expect(refused({ noop: 'no' })).toBe('noop must be true or false');
     expect(refused({ beginByMs: -1 })).toBe('beginByMs must be a whole number of at least 0');
     expect(refusedWork({ kind: 'dance' })).toBe(
-      'work.kind must be one of apply, agent, restart, reboot, update, command, script, task',
+      'work.kind must be one of apply, agent, restart, reboot, update, command, script, task, file',
     );
     expect(refusedWork({ kind: 'apply', sections: [] })).toBe('work.sections must not be empty');
     const text = JSON.stringify(orderFor(shop)).replace('"2.4"', '12345678901234567890');

@@ -6,6 +6,7 @@ import { until } from '../../bell.ts';
 import type { OrderParts } from '../order-parts.ts';
 import { taskFiles } from '../task.ts';
 import type { Task } from '../task.ts';
+import { forward } from './forward.ts';
 
 type Parts = Pick<OrderParts, 'records' | 'seen' | 'changed' | 'host' | 'stopping'>;
 
@@ -39,7 +40,6 @@ export const attachedStreams = (relay: Parts): StreamHandler => ({
   serve: async (stream: IncomingStream) => {
     const { order, signal } = stream;
     const directory = await directoryOf(relay, order, signal);
-    const { forward } = await import('./forward.ts');
     if (directory !== undefined && (await forward(stream, directory))) return;
     await whenOver(relay, order, signal);
     throw new FuturestoreError('NOT_FOUND', `${order} has finished`);

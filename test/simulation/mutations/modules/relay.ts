@@ -105,6 +105,7 @@ export const relayMutations: readonly Mutation[] = [
     find: 'this.#parallel.size >= (settings?.parallelMax ?? defaultParallelMax)',
     replace: 'this.#parallel.size > (settings?.parallelMax ?? defaultParallelMax)',
     relays: true,
+    likelySeed: 10,
   },
   {
     name: 'reboot-ignores-parallel-orders',
@@ -113,6 +114,7 @@ export const relayMutations: readonly Mutation[] = [
     find: 'while (this.#parallel.size > 0 || isPuppetRunning()) {',
     replace: 'while (isPuppetRunning()) {',
     relays: true,
+    likelySeed: 10,
   },
   {
     name: 'promise-outlives-its-program',
