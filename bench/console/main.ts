@@ -81,6 +81,9 @@ const report = (what: string, value: number, unit: string, target?: number): voi
   console.log(`${what.padEnd(60)}${value.toFixed(0).padStart(7)} ${unit.padEnd(2)}${verdict}`.trimEnd());
 };
 
+const peakMegabytes = (pid: number | undefined): number =>
+  (Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) * 1024) / 1e6;
+
 const timed = async (work: () => Promise<unknown>): Promise<number> => {
   const startMs = performance.now();
   await work();
@@ -121,7 +124,7 @@ const browse = async (watchers: readonly Watcher[], signal: AbortSignal): Promis
   return times;
 };
 
-const rig = await Rig.start({ tls: true, parts: [] });
+const rig = await Rig.start({ tls: true, parts: [], files: 'dist/dashboard' });
 const stop = new AbortController();
 try {
   await rig.stopConsole();
@@ -168,6 +171,7 @@ try {
   }
   report('Data of the first page after a login: median', median(firstTimes), 'ms', 1000);
   report('Data of the first page after a login: slowest', percentile(firstTimes, 1), 'ms', 1000);
+  report('Peak resident memory of the console after the logins', peakMegabytes(child.pid), 'MB', 500);
   const browsing = browse(watchers, stop.signal);
   const watching = sleep(size('seconds') * 1000);
   await measureBrowser(rig, viewer);
@@ -177,8 +181,7 @@ try {
   await changing;
   report(`Data of ${times.length} further pages: median`, median(times), 'ms', 1000);
   report(`Data of ${times.length} further pages: slowest`, percentile(times, 1), 'ms', 1000);
-  const peakKiB = /VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${child.pid}/status`, 'utf8'))?.[1];
-  report('Peak resident memory of the console', (Number(peakKiB) * 1024) / 1e6, 'MB', 500);
+  report('Peak resident memory of the console', peakMegabytes(child.pid), 'MB', 500);
 } finally {
   stop.abort();
   await rig.close();

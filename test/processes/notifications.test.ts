@@ -18,7 +18,7 @@ parameters:
   version: { type: 'Enum[hunter2]' }
 steps:
   - name: gate
-    approve: Deploy $version?
+    approve: { question: Deploy $version?, requester: true }
   - name: web
     apply: profile::web
     targets: web1
