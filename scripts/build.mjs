@@ -54,7 +54,7 @@ const buildProduct = () => {
     const files = new Map(await bundle());
     for (const [path, content] of files) write(path, content);
     for (const file of shippedFiles()) if (!files.has(file) && file !== outline) remove(file);
-    chmodSync(join(root, command), 0o755);
+    for (const program of [command, 'dist/cli/futurestore-ssh']) chmodSync(join(root, program), 0o755);
     write(outline, execFileSync(process.execPath, [command, 'outline'], { cwd: root, encoding: 'utf8' }));
   });
 };

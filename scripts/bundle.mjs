@@ -87,5 +87,13 @@ const declarations = () => {
   return [...files].map((file) => [file.replace(/^build/, 'dist'), read(file)]);
 };
 
+/** @returns {OutputFile} */
+const sshStandIn = () => ['dist/cli/futurestore-ssh', read('src/cli/bolt/futurestore-ssh.rb')];
+
 /** All files of dist/, except the outline, which the bundled command prints. */
-export const bundle = async () => [...(await bundlePrograms()), ...declarations(), ...(await bundlePages())];
+export const bundle = async () => [
+  ...(await bundlePrograms()),
+  sshStandIn(),
+  ...declarations(),
+  ...(await bundlePages()),
+];

@@ -136,6 +136,7 @@ export const packageParts = (root: string, node?: NodeBinary): PackageParts => {
     ...(node === undefined && { systemNode: engines.node.replace('>=', '') }),
     files: withDirectories([
       file(command.slice(1), start, 0o755),
+      file(`${command.slice(1)}-ssh`, readFileSync(join(root, 'src/cli/bolt/futurestore-ssh.rb')), 0o755),
       ...(node === undefined ? [] : [file(nodePath.slice(1), node.program, 0o755)]),
       ...program.map(([path, content]) => file(`${home}/${path}`, content)),
       file(

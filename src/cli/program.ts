@@ -83,6 +83,7 @@ export const commandModules: readonly CommandModule[] = [
     names: ['declare', 'resolve', 'reject', 'claim', 'delete', 'touch'],
     load: async () => (await import('./futures/write-commands.ts')).addWriteCommands,
   },
+  { names: ['bolt'], load: async () => (await import('./bolt/bolt-commands.ts')).addBoltCommands },
   { names: ['net'], load: async () => (await import('./nets/net-commands.ts')).addNetCommands },
   {
     names: ['completion', 'complete-words', 'outline'],

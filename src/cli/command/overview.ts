@@ -75,6 +75,7 @@ export const helpGroups: readonly HelpGroup[] = [
         examples: ['turn galera -- systemctl restart mysql'],
       },
       { name: 'group', summary: 'manage named groups of nodes' },
+      { name: 'bolt', summary: 'let Bolt or OpenBolt use relays instead of SSH', examples: ['bolt setup'] },
     ],
   },
   {

@@ -4,6 +4,7 @@ import { dirname } from 'node:path';
 import process from 'node:process';
 import type { Logger } from 'pino';
 import { connectWithProfile, loadProfile } from '../../client/index.ts';
+import { isPuppetInstalled } from '../../orchestration/work/index.ts';
 import {
   ownCertificate,
   ownNames,
@@ -83,6 +84,7 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
       facts: readFactNames(options.profile),
       ownNames: settings === undefined ? [] : ownNames(options.profile, settings),
       certificate: () => ownCertificate(options.profile),
+      hasPuppet: settings !== undefined && isPuppetInstalled(settings.puppet),
       runners: processRunners(),
       restart: () => restarting.abort(),
       versions: versionsOf(options.stateDirectory),

@@ -28,6 +28,7 @@ export { attachProgram, attachTransfer, nodeDirectory } from './attached/attache
 export type { Attached } from './attached/attached-work.ts';
 export type { LocalEnd, ProgramOutput } from './attached/local-end.ts';
 export { downloadFrom, runOnNode, runShell } from './attached/one-node.ts';
+export type { NodeOutcome } from './attached/one-node.ts';
 export type { ServedRun, TransferProgress } from './attached/served-run.ts';
 export { ifAllowed, inParallel, listAll, statesOf } from './reads.ts';
 export { listTurns, releaseTurn } from './turns.ts';
@@ -35,6 +36,9 @@ export type { TurnEntry } from './turns.ts';
 export { forgetNodes } from './nodes/forget.ts';
 export { checkGroupName, deleteGroup, setGroup, showGroup } from './nodes/groups.ts';
 export { namesOf } from '../plans/index.ts';
+export { readInventory } from './nodes/inventory.ts';
+export type { Inventory } from './nodes/inventory.ts';
+export { checkReachable } from './nodes/reachable.ts';
 export { listNodeRuns, listNodes } from './nodes/list-nodes.ts';
 export type { ReplacedValue } from './nodes/node-runs.ts';
 export { nodesAtWork, nodesBehind, nodeStates } from './nodes/node-states.ts';

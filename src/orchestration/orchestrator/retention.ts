@@ -1,12 +1,12 @@
 /** What to delete of finished runs: by age, and the oldest first when they exceed a limit. */
-import { orchestratorName, runPartOf } from '../plans/index.ts';
+import { boltPlanName, orchestratorName, runPartOf } from '../plans/index.ts';
 import type { Future } from '../../protocol/index.ts';
 import { isSettled, type IndexedRun } from './run-index.ts';
 import type { RunLimits } from './run-limits.ts';
 
 /** Until then one can look up what each order was. The result of the run says the rest. */
 const ordersKeptMs = 3600 * 1000;
-/** Of each plan, once their orders are an hour old. */
+/** Of each plan, once their orders are an hour old. Bolt needs a run for each node, so its runs stay for as long as there is room. */
 const runsKept = 50;
 /** Whatever the limits say: a command that follows the run may still be reading its last results. */
 const graceMs = 5000;
@@ -50,7 +50,11 @@ export const retentionOf = (finished: readonly IndexedRun[], limits: RunLimits, 
   const surplus = surplusOfPlans(runs);
   const tooManyOrders = beyond(runs, limits.orderBytesMax, (run) => run.orderBytes);
   // One busy plan must not push out the few runs of another plan, which a schedule may want to resume.
-  const byWorth = [...runs.filter((run) => !surplus.has(run)), ...surplus];
+  const byWorth = [
+    ...runs.filter((run) => !surplus.has(run)),
+    ...[...surplus].filter((run) => !isOfBolt(run)),
+    ...[...surplus].filter(isOfBolt),
+  ];
   const tooManyRuns = new Set([
     ...byWorth.slice(limits.finishedRunsMax),
     ...beyond(byWorth, limits.recordBytesMax, (run) => run.recordBytes),
@@ -61,7 +65,7 @@ export const retentionOf = (finished: readonly IndexedRun[], limits: RunLimits, 
     const { changedAtMs } = endOf(run);
     const hasAged = isOld(changedAtMs, nowMs);
     if (run.isStripped && !hasAged) continue;
-    const isWhole = tooManyRuns.has(run) || (hasAged && surplus.has(run));
+    const isWhole = tooManyRuns.has(run) || (hasAged && surplus.has(run) && !isOfBolt(run));
     const hasOrders = run.ordersSinceMs !== undefined;
     if (!isWhole && !(hasOrders && (hasAged || tooManyOrders.has(run)))) continue;
     if (changedAtMs + graceMs > nowMs) isOverLimit = true;
@@ -83,15 +87,21 @@ const beyond = (
 
 const startOf = ({ records }: IndexedRun): number => records.run?.revision ?? 0;
 
+const planOf = ({ records }: IndexedRun): string => {
+  const part = runPartOf(records.run?.key ?? '');
+  return part?.kind === 'run' ? part.plan : '';
+};
+
+const isOfBolt = (run: IndexedRun): boolean => planOf(run) === boltPlanName;
+
 /** All but the runs of each plan that were started last. */
 const surplusOfPlans = (runs: readonly IndexedRun[]): ReadonlySet<IndexedRun> => {
   const counts = new Map<string, number>();
   return new Set(
     runs
       .toSorted((one, other) => startOf(other) - startOf(one))
-      .filter(({ records }) => {
-        const part = runPartOf(records.run?.key ?? '');
-        const plan = part?.kind === 'run' ? part.plan : '';
+      .filter((run) => {
+        const plan = planOf(run);
         const count = (counts.get(plan) ?? 0) + 1;
         counts.set(plan, count);
         return count > runsKept;

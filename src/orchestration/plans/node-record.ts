@@ -12,6 +12,8 @@ export interface NodeRecord {
   readonly signed?: readonly string[];
   /** It runs its own version of the patch task, whichever version an order names. Absent: the relay is older, or accepts no tasks. */
   readonly runsOwnPatch?: true;
+  /** Puppet was installed when the relay started. Absent: it was not, the relay is older, or it accepts no scripts. */
+  readonly hasPuppet?: true;
   /** Who has the classes for `apply`. Absent: the node itself. */
   readonly classes?: ClassSource;
   /** Those of its identity, as policies know them: `role`, for example. */

@@ -8,6 +8,9 @@ import { shortened } from './engine/words.ts';
 import { lastNameOf } from './file-work.ts';
 import type { Plan, Step } from './plan.ts';
 
+/** Each operation of Bolt on each node is a run with this name. */
+export const boltPlanName = 'bolt';
+
 const adHocNames: ReadonlySet<string> = new Set([
   'command',
   'script',
@@ -19,7 +22,7 @@ const adHocNames: ReadonlySet<string> = new Set([
   'update',
   'upload',
   'download',
-  'bolt',
+  boltPlanName,
 ]);
 
 export const isAdHocName = (name: string): boolean => adHocNames.has(name);

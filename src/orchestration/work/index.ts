@@ -12,11 +12,11 @@
 export { encryptCatalog } from './catalog-encryption.ts';
 export { checksumOf } from './checksums.ts';
 export { manifestOf } from './puppet-literals.ts';
-export { puppetErrorsIn, puppetPath } from './puppet-program.ts';
+export { isPuppetInstalled, puppetErrorsIn, puppetPath } from './puppet-program.ts';
 export { checkOperatorKey, checkSigned, makeOperatorKey, signWork } from './signatures.ts';
 export type { OperatorKey, SignatureCheck } from './signatures.ts';
 export { checkSignedStep, encryptSignature, type PlanVersion } from './signed-plans.ts';
 export { answerAboutTask } from './task-answers.ts';
 export { inOwnModule, TaskLibrary } from './task-library.ts';
-export { taskPlacesOf } from './task-places.ts';
+export { boltProjectAt, boltProjectNear, taskPlacesOf } from './task-places.ts';
 export type { TaskPlaces } from './task-places.ts';

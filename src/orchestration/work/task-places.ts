@@ -61,6 +61,20 @@ const settingsOf = (project: string): ProjectSettings => {
   return { ...(name !== undefined && { name }), modulepath };
 };
 
+/** The project that Bolt would use in this directory. Undefined: only the user's default project. */
+export const boltProjectNear = (
+  workingDirectory: string,
+  { BOLT_PROJECT: named = '' }: Readonly<Record<string, string | undefined>>,
+): string | undefined =>
+  named === '' ? projectAbove(resolve(workingDirectory)) : resolve(workingDirectory, named);
+
+/** The module path is absolute, and ends with the directory that Bolt installs modules in. */
+export const boltProjectAt = (directory: string, home = '/'): ProjectSettings => {
+  const { modulepath, ...rest } = settingsOf(directory);
+  const expanded = modulepath.map((one) => one.replace(/^~(?=\/|$)/, () => home));
+  return { ...rest, modulepath: [...expanded, '.modules'].map((one) => resolve(directory, one)) };
+};
+
 const puppetModules = (): readonly string[] => {
   const { stdout, error } = spawnSync('puppet', ['config', 'print', 'modulepath'], {
     env: { ...process.env, PATH: puppetPath() },
@@ -91,19 +105,11 @@ export const taskPlacesOf = (
   variables: Readonly<Record<string, string | undefined>> = process.env,
   bolt = '/opt/puppetlabs/bolt',
 ): TaskPlaces => {
-  const { BOLT_PROJECT: named = '', HOME: home = '/' } = variables;
-  const near = named === '' ? projectAbove(resolve(workingDirectory)) : resolve(workingDirectory, named);
+  const { HOME: home = '/' } = variables;
+  const near = boltProjectNear(workingDirectory, variables);
   const directory = near ?? join(home, '.puppetlabs/bolt');
-  const { name, modulepath } = settingsOf(directory);
-  const ofProject = [
-    ...(given === undefined ? modulepath : []).map((one) =>
-      resolve(
-        directory,
-        one.replace(/^~(?=\/|$)/, () => home),
-      ),
-    ),
-    join(directory, '.modules'),
-  ].filter(isDirectory);
+  const { name, modulepath } = boltProjectAt(directory, home);
+  const ofProject = (given === undefined ? modulepath : modulepath.slice(-1)).filter(isDirectory);
   const here = resolve(workingDirectory, 'modules');
   const chosen = given?.split(':').map((one) => resolve(workingDirectory, one));
   const usual = chosen ?? (existsSync(here) ? [here] : puppetModules());

@@ -48,6 +48,7 @@ export class NodeReporter {
       takes: take,
       knows: [...workKinds, ...featureNames, signedPlansFeature, streamsFeature],
       ...(take.includes('task') && { runsOwnPatch: true as const }),
+      ...(take.includes('script') && this.#relay.hasPuppet === true && { hasPuppet: true as const }),
       ...(signed !== undefined && { signed }),
       ...(take.includes('apply') && classes === 'server' && { classes }),
       start,

@@ -26,6 +26,8 @@ export interface NodeOptions {
   readonly ownNames: readonly string[];
   /** The node's own certificate as PEM. Undefined for a relay that has only a token. */
   readonly certificate: () => string | undefined;
+  /** Published, so that Bolt does not install a Puppet agent. */
+  readonly hasPuppet?: boolean;
   readonly runners: Runners;
   /** Default: the Puppet that `settings` names. */
   readonly puppet?: Pick<PuppetConfiguration, 'settings'>;

@@ -225,6 +225,25 @@ describe('of finished runs', () => {
     await pass(10_000);
     expect(runsWith('run').slice(0, 2)).toEqual(['a', 'r19']);
   });
+
+  test("Bolt's runs stay while there is room, and never take the place of older runs", async () => {
+    await begin({ finishedRunsMax: 110 });
+    const write = async (plan: string, count: number): Promise<void> => {
+      for (let number = 100; number < 100 + count; number += 1)
+        await cluster.write([
+          resolveOperation(planRunKey(plan, `${plan}${number}`), textOf(writePlanRun(threeNodes))),
+          resolveOperation(planResultKey(plan, `${plan}${number}`), cancelled),
+        ]);
+    };
+    const counts = (): readonly number[] =>
+      ['busy', 'bolt'].map((plan) => runsWith('run').filter((id) => id.startsWith(plan)).length);
+    await write('busy', 55);
+    await write('bolt', 70);
+    await pass(10_000);
+    expect(counts()).toEqual([55, 55]);
+    await pass(70 * minuteMs);
+    expect(counts()).toEqual([50, 55]);
+  });
 });
 
 // Promise: finished-runs-cost-bounded-memory

@@ -13,6 +13,7 @@ const neededKinds = new Set([
   '.mjs',
   '.json',
   '.node',
+  '.rb',
   '.sh',
   '.yaml',
   '.proto',
@@ -99,7 +100,8 @@ export const ownFiles = (root: string): Files => {
       addFiles(files, source, place);
       continue;
     }
-    files.set('package.json', readFileSync(join(source, 'package.json')));
+    for (const file of ['package.json', 'puppet/bolt_plugin.json'])
+      files.set(file, readFileSync(join(source, file)));
     // Of the module for Puppet, the tasks and plans that are there without it.
     for (const part of ['dist', 'proto', 'puppet/orchestration', 'puppet/tasks'])
       addFiles(files, join(source, part), `${part}/`);

@@ -1,6 +1,14 @@
 /** Lists runs, with one summary each. */
-import { isAdHoc, readPlanResult, readPlanRun, runTitle, shownCause } from '../../plans/index.ts';
+import {
+  boltPlanName,
+  isAdHoc,
+  readPlanResult,
+  readPlanRun,
+  runTitle,
+  shownCause,
+} from '../../plans/index.ts';
 import { nameOf } from '../../waits/index.ts';
+import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { visibleRuns } from './find-run.ts';
 import type { KnownRun } from './find-run.ts';
@@ -42,9 +50,23 @@ const listedRun = ({ plan, run, future, result }: KnownRun): ListedRun => {
 export const listPlanRuns = async (context: OperationContext, plan = '*'): Promise<readonly ListedRun[]> =>
   (await visibleRuns(context, plan, true)).map(listedRun);
 
+const boltRunsShown = 20;
+
+/** A Bolt plan makes hundreds of runs, which would bury all others. */
+const withFewOfBolt = (context: OperationContext, runs: readonly KnownRun[]): readonly KnownRun[] => {
+  const omitted = new Set(runs.filter(({ plan }) => plan === boltPlanName).slice(boltRunsShown));
+  if (omitted.size > 0)
+    warn(
+      context,
+      `only the latest ${boltRunsShown} runs of Bolt are shown: futurestore plan list bolt shows all`,
+    );
+  return runs.filter((run) => !omitted.has(run));
+};
+
 /** The same for people: an ad hoc run has its title in place of a plan name, if the caller may read the run. */
-export const listShownRuns = async (context: OperationContext, plan = '*'): Promise<readonly ListedRun[]> =>
-  (await visibleRuns(context, plan, true)).map((known) => {
+export const listShownRuns = async (context: OperationContext, plan = '*'): Promise<readonly ListedRun[]> => {
+  const runs = await visibleRuns(context, plan, true);
+  return (plan === '*' ? withFewOfBolt(context, runs) : runs).map((known) => {
     const listed = listedRun(known);
     const read = known.future.value && readPlanRun(known.future.value);
     if (read?.ok !== true || !isAdHoc(read.value.plan)) return listed;
@@ -55,3 +77,4 @@ export const listShownRuns = async (context: OperationContext, plan = '*'): Prom
       ...(cause !== undefined && { cause: shownCause(read.value.plan, cause) }),
     };
   });
+};

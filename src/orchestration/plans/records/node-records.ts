@@ -22,6 +22,7 @@ const nodeRecordSchema: Schema<NodeRecord> = converted(
     takes: converted(list(text), (kinds) => workKinds.filter((kind) => kinds.includes(kind))),
     knows: names,
     runsOwnPatch: flag,
+    hasPuppet: flag,
     signed: names,
     classes: optional(text),
     variables: strings,

@@ -1,6 +1,6 @@
 /**
  * Calls of tasks, each with Bolt's result. Every `bolt` value was confirmed by running OpenBolt 5.6.0 (local transport, on Ruby 3.1 with
- * json 2.6 and the libraries of Puppet 7.23). `BOLT=PATH npx vitest run test/cli/plans/bolt` repeats that with an installed Bolt.
+ * json 2.6 and the libraries of Puppet 7.23). `BOLT=PATH npx vitest run test/cli/runs/bolt` repeats that with an installed Bolt.
  */
 
 /** Nothing runs. */

@@ -1,0 +1,91 @@
+/** What the history shows of a Bolt operation: a label without parameters, and the outcome as Bolt judges it. Both are public. */
+import { basename, dirname, extname } from 'node:path';
+import { isTaskName } from '../../orchestration/plans/index.ts';
+import { boltProjectAt } from '../../orchestration/work/index.ts';
+import type { InnerCommand } from './lines.ts';
+
+export interface Verdict {
+  readonly outcome: 'changed' | 'unchanged' | 'failed';
+  readonly cause?: string;
+}
+
+export interface Description {
+  readonly label: string;
+  /** Absent if the exit code alone decides. */
+  readonly judge?: (stdout: Uint8Array) => Verdict | undefined;
+}
+
+type JsonObject = Readonly<Record<string, unknown>>;
+
+const objectOf = (value: unknown): JsonObject | undefined =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as JsonObject) : undefined;
+
+const failed = (cause: string): Verdict => ({ outcome: 'failed', cause });
+
+const resultIn = (text: string): JsonObject => {
+  try {
+    return objectOf(JSON.parse(text)) ?? {};
+  } catch {
+    return {};
+  }
+};
+
+/** An error's message can quote a secret, so only its kind is recorded. */
+const taskJudge =
+  (ofResult: (result: JsonObject) => Verdict | undefined) =>
+  (stdout: Uint8Array): Verdict | undefined => {
+    let text: string;
+    try {
+      text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(stdout);
+    } catch {
+      return failed('the output is not valid UTF-8');
+    }
+    const result = resultIn(text);
+    if (!('_error' in result)) return ofResult(result);
+    const kind = objectOf(result['_error'])?.['kind'];
+    const isName = typeof kind === 'string' && /^[\w./-]{1,80}$/.test(kind);
+    return failed(isName ? `the task returned the error ${kind}` : 'the task returned an error');
+  };
+
+const judgeTask = taskJudge((result) =>
+  result['_changed'] === false ? { outcome: 'unchanged' } : undefined,
+);
+const judgeQuery = taskJudge(() => ({ outcome: 'unchanged' }));
+
+/** Bolt's helper exits with 0 even if resources have failed. */
+const judgeApply = taskJudge(({ status, resource_statuses: resources }) => {
+  if (status === 'changed' || status === 'unchanged') return { outcome: status };
+  if (status !== 'failed') return failed('Puppet returned no report');
+  const count = Object.values(objectOf(resources) ?? {}).filter((one) => objectOf(one)?.['failed']).length;
+  return failed(`${count} ${count === 1 ? 'resource' : 'resources'} failed`);
+});
+
+/** The programs in Bolt's own directory libexec. */
+const helpers = new Map<string, Description>([
+  ['apply_catalog.rb', { label: 'bolt apply', judge: judgeApply }],
+  ['custom_facts.rb', { label: 'bolt apply_prep', judge: judgeQuery }],
+  ['query_resources.rb', { label: 'bolt get_resources', judge: judgeQuery }],
+]);
+
+const taskOfFile = (source: string): string => {
+  const directory = dirname(dirname(source));
+  const module = boltProjectAt(directory).name ?? basename(directory);
+  const task = basename(source, extname(source));
+  return task === 'init' ? module : `${module}::${task}`;
+};
+
+/** `source`: the local file that Bolt has uploaded and now runs. */
+export const describeProgram = (source: string, { task }: InnerCommand): Description => {
+  const directory = basename(dirname(source));
+  const helper = directory === 'libexec' ? helpers.get(basename(source)) : undefined;
+  if (helper !== undefined) return helper;
+  if (task !== undefined && isTaskName(task)) return { label: `bolt task ${task}`, judge: judgeTask };
+  if (directory === 'tasks') return { label: `bolt task ${taskOfFile(source)}`, judge: judgeTask };
+  return { label: `bolt script ${basename(source)}` };
+};
+
+/** A plan can put a secret anywhere in a command, so only the program is named. */
+export const describeCommand = ({ line }: InnerCommand): Description => {
+  const program = /^\s*([\w./-]{1,200})(?:[\s;]|$)/.exec(line)?.[1];
+  return { label: program === undefined ? 'bolt command' : `bolt command ${basename(program)}` };
+};

@@ -1,0 +1,79 @@
+/** Nodes and groups in the format of Bolt's inventory. */
+import type { Inventory } from '../../orchestration/operations/index.ts';
+import type { NodeRecord } from '../../orchestration/plans/index.ts';
+
+interface Target {
+  readonly name: string;
+  readonly uri: string;
+  readonly vars: unknown;
+  readonly facts: unknown;
+  readonly features: readonly string[];
+}
+
+interface Group {
+  readonly name: string;
+  readonly targets: readonly string[];
+}
+
+type Tree = Map<string, Tree | string>;
+
+/** Bolt calls the plugin that a map names under this key, on the operator's machine. No node may make it do that. */
+const pluginKey = '_plugin';
+
+/** Bolt runs work for `localhost` on its own machine, and parses names with other characters as URIs. */
+const isHostName = (name: string): boolean => /^\w[\w.-]*$/.test(name) && name !== 'localhost';
+
+const plain = (tree: Tree | string): unknown => {
+  if (typeof tree === 'string') return tree;
+  const isArray = tree.size > 0 && [...tree.keys()].every((_, index) => tree.has(String(index)));
+  if (isArray) return Array.from({ length: tree.size }, (_, index) => plain(tree.get(String(index)) ?? ''));
+  return plainMap(tree);
+};
+
+const plainMap = (tree: Tree): unknown =>
+  Object.fromEntries([...tree].flatMap(([key, inner]) => (key === pluginKey ? [] : [[key, plain(inner)]])));
+
+const depthMax = 32;
+
+/** A node record has `os.release.major` and `roles.0`, and plans expect hashes and arrays. */
+const nestedFacts = ({ facts = {} }: NodeRecord): unknown => {
+  const root: Tree = new Map();
+  for (const [name, value] of Object.entries(facts)) {
+    const parts = name.split('.');
+    // Ruby refuses JSON that is nested too deeply, and one node must not break the whole inventory.
+    if (parts.length > depthMax) continue;
+    let tree = root;
+    for (const part of parts.slice(0, -1)) {
+      const found = tree.get(part);
+      const inner: Tree = found instanceof Map ? found : new Map();
+      tree.set(part, inner);
+      tree = inner;
+    }
+    tree.set(parts.at(-1) ?? '', value);
+  }
+  return plainMap(root);
+};
+
+export const boltTargets = ({ nodes }: Inventory): readonly Target[] =>
+  [...nodes]
+    .filter(([name]) => isHostName(name))
+    .map(([name, nodeRecord]) => ({
+      name,
+      uri: name,
+      vars: plainMap(new Map(Object.entries(nodeRecord.variables))),
+      facts: nestedFacts(nodeRecord),
+      // Without it, apply_prep installs an agent.
+      features: nodeRecord.hasPuppet === true ? ['puppet-agent'] : [],
+    }));
+
+/** Bolt refuses the whole inventory if a group is named `all` or like a target, so such a group gets a suffix. */
+export const boltGroups = ({ nodes, groups }: Inventory, prefix: string): readonly Group[] => {
+  const taken = new Set(['all', ...nodes.keys()]);
+  const own = new Set([...groups.keys()].map((group) => prefix + group));
+  return [...groups].map(([group, members]) => {
+    let name = prefix + group;
+    while (taken.has(name) || (name !== prefix + group && own.has(name))) name += '_group';
+    taken.add(name);
+    return { name, targets: members.filter(isHostName) };
+  });
+};

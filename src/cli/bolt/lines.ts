@@ -1,0 +1,36 @@
+/** Reads the shell lines that Bolt builds with Ruby's Shellwords. */
+
+const escapes = /\\(.)|'(\n?)'/gs;
+const escapedWord = /(?:[\w\-.,:+/@=]|\\[^\n]|'\n?')+/g;
+
+export const unescaped = (word: string): string =>
+  word.replaceAll(escapes, (_, escaped?: string, quoted?: string) => escaped ?? quoted ?? '');
+
+export const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
+
+/** Undefined if the line has any other shell syntax, such as quotes, variables or redirections. */
+export const wordsOf = (line: string): readonly string[] | undefined => {
+  const words = line.match(escapedWord) ?? [];
+  return words.join(' ') === line ? words.map(unescaped) : undefined;
+};
+
+export interface InnerCommand {
+  /** Without the `sudo`, `env` and `sh -c` that Bolt puts around it for run-as and environment variables. */
+  readonly line: string;
+  /** The variable `PT__task`, which Bolt sets unless the task reads only standard input. */
+  readonly task?: string | undefined;
+}
+
+const taskVariable = 'PT__task=';
+/** With run-as, Bolt prints a mark when sudo has finished, and changes to the home directory. */
+const runAsPreamble = /^(?:echo [\da-f-]{36} 1>&2; )?(?:cd; )?/;
+
+export const innerCommand = (line: string): InnerCommand => {
+  const words = wordsOf(line) ?? [];
+  const [shell, option, inner] = words.slice(-3);
+  if (words.length <= 3 || shell !== 'sh' || option !== '-c' || inner === undefined) return { line };
+  return {
+    line: inner.replace(runAsPreamble, ''),
+    task: words.findLast((word) => word.startsWith(taskVariable))?.slice(taskVariable.length),
+  };
+};

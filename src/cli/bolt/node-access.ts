@@ -1,0 +1,50 @@
+/** Does the work of a Bolt session with orders. */
+import { checkReachable, downloadFrom, runShell } from '../../orchestration/operations/index.ts';
+import type { NodeOutcome, OperationContext, Signer } from '../../orchestration/operations/index.ts';
+import { boltPlanName } from '../../orchestration/plans/index.ts';
+import type { Login } from './calls.ts';
+import type { NodeAccess } from './session.ts';
+
+/** SSH has no time limit, but every order needs one. */
+const limits = { timeoutMs: 24 * 3600 * 1000 };
+
+const ignore = (): void => undefined;
+
+const unfinished = (node: string, { run, outcome, cause }: NodeOutcome): Error =>
+  new Error(`the order for ${node} is ${outcome}${cause === undefined ? '' : `: ${cause}`} (run ${run})`);
+
+export const nodeAccess = (
+  context: OperationContext,
+  login: Login,
+  signer: Signer | undefined,
+  pause: (ms: number) => Promise<void>,
+): NodeAccess => {
+  const common = { ...login, name: boltPlanName, parallel: true, limits, ...(signer && { signer }) };
+  return {
+    checkReachable: () => checkReachable(context, login.node, pause),
+    run: async ({ judge, ...work }, { stdout = ignore, stderr = ignore, ...streams }) => {
+      const printed: Uint8Array[] = [];
+      const ended = await runShell(context, {
+        ...common,
+        ...work,
+        ...streams,
+        stderr,
+        stdout: (bytes) => {
+          if (judge !== undefined) printed.push(bytes.slice());
+          return stdout(bytes);
+        },
+        judge: (exitCode) => {
+          const verdict = judge?.(Buffer.concat(printed));
+          return exitCode === 0 || verdict?.outcome === 'failed' ? verdict : undefined;
+        },
+      });
+      if (ended.exitCode === undefined) throw unfinished(login.node, ended);
+      return ended.exitCode;
+    },
+    download: async (source, directory, signal) => {
+      const label = `bolt download ${source}`;
+      const ended = await downloadFrom(context, { ...common, label, source, directory, signal });
+      if (ended.outcome !== 'changed' && ended.outcome !== 'unchanged') throw unfinished(login.node, ended);
+    },
+  };
+};

@@ -1,0 +1,88 @@
+/** `futurestore bolt serve`: holds the connection to the cluster and the staged files for one Bolt process, and exits with it. */
+import { lstatSync, readdirSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { basename, dirname, join } from 'node:path';
+import process from 'node:process';
+import { planTexts } from '../../orchestration/operations/index.ts';
+import { timeoutOf } from '../command/command-options.ts';
+import type { CommandClient, CommandEnvironment } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
+import { locateProfile } from '../command/profile-location.ts';
+import { serveCalls } from './call-server.ts';
+import type { CallHandler } from './call-server.ts';
+import { parseCall } from './calls.ts';
+import type { CallOptions } from './calls.ts';
+import { nodeAccess } from './node-access.ts';
+import { BoltSession } from './session.ts';
+
+/** `futurestore-ssh` passes the listening socket. */
+const listenerFd = 3;
+const watchIntervalMs = 200;
+const stateName = /^futurestore-bolt-\d+-(\d+)$/;
+
+/** A process of another user has only inherited the id. */
+const isRunning = (pid: number): boolean => {
+  try {
+    return process.kill(pid, 0);
+  } catch {
+    return false;
+  }
+};
+
+/** A server that was killed could not remove its directory. */
+const removeAbandoned = (base: string): void => {
+  for (const name of readdirSync(base)) {
+    const [pid, path] = [stateName.exec(name)?.[1], join(base, name)];
+    if (pid === undefined || isRunning(Number(pid))) continue;
+    if (lstatSync(path, { throwIfNoEntry: false })?.uid === process.getuid?.())
+      rmSync(path, { recursive: true, force: true });
+  }
+};
+
+export const serveBolt = async (
+  environment: CommandEnvironment,
+  stateDirectory: string,
+  boltPid: string,
+): Promise<void> => {
+  if (stateName.exec(basename(stateDirectory))?.[1] !== boltPid)
+    throw new UsageError('bolt serve is started by futurestore-ssh: run futurestore bolt setup instead');
+  const timeoutMs = await timeoutOf({});
+  const session = new BoltSession(stateDirectory, environment.workingDirectory);
+  // The groups of an inventory can use different clusters.
+  const clients = new Map<string, Promise<CommandClient>>();
+  const clientFor = ({ profile, tokenFile }: CallOptions): Promise<CommandClient> => {
+    const key = JSON.stringify([profile, tokenFile]);
+    const client = clients.get(key) ?? environment.connect(locateProfile(profile, environment), tokenFile);
+    clients.set(key, client);
+    return client;
+  };
+  const handle: CallHandler = async (args, streams) => {
+    const { options, login, request } = parseCall(args);
+    const { key } = options;
+    const signer =
+      key === undefined
+        ? undefined
+        : await (await import('../runs/order-commands.ts')).signerOf(environment, { key });
+    const context = {
+      client: await clientFor(options),
+      timeoutMs,
+      source: planTexts({}),
+      now: () => environment.now(),
+      notify: () => undefined,
+    };
+    const access = nodeAccess(context, login, signer, (ms) => environment.pause(ms));
+    return session.handle(login, request, access, streams);
+  };
+
+  const stop = new AbortController();
+  environment.interruption().addEventListener('abort', () => stop.abort());
+  const watch = setInterval(() => isRunning(Number(boltPid)) || stop.abort(), watchIntervalMs);
+  try {
+    removeAbandoned(dirname(stateDirectory));
+    await serveCalls(createServer().listen({ fd: listenerFd }), handle, stop.signal);
+  } finally {
+    clearInterval(watch);
+    rmSync(stateDirectory, { recursive: true, force: true });
+    await Promise.allSettled([...clients.values()].map(async (client) => (await client).close()));
+  }
+};

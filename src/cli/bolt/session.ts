@@ -1,0 +1,173 @@
+/**
+ * Turns the calls of one Bolt process into orders.
+ *
+ * For a task, Bolt checks the connection, creates a temporary directory, copies files, makes one executable, runs it and removes the
+ * directory. The preparations are staged here, so that all of this is one order. Recognising a line only saves orders: any other line runs
+ * on the node as it is, after the directory that it names has been sent.
+ */
+import { basename, resolve } from 'node:path';
+import type { CallStreams } from './call-server.ts';
+import type { Login, Request } from './calls.ts';
+import { describeCommand, describeProgram } from './history.ts';
+import type { Description } from './history.ts';
+import { innerCommand, quoted, wordsOf } from './lines.ts';
+import { StagedDirectory } from './staging.ts';
+
+export interface NodeLine extends Description {
+  readonly line: string;
+  /** Put in place before the line runs. */
+  readonly files?: { readonly source: string; readonly destination: string };
+}
+
+/** One node, as one user. Each method throws if the work did not run to its end. */
+export interface NodeAccess {
+  checkReachable(): Promise<void>;
+  /** Returns the exit code. */
+  run(line: NodeLine, streams: Partial<CallStreams>): Promise<number>;
+  download(source: string, directory: string, signal: AbortSignal): Promise<void>;
+}
+
+interface TemporaryDirectory {
+  readonly node: string;
+  readonly staged: StagedDirectory;
+  /** `sent`: it may exist on the node. `removed`: the order that did the work has removed it. */
+  state: 'staged' | 'sent' | 'removed';
+}
+
+const uuid = /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/g;
+const temporaryPath = new RegExp(`^/(?:[^/]+/)*${uuid.source}$`);
+/** Bolt's setting `interpreters` puts one of these before a program. Any other word could be a further preparation. */
+const interpreter = /^(?:env|(?:ba|da|k|z)?sh|ruby|python|perl|php|node|pwsh)[\d.]*$/;
+
+const startsWith = (words: readonly string[], ...first: readonly string[]): boolean =>
+  words.length > first.length && first.every((word, index) => words[index] === word);
+
+/** As sshd does it: in the user's shell and home directory. */
+const asLogin = (line: string): string => `cd 2>/dev/null; "\${SHELL:-/bin/sh}" -c ${quoted(line)}`;
+
+/** Carries out a preparation, or notes it for later. False if the line is none. */
+const stageLine = (staged: StagedDirectory, line: string): boolean => {
+  const words = wordsOf(line) ?? [];
+  const last = words.at(-1) ?? '';
+  if (startsWith(words, 'mkdir', '-p')) return words.slice(2).every((path) => staged.addDirectory(path));
+  const isChmod = words.length === 3 && startsWith(words, 'chmod', 'u+x') && staged.sources.has(last);
+  const isChown = words.length === 4 && startsWith(words, 'chown', '-R') && last === staged.path;
+  if (isChmod) staged.programs.push(last);
+  if (isChmod || isChown) staged.lines.push(line);
+  return isChmod || isChown;
+};
+
+/** `isLast`: after this line, Bolt only removes the directory. */
+const describeLine = (staged: StagedDirectory, line: string): Description & { readonly isLast: boolean } => {
+  const inner = innerCommand(line);
+  // Without variables or an interpreter, Bolt does not escape a task's path.
+  const words = staged.programs.includes(inner.line) ? [inner.line] : (wordsOf(inner.line) ?? []);
+  const [first = '', , moved = '', destination] = words;
+  if (words.length === 4 && startsWith(words, 'mv', '-f') && staged.sources.has(moved))
+    return { label: `bolt upload ${destination}`, isLast: true };
+  const program = words.find((word) => staged.programs.includes(word));
+  if (program === undefined || /^ch(?:mod|own)$/.test(first))
+    return { ...describeCommand(inner), isLast: false };
+  return {
+    ...describeProgram(staged.sources.get(program) ?? program, inner),
+    isLast: first === program || interpreter.test(basename(first)),
+  };
+};
+
+export class BoltSession {
+  readonly #stateDirectory: string;
+  readonly #workingDirectory: string;
+  /** By the UUID that Bolt has named them with. */
+  readonly #directories = new Map<string, TemporaryDirectory>();
+
+  /** `workingDirectory`: Bolt's. */
+  constructor(stateDirectory: string, workingDirectory: string) {
+    this.#stateDirectory = stateDirectory;
+    this.#workingDirectory = workingDirectory;
+  }
+
+  /** Returns the exit code. */
+  async handle({ node }: Login, request: Request, access: NodeAccess, streams: CallStreams): Promise<number> {
+    if (request.kind === 'line') return this.#line(node, request.line, access, streams);
+    const { source, destination } = request;
+    const directory = this.#namedIn(node, request.kind === 'upload' ? destination : source);
+    if (request.kind === 'upload') {
+      const files = { source: resolve(this.#workingDirectory, source), destination };
+      if (directory?.state === 'staged' && directory.staged.addUpload(files.source, destination)) return 0;
+      await this.#send(directory, access, streams);
+      return access.run(
+        { label: `bolt upload ${destination}`, line: 'true', files },
+        { signal: streams.signal },
+      );
+    }
+    await this.#send(directory, access, streams);
+    await access.download(source, resolve(this.#workingDirectory, destination), streams.signal);
+    return 0;
+  }
+
+  async #line(node: string, line: string, access: NodeAccess, streams: CallStreams): Promise<number> {
+    if (line === 'exit') return access.checkReachable().then(() => 0);
+    const inner = innerCommand(line);
+    const directory = this.#namedIn(node, line);
+    if (directory === undefined) {
+      if (this.#create(node, line)) return 0;
+      return access.run({ ...describeCommand(inner), line: asLogin(line) }, streams);
+    }
+    const { staged, state } = directory;
+    if (wordsOf(inner.line)?.join('\0') === ['rm', '-rf', staged.path].join('\0')) {
+      this.#directories.delete(basename(staged.path));
+      staged.discard();
+      if (state !== 'sent') return 0;
+      // If the work has failed because the node is offline, Bolt should not wait for it again.
+      await access.checkReachable();
+      return access.run({ label: 'bolt cleanup', line: asLogin(line) }, streams);
+    }
+    if (state === 'staged' && stageLine(staged, line)) return 0;
+    const { isLast, ...description } = describeLine(staged, line);
+    if (state !== 'staged') return access.run({ ...description, line: asLogin(line) }, streams);
+    return this.#runWithFiles(directory, { ...description, line: asLogin(line) }, isLast, access, streams);
+  }
+
+  /** False if the line does not create a temporary directory. */
+  #create(node: string, line: string): boolean {
+    const words = wordsOf(line) ?? [];
+    const path = words[3] ?? '';
+    if (words.length !== 4 || !startsWith(words, 'mkdir', '-m', '700') || !temporaryPath.test(path))
+      return false;
+    if (this.#directories.has(basename(path))) return false;
+    const staged = new StagedDirectory(path, this.#stateDirectory);
+    this.#directories.set(basename(path), { node, staged, state: 'staged' });
+    return true;
+  }
+
+  #namedIn(node: string, text: string): TemporaryDirectory | undefined {
+    return (text.match(uuid) ?? []).map((id) => this.#directories.get(id)).find((one) => one?.node === node);
+  }
+
+  async #send(directory: TemporaryDirectory | undefined, access: NodeAccess, { signal }: CallStreams) {
+    if (directory?.state !== 'staged') return;
+    const line = { label: `bolt upload ${directory.staged.path}`, line: 'true' };
+    if ((await this.#runWithFiles(directory, line, false, access, { signal })) !== 0)
+      throw new Error(`cannot prepare ${directory.staged.path} on ${directory.node}`);
+  }
+
+  async #runWithFiles(
+    directory: TemporaryDirectory,
+    work: NodeLine,
+    removes: boolean,
+    access: NodeAccess,
+    streams: Partial<CallStreams>,
+  ): Promise<number> {
+    const { path, local, lines } = directory.staged;
+    // A shell that is killed by a signal skips its EXIT trap.
+    const removal = [`trap ${quoted(`rm -rf ${quoted(path)}`)} EXIT`, `trap 'exit 143' HUP INT TERM`];
+    const line = [...(removes ? removal : []), ...lines.map((one) => `${one} || exit`), work.line].join('\n');
+    directory.state = 'sent';
+    const exitCode = await access.run(
+      { ...work, line, files: { source: local, destination: path } },
+      streams,
+    );
+    if (removes) directory.state = 'removed';
+    return exitCode;
+  }
+}

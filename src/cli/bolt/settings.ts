@@ -1,0 +1,124 @@
+/** Decides what has to change in a Bolt inventory, so that its SSH targets are reached through relays. */
+import { isDeepStrictEqual } from 'node:util';
+import { placeOfPath } from '../../lib/text/index.ts';
+import { dataOf, flow, valueAt, withValue, YamlEditError } from './yaml-edits.ts';
+import type { Path } from './yaml-edits.ts';
+
+export interface WantedSettings {
+  /** The name or path of `futurestore-ssh`. */
+  readonly program: string;
+  /** For `futurestore-ssh`. Absent: keep those that the inventory has. */
+  readonly options?: readonly string[] | undefined;
+  /** The plugin's parameters. Absent: the inventory does not get the plugin. */
+  readonly plugin?: Readonly<Record<string, string>> | undefined;
+}
+
+export interface ChangedInventory {
+  readonly text: string;
+  /** One line for each setting. */
+  readonly changes: readonly string[];
+  /** Settings that were left alone, and that keep some targets from using relays. */
+  readonly warnings: readonly string[];
+}
+
+const isMap = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+
+const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
+const isPlugin = (value: unknown): boolean => isMap(value) && '_plugin' in value;
+const isOurPlugin = (value: unknown): boolean => valueAt(value, ['_plugin']) === 'futurestore';
+const isStandIn = (command: unknown): boolean => /(?:^|\/)futurestore-ssh$/.test(String([command].flat()[0]));
+
+/** The inventory itself, its groups and their targets. */
+const entriesOf = (entry: unknown, path: Path = []): readonly (readonly [Path, unknown])[] => [
+  [path, entry],
+  ...['targets', 'groups'].flatMap((key) => {
+    const inner = valueAt(entry, [key]);
+    if (isPlugin(inner)) return [[[...path, key], inner] as const];
+    return listOf(inner).flatMap((one, index) => entriesOf(one, [...path, key, index]));
+  }),
+];
+
+/** The plugin would add nodes to the target `all` of such an inventory. */
+export const hasTargets = (text: string): boolean => entriesOf(dataOf(text)).length > 1;
+export const usesPlugin = (text: string): boolean =>
+  entriesOf(dataOf(text)).some(([, entry]) => isOurPlugin(entry));
+
+const checkShape = (data: unknown): void => {
+  for (const path of [[], ['config'], ['config', 'ssh']]) {
+    const value = valueAt(data, path) ?? {};
+    const place = path.length === 0 ? 'content' : placeOfPath(path);
+    if (!isMap(value)) throw new YamlEditError(`is not a Bolt inventory: its ${place} must be a map`);
+    if (isPlugin(value))
+      throw new YamlEditError(
+        `gets its ${place} from a plugin: add the settings there, as docs/guides/bolt.md shows`,
+      );
+  }
+};
+
+const warningsOf = (data: unknown): readonly string[] =>
+  entriesOf(data).flatMap(([path, entry]) => {
+    const setting = (...keys: Path): unknown => valueAt(entry, ['config', ...keys]);
+    const place = (...keys: Path): string => placeOfPath([...path, 'config', ...keys]);
+    const transport = setting('transport');
+    const commands = ['ssh-command', 'copy-command'].filter((key) => setting('ssh', key) !== undefined);
+    return [
+      typeof transport === 'string' && transport !== 'ssh'
+        ? [`${place('transport')} is ${transport}, so these targets do not use relays`]
+        : [],
+      commands
+        .filter((key) => !isStandIn(setting('ssh', key)))
+        .map((key) => `${place('ssh', key)} overrides the new setting, so these targets do not use relays`),
+      setting('ssh', 'native-ssh') === false
+        ? [`${place('ssh', 'native-ssh')} is false, so these targets do not use relays`]
+        : [],
+      valueAt(setting('ssh', 'private-key'), ['key-data']) === undefined
+        ? []
+        : [
+            `Bolt refuses ${place('ssh', 'private-key', 'key-data')} with native-ssh: remove it, as relays need no key`,
+          ],
+    ].flat();
+  });
+
+export const changeInventory = (
+  before: string,
+  { program, options, plugin }: WantedSettings,
+): ChangedInventory => {
+  const data = dataOf(before);
+  checkShape(data);
+  let text = before;
+  const changes: string[] = [];
+  const set = (path: Path, value: unknown): void => {
+    const old = valueAt(dataOf(text), path);
+    if (isDeepStrictEqual(old, value)) return;
+    text = withValue(text, path, value);
+    // The old value is not printed, because a command can contain a password.
+    changes.push(
+      `${(old ?? undefined) === undefined ? 'add' : 'replace'} ${placeOfPath(path)}: ${flow(value)}`,
+    );
+  };
+  const ssh = (key: string): Path => ['config', 'ssh', key];
+  set(ssh('native-ssh'), true);
+  for (const [key, ...mode] of [['ssh-command'], ['copy-command', '--copy']] as const)
+    if (options !== undefined || !isStandIn(valueAt(data, ssh(key))))
+      set(ssh(key), [program, ...mode, ...(options ?? [])]);
+  // Bolt's default is the name of the operator's own account, which nodes need not have.
+  if ((valueAt(data, ssh('user')) ?? undefined) === undefined) set(ssh('user'), 'root');
+  // Bolt refuses this with native-ssh. It concerns ~/.ssh/config, which relays do not use.
+  for (const [path] of entriesOf(data))
+    if (valueAt(data, [...path, ...ssh('load-config')]) === false)
+      set([...path, ...ssh('load-config')], true);
+
+  if (plugin !== undefined && !usesPlugin(before)) {
+    // Bolt refuses an inventory in which two groups have the same name.
+    const prefix = listOf(valueAt(data, ['groups'])).length > 0 && { prefix: 'futurestore_' };
+    const references = { targets: plugin, groups: { list: 'groups', ...prefix, ...plugin } };
+    for (const [key, parameters] of Object.entries(references)) {
+      const [present, reference] = [valueAt(data, [key]), { _plugin: 'futurestore', ...parameters }];
+      if (Array.isArray(present)) set([key, present.length], reference);
+      else if ((present ?? undefined) === undefined) set([key], [reference]);
+      else throw new YamlEditError(`has no list in ${key}: make it one, and run the command again`);
+    }
+  }
+  return { text, changes, warnings: warningsOf(dataOf(text)) };
+};

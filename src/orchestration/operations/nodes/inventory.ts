@@ -1,0 +1,62 @@
+/** The nodes that accept scripts, and their groups, for the inventories of other tools. */
+import { visible } from '../../../lib/text/index.ts';
+import { selectGroup } from '../../plans/index.ts';
+import type { FurtherFacts, NodeRecord, SelectedNodes } from '../../plans/index.ts';
+import { warn } from '../context.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+import { knownNodes } from './known-nodes.ts';
+import { readGroups, selectWithFacts } from './selection.ts';
+
+export interface Inventory {
+  readonly nodes: ReadonlyMap<string, NodeRecord>;
+  /** Each with its members among `nodes`. */
+  readonly groups: ReadonlyMap<string, readonly string[]>;
+}
+
+export interface InventoryRequest {
+  /** None: all nodes. */
+  readonly selectors: readonly string[];
+  readonly withGroups: boolean;
+}
+
+/** The selectors are evaluated as a group, whose terms may match nothing. No stored group can have this name. */
+const selectionName = 'the selection';
+
+/** An inventory is read for every command, so an empty selection is no error, and a broken group is omitted with a warning. */
+export const readInventory = async (
+  context: OperationContext,
+  { selectors, withGroups }: InventoryRequest,
+): Promise<Inventory> => {
+  const { client, timeoutMs } = context;
+  const [known, stored] = await Promise.all([knownNodes(client, timeoutMs), readGroups(client, timeoutMs)]);
+  let further: FurtherFacts = {
+    groups: new Map(stored).set(selectionName, selectors.length === 0 ? ['*'] : selectors),
+  };
+  const membersOf = async (name: string): Promise<SelectedNodes> => {
+    if (known.length === 0) return { ok: true, nodes: [] };
+    const selection = await selectWithFacts(context, further, (facts) => selectGroup(name, known, facts));
+    further = selection.further;
+    return selection.selected;
+  };
+  const selected = await membersOf(selectionName);
+  if (!selected.ok) throw new OrchestrationError('invalid_request', selected.problems.join('; '));
+  const records = new Map(known.map(({ name, nodeRecord }) => [name, nodeRecord]));
+  const nodes = new Map(
+    selected.nodes.flatMap((name) => {
+      const record = records.get(name);
+      return record?.takes.includes('script') === true ? [[name, record] as const] : [];
+    }),
+  );
+  const groups = new Map<string, readonly string[]>();
+  for (const name of withGroups ? stored.keys() : []) {
+    const members = await membersOf(name);
+    if (members.ok)
+      groups.set(
+        name,
+        members.nodes.filter((node) => nodes.has(node)),
+      );
+    else warn(context, `the group ${visible(name)} is omitted: ${members.problems.join('; ')}`);
+  }
+  return { nodes, groups };
+};

@@ -1,0 +1,41 @@
+/** Checks that a node can run a script now, without giving it an order. */
+import { visible } from '../../../lib/text/index.ts';
+import { connectionKey, nodeRecordKey } from '../../../protocol/keys/index.ts';
+import { isSegment } from '../../../protocol/scopes/index.ts';
+import { nodesIn } from '../../plans/index.ts';
+import { clusterTime } from '../context.ts';
+import type { OperationContext } from '../context.ts';
+import { OrchestrationError } from '../errors.ts';
+
+/** A relay whose server has failed gets this long to connect to another one. */
+const reconnectMs = 10_000;
+const retryMs = 200;
+
+/** Throws with the reason if it cannot. */
+export const checkReachable = async (
+  context: OperationContext,
+  node: string,
+  pause: (ms: number) => Promise<void>,
+): Promise<void> => {
+  const { client, timeoutMs } = context;
+  const name = visible(node);
+  const unknown = `there is no node ${name}: the host must be a name that futurestore nodes lists`;
+  if (!isSegment(node)) throw new OrchestrationError('not_found', unknown);
+  for (;;) {
+    const [record, connection] = await Promise.all(
+      [nodeRecordKey(node), connectionKey(node)].map((key) => client.get(key, { timeoutMs })),
+    );
+    const takes = record && nodesIn([record])[0]?.nodeRecord?.takes;
+    if (takes === undefined) throw new OrchestrationError('not_found', unknown);
+    if (!takes.includes('script'))
+      throw new OrchestrationError(
+        'unfit_nodes',
+        `${name} does not accept script orders: add script to "orders: { take: […] }" in the relay's profile, and restart the relay`,
+      );
+    const goneSinceMs = connection?.state === 'pending' ? connection.producerGoneSinceMs : -Infinity;
+    if (goneSinceMs === undefined) return;
+    if ((await clusterTime(context)) - goneSinceMs >= reconnectMs)
+      throw new OrchestrationError('unfit_nodes', `the relay of ${name} is offline`);
+    await pause(retryMs);
+  }
+};

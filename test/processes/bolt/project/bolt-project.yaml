@@ -1,0 +1,3 @@
+name: site
+analytics: false
+save-rerun: false

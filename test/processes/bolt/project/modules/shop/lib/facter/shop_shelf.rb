@@ -1,0 +1,1 @@
+Facter.add(:shop_shelf) { setcode { 'top' } }

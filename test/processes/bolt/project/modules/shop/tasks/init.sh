@@ -1,0 +1,2 @@
+#!/bin/sh
+cat "$PT__installdir/shop/files/site/index.txt" "$PT__installdir/shop/files/site/css/main.txt"
