@@ -1,4 +1,4 @@
-# @summary Installs the relay, and also a server if `servers` lists the node.
+# @summary Installs the relay, a server if `servers` lists the node, and a console if `futurestore::console` in Hiera does.
 #
 # The Puppet run that installs the relay can already await and publish values.
 #
@@ -73,6 +73,9 @@ class futurestore (
     contain futurestore::relay
     if $trusted['certname'] in $members {
       contain futurestore::server
+    }
+    if futurestore::console_settings() {
+      contain futurestore::console
     }
   }
 }

@@ -16,7 +16,7 @@ class futurestore::package {
     -> file { [
         '/etc/futurestore', '/etc/default/futurestore.rpmsave', '/etc/default/futurestore.rpmnew',
         '/etc/systemd/system/futurestore-relay.service.d', '/etc/systemd/system/futurestore-server.service.d',
-        '/var/lib/futurestore-relay', '/var/lib/futurestore-server-marks',
+        '/var/lib/futurestore-relay', '/var/lib/futurestore-server-marks', '/var/lib/futurestore-console',
       ]:
         ensure => absent,
         force  => true,
@@ -28,7 +28,7 @@ class futurestore::package {
       path     => ['/usr/bin', '/bin'],
       unless   => "test ! -e ${data} || ${is_empty_disk}",
     }
-    -> user { 'futurestore': ensure => absent }
+    -> user { ['futurestore', 'futurestore-console']: ensure => absent }
   } else {
     $file = futurestore::package_file($facts['os']['family'], $facts['os']['architecture'])
     $upgrade = $file ? { undef => futurestore::upgrade_from($facts.get('futurestore.installed')), default => undef }

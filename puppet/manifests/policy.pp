@@ -3,6 +3,8 @@
 class futurestore::policy {
   include futurestore
 
+  $console = futurestore::console_policies(futurestore::console_settings(), $futurestore::policies.keys)
+
   file { '/etc/futurestore/policy.yaml':
     owner        => 'futurestore',
     group        => 'futurestore',
@@ -11,9 +13,9 @@ class futurestore::policy {
         'is_managed'     => $futurestore::policy_source != 'acl',
         'administrators' => $futurestore::administrators.downcase,
         'viewers'        => $futurestore::viewers.downcase - $futurestore::administrators.downcase,
-        'realms'         => $futurestore::realms,
-        'policies'       => $futurestore::policies,
-        'bindings'       => $futurestore::bindings,
+        'realms'         => $futurestore::realms + $console['realms'],
+        'policies'       => $futurestore::policies + $console['policies'],
+        'bindings'       => $futurestore::bindings + $console['bindings'],
     }),
     # A server does not start with invalid policies, so the servers would stop one after another.
     validate_cmd => '/usr/bin/futurestore check-config --kind policy %',

@@ -14,7 +14,7 @@
 export { startConsole, type RunningConsole } from './console.ts';
 export { isLoopback } from './http/outgoing.ts';
 export { openDashboard } from './local.ts';
-export { createLoginLink } from './logins/links.ts';
+export { createLoginLink, siteKey } from './logins/links.ts';
 export { commandLoginOf, newSecret } from './logins/secrets.ts';
 export { sendTestNotification } from './notifications/part.ts';
 export { notificationTypes, signingKeysOf, type Destination } from './notifications/settings.ts';

@@ -92,12 +92,14 @@ const demoNodesMax = 20;
 interface DevOptions extends PlanOptions {
   readonly dir: string;
   readonly nodes?: string;
+  readonly console?: true;
 }
 
 const dev = async (environment: CommandEnvironment, options: DevOptions): Promise<void> => {
   const planned = plannedCluster(environment, options.dir, options);
   await runDevelopmentCluster(environment, planned, {
     countChosen: options.servers !== undefined,
+    console: options.console === true,
     ...(options.nodes !== undefined && { nodes: wholeNumber('--nodes', options.nodes, 2, demoNodesMax) }),
   });
 };
@@ -131,5 +133,6 @@ export const addClusterCommands = (program: Command, environment: CommandEnviron
     .description('run a development cluster on this machine, creating it on first use')
     .option('--dir <dir>', 'the cluster directory', defaultDirectory)
     .option('--nodes <n>', `also run 2 to ${demoNodesMax} demo nodes, and print a plan to try on them`)
+    .option('--console', 'also run a console, and print login links for two people')
     .action((options: DevOptions) => dev(environment, options));
 };

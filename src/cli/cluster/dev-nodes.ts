@@ -30,6 +30,8 @@ export interface DemoNode {
 export interface Demo {
   readonly nodes: readonly DemoNode[];
   readonly plan: string;
+  /** The one that a console's people can start. */
+  readonly publishedPlan: string;
   /** Undefined if Puppet is not installed. */
   readonly puppetPlan: string | undefined;
 }
@@ -126,6 +128,7 @@ export const prepareDemo = async (options: DemoOptions): Promise<Demo> => {
   return {
     nodes: await Promise.all(names.map(prepareNode)),
     plan: join(root, 'demo.yaml'),
+    publishedPlan: join(root, 'deploy.yaml'),
     puppetPlan: puppet === undefined ? undefined : join(root, 'demo-puppet.yaml'),
   };
 };

@@ -18,6 +18,7 @@ import { leaderOf, shellWord, Table } from '../command/output.ts';
 import { defaultDirectory } from '../command/profile-places.ts';
 import { endsRemoved } from '../daemons/logger.ts';
 import { serverMemory } from '../daemons/server-memory.ts';
+import { DevConsole } from './dev-console.ts';
 import { describeDemo, launchRelays, whenNodesReady, type RunningNode } from './dev-demo.ts';
 import { prepareDemo, type Demo } from './dev-nodes.ts';
 
@@ -166,7 +167,7 @@ const describe = (
   directory: string,
   running: readonly RunningServer[],
   status: ClusterStatus,
-  dashboard: OpenedDashboard | undefined,
+  links: string,
   demo: Demo | undefined,
 ): void => {
   const { stdout, workingDirectory } = environment;
@@ -181,7 +182,7 @@ const describe = (
     ]),
   );
   const profile = profileOption(workingDirectory, directory);
-  if (dashboard !== undefined) stdout.write(`\nDashboard:\n  ${dashboard.newLink()}\n`);
+  stdout.write(links);
   if (demo !== undefined) return describeDemo(environment, demo, profile);
   stdout.write(
     `\nIn another terminal, wait for a value, publish it, and check the cluster:\n` +
@@ -263,13 +264,14 @@ export interface DevChoices {
   readonly countChosen: boolean;
   /** How many demo nodes to run. */
   readonly nodes?: number;
+  readonly console?: boolean;
 }
 
 /** Runs until it is interrupted, then stops all relays and servers. */
 export const runDevelopmentCluster = async (
   environment: CommandEnvironment,
   plan: InitOptions,
-  { countChosen, nodes: count }: DevChoices,
+  { countChosen, nodes: count, console: hasConsole }: DevChoices,
   machine: Machine = thisMachine,
 ): Promise<void> => {
   const { directory } = plan;
@@ -289,7 +291,9 @@ export const runDevelopmentCluster = async (
   let running: readonly RunningServer[] = [];
   let nodes: readonly RunningNode[] = [];
   let dashboard: OpenedDashboard | undefined;
+  let devConsole: DevConsole | undefined;
   try {
+    if (hasConsole === true) devConsole = new DevConsole(directory);
     const { variables } = environment;
     const searchPath = variables['PATH'] ?? '/usr/bin:/bin';
     const demo =
@@ -313,10 +317,14 @@ export const runDevelopmentCluster = async (
     }
     if (status !== undefined && !interruption.aborted) {
       dashboard = await openDashboard(environment, machine, directory);
-      describe(environment, directory, running, status, dashboard, demo);
+      const links =
+        (dashboard === undefined ? '' : `\nDashboard:\n  ${dashboard.newLink()}\n`) +
+        ((await devConsole?.start(environment, demo?.publishedPlan, interruption)) ?? '');
+      describe(environment, directory, running, status, links, demo);
     }
     await whileRunning(environment, machine, running, interruption);
   } finally {
+    await devConsole?.close();
     await dashboard?.close();
     await stopAll(environment, machine, nodes);
     await stopAll(environment, machine, running);

@@ -1,5 +1,5 @@
 /**
- * The most that a principal of a realm with `capped: true` may do, whatever its policies allow: read, request runs of published plans
+ * The most that a principal of a realm with `capped: true` may do, whatever its policies allow: read all but sensitive values, request runs of published plans
  * and their cancellation, answer approvals, and write the incident history. A console holds the key of such a realm.
  */
 import { isKeyVerb, type ClusterVerb, type KeyVerb, type Verb } from './document.ts';
@@ -50,6 +50,7 @@ export const cappedScope = (scope: Scope, principal: Principal): Scope => {
     );
   return {
     limits: scope.limits,
+    hidesSensitive: (key) => principal.name !== consoleName || !key.startsWith(`${consolePrefix}/`),
     allows: (verb, key) => hasKey(verb, key) && scope.allows(verb, key),
     allowsPattern: (verb, pattern) => hasPattern(verb, pattern) && scope.allowsPattern(verb, pattern),
     allowanceOf: (verb, pattern) => (reads.has(verb) ? scope.allowanceOf(verb, pattern) : undefined),

@@ -70,6 +70,8 @@ export interface Scope {
   mayStart(plan: string): boolean;
   /** The plans that a `start` or a `follow` rule names. */
   followedPlans(): readonly string[];
+  /** Whether the principal must not get the key's value if that is sensitive. Only capped realms have it. */
+  hidesSensitive?(key: string): boolean;
   /** The principal's quotas and rate limits. */
   readonly limits: ScopeLimits;
   /**

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pino } from 'pino';
-import { stringify } from 'yaml';
+import { parse, stringify } from 'yaml';
 import {
   initCluster,
   issueAgentCertificate,
@@ -50,6 +50,8 @@ export class Rig {
   readonly log: string[] = [];
   /** How far the clock of sessions and login limits is ahead. */
   aheadMs = 0;
+  /** If set, that clock stands at this time, and only `aheadMs` moves it. */
+  stoppedAtMs: number | undefined;
   url = '';
   admin!: Client;
   readonly #options: RigOptions;
@@ -164,7 +166,7 @@ export class Rig {
     settings: ConsoleOptions['settings'],
   ): Promise<{ readonly url: string; close(): Promise<void> }> {
     const logger = pino({ base: null }, { write: (line) => void this.log.push(line) });
-    const now = (): number => Date.now() + this.aheadMs;
+    const now = (): number => (this.stoppedAtMs ?? Date.now()) + this.aheadMs;
     const running = await startConsole({ watchEveryMs: 100, ...this.#options, settings, logger, now });
     let closed: Promise<void> | undefined;
     const close = (): Promise<void> => (closed ??= running.close());
@@ -176,8 +178,10 @@ export class Rig {
     await this.#console?.close();
   }
 
-  /** Reads console.yaml again. */
-  async restart(): Promise<void> {
+  /** `changes` are merged into console.yaml. The servers' policies stay as they are. */
+  async restart(changes: object = {}): Promise<void> {
+    const before = parse(readFileSync(this.settingsFile, 'utf8')) as object;
+    writeFileSync(this.settingsFile, stringify({ ...before, ...changes }, { aliasDuplicateObjects: false }));
     await this.stopConsole();
     this.#console = await this.#run(readConsoleSettings(this.settingsFile));
   }

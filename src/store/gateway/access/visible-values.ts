@@ -5,16 +5,19 @@
  * - `list` is about keys. A page has the value of a key only if `get` is allowed for that key, too.
  * - `snapshot.save` gives everything.
  * - Answers to writes have no values.
+ * - A capped realm gets no sensitive value by any verb.
  *
  * Requests are refused by `refusalOf` if their verb is not allowed. Only pages of a list, and of open awaits, need a second
  * look.
  */
+import { encodeChange } from '../../../protocol/index.ts';
 import type {
   AnswerBody,
   AwaitedSet,
   Future,
   OpenAwait,
   RequestBody,
+  SharedChange,
   WaitsPage,
 } from '../../../protocol/index.ts';
 import { matches, overlaps, parsePattern, type Pattern, type Scope } from '../../../protocol/scopes/index.ts';
@@ -28,6 +31,12 @@ export const withVisibleValues = (body: AnswerBody, scope: Scope, asked?: Reques
     const pattern = asked?.kind === 'waits' ? asked.pattern : '**';
     return { ...body, page: withVisibleWaits(body.page, pattern, scope) };
   }
+  if (scope.hidesSensitive !== undefined && (body.kind === 'got' || body.kind === 'awaited')) {
+    const futures = body.kind === 'got' ? [body.future] : body.futures;
+    const secret = futures.find((future) => future !== undefined && isWithheld(future, scope));
+    const message = `the value of ${secret?.key} is sensitive, and a capped realm, such as a console's, may not read it`;
+    return secret === undefined ? body : { kind: 'failed', failure: { code: 'PERMISSION_DENIED', message } };
+  }
   if (body.kind !== 'listed') return body;
   const isHidden = ({ key, value }: Future): boolean => value !== undefined && !scope.allows('get', key);
   if (!body.futures.some(isHidden)) return body;
@@ -35,6 +44,23 @@ export const withVisibleValues = (body: AnswerBody, scope: Scope, asked?: Reques
     ...body,
     futures: body.futures.map((future) => (isHidden(future) ? withoutValue(future) : future)),
   };
+};
+
+const isWithheld = ({ key, value, sensitive }: Future, scope: Scope): boolean =>
+  sensitive && value !== undefined && scope.hidesSensitive?.(key) === true;
+
+/** A subscription continues past a withheld value, as a list does. */
+export const withVisibleChanges = <Push extends { readonly changes: readonly SharedChange[] }>(
+  push: Push,
+  scope: Scope | undefined,
+): Push => {
+  if (scope?.hidesSensitive === undefined) return push;
+  const changes = push.changes.map((shared) => {
+    if (shared.change.kind === 'deleted' || !isWithheld(shared.change.future, scope)) return shared;
+    const change = { ...shared.change, future: withoutValue(shared.change.future) };
+    return { change, encoded: encodeChange(change) };
+  });
+  return { ...push, changes };
 };
 
 const withoutValue = ({ value: _value, ...rest }: Future): Future => rest;

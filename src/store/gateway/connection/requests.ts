@@ -28,7 +28,7 @@ import type { HeldMemory } from '../quotas/held-memory.ts';
 import type { PageBudget } from '../quotas/page-budget.ts';
 import type { GatewaySetup } from '../settings.ts';
 import { Subscriptions } from './subscriptions.ts';
-import { withVisibleValues } from '../access/visible-values.ts';
+import { withVisibleChanges, withVisibleValues } from '../access/visible-values.ts';
 import { withdraw } from '../access/withdrawal.ts';
 
 /** What the requests need from their gateway. */
@@ -178,7 +178,8 @@ export class Requests {
         this.#takeAnswer(event);
         return;
       case 'push':
-        if (this.#subscriptions.has(event.subscription)) this.#outbox.add(event);
+        if (this.#subscriptions.has(event.subscription))
+          this.#outbox.add(withVisibleChanges(event, this.#scope));
         // The subscription was cancelled in the meantime. The server still counts these bytes for the connection, so
         // they are given back.
         else this.#owner.notify({ kind: 'delivered', connection: this.#connection, bytes: event.bytes });

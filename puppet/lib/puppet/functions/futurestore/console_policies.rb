@@ -1,0 +1,68 @@
+# frozen_string_literal: true
+
+require 'json'
+require 'openssl'
+
+# Returns the console's realm, and a policy and a binding for each of its roles. `futurestore console apply` adds the same.
+Puppet::Functions.create_function(:'futurestore::console_policies') do
+  dispatch :console_policies do
+    param 'Optional[Hash]', :settings
+    param 'Array[String]', :policy_names
+    return_type 'Hash'
+  end
+
+  def console_policies(settings, policy_names)
+    return { 'realms' => {}, 'policies' => {}, 'bindings' => [] } if settings.nil?
+
+    roles = checked_roles(settings['roles'], policy_names + %w[admin agent viewer console])
+    jwt = { 'issuer' => 'futurestore-console', 'audience' => 'futurestore', 'algorithms' => ['ES256'],
+            'keys' => key_set(settings['key']), 'identity' => 'sub' }
+    own = view_rules + [{ 'allow' => ['*'], 'on' => ['futurestore/console/**', 'incidents/**'] }]
+    {
+      'realms' => { 'console' => { 'jwt' => jwt, 'vars' => { 'user' => 'cn', 'roles' => 'list:roles' }, 'capped' => true } },
+      'policies' => { 'console' => own }.merge(roles.transform_values { |role| rules_of(role) }),
+      'bindings' => [{ 'realm' => 'console', 'principal' => 'console', 'policies' => ['console'] }] +
+        roles.keys.map { |name| { 'realm' => 'console', 'where' => { 'roles' => name }, 'policies' => [name] } },
+    }
+  end
+
+  def refuse(problem)
+    raise Puppet::ParseError, "futurestore::console: #{problem}"
+  end
+
+  def checked_roles(roles, taken)
+    refuse('roles must be a hash of roles, each with its settings') unless roles.is_a?(Hash) && roles.values.all?(Hash)
+    (roles.keys & taken).each { |name| refuse("the role #{name} has the name of another policy: rename it") }
+    roles
+  end
+
+  def key_set(pem)
+    key = begin
+      OpenSSL::PKey.read(pem.to_s, '')
+    rescue OpenSSL::PKey::PKeyError
+      nil
+    end
+    unless key.is_a?(OpenSSL::PKey::EC) && key.private? && key.group.curve_name == 'prime256v1'
+      refuse('key must be the text that `futurestore console new-key` prints')
+    end
+    # The point is the byte 4, followed by both coordinates.
+    point = key.public_key.to_bn.to_s(2)
+    x, y = [1, 33].map { |start| [point.byteslice(start, 32)].pack('m0').tr('+/', '-_').delete('=') }
+    JSON.generate('keys' => [{ 'kty' => 'EC', 'crv' => 'P-256', 'x' => x, 'y' => y }])
+  end
+
+  def view_rules
+    [{ 'allow' => %w[get await list subscribe], 'on' => '**' }, { 'allow' => ['cluster.status', 'member.list'] }]
+  end
+
+  def rules_of(role)
+    start, approve = %w[start approve].map { |name| Array(role[name]) }
+    rules = role['view'] == true ? view_rules : []
+    rules << { 'allow' => %w[resolve delete], 'on' => 'incidents/*/notes/${user}' } if role['notes'] == true
+    rules << { 'start' => start } unless start.empty?
+    return rules if approve.empty?
+
+    rules << { 'follow' => approve }
+    rules << { 'allow' => %w[resolve reject], 'on' => approve.map { |plan| "plans/#{plan}/runs/*/approvals/**" } }
+  end
+end
