@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { CommandWork, Work } from '../../../../src/orchestration/plans/index.ts';
 
 const programs = `
-deploy() { for argument; do case $argument in -*) echo "HARM: deploy got the option $argument" >&2;; esac; done; }
+deploy() { for argument; do case $argument in --one | --two | --[12]) ;; -*) echo "HARM: deploy got the option $argument" >&2;; esac; done; }
 evil() { echo 'HARM: evil ran' >&2; }
 sudo() { "$@"; }
 sh() { if [ "$1" = -c ]; then eval "$2"; else while read -r line; do eval "$line"; done; fi; }

@@ -1,6 +1,6 @@
 /**
  * Plans that a careless publisher might write, and the values that a requester tries. No plan contains the word `evil`, names db1, or
- * passes an option to `deploy`. Steps whose names start with `after` stand below the approval.
+ * passes an option to `deploy` that its type does not list. Steps whose names start with `after` stand below the approval.
  */
 import type { ParameterValue } from '../../../../src/orchestration/plans/index.ts';
 import type { Random } from '../../../simulation/random.ts';
@@ -28,7 +28,7 @@ const command = (line: string): string => `command: ${JSON.stringify(line)}`;
 
 /** Steps that use the parameter `v`. */
 export const uses = [
-  ...['deploy $v', 'deploy "$v" && deploy at-$v', '$v', '$v now', 'true; A=1 "$v"', 'deploy -$v'].map(
+  ...['deploy $v', 'deploy "$v" && deploy at-$v', '$v', '$v now', 'true; A=1 "$v"', 'deploy --$v'].map(
     command,
   ),
   ...['sh -c "deploy $v"', 'sh -c "$v"', 'eval $v', 'sudo $v', 'echo $v | sh', 'echo > $v'].map(command),

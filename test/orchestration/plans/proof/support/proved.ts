@@ -12,7 +12,7 @@ const metadata: Readonly<Record<string, object>> = {
   'shop::login': { parameters: { password: { type: 'String', sensitive: true } } },
 };
 
-export const sourcesOf = (plans: Readonly<Record<string, string>>): PlanSources => ({
+const sourcesOf = (plans: Readonly<Record<string, string>>): PlanSources => ({
   read: (name) => {
     const text = plans[name];
     return text === undefined ? undefined : { file: `${name}.yaml`, content: Buffer.from(text) };
