@@ -16,8 +16,9 @@ test(
     for (const use of uses) {
       const random = randomFor(use);
       const requester = await Requester.begin(random);
-      // The types whose values are listed are the least likely to do harm.
-      for (const type of types.filter((one) => isLong || !/^Enum|, 2/.test(one) || random.chance(0.2))) {
+      // Listed values are the least likely to do harm. They cannot shape a result, in which these nodes always print `evil`.
+      const triesListed = (): boolean => !use.includes('$first') && (isLong || random.chance(0.2));
+      for (const type of types.filter((one) => !/^Enum|, 2/.test(one) || triesListed())) {
         const texts = planWithUse(use, type, random);
         if (!(await requester.publish(texts))) continue;
         published += 1;

@@ -11,6 +11,7 @@ import type { PlanSources } from '../language/plan-reader.ts';
 import type { PlanProblem } from '../language/problems.ts';
 import { anything, parseType } from '../language/types.ts';
 import type { ParameterValue } from '../parameter-values.ts';
+import type { Step } from '../plan.ts';
 import { stepText } from '../work-text.ts';
 import { assumptionsOf } from './assumptions.ts';
 import { domainOf } from './domains.ts';
@@ -92,6 +93,9 @@ const parameterOf = (name: string, part: Part): Omit<RequestParameter, 'keywords
   };
 };
 
+const resultsText = ({ values = [] }: Step): string =>
+  values.map(({ parameter, step }) => `; ${parameter} is a result of step ${step}`).join('');
+
 /** `variants`: the same step with different values. */
 const provedStep = (name: string, variants: readonly VariantStep[]): ProvedStep => {
   const [first, ...others] = variants;
@@ -100,7 +104,7 @@ const provedStep = (name: string, variants: readonly VariantStep[]): ProvedStep 
     isApproval: variants.every(({ step }) => step.work.kind === 'approve'),
     requesterMayAnswer: variants.some(({ step }) => ruleOf(step)?.requesterMayAnswer),
     usesResults: variants.some(({ step }) => step.values !== undefined),
-    work: unique(variants.map(({ step }) => withNames(stepText(step)))),
+    work: unique(variants.map(({ step }) => withNames(stepText(step)) + resultsText(step))),
     nodes: unique([...new Set(variants.map(({ nodes }) => nodes))].flat()),
     approvals: (first?.approvals ?? []).filter((one) =>
       others.every(({ approvals }) => approvals.includes(one)),

@@ -207,7 +207,9 @@ steps:
   - { name: build, command: build $v, targets: web1 }
   - { name: run, task: shop, parameters: { ${parameter}: $build.output }, when: build.output != $v, targets: web1 }`;
   expect(proved(plan(word, 'command')).problems).toContain('could shape the result of step build');
-  expect(proved(plan('"Enum[a, b]"', 'command')).problems).toBe('');
+  expect(proved(plan('"Enum[a, b]"', 'command')).proof?.steps[1]?.work).toEqual([
+    'run the task shop; command is a result of step build',
+  ]);
   expect(proved(plan(word, 'version')).proof?.assumptions).toContain(
     'the task shop is safe with any result of step build',
   );
