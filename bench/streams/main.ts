@@ -170,8 +170,6 @@ const toOneNode = async (): Promise<void> => {
   const after = used();
   const plain = await plainCopy(source);
   const plainSpeed = megabytes / plain.seconds;
-  const quietMs = await otherWrites(() => sleep(5000));
-  const busyMs = await otherWrites(() => repeated(() => upload(source, ['one'])));
   const perMegabyte = (seconds: number): string => `${((1000 * seconds) / rounds / megabytes).toFixed(1)} ms`;
   print(`${megabytes} MB by plain TLS between two processes`, `${plainSpeed.toFixed(0)} MB/s`);
   print(
@@ -182,6 +180,11 @@ const toOneNode = async (): Promise<void> => {
   );
   print('  growth of a server, at most', `${growth.toFixed(0)} MB`, '< 64 MB', growth < 64);
   print('  log entries', `${logged}`, '< 20', logged < 20);
+  print('  CPU time per MB: plain TLS, both ends', perMegabyte(plain.used));
+  for (const [at, name] of ['the operator', 'all servers', 'the relay', "the order's process"].entries())
+    print(`  CPU time per MB: ${name}`, perMegabyte((after[at] ?? 0) - (before[at] ?? 0)));
+  const quietMs = await otherWrites(() => sleep(5000));
+  const busyMs = await otherWrites(() => repeated(() => upload(source, ['one'])));
   print('  p99 of other writes without an upload', `${quietMs.toFixed(1)} ms`);
   print(
     '  p99 of other writes meanwhile',
@@ -189,9 +192,6 @@ const toOneNode = async (): Promise<void> => {
     `<= ${(2 * quietMs).toFixed(1)} ms`,
     busyMs <= 2 * quietMs,
   );
-  print('  CPU time per MB: plain TLS, both ends', perMegabyte(plain.used));
-  for (const [at, name] of ['the operator', 'all servers', 'the relay', "the order's process"].entries())
-    print(`  CPU time per MB: ${name}`, perMegabyte((after[at] ?? 0) - (before[at] ?? 0)));
 };
 
 const toManyNodes = async (): Promise<void> => {

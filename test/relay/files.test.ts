@@ -416,6 +416,15 @@ describe('plan steps', () => {
     expect(readFileSync(local('downloads/copies/web1/a'), 'utf8')).toBe('one');
   });
 
+  test('a resumed run reads no source outside the project, because its record may be forged', async () => {
+    plan();
+    mkdirSync(local('orchestration/conf'));
+    symlinkSync(write(remote('../key'), 'secret'), local('orchestration/conf/a'));
+    expect((await operator.run(['plan', 'run', 'files'])).code).toBe(3);
+    const resumed = await operator.run(['plan', 'resume', 'files', '--yes']);
+    expect(resumed.stderr).toMatch(/outside the working directory/);
+  });
+
   test('a program serves them while its client is open', async () => {
     plan();
     write(local('orchestration/conf/a'), 'one');

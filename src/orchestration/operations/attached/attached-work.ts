@@ -1,8 +1,18 @@
 /** Prepares work that needs this process to stay connected: the work for the order, and this machine's end of it. */
+import { existsSync, realpathSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { aNodePath, isDownloadDirectory, isNodePath, lastNameOf } from '../../plans/index.ts';
-import type { CommandWork, FileContent, FileWork, ScriptWork, Step, Work } from '../../plans/index.ts';
+import type {
+  CommandWork,
+  FileContent,
+  FileWork,
+  ScriptWork,
+  Step,
+  UploadWork,
+  Work,
+} from '../../plans/index.ts';
 import { contentOf, isSameContent, skippedText, TransferError } from '../../transfer/index.ts';
+import { taskPlacesOf } from '../../work/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { OrchestrationError } from '../errors.ts';
@@ -89,8 +99,26 @@ export const attachProgram = async <Kind extends CommandWork | ScriptWork>(
   return { work: { ...work, attached }, end };
 };
 
-/** For a step of a plan file. A resumed run comes from the store, so its local paths are checked again. */
-export const attachStep = (context: OperationContext, { name, line, work }: Step): Promise<Attached> => {
+const isInside = (path: string, directory: string): boolean =>
+  existsSync(directory) && `${realpathSync(path)}/`.startsWith(join(realpathSync(directory), '/'));
+
+/** Anyone who may write a run can name a source. It must not make this machine send a file that is no part of the project. */
+const checkStoredSource = (step: string, { source, content }: UploadWork, directory: string): void => {
+  const path = resolve(directory, source);
+  if (content === undefined) throw invalid(`step ${step} has no checksum of its source: start a new run`);
+  if (!existsSync(path) || isInside(path, directory)) return;
+  if (!taskPlacesOf(undefined, directory).modulepath.some((modules) => isInside(path, modules)))
+    throw invalid(
+      `step ${step} uploads ${JSON.stringify(source)}, which is outside the working directory and the module path: start a new run`,
+    );
+};
+
+/** For a step of a plan file. `isStored`: it comes from an earlier run, so its local paths are not trusted. */
+export const attachStep = (
+  context: OperationContext,
+  { name, line, work }: Step,
+  isStored: boolean,
+): Promise<Attached> => {
   const { directory } = context.source;
   if (work.kind !== 'file' || line === 0)
     throw invalid(
@@ -100,6 +128,7 @@ export const attachStep = (context: OperationContext, { name, line, work }: Step
     throw invalid(
       `step ${name} needs the files of the machine that runs the plan: use futurestore plan run or plan resume in the plan's project`,
     );
+  if (work.action === 'upload' && isStored) checkStoredSource(name, work, directory);
   if (work.action === 'upload') return attachTransfer(context, work, directory);
   if (!isDownloadDirectory(work.destination))
     throw invalid(`step ${name} would download outside of downloads/`);

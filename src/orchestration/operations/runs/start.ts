@@ -41,6 +41,8 @@ export interface LaunchOptions {
   readonly beforeStart?: (() => Promise<void> | void) | undefined;
   /** For a run of one step whose work is already attached. */
   readonly end?: LocalEnd | undefined;
+  /** The plan was compiled from this machine's files just now, and not read from the store. */
+  readonly isLocal?: true;
 }
 
 /** The steps that will need this process, with the targets that are left. */
@@ -57,14 +59,14 @@ const stepsToServe = ({ plan, noop, skip, resumes }: PlanRun): readonly Step[] =
 const withCaller = async (
   context: OperationContext,
   run: PlanRun,
-  end: LocalEnd | undefined,
+  { end, isLocal }: LaunchOptions,
 ): Promise<{ readonly run: PlanRun; readonly ends: ReadonlyMap<string, LocalEnd> }> => {
   const ends = new Map<string, LocalEnd>();
   const works = new Map<string, Work>();
   for (const step of stepsToServe(run)) {
     if (end !== undefined) ends.set(step.name, end);
     else {
-      const attached = await attachStep(context, step);
+      const attached = await attachStep(context, step, isLocal === undefined);
       ends.set(step.name, attached.end);
       works.set(step.name, attached.work);
     }
@@ -76,14 +78,15 @@ const withCaller = async (
 export const launchRun = async (
   context: OperationContext,
   planned: PlanRun,
-  { known, windowMs, beforeStart, end }: LaunchOptions,
+  options: LaunchOptions,
 ): Promise<StartedRun> => {
+  const { known, windowMs, beforeStart } = options;
   const { client, timeoutMs } = context;
   if (windowMs !== undefined) checkPositive('windowMs', windowMs);
   refuseUnfitNodes(planned.plan, known);
   // First the confirmation: a run of another user decides which local files are read.
   await beforeStart?.();
-  const { run, ends } = await withCaller(context, planned, end);
+  const { run, ends } = await withCaller(context, planned, options);
   const hasCaller = run.plan.steps.some(({ work }) => usesCallerKey(work));
   const callerKey = hasCaller ? await client.callerKey?.() : undefined;
   const atMs = await clusterTime(context);
@@ -139,7 +142,7 @@ export const startPlan = async (context: OperationContext, request: StartRequest
   const bypass = bypassProblem({ plan: prepared.plan, skip });
   if (bypass !== undefined) throw new OrchestrationError('approval_required', bypass);
   const plan = await withLuggage(context, prepared);
-  return launchRun(context, { plan, noop, skip }, { known: prepared.known, windowMs });
+  return launchRun(context, { plan, noop, skip }, { known: prepared.known, windowMs, isLocal: true });
 };
 
 export interface WorkRequest extends Pick<LaunchOptions, 'beforeStart' | 'end'> {
