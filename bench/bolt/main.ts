@@ -39,6 +39,8 @@ const startSshd = async (directory: string, port: number): Promise<ChildProcess>
     `SetEnv HOME=${join(directory, 'home')}`,
     'PasswordAuthentication no',
     'KbdInteractiveAuthentication no',
+    // As distributions set it. Only root can use PAM.
+    `UsePAM ${process.getuid?.() === 0 ? 'yes' : 'no'}`,
     'StrictModes no',
     'PidFile none',
   ];
@@ -106,7 +108,7 @@ try {
   const port = await freeBasePort();
   server = await startSshd(cluster.path('sshd'), port);
   await agents.add('web1', '', 'orders: { take: [script] }\n');
-  await (await cluster.connect()).await('nodes/web1/relay');
+  await (await cluster.connect()).await(['nodes/web1/relay', 'nodes/web1/relay/certificate']);
   const env = { ...process.env, BOLT_DISABLE_ANALYTICS: 'true' };
   const options = { cwd: writeProject(cluster, port), env };
   const { stdout } = await promisify(execFile)('bolt', ['plan', 'run', 'bench', '--format', 'json'], options);

@@ -11,6 +11,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import type { Client } from '../../src/client/index.ts';
 import { listShownRuns, planTexts } from '../../src/orchestration/operations/index.ts';
+import { certificateKey, connectionKey, nodeRecordKey } from '../../src/protocol/keys/index.ts';
 import { command, eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 import { PuppetAgents } from '../support/puppet-agents.ts';
 import { argumentsOf, largeUpload, recorded } from './bolt/calls.ts';
@@ -54,7 +55,12 @@ beforeAll(async () => {
   agents = new PuppetAgents(cluster, () => ({ SHELL: '/bin/bash' }));
   client = await cluster.connect();
   await Promise.all(nodes.map((node) => agents.add(node, '', 'orders: { take: [script] }\n')));
-  await client.await(nodes.map((node) => `nodes/${node}/relay`));
+  await client.await(nodes.flatMap((node) => [nodeRecordKey(node), certificateKey(node)]));
+  for (const node of nodes)
+    await eventually(
+      `${node} is connected`,
+      async () => (await client.get(connectionKey(node))) !== undefined,
+    );
   await gates.open(cluster);
   const admin = parse(fs.readFileSync(cluster.path('admin.yaml'), 'utf8')) as object;
   fs.writeFileSync(profile(), stringify({ ...admin, endpoints: gates.endpoints }));
