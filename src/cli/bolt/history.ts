@@ -4,7 +4,7 @@ import { isTaskName } from '../../orchestration/plans/index.ts';
 import { boltProjectAt } from '../../orchestration/work/index.ts';
 import type { InnerCommand } from './lines.ts';
 
-export interface Verdict {
+interface Verdict {
   readonly outcome: 'changed' | 'unchanged' | 'failed';
   readonly cause?: string;
 }
