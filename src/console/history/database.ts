@@ -50,6 +50,8 @@ const format = '1';
 const filesOpenMax = 74;
 const firstReadEntries = 64;
 const readEntriesMax = 1000;
+/** By default, an iterator returns to the event loop after every 16 KiB. */
+const readBytesMax = 1024 * 1024;
 const prunedAtOnce = 20;
 
 const openError = (directory: string, error: unknown): FuturestoreError => {
@@ -140,7 +142,8 @@ export class HistoryDatabase {
     const prefix = `${index}/`;
     let lt = prefix + before;
     for (let limit = firstReadEntries; ; limit = Math.min(4 * limit, readEntriesMax)) {
-      const rows = await this.#level.iterator({ gte: prefix + from, lt, reverse: true, limit }).all();
+      const range = { gte: prefix + from, lt, reverse: true, limit, highWaterMarkBytes: readBytesMax };
+      const rows = await this.#level.iterator(range).all();
       const summaries: readonly (string | undefined)[] =
         index === 's'
           ? rows.map(([, value]) => value)
