@@ -64,7 +64,7 @@ export const startConsole = async (options: ConsoleOptions): Promise<RunningCons
   const own = lastingPerson([], (onStateChange) =>
     connectAs({ name: consoleName, roles: [] }, onStateChange),
   );
-  const people = new People(connectAs);
+  const people = new People(connectAs, own.source());
   const sessions = new Sessions({ settings, key, own, providers: { oidc, ldap }, logger, now });
   const callers = new Callers({
     url,

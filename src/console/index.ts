@@ -6,7 +6,8 @@
  * the store, under `futurestore/console`, so any number of consoles are equal.
  *
  * Guarantees:
- * - Every read and write for a person uses that person's own connection, so the servers' policies decide.
+ * - Every read and write for a person uses that person's own connection, so the servers' policies decide. Only the views of people who
+ *   may read every key share one copy of the data.
  * - Neither passwords nor an identity provider's tokens reach the servers in a form that they can read.
  * - A session is usable only while the identity provider keeps confirming the person.
  * - The servers cap the realm, so the console's key cannot give an order or change a plan, a schedule or a policy.

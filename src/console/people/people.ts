@@ -24,10 +24,13 @@ export const identityText = ({ name, roles }: Identity): string => JSON.stringif
 
 export class People {
   readonly #connect: Connect;
+  readonly #shared: ClusterSource;
   readonly #present = new Map<string, Present>();
   #isClosed = false;
 
-  constructor(connect: Connect) {
+  /** `shared`: the console's own source. */
+  constructor(connect: Connect, shared: ClusterSource) {
+    this.#shared = shared;
     this.#connect = connect;
   }
 
@@ -84,7 +87,7 @@ export class People {
       source: () => {
         if (source === undefined && this.#present.get(key) !== present)
           throw new HttpError(503, 'the connection to the servers has ended: try again');
-        return (source ??= new ClusterSource({ connect, connection: [] }));
+        return (source ??= new ClusterSource({ connect, connection: [], shared: this.#shared }));
       },
     });
     const present: Present = { person, calls: new Set(), close };

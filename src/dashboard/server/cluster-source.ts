@@ -41,6 +41,8 @@ export interface ClusterSourceOptions {
   readonly connect: (onStateChange: (state: ClientState) => void) => ClusterClient;
   /** The options by which the commands that the page shows find the cluster. */
   readonly connection: readonly string[];
+  /** Its client may read everything. While this viewer may too, the views use its data instead of a second copy. */
+  readonly shared?: ClusterSource | undefined;
 }
 
 /** What is there since the servers have told a client who the viewer is. It stays until they let another client in. */
@@ -50,6 +52,9 @@ interface Known {
   readonly rightsReader: RightsReader;
   readonly facts: ClusterFacts;
   readonly painter: Painter;
+  readonly clusterId: string;
+  /** What the shared source knows, if `facts` are from there. */
+  readonly lender: Known | undefined;
 }
 
 export class ClusterSource implements Source {
@@ -61,13 +66,21 @@ export class ClusterSource implements Source {
   #isClosed = false;
   readonly #watchers = new Set<() => void>();
   readonly #followed = new Set<Topic>();
+  readonly #shared: ClusterSource | undefined;
+  /** The sources that use this one's data. */
+  readonly #borrowers = new Set<ClusterSource>();
+  /** The client whose first connection has been handled. */
+  #greeted: ClusterClient | undefined;
+  /** False if the servers did not answer the last request for the viewer's rights. */
+  #isConfirmed = true;
   #known: Known | undefined;
   #rights: Rights = noRights;
   #offers: Offers;
   #line: Line = { kind: 'live' };
   principal = '';
 
-  constructor({ connect, connection }: ClusterSourceOptions) {
+  constructor({ connect, connection, shared }: ClusterSourceOptions) {
+    this.#shared = shared;
     this.#connection = connection;
     this.#offers = offersFor(noRights, connection);
     this.#connect = connect;
@@ -80,7 +93,8 @@ export class ClusterSource implements Source {
   }
 
   get line(): Line {
-    return this.#line;
+    const isBorrowing = this.#known?.lender !== undefined && this.#line.kind === 'live';
+    return (isBorrowing ? this.#shared?.line : undefined) ?? this.#line;
   }
 
   nowMs(): number {
@@ -98,9 +112,9 @@ export class ClusterSource implements Source {
     if (this.#isClosed) return;
     if (state.kind === 'connected') {
       this.#line = { kind: 'live' };
-      if (this.#known?.client !== this.#client) this.#begin(state.server.principal, state.server.clusterId);
+      if (this.#greeted !== this.#client) void this.#greet(state.server.principal, state.server.clusterId);
       // What could not be answered before is asked again at once.
-      else this.#known.facts.hurry();
+      else this.#known?.facts.hurry();
     } else if (state.kind === 'waiting') this.#cut(state.lastError.message);
     else if (state.kind === 'closed') {
       const { code, message } = state.error;
@@ -160,7 +174,10 @@ export class ClusterSource implements Source {
           ({ client } = this.#known);
           followed = this.#followWith(client, topic);
         }
-        return followed.view();
+        // No subscription of the viewer's own ends shared data, so it is shown only while the servers confirm the viewer's rights.
+        const isDoubtful =
+          this.#known?.lender !== undefined && !this.#isConfirmed && this.#shared?.line.kind === 'live';
+        return isDoubtful ? undefined : followed.view();
       },
       close: () => followed.close(),
     };
@@ -222,8 +239,8 @@ export class ClusterSource implements Source {
 
   /** Keys that a view names beside the awaited ones. Undefined if nobody looks. */
   #shownKeys(): readonly string[] | undefined {
-    if (this.#followed.size === 0) return undefined;
-    return [...this.#followed].flatMap((topic) => this.#keysOf(topic));
+    const topics = [this, ...this.#borrowers].flatMap((source) => [...source.#followed]);
+    return topics.length === 0 ? undefined : topics.flatMap((topic) => this.#keysOf(topic));
   }
 
   #keysOf(topic: Topic): readonly string[] {
@@ -231,30 +248,57 @@ export class ClusterSource implements Source {
     return topic.kind === 'node' ? keysUsedBy(this.#known?.painter.nodes.byName.get(topic.node)) : [];
   }
 
-  #begin(principal: string, clusterId: string): void {
+  /** With a shared source, the viewer's rights decide whether anything has to be loaded. */
+  async #greet(principal: string, clusterId: string): Promise<void> {
+    const client = (this.#greeted = this.#client);
+    if (this.#shared === undefined) return this.#begin(principal, clusterId);
+    this.principal = principal;
+    const rights = await new RightsReader(client).read(principal).catch(() => noRights);
+    if (this.#isClosed || client !== this.#client) return;
+    this.#begin(principal, clusterId, rights);
+    this.#changed();
+  }
+
+  #lenderFor(rights: Rights, clusterId: string): Known | undefined {
+    const known = this.#shared && this.#shared.#known;
+    return rights.readsAll === true && known?.clusterId === clusterId && !known.facts.isLimited
+      ? known
+      : undefined;
+  }
+
+  #begin(principal: string, clusterId: string, rights = noRights): void {
     // The profile may name another principal or another cluster by now, so nothing is kept.
     this.#known?.end.abort();
     this.principal = principal;
-    this.#rights = noRights;
-    this.#offers = offersFor(noRights, this.#connection);
+    this.#rights = rights;
+    this.#offers = offersFor(rights, this.#connection);
+    const lender = this.#lenderFor(rights, clusterId);
     const client = this.#client;
     const end = new AbortController();
     // Everything that is followed ends with it.
     setMaxListeners(0, end.signal);
-    const facts = new ClusterFacts({
-      client,
-      clusterId,
-      name: nameOf(principal),
-      shownKeys: () => this.#shownKeys(),
-      changed: () => this.#changed(),
-      // The first picture takes longest, so it is made before somebody waits for it.
-      ready: () => nowView(painter, { from: 0, count: 1 }),
-      signal: end.signal,
-    });
-    const painter = new Painter(facts, () => this.#offers);
-    const known = { client, end, rightsReader: new RightsReader(client), facts, painter };
+    const facts =
+      lender?.facts ??
+      new ClusterFacts({
+        client,
+        clusterId,
+        name: nameOf(principal),
+        shownKeys: () => this.#shownKeys(),
+        changed: () => this.#changed(),
+        // The first picture takes longest, so it is made before somebody waits for it.
+        ready: () => nowView(painter, { from: 0, count: 1 }),
+        signal: end.signal,
+      });
+    const painter = new Painter(facts, () => this.#offers, lender?.painter);
+    const known = { client, end, rightsReader: new RightsReader(client), facts, painter, clusterId, lender };
     this.#known = known;
     void this.#askRightsAgainAndAgain(known);
+    if (lender !== undefined && this.#shared !== undefined) {
+      const borrowers = this.#shared.#borrowers.add(this);
+      end.signal.addEventListener('abort', () => borrowers.delete(this));
+      facts.hurry();
+      return;
+    }
     void recordIncidents({
       client,
       history: () => facts.history,
@@ -285,16 +329,23 @@ export class ClusterSource implements Source {
     };
   }
 
-  async #askRights({ rightsReader, facts }: Known): Promise<void> {
+  async #askRights({ rightsReader, facts, end, clusterId, lender }: Known): Promise<void> {
     try {
       const rights = await rightsReader.read(this.principal);
+      if (end.signal.aborted) return;
+      this.#isConfirmed = true;
+      if (this.#lenderFor(rights, clusterId) !== lender) {
+        this.#begin(this.principal, clusterId, rights);
+        return this.#changed();
+      }
       if (rights === this.#rights) return;
       this.#rights = rights;
-      facts.allowPlans(rights.plans ?? []);
+      if (lender === undefined) facts.allowPlans(rights.plans ?? []);
       this.#offers = offersFor(rights, this.#connection);
       this.#changed();
     } catch {
       // Whatever is wrong with the servers is shown by the views.
+      this.#isConfirmed = false;
     }
   }
 
@@ -305,12 +356,14 @@ export class ClusterSource implements Source {
     while (!signal.aborted) {
       await pause(rightsPauseMs, signal);
       // Without its rights, a dashboard at which nobody looks writes no history.
-      if (this.#followed.size > 0 || this.#rights === noRights) await this.#askRights(known);
+      const isNeeded = this.#followed.size > 0 || this.#rights === noRights || known.lender !== undefined;
+      if (isNeeded) await this.#askRights(known);
     }
   }
 
   #changed(): void {
     for (const changed of this.#watchers) changed();
+    for (const borrower of this.#borrowers) borrower.#changed();
   }
 }
 

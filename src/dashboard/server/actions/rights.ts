@@ -16,6 +16,8 @@ export interface Rights {
   readonly principal?: string;
   /** `on`: a key, or '' for a verb of the cluster. */
   readonly may: (verb: Verb, on?: string) => boolean;
+  /** Whether the viewer may read every key, and the status of the servers. */
+  readonly readsAll?: boolean;
   /** The plans that a `start` or `follow` rule names. */
   readonly plans?: readonly string[];
   /** Whether a `start` rule names the plan. */
@@ -26,6 +28,7 @@ export interface Rights {
 
 export const noRights: Rights = { name: '', may: () => false, revoked: new Set() };
 
+const readVerbs = ['get', 'await', 'list', 'subscribe'] as const;
 const timeoutMs = 10_000;
 
 /** Asks the servers what the viewer may do. */
@@ -45,10 +48,20 @@ export class RightsReader {
     const may: Rights['may'] = (verb, on = '') => scope?.explain(verb, on).allowed ?? false;
     const mayStart = (plan: string): boolean => scope?.mayStart(plan) ?? false;
     const plans = scope?.followedPlans() ?? [];
+    const readsAll =
+      may('cluster.status') && readVerbs.every((verb) => scope?.allowsPattern(verb, '**') === true);
     const revoked = may('acl.get') ? revokedIn(await this.#client.access({ timeoutMs })) : [];
     const text = JSON.stringify([principal, Buffer.from(document).toString(), revoked]);
     if (text !== this.#text)
-      this.#rights = { name: nameOf(principal), principal, may, plans, mayStart, revoked: new Set(revoked) };
+      this.#rights = {
+        name: nameOf(principal),
+        principal,
+        may,
+        readsAll,
+        plans,
+        mayStart,
+        revoked: new Set(revoked),
+      };
     this.#text = text;
     return this.#rights;
   }

@@ -45,8 +45,11 @@ export class Painter implements Picture {
   readonly #calm = new Kept<NowView['calm']>();
 
   readonly #offers: () => Offers;
+  readonly #shared: Painter | undefined;
 
-  constructor(facts: Facts, offers: () => Offers) {
+  /** `shared`: another viewer's painter of the same facts, for the parts that do not depend on offers. */
+  constructor(facts: Facts, offers: () => Offers, shared?: Painter) {
+    this.#shared = shared;
     this.facts = facts;
     this.#offers = offers;
   }
@@ -56,16 +59,19 @@ export class Painter implements Picture {
   }
 
   get waits(): WaitsPicture {
+    if (this.#shared !== undefined) return this.#shared.waits;
     return this.#waits.get([this.facts.waits], () => waitsPicture(this.facts, this.nodes, this.plans));
   }
 
   get nodes(): NodesPicture {
+    if (this.#shared !== undefined) return this.#shared.nodes;
     return this.#nodes.get([this.facts.waits, this.facts.nodes], (before) =>
       nodesPicture(this.facts, before),
     );
   }
 
   get plans(): PlansPicture {
+    if (this.#shared !== undefined) return this.#shared.plans;
     const { plans, nowMs } = this.facts;
     if (nowMs >= this.#plansUntilMs) this.#windowsClosed += 1;
     const picture = this.#plans.get([plans, this.#windowsClosed], () => plansPicture(plans, nowMs));
