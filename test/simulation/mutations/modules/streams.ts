@@ -7,7 +7,6 @@ export const streamMutations: readonly Mutation[] = [
     file: 'client/streams/opened-stream.ts',
     find: 'this.#unread.clear();\n    this.#receivedOffset = this.#readOffset;',
     replace: 'this.#receivedOffset = this.#readOffset;',
-    quick: true,
   },
   {
     name: 'input-forgotten-once-sent',
@@ -15,6 +14,7 @@ export const streamMutations: readonly Mutation[] = [
     file: 'client/streams/opened-stream.ts',
     find: 'if (unacknowledged.length === 0) this.#forgetInput(attempt.sentOffset);',
     replace: 'this.#forgetInput(attempt.sentOffset);',
+    quick: true,
   },
   {
     name: 'stream-outlives-its-policy',
