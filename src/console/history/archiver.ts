@@ -4,7 +4,7 @@
  * Events say who did what, and are kept for long. Only a run's own futures have its nodes and their outcomes, and may be deleted seconds
  * after its end. A periodic sweep finds the runs that have no events: those of older servers, and those whose events are gone.
  */
-import { listEvents, type StoreReader } from '../../orchestration/operations/index.ts';
+import { ifAllowed, listEvents, type StoreReader } from '../../orchestration/operations/index.ts';
 import { readRunFacts } from '../../orchestration/plans/index.ts';
 import { lastEventKey, type RunEvent } from '../../protocol/events/index.ts';
 import type { Future } from '../../protocol/index.ts';
@@ -120,6 +120,11 @@ class Round {
     return done;
   }
 
+  /** A console may not get a future that is marked as sensitive. One such run must not stop the archive. */
+  #get(key: string): Promise<Future | undefined> {
+    return ifAllowed(this.#client.get(key, { timeoutMs }));
+  }
+
   /** The run's latest entry that had started by then. Without `plan`, the run may be of any plan. */
   async #latest(plan: string | undefined, run: string, atMs: number): Promise<StoredEntry | undefined> {
     const summaries = [...this.#changed.values()].map(({ summary }) => summary);
@@ -149,7 +154,7 @@ class Round {
     if (kind === 'started')
       return known?.summary.startedAtMs === atMs ? known : { summary: newRun(plan, run, atMs, by) };
     if (known !== undefined) return known;
-    const future = await this.#client.get(planRunKey(plan, run), { timeoutMs });
+    const future = await this.#get(planRunKey(plan, run));
     if (future !== undefined && future.changedAtMs <= atMs) return this.#entryOfRun(future);
     return { summary: { ...newRun(plan, run, atMs), status: 'unknown' } };
   }
@@ -169,12 +174,9 @@ class Round {
     if (run !== undefined && (generation === undefined || needsResult)) {
       const key = planRunKey(plan, run);
       const keys = needsResult ? [key, resultKeyOfRun(key)] : [key];
-      const futures = await Promise.all(keys.map((one) => this.#client.get(one, { timeoutMs })));
+      const futures = await Promise.all(keys.map((one) => this.#get(one)));
       const [future] = futures;
-      // A sensitive value must not outlive its future on this disk.
-      const readable = futures.flatMap((one) =>
-        one === undefined || one.sensitive ? [] : [[one.key, one] as const],
-      );
+      const readable = futures.flatMap((one) => (one === undefined ? [] : [[one.key, one] as const]));
       const facts = future && isOfRun(before.summary, future) ? readRunFacts(new Map(readable)) : undefined;
       if (future !== undefined && facts !== undefined) {
         if (generation === undefined) entry = withRun(entry.summary, facts.run, future.generation);

@@ -1,5 +1,5 @@
 /** Notifications for the servers' events: a run has failed, or asks for approval. */
-import type { StoreReader } from '../../orchestration/operations/index.ts';
+import { ifAllowed, type StoreReader } from '../../orchestration/operations/index.ts';
 import { readPlanResult, type PlanResult } from '../../orchestration/plans/index.ts';
 import type { RunEvent } from '../../protocol/events/index.ts';
 import { planResultKey, planRunKey } from '../../protocol/keys/index.ts';
@@ -29,14 +29,14 @@ const failuresOf = (
   };
 };
 
-/** Undefined for other events. The run adds names if the store still has it. */
+/** Undefined for other events. The run adds names if the store still has it, and it is not marked as sensitive. */
 export const notificationOfEvent = async (
   client: Pick<StoreReader, 'get'>,
   { id, kind, atMs, plan, run, step = '', outcome = '' }: RunEvent,
 ): Promise<Notification | undefined> => {
   const hasFailed = kind === 'ended' && (outcome === 'failed' || outcome === 'timed_out');
   if (plan === undefined || run === undefined || !(hasFailed || kind === 'asked')) return undefined;
-  const started = await client.get(planRunKey(plan, run), { timeoutMs });
+  const started = await ifAllowed(client.get(planRunKey(plan, run), { timeoutMs }));
   const startedBy = started !== undefined && started.changedAtMs <= atMs ? started.producer : undefined;
   const common = { id: idOf('event', id, atMs), atMs, path: pathOf('plans', plan, run) };
   const data = { plan, run, ...(startedBy !== undefined && { started_by: startedBy }) };
@@ -49,7 +49,7 @@ export const notificationOfEvent = async (
       text: `${subject} is waiting for approval of step ${step}.`,
       data: { ...data, step },
     };
-  const stored = await client.get(planResultKey(plan, run), { timeoutMs });
+  const stored = await ifAllowed(client.get(planResultKey(plan, run), { timeoutMs }));
   const read =
     stored?.changedAtMs === atMs && stored.value !== undefined ? readPlanResult(stored.value) : undefined;
   const { steps, nodes } = failuresOf(read?.ok === true ? read.value : undefined);
