@@ -26,7 +26,7 @@ export interface Progress {
 
 export type Gap = Omit<HistoryGap, 'text'>;
 
-export interface Update {
+interface Update {
   readonly entries?: Iterable<StoredEntry>;
   readonly gaps?: readonly Gap[];
   readonly progress?: Progress;
@@ -35,12 +35,12 @@ export interface Update {
 export type Index = 's' | 'o' | `${'n' | 'p' | 'u' | 'r'}/${string}`;
 
 /** Of ids, or of prefixes of ids. */
-export interface Range {
+interface Range {
   readonly from?: string | undefined;
   readonly before?: string | undefined;
 }
 
-export interface Found {
+interface Found {
   readonly summary: Summary;
   readonly indexValue: string;
 }

@@ -22,7 +22,7 @@ export interface PageQuery extends HistoryQuery {
   readonly limit?: number | undefined;
 }
 
-export interface Coverage {
+interface Coverage {
   /** Those that overlap the query's time. */
   readonly gaps: readonly HistoryGap[];
   /** The console has archived everything before this time. Absent if it has never caught up with the servers. */
@@ -40,7 +40,7 @@ export class HistoryQueryError extends Error {
   override readonly name = 'HistoryQueryError';
 }
 
-export const historyPageMax = 500;
+const historyPageMax = 500;
 
 export const checkQuery = ({ after, limit = 1, fromMs = 0, untilMs = 0 }: PageQuery): void => {
   if (after !== undefined && !isEntryId(after))

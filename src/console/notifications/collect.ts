@@ -18,7 +18,7 @@ const forgetAfterMs = 3600 * 1000;
 /** The state must fit into a value. */
 const knownMax = 20_000;
 
-export interface Collecting {
+interface Collecting {
   readonly client: NotifyClient;
   readonly destination: Destination;
   readonly observed: Observed;

@@ -15,7 +15,7 @@ export type Attempt =
   | { readonly isDelivered: true; readonly problem?: string }
   | { readonly isDelivered: false; readonly problem: string; readonly retryAfterMs?: number | undefined };
 
-export interface CourierOptions {
+interface CourierOptions {
   readonly name: string;
   readonly destination: Destination;
   readonly client: () => NotifyClient;

@@ -7,7 +7,7 @@ import process from 'node:process';
 import { parse, stringify } from 'yaml';
 import type { Rig } from './rig.ts';
 
-export interface ConsoleProcess {
+interface ConsoleProcess {
   readonly child: ChildProcess;
   readonly log: () => string;
   readonly stop: (signal: NodeJS.Signals) => Promise<unknown>;
