@@ -21,7 +21,7 @@ interface Init {
   readonly signal?: AbortSignal;
 }
 
-export class Tab {
+class Tab {
   readonly messages: ServerMessage[] = [];
   isClosed = false;
   /** The status of a refused upgrade. */

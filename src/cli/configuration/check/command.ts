@@ -17,7 +17,6 @@ import {
   checkRevocationList,
   checkToken,
 } from './credentials-check.ts';
-import { checkConsole } from './console-check.ts';
 import { checkNet, checkSnapshot } from './data-check.ts';
 
 interface CheckOptions {
@@ -30,7 +29,8 @@ const check = async (kind: FileKind, asked: FileToCheck): Promise<Findings> => {
     case 'server':
       return checkServer(asked);
     case 'console':
-      return checkConsole(asked);
+      // It loads the whole console, which no other kind needs.
+      return (await import('./console-check.ts')).checkConsole(asked);
     case 'profile':
       return checkProfile(asked);
     case 'policy':

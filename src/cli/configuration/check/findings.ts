@@ -2,7 +2,6 @@
 
 export const fileKinds = [
   'server',
-  'console',
   'profile',
   'policy',
   'expectations',
@@ -13,6 +12,7 @@ export const fileKinds = [
   'key-set',
   'net',
   'snapshot',
+  'console',
 ] as const;
 
 export type FileKind = (typeof fileKinds)[number];
