@@ -1,10 +1,17 @@
 /** Responses in JSON, and errors as problem details (RFC 9457). */
 import { STATUS_CODES, type ServerResponse } from 'node:http';
+import { InvalidPlanError, OrchestrationError, type RefusalReason } from '../../orchestration/operations/index.ts';
 import { FuturestoreError, type ErrorCode } from '../../protocol/index.ts';
 
 interface HttpErrorOptions extends ErrorOptions {
   readonly code?: string;
   readonly headers?: Readonly<Record<string, string>>;
+  readonly details?: Details;
+}
+
+interface Details {
+  readonly reason?: RefusalReason;
+  readonly problems?: readonly string[];
 }
 
 /** Its message is shown to the caller. */
@@ -12,13 +19,15 @@ export class HttpError extends Error {
   readonly status: number;
   readonly code: string;
   readonly headers: Readonly<Record<string, string>>;
+  readonly details: Details;
 
-  constructor(status: number, detail: string, { code, headers = {}, ...options }: HttpErrorOptions = {}) {
+  constructor(status: number, detail: string, { code, headers = {}, details = {}, ...options }: HttpErrorOptions = {}) {
     super(detail, options);
     this.name = 'HttpError';
     this.status = status;
     this.code = code ?? codes[status] ?? 'INVALID_ARGUMENT';
     this.headers = headers;
+    this.details = details;
   }
 }
 
@@ -48,11 +57,30 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   TOO_MANY_REQUESTS: 429,
 };
 
+/** Where the error code alone would say 400. */
+const refusalStatuses: Partial<Record<RefusalReason, number>> = {
+  invalid_plan: 422,
+  key_reused: 422,
+  unfit_nodes: 409,
+  still_running: 409,
+  nothing_to_resume: 409,
+  run_changed: 409,
+  no_question: 409,
+  turn_in_use: 409,
+  plan_replaced: 409,
+  too_many_requests: 429,
+};
+
 /** Undefined: the error is a bug, and its message is not for the caller. */
 export const httpErrorOf = (error: unknown): HttpError | undefined => {
   if (error instanceof HttpError) return error;
   if (!(error instanceof FuturestoreError) || error.code === 'INTERNAL') return undefined;
-  return new HttpError(statuses[error.code] ?? 503, error.message, { code: error.code });
+  const { code, message } = error;
+  const status = statuses[code] ?? 503;
+  if (!(error instanceof OrchestrationError)) return new HttpError(status, message, { code });
+  const { reason } = error;
+  const details = { reason, ...(error instanceof InvalidPlanError && { problems: error.problems }) };
+  return new HttpError(refusalStatuses[reason] ?? status, message, { code, details });
 };
 
 export const sendJson = (
@@ -66,12 +94,17 @@ export const sendJson = (
   response.end(body);
 };
 
-export const sendProblem = (
-  response: ServerResponse,
-  { status, message, code, headers }: HttpError,
-): void => {
-  if (status === 401) response.setHeader('WWW-Authenticate', 'Bearer');
-  for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
-  const problem = { type: 'about:blank', title: STATUS_CODES[status], status, detail: message, code };
-  sendJson(response, status, problem, 'application/problem+json');
+export const problemOf = ({ status, message, code, details }: HttpError): object => ({
+  type: 'about:blank',
+  title: STATUS_CODES[status],
+  status,
+  detail: message,
+  code,
+  ...details,
+});
+
+export const sendProblem = (response: ServerResponse, error: HttpError): void => {
+  if (error.status === 401) response.setHeader('WWW-Authenticate', 'Bearer');
+  for (const [name, value] of Object.entries(error.headers)) response.setHeader(name, value);
+  sendJson(response, error.status, problemOf(error), 'application/problem+json');
 };

@@ -15,7 +15,7 @@ const window = v.strictObject({
 });
 
 /** Keys and names may be anything here: people type addresses. */
-const topic = v.variant('kind', [
+export const topicSchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('now'), window }),
   v.strictObject({ kind: v.literal('waits'), filter: text, window }),
   v.strictObject({ kind: v.literal('wait'), key: text, window }),
@@ -44,7 +44,7 @@ const topic = v.variant('kind', [
   v.strictObject({ kind: v.literal('net-game') }),
 ]);
 
-const request = v.variant('name', [
+export const actionSchema = v.variant('name', [
   v.strictObject({ name: v.picklist(['drain', 'end-drain']), server: id }),
   v.strictObject({ name: v.picklist(['revoke', 'restore']), principal: text }),
   v.strictObject({ name: v.literal('rerun'), node: segment, run: segment, step: segment }),
@@ -84,9 +84,9 @@ const move = v.variant('name', [
 const message = v.union([
   v.strictObject({ kind: v.literal('hello'), link: secret }),
   v.strictObject({ kind: v.literal('hello'), session: secret }),
-  v.strictObject({ kind: v.literal('follow'), id, topic }),
+  v.strictObject({ kind: v.literal('follow'), id, topic: topicSchema }),
   v.strictObject({ kind: v.literal('leave'), id }),
-  v.strictObject({ kind: v.literal('act'), id, request }),
+  v.strictObject({ kind: v.literal('act'), id, request: actionSchema }),
   v.strictObject({ kind: v.literal('play'), move }),
 ]);
 

@@ -1,0 +1,74 @@
+/** The endpoints for approvals. */
+import * as v from 'valibot';
+import { answerStep, openQuestions, OrchestrationError } from '../../orchestration/operations/index.ts';
+import { jsonEndpoint, type Endpoint } from './endpoint.ts';
+import { described, name, optionalText, reason, text, texts, whole } from './fields.ts';
+import { runOf, runParams } from './runs.ts';
+
+const step = v.optional(described(name, 'Required if several steps wait for approval.'));
+
+const answered = v.object({ step: text, missing: described(v.number(), 'How many more people must approve.') });
+
+export const approvalEndpoints: readonly Endpoint[] = [
+  jsonEndpoint(
+    {
+      name: 'listQuestions',
+      method: 'GET',
+      path: '/runs/:run/questions',
+      summary: 'List the approvals that a run waits for, each with all that the run does',
+      params: runParams,
+      returns: v.object({
+        items: v.array(
+          v.object({
+            step: text,
+            question: described(v.number(), 'An approval must name it.'),
+            text,
+            needs: text,
+            startedBy: text,
+            terms: texts,
+            steps: v.array(v.object({ name: text, targets: texts, work: text, terms: texts, ifFails: optionalText })),
+          }),
+        ),
+      }),
+    },
+    async ({ person, params }) => ({ items: await openQuestions(person.context, await runOf(person, params.run)) }),
+  ),
+  jsonEndpoint(
+    {
+      name: 'approveStep',
+      method: 'POST',
+      path: '/runs/:run/approve',
+      summary: 'Approve a step',
+      params: runParams,
+      body: {
+        step,
+        question: v.optional(
+          described(whole(1, Number.MAX_SAFE_INTEGER), 'From listQuestions. Required for a step that is listed there.'),
+        ),
+      },
+      returns: answered,
+    },
+    async ({ person, params, body }) =>
+      answerStep(person.context, await runOf(person, params.run), {
+        ...body,
+        confirm: (preview) => {
+          if (body.question !== undefined) return;
+          const problem = `step ${preview.step} has a rule: review the run's questions, and send the id of this one as question`;
+          throw new OrchestrationError('invalid_request', problem);
+        },
+      }),
+  ),
+  jsonEndpoint(
+    {
+      name: 'refuseStep',
+      method: 'POST',
+      path: '/runs/:run/refuse',
+      summary: 'Refuse a step, so that it fails',
+      params: runParams,
+      body: { step, reason: v.optional(reason) },
+      returns: answered,
+    },
+    async ({ person, params, body }) =>
+      answerStep(person.context, await runOf(person, params.run), { step: body.step, refusal: body.reason ?? '' }),
+  ),
+];

@@ -1,0 +1,162 @@
+/** An endpoint of the API. Its schemas check each request and each response, and make the OpenAPI document. */
+import * as v from 'valibot';
+import { jsonText } from '../../orchestration/plans/index.ts';
+import { HttpError } from '../http/problems.ts';
+import type { Call, Route } from '../part.ts';
+import type { Person } from '../people/person.ts';
+
+export const apiRoot = '/api/v1';
+
+type Fields = v.ObjectEntries;
+type Values<Entries extends Fields> = v.InferOutput<v.ObjectSchema<Entries, undefined>>;
+
+/** Operations return read-only data, and use undefined for what is absent. */
+type Returned<Value> = unknown extends Value
+  ? unknown
+  : Value extends readonly (infer Item)[]
+    ? readonly Returned<Item>[]
+    : Value extends object
+      ? { readonly [Name in keyof Value]: Returned<Value[Name]> }
+      : Value;
+
+export interface Described<Params extends Fields = Fields, Query extends Fields = Fields, Body extends Fields = Fields> {
+  /** The operationId. */
+  readonly name: string;
+  readonly method: Route['method'];
+  /** Below `apiRoot`. A segment `:name` is one of `params`. */
+  readonly path: string;
+  readonly summary: string;
+  readonly params?: Params;
+  readonly query?: Query;
+  /** The fields of a JSON object. The body may be omitted if all are optional. */
+  readonly body?: Body;
+  /** `honoured`: a repeated request returns the same run. `refused`: it could start a second one. Absent: repeating it does no harm. */
+  readonly idempotencyKey?: 'honoured' | 'refused';
+}
+
+export interface Checked<Params extends Fields, Query extends Fields, Body extends Fields>
+  extends Pick<Call, 'response' | 'signal'> {
+  readonly person: Person;
+  readonly params: Values<Params>;
+  readonly query: Values<Query>;
+  readonly body: Values<Body>;
+  readonly idempotencyKey: string | undefined;
+}
+
+export interface Endpoint extends Described {
+  readonly status: number;
+  /** The schema of a JSON response, or the media types of any other. */
+  readonly returns: v.GenericSchema | readonly string[];
+  readonly route: Route;
+}
+
+export const idempotencyKey = v.pipe(
+  v.string(),
+  v.regex(/^[\x21-\x7e][\x20-\x7e]{0,254}$/, 'must be 1 to 255 printable ASCII characters'),
+);
+
+const problemsMax = 10;
+const depthMax = 32;
+
+const invalid = (problems: readonly string[]): HttpError =>
+  new HttpError(400, problems.join('; '), { details: { problems } });
+
+const problemOf = (place: string, issue: v.BaseIssue<unknown>): string => {
+  const name = `${place} ${v.getDotPath(issue)?.slice(0, 100) ?? ''}`.trim();
+  if (issue.expected === 'never') return `${name} is unknown`;
+  return issue.input === undefined ? `${name} is missing` : `${name}: ${issue.message.slice(0, 200)}`;
+};
+
+/** Returns its input, because valibot's copy would silently lack fields with names such as `prototype`. So no schema may transform. */
+const checked = <Entries extends Fields>(place: string, entries: Entries | undefined, input: unknown): Values<Entries> => {
+  if (typeof input !== 'object' || input === null || Array.isArray(input))
+    throw invalid(['the body must be a JSON object']);
+  const { issues } = v.safeParse(v.strictObject(entries ?? {}), input);
+  if (issues !== undefined) throw invalid(issues.slice(0, problemsMax).map((issue) => problemOf(place, issue)));
+  return input as Values<Entries>;
+};
+
+/** JSON that parses, but that the store would keep differently or not at all. */
+const checkStorable = (value: unknown, depth = 0): void => {
+  if (depth > depthMax) throw invalid([`the body is nested more than ${depthMax} levels deep`]);
+  if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER)
+    throw invalid(['a number in the body is beyond 2^53, and would be rounded: send it as a string']);
+  if (typeof value === 'string' && /\p{Surrogate}/u.test(value))
+    throw invalid(['a string in the body has half of a surrogate pair']);
+  if (typeof value === 'object' && value !== null)
+    for (const part of Object.entries(value).flat()) checkStorable(part, depth + 1);
+};
+
+const isNumeric = (schema: Fields[string] | undefined): boolean =>
+  schema !== undefined && ('wrapped' in schema ? (schema.wrapped as v.GenericSchema) : schema).type === 'number';
+
+const queryOf = ({ searchParams }: URL, entries: Fields = {}): object =>
+  Object.fromEntries(
+    [...new Set(searchParams.keys())].map((name) => {
+      const [text = '', again] = searchParams.getAll(name);
+      if (again !== undefined) throw invalid([`the query parameter ${name.slice(0, 100)} is given twice`]);
+      return [name, /^-?\d+$/.test(text) && isNumeric(entries[name]) ? Number(text) : text];
+    }),
+  );
+
+const bodyOf = async (call: Call): Promise<unknown> => {
+  if ((await call.body()).length === 0) return {};
+  const body = await call.json();
+  checkStorable(body);
+  return body;
+};
+
+const keyOf = ({ request }: Call, use: Described['idempotencyKey']): string | undefined => {
+  const [key, again] = request.headersDistinct['idempotency-key'] ?? [];
+  if (key === undefined || use === undefined) return undefined;
+  if (use === 'refused') throw invalid(['this operation cannot honour an Idempotency-Key: omit the header']);
+  if (again === undefined && v.is(idempotencyKey, key)) return key;
+  throw invalid(['the Idempotency-Key must be one header of 1 to 255 printable ASCII characters']);
+};
+
+type Handle<Params extends Fields, Query extends Fields, Body extends Fields, Result> = (
+  request: Checked<Params, Query, Body>,
+) => Promise<Result>;
+
+const routeOf = <Params extends Fields, Query extends Fields, Body extends Fields>(
+  described: Described<Params, Query, Body>,
+  handle: Handle<Params, Query, Body, void>,
+): Route => ({
+  method: described.method,
+  path: apiRoot + described.path,
+  handle: async (call: Call & { readonly person: Person }) =>
+    handle({
+      ...call,
+      params: checked('the path parameter', described.params, call.params),
+      query: checked('the query parameter', described.query, queryOf(call.url, described.query)),
+      body: checked('the field', described.body, await bodyOf(call)),
+      idempotencyKey: keyOf(call, described.idempotencyKey),
+    }),
+});
+
+type None = Record<never, never>;
+
+/** The response has only the fields of its schema, so the document is complete. */
+export const jsonEndpoint = <
+  Result extends v.GenericSchema,
+  Params extends Fields = None,
+  Query extends Fields = None,
+  Body extends Fields = None,
+>(
+  described: Described<Params, Query, Body> & { readonly status?: 201; readonly returns: Result },
+  handle: Handle<Params, Query, Body, Returned<v.InferInput<Result>>>,
+): Endpoint => {
+  const { status = 200, returns } = described;
+  const route = routeOf(described, async (request) => {
+    const text = `${jsonText(v.parse(returns, await handle(request)))}\n`;
+    const headers = { 'Content-Type': 'application/json', 'Content-Length': Buffer.byteLength(text) };
+    request.response.writeHead(status, headers).end(text);
+  });
+  return { ...described, status, route };
+};
+
+/** `handle` writes the response. */
+export const streamEndpoint = <Params extends Fields = None, Query extends Fields = None>(
+  described: Described<Params, Query, None> & { readonly returns: readonly string[] },
+  handle: Handle<Params, Query, None, void>,
+): Endpoint => ({ ...described, status: 200, route: routeOf(described, handle) });

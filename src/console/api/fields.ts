@@ -1,0 +1,40 @@
+/** The schemas that several endpoints share. */
+import * as v from 'valibot';
+import type { ParameterValue } from '../../orchestration/plans/index.ts';
+
+export const described = <Schema extends v.GenericSchema>(schema: Schema, text: string) =>
+  v.pipe(schema, v.description<v.InferOutput<Schema>, string>(text));
+
+/** One segment of a key. `.` and `..` are none. */
+export const name = v.pipe(
+  v.string(),
+  v.regex(/^(?!\.\.?$)[\w.~@:=-]{1,128}$/, 'must be 1 to 128 of A-Z a-z 0-9 . _ ~ @ : = -'),
+);
+
+export const whole = (least: number, most: number) =>
+  v.pipe(v.number('must be a whole number'), v.integer('must be a whole number'), v.minValue(least), v.maxValue(most));
+
+export const instant = described(whole(0, 8.64e15), 'Milliseconds since 1970.');
+
+export const time = described(v.number(), 'Milliseconds since 1970, by the clock of the cluster.');
+
+export const reason = v.pipe(v.string(), v.maxLength(500));
+
+export const text = v.string();
+export const optionalText = v.optional(text);
+export const texts = v.array(text);
+
+export const values = v.record(v.string(), v.unknown());
+
+/** Any JSON value is one. */
+export const parametersIn = (given: Readonly<Record<string, unknown>> = {}): Readonly<Record<string, ParameterValue>> => {
+  return given as Readonly<Record<string, ParameterValue>>;
+};
+
+export const windowMs = v.optional(
+  described(whole(1, 366 * 86_400_000), 'No node starts later than this after the start of the run.'),
+);
+
+export const startedRun = v.object({ plan: text, run: text });
+
+export const done = v.object({});

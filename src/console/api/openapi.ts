@@ -1,0 +1,70 @@
+/** The OpenAPI document, made from the schemas of the endpoints. */
+import { toJsonSchema } from '@valibot/to-json-schema';
+import * as v from 'valibot';
+import { apiRoot, idempotencyKey, type Endpoint } from './endpoint.ts';
+import { described, text, texts } from './fields.ts';
+
+const problem = v.object({
+  type: text,
+  title: text,
+  status: v.number(),
+  detail: described(text, 'What happened, and what to do.'),
+  code: described(text, 'An error code of the store, such as PERMISSION_DENIED.'),
+  reason: v.optional(described(text, 'Why an operation was refused, such as key_reused.')),
+  problems: v.optional(described(texts, 'Each mistake in the request.')),
+});
+
+/** JSON Schema cannot express a `check`, so the document allows a little more than the API. */
+const schemaOf = (schema: v.GenericSchema): object => {
+  const { $schema: _, ...rest } = toJsonSchema(schema, { target: 'draft-2020-12', ignoreActions: ['check'] });
+  return rest;
+};
+
+const parametersIn = (place: 'path' | 'query' | 'header', entries: v.ObjectEntries = {}): readonly object[] =>
+  Object.entries(entries).map(([name, schema]) => ({
+    name,
+    in: place,
+    required: !('wrapped' in schema),
+    schema: schemaOf('wrapped' in schema ? (schema.wrapped as v.GenericSchema) : schema),
+  }));
+
+const json = (schema: v.GenericSchema): object => ({ 'application/json': { schema: schemaOf(schema) } });
+
+const operationOf = ({ name, summary, params, query, body, status, returns, ...rest }: Endpoint): object => ({
+  operationId: name,
+  summary,
+  parameters: [
+    ...parametersIn('path', params),
+    ...parametersIn('query', query),
+    ...parametersIn('header', rest.idempotencyKey === 'honoured' ? { 'Idempotency-Key': v.optional(idempotencyKey) } : {}),
+  ],
+  ...(body && { requestBody: { required: !v.is(v.object(body), {}), content: json(v.strictObject(body)) } }),
+  responses: {
+    [status]: {
+      description: status === 201 ? 'The run was started. Location is its address.' : 'Success.',
+      content: 'kind' in returns ? json(returns) : Object.fromEntries(returns.map((type) => [type, {}])),
+    },
+    default: { $ref: '#/components/responses/problem' },
+  },
+});
+
+export const openApiDocument = (endpoints: readonly Endpoint[]): object => {
+  const paths: Record<string, Record<string, object>> = {};
+  for (const endpoint of endpoints)
+    (paths[endpoint.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {})[endpoint.method.toLowerCase()] = operationOf(endpoint);
+  return {
+    openapi: '3.1.0',
+    info: { title: 'Futurestore console', version: '1' },
+    servers: [{ url: apiRoot }],
+    security: [{ bearer: [] }],
+    paths,
+    components: {
+      securitySchemes: {
+        bearer: { type: 'http', scheme: 'bearer', description: "A CI job's OIDC token, or the secret of futurestore login." },
+      },
+      responses: {
+        problem: { description: 'An error (RFC 9457).', content: { 'application/problem+json': { schema: schemaOf(problem) } } },
+      },
+    },
+  };
+};

@@ -1,0 +1,73 @@
+/** The views and actions of the pages, for whatever has no endpoint of its own. */
+import * as v from 'valibot';
+import { actionSchema, problemOfTopic, topicSchema } from '../../dashboard/index.ts';
+import type { ClusterSource, Topic } from '../../dashboard/index.ts';
+import { FuturestoreError } from '../../protocol/index.ts';
+import { HttpError } from '../http/problems.ts';
+import { jsonEndpoint, type Endpoint } from './endpoint.ts';
+import { described, text } from './fields.ts';
+
+type View = NonNullable<ReturnType<ReturnType<ClusterSource['follow']>['view']>>;
+
+const loadMs = 30_000;
+
+const viewOf = async (source: ClusterSource, topic: Topic, signal: AbortSignal): Promise<View> => {
+  const followed = source.follow(topic);
+  let wake = (): void => undefined;
+  const unwatch = source.watch(() => wake());
+  const over = AbortSignal.any([signal, AbortSignal.timeout(loadMs)]);
+  over.addEventListener('abort', () => wake());
+  try {
+    while (!over.aborted) {
+      const view = followed.view();
+      if (view !== undefined) return view;
+      await new Promise<void>((resolve) => (wake = resolve));
+    }
+    throw new HttpError(503, `the servers did not deliver the data within ${loadMs / 1000} s: try again`);
+  } finally {
+    unwatch();
+    followed.close();
+  }
+};
+
+export const pageEndpoints: readonly Endpoint[] = [
+  jsonEndpoint(
+    {
+      name: 'getView',
+      method: 'POST',
+      path: '/views',
+      summary: 'Get what a page shows, such as incidents, waits or servers',
+      body: { topic: topicSchema },
+      returns: described(v.looseObject({ kind: text }), 'Its fields follow the pages, and can change in any release.'),
+    },
+    async ({ person, body: { topic }, signal }) => {
+      const problem = problemOfTopic(topic);
+      if (problem !== undefined) throw new HttpError(400, problem);
+      const view = await viewOf(person.source(), topic, signal);
+      if (view.kind === 'not-shown') throw new HttpError(404, view.reason);
+      return { ...view };
+    },
+  ),
+  jsonEndpoint(
+    {
+      name: 'act',
+      method: 'POST',
+      path: '/actions',
+      summary: "Do what a page's button does, such as writing a note on an incident",
+      body: { action: actionSchema },
+      idempotencyKey: 'refused',
+      returns: v.object({ text: described(text, 'What was done.') }),
+    },
+    async ({ person, body: { action }, signal }) => {
+      const source = person.source();
+      // Actions look their runs up in the person's views.
+      await viewOf(source, { kind: 'plan-runs', window: { from: 0, count: 0 } }, signal);
+      try {
+        return { text: await source.act(action) };
+      } catch (error) {
+        const isRefusal = error instanceof Error && !(error instanceof FuturestoreError) && error.name === 'Error';
+        throw isRefusal ? new HttpError(409, error.message) : error;
+      }
+    },
+  ),
+];

@@ -1,0 +1,38 @@
+/** Pages of lists. A cursor names the last item, so no item is skipped or repeated if the list changes between two pages. */
+import * as v from 'valibot';
+import { described, whole } from './fields.ts';
+
+export const pageQuery = {
+  limit: v.optional(described(whole(1, 500), 'Default: 100.')),
+  after: v.optional(described(v.pipe(v.string(), v.maxLength(1000)), '`next` of the previous page.')),
+};
+
+export const defaultLimit = 100;
+
+export const pageOf = <Item extends v.GenericSchema>(item: Item) =>
+  v.object({ items: v.array(item), next: v.optional(described(v.string(), 'Absent on the last page.')) });
+
+interface Page<Item> {
+  readonly items: readonly Item[];
+  readonly next: string | undefined;
+}
+
+/** `keyOf` is unique, and orders the items. */
+export const page = <Item>(
+  all: readonly Item[],
+  { limit = defaultLimit, after }: { readonly limit?: number | undefined; readonly after?: string | undefined },
+  keyOf: (item: Item) => string,
+  order: 'ascending' | 'descending' = 'ascending',
+): Page<Item> => {
+  const precedes = (one: string, other: string): boolean => (order === 'ascending' ? one < other : one > other);
+  const last = after === undefined ? undefined : Buffer.from(after, 'base64url').toString();
+  const rest = all
+    .map((item) => ({ item, key: keyOf(item) }))
+    .filter(({ key }) => last === undefined || precedes(last, key))
+    .sort((one, other) => (precedes(one.key, other.key) ? -1 : 1));
+  const end = rest.length > limit ? rest[limit - 1] : undefined;
+  return {
+    items: rest.slice(0, limit).map(({ item }) => item),
+    next: end && Buffer.from(end.key).toString('base64url'),
+  };
+};

@@ -1,0 +1,33 @@
+/** The HTTP API. Each endpoint calls an operation with the caller's own connection, so it enforces no rule itself. */
+import { historyOf } from '../history/part.ts';
+import { sendJson } from '../http/problems.ts';
+import type { Route, StartPart } from '../part.ts';
+import { approvalEndpoints } from './approvals.ts';
+import { apiRoot } from './endpoint.ts';
+import { historyEndpoints } from './history.ts';
+import { pageEndpoints } from './pages.ts';
+import { planEndpoints } from './plans.ts';
+import { runEvents } from './run-events.ts';
+import { runEndpoints } from './runs.ts';
+import { siteEndpoints } from './site.ts';
+
+export const startApi: StartPart = async (host) => {
+  const endpoints = [
+    ...planEndpoints,
+    ...runEndpoints,
+    runEvents,
+    ...approvalEndpoints,
+    ...historyEndpoints(await historyOf(host)),
+    ...siteEndpoints,
+    ...pageEndpoints,
+  ];
+  let document: object | undefined;
+  const openApi: Route = {
+    method: 'GET',
+    path: `${apiRoot}/openapi.json`,
+    isPublic: true,
+    handle: async ({ response }) =>
+      sendJson(response, 200, (document ??= (await import('./openapi.ts')).openApiDocument(endpoints))),
+  };
+  return { routes: [openApi, ...endpoints.map(({ route }) => route)] };
+};

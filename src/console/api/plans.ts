@@ -1,0 +1,93 @@
+/** The endpoints for published plans. */
+import * as v from 'valibot';
+import {
+  listPublications,
+  previewPublished,
+  showPublication,
+  startPublished,
+} from '../../orchestration/operations/index.ts';
+import { jsonEndpoint, type Endpoint } from './endpoint.ts';
+import { described, name, optionalText, parametersIn, startedRun, text, texts, values, windowMs } from './fields.ts';
+import { page, pageOf, pageQuery } from './paging.ts';
+import { created } from './runs.ts';
+
+const publishedPlan = v.object({
+  plan: text,
+  version: v.number(),
+  by: described(text, "The publisher. Runs use this user's permissions."),
+  publishedAt: described(text, 'ISO 8601.'),
+  commit: optionalText,
+  description: optionalText,
+  parameters: v.array(
+    v.object({
+      name: text,
+      type: described(text, 'A Puppet type.'),
+      description: optionalText,
+      default: v.optional(v.unknown()),
+    }),
+  ),
+  fixed: described(values, 'The parameters that a request cannot set.'),
+  nodes: v.optional(described(texts, 'Selectors for the nodes that the plan may use.')),
+});
+
+const params = { plan: name };
+const parameters = v.optional(described(values, 'Strings are converted to the types that the plan declares.'));
+
+export const planEndpoints: readonly Endpoint[] = [
+  jsonEndpoint(
+    {
+      name: 'listPlans',
+      method: 'GET',
+      path: '/plans',
+      summary: 'List the published plans',
+      query: pageQuery,
+      returns: pageOf(publishedPlan),
+    },
+    async ({ person, query }) => page(await listPublications(person.context), query, ({ plan }) => plan),
+  ),
+  jsonEndpoint(
+    {
+      name: 'getPlan',
+      method: 'GET',
+      path: '/plans/:plan',
+      summary: 'Describe a published plan and its parameters',
+      params,
+      returns: publishedPlan,
+    },
+    ({ person, params: { plan } }) => showPublication(person.context, plan),
+  ),
+  jsonEndpoint(
+    {
+      name: 'previewPlan',
+      method: 'POST',
+      path: '/plans/:plan/preview',
+      summary: 'Show the nodes and steps that a run would have, without starting one',
+      params,
+      body: { parameters },
+      returns: v.object({
+        version: v.number(),
+        nodes: texts,
+        steps: v.array(v.object({ name: text, work: text, targets: texts })),
+      }),
+    },
+    ({ person, params: { plan }, body }) =>
+      previewPublished(person.context, { plan, parameters: parametersIn(body.parameters) }),
+  ),
+  jsonEndpoint(
+    {
+      name: 'startPlan',
+      method: 'POST',
+      path: '/plans/:plan/runs',
+      summary: 'Start a published plan',
+      params,
+      body: { parameters, noop: v.optional(described(v.boolean(), 'Only report what would change.')), windowMs },
+      idempotencyKey: 'honoured',
+      status: 201,
+      returns: startedRun,
+    },
+    async ({ person, params: { plan }, body, idempotencyKey, response }) => {
+      const request = { ...body, plan, parameters: parametersIn(body.parameters), idempotencyKey };
+      return created(response, await startPublished(person.context, request));
+    },
+  ),
+];

@@ -1,0 +1,45 @@
+/** Follows a run as server-sent events. Each event has the whole status, so a client that reconnects has missed nothing. */
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import * as v from 'valibot';
+import { watchRun } from '../../orchestration/operations/index.ts';
+import { jsonText } from '../../orchestration/plans/index.ts';
+import { httpErrorOf, problemOf } from '../http/problems.ts';
+import { streamEndpoint, type Endpoint } from './endpoint.ts';
+import { runJson, runOf, runParams, runSchema } from './runs.ts';
+
+/** Proxies close a connection that is silent for a minute. */
+const keepAliveMs = 15_000;
+/** The status of thousands of nodes is large, and changes often. */
+const pauseMs = 250;
+
+export const runEvents: Endpoint = streamEndpoint(
+  {
+    name: 'followRun',
+    method: 'GET',
+    path: '/runs/:run/events',
+    summary: 'Follow a run: the events `status`, and finally `end`, have the data of getRun; `problem` has an error',
+    params: runParams,
+    returns: ['text/event-stream'],
+  },
+  async ({ person, params, response, signal }) => {
+    const address = await runOf(person, params.run);
+    response.writeHead(200, { 'Content-Type': 'text/event-stream', 'X-Accel-Buffering': 'no' }).flushHeaders();
+    const send = (event: string, data: unknown): boolean => response.write(`event: ${event}\ndata: ${jsonText(data)}\n\n`);
+    const timer = setInterval(() => response.writableNeedDrain || response.write(':\n\n'), keepAliveMs);
+    try {
+      for await (const status of watchRun(person.context, address, signal)) {
+        const hasEnded = status.outcome !== undefined;
+        if (!send(hasEnded ? 'end' : 'status', v.parse(runSchema, runJson(status)))) await once(response, 'drain', { signal });
+        if (!hasEnded) await sleep(pauseMs, undefined, { signal });
+      }
+    } catch (error) {
+      const known = httpErrorOf(error);
+      if (known === undefined || signal.aborted) throw error;
+      send('problem', problemOf(known));
+    } finally {
+      clearInterval(timer);
+    }
+    response.end();
+  },
+);

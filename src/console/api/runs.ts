@@ -1,0 +1,182 @@
+/** The endpoints that read, cancel and resume runs. */
+import type { ServerResponse } from 'node:http';
+import * as v from 'valibot';
+import {
+  cancelRun,
+  listPlanRuns,
+  OrchestrationError,
+  readOutput,
+  resumeRun,
+  runStatus,
+  runWithId,
+  type RunAddress,
+  type RunStatus,
+} from '../../orchestration/operations/index.ts';
+import { planResultKey } from '../../orchestration/plans/index.ts';
+import { FutureRejectedError } from '../../client/index.ts';
+import { hasErrorCode } from '../../protocol/index.ts';
+import type { Person } from '../people/person.ts';
+import { apiRoot, jsonEndpoint, type Endpoint } from './endpoint.ts';
+import { described, name, optionalText, reason, startedRun, text, time, whole, windowMs } from './fields.ts';
+import { page, pageOf, pageQuery } from './paging.ts';
+
+const status = described(text, 'running, ok, failed, timed_out or cancelled.');
+
+export const runSchema = v.object({
+  plan: text,
+  run: text,
+  status,
+  cause: v.optional(described(text, 'Why the run did not succeed.')),
+  noop: v.boolean(),
+  startedAtMs: time,
+  endedAtMs: v.optional(time),
+  steps: v.array(
+    v.object({
+      name: text,
+      status: text,
+      reason: optionalText,
+      asks: v.optional(described(text, 'The question, while the step waits for approval.')),
+      targets: v.array(
+        v.object({
+          node: text,
+          status: text,
+          reason: optionalText,
+          attempt: v.number(),
+          exitCode: v.optional(v.number()),
+          data: v.optional(described(v.unknown(), "A task's result, unless it is large.")),
+        }),
+      ),
+    }),
+  ),
+});
+
+export const runJson = (run: RunStatus): RunStatus & { readonly status: string } => ({
+  ...run,
+  status: run.outcome ?? 'running',
+});
+
+export const runParams = { run: name };
+
+/** A run that the caller may not see gets the same answer as one that does not exist. */
+export const runOf = async ({ context }: Person, id: string): Promise<RunAddress> => {
+  const found = await runWithId(context.client, id, context.timeoutMs);
+  if (found !== undefined) return { plan: found.plan, run: found.run };
+  throw new OrchestrationError('not_found', `no run ${id} is visible to you: older runs are under ${apiRoot}/history`);
+};
+
+export const created = (response: ServerResponse, started: RunAddress): RunAddress => {
+  response.setHeader('Location', `${apiRoot}/runs/${encodeURIComponent(started.run)}`);
+  return started;
+};
+
+const endOf = async ({ client }: Person, { plan, run }: RunAddress, seconds: number, signal: AbortSignal): Promise<void> => {
+  try {
+    await client.await(planResultKey(plan, run), { timeoutMs: seconds * 1000, signal });
+  } catch (error) {
+    // Rejecting its result cancels a run.
+    if (!(error instanceof FutureRejectedError) && !hasErrorCode(error, 'TIMED_OUT')) throw error;
+  }
+};
+
+export const runEndpoints: readonly Endpoint[] = [
+  jsonEndpoint(
+    {
+      name: 'listRuns',
+      method: 'GET',
+      path: '/runs',
+      summary: 'List the runs that the servers still have, newest first',
+      query: { plan: v.optional(name), ...pageQuery },
+      returns: pageOf(
+        v.object({ plan: text, run: text, status, cause: optionalText, by: text, startedAtMs: time, endedAtMs: v.optional(time) }),
+      ),
+    },
+    async ({ person, query }) => {
+      const runs = await listPlanRuns(person.context, query.plan);
+      const { items, next } = page(runs, query, ({ startedAt, plan, run }) => `${startedAt} ${plan} ${run}`, 'descending');
+      return {
+        items: items.map((run) => ({
+          ...run,
+          status: run.outcome ?? 'running',
+          startedAtMs: Date.parse(run.startedAt),
+          endedAtMs: run.endedAt === undefined ? undefined : Date.parse(run.endedAt),
+        })),
+        next,
+      };
+    },
+  ),
+  jsonEndpoint(
+    {
+      name: 'getRun',
+      method: 'GET',
+      path: '/runs/:run',
+      summary: 'Get the status of a run, or wait for its end',
+      params: runParams,
+      query: {
+        wait: v.optional(described(whole(0, 60), 'Respond when the run has ended, or after this many seconds.')),
+      },
+      returns: runSchema,
+    },
+    async ({ person, params, query: { wait = 0 }, signal }) => {
+      const address = await runOf(person, params.run);
+      if (wait > 0) await endOf(person, address, wait, signal);
+      return runJson(await runStatus(person.context, address));
+    },
+  ),
+  jsonEndpoint(
+    {
+      name: 'getOutput',
+      method: 'GET',
+      path: '/runs/:run/output/:node',
+      summary: 'Get what a node has printed in a run',
+      params: { ...runParams, node: name },
+      returns: v.object({
+        outputs: v.array(
+          v.object({
+            step: text,
+            attempt: v.number(),
+            text,
+            omittedBytes: described(v.number(), 'How much the node no longer has.'),
+            isComplete: v.boolean(),
+          }),
+        ),
+        isOffline: described(v.boolean(), "The node's relay did not respond, so output is missing."),
+      }),
+    },
+    async ({ person, params: { run, node } }) => {
+      const address = await runOf(person, run);
+      const { steps } = await runStatus(person.context, address);
+      // As a selector, any other name could stand for many nodes.
+      if (!steps.some(({ targets }) => targets.some((target) => target.node === node)))
+        throw new OrchestrationError('not_found', `${node} is not a target of run ${run}`);
+      const { outputs, offlineNodes } = await readOutput(person.context, address, { nodes: [node] });
+      return { outputs, isOffline: offlineNodes.length > 0 };
+    },
+  ),
+  jsonEndpoint(
+    {
+      name: 'cancelRun',
+      method: 'POST',
+      path: '/runs/:run/cancel',
+      summary: 'Cancel a run',
+      params: runParams,
+      body: { reason: v.optional(reason) },
+      returns: v.object({ cancelled: described(v.boolean(), 'False if the run had already ended.') }),
+    },
+    async ({ person, params, body }) => cancelRun(person.context, await runOf(person, params.run), body.reason),
+  ),
+  jsonEndpoint(
+    {
+      name: 'resumeRun',
+      method: 'POST',
+      path: '/runs/:run/resume',
+      summary: 'Start a run with the work that did not succeed in this one',
+      params: runParams,
+      body: { windowMs },
+      idempotencyKey: 'honoured',
+      status: 201,
+      returns: startedRun,
+    },
+    async ({ person, params, body, idempotencyKey, response }) =>
+      created(response, await resumeRun(person.context, await runOf(person, params.run), { ...body, idempotencyKey })),
+  ),
+];
