@@ -26,10 +26,16 @@ export const texts = v.array(text);
 
 export const values = v.record(v.string(), v.unknown());
 
-/** Any JSON value is one. */
-export const parametersIn = (given: Readonly<Record<string, unknown>> = {}): Readonly<Record<string, ParameterValue>> => {
-  return given as Readonly<Record<string, ParameterValue>>;
-};
+/** Valibot takes a list for a record. */
+export const givenValues = v.pipe(
+  v.unknown(),
+  v.check((given) => typeof given === 'object' && given !== null && !Array.isArray(given), 'must be an object'),
+  v.metadata({ type: 'object' }),
+);
+
+/** Of `givenValues`. Any JSON value is a `ParameterValue`. */
+export const parametersIn = (given: unknown = {}): Readonly<Record<string, ParameterValue>> =>
+  given as Readonly<Record<string, ParameterValue>>;
 
 export const windowMs = v.optional(
   described(whole(1, 366 * 86_400_000), 'No node starts later than this after the start of the run.'),

@@ -7,7 +7,7 @@ import {
   startPublished,
 } from '../../orchestration/operations/index.ts';
 import { jsonEndpoint, type Endpoint } from './endpoint.ts';
-import { described, name, optionalText, parametersIn, startedRun, text, texts, values, windowMs } from './fields.ts';
+import { described, givenValues, name, optionalText, parametersIn, startedRun, text, texts, values, windowMs } from './fields.ts';
 import { page, pageOf, pageQuery } from './paging.ts';
 import { created } from './runs.ts';
 
@@ -31,7 +31,7 @@ const publishedPlan = v.object({
 });
 
 const params = { plan: name };
-const parameters = v.optional(described(values, 'Strings are converted to the types that the plan declares.'));
+const parameters = v.optional(described(givenValues, 'Strings are converted to the types that the plan declares.'));
 
 export const planEndpoints: readonly Endpoint[] = [
   jsonEndpoint(
