@@ -26,6 +26,7 @@ const publishedPlan = v.object({
       default: v.optional(v.unknown()),
     }),
   ),
+  signature: v.optional(v.object({ key: text, until: text })),
   fixed: described(values, 'The parameters that a request cannot set.'),
   nodes: v.optional(described(texts, 'Selectors for the nodes that the plan may use.')),
 });
@@ -67,7 +68,10 @@ export const planEndpoints: readonly Endpoint[] = [
       returns: v.object({
         version: v.number(),
         nodes: texts,
-        steps: v.array(v.object({ name: text, work: text, targets: texts })),
+        nodeCount: v.number(),
+        steps: v.array(v.object({ name: text, work: text, targets: texts, targetCount: v.number() })),
+        stepCount: v.number(),
+        isShortened: described(v.boolean(), 'The lists or texts are incomplete. The counts are exact.'),
       }),
     },
     ({ person, params: { plan }, body }) =>

@@ -67,7 +67,7 @@ test('one person requests a run, another approves it, and a long poll ends with 
   expect((await ended).json).toMatchObject({ status: 'ok', steps: [{}, { targets: [{ node: 'web1', status: 'changed' }] }] });
 });
 
-// Promise: api-idempotency
+// Promise: requests-start-once
 test('an Idempotency-Key starts one run, also on two consoles at once, and never one with other parameters', async () => {
   const other = await rig.startConsole();
   const body = JSON.stringify({ parameters: { version: '3' } });
