@@ -28,8 +28,9 @@ export interface DashboardOptions {
   readonly port?: number;
   /** How to get a new link, as a sentence. */
   readonly advice: string;
-  /** Only tests have other parts. */
+  /** Only tests set the rest. */
   readonly parts?: readonly StartPart[];
+  readonly files?: string;
 }
 
 /** Connects as the owner of the profile, and serves the page. Works without a cluster, too: the page says what is missing. */
@@ -71,7 +72,7 @@ export const openDashboard = async (options: DashboardOptions): Promise<Dashboar
         if (isSession(bearerOf(request) ?? '')) return person;
         throw new HttpError(401, `this request has no dashboard session. ${advice}`);
       });
-    const running = await startOnPort(port, (port) => startServer({ source, port, advice, restart, routes }));
+    const running = await startOnPort(port, (port) => startServer({ source, port, advice, restart, routes, ...(options.files !== undefined && { files: options.files }) }));
     server = running;
     return { port: running.port, newLink: () => running.newLink(), close };
   } catch (error) {

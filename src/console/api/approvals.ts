@@ -7,7 +7,10 @@ import { runOf, runParams } from './runs.ts';
 
 const step = v.optional(described(name, 'Required if several steps wait for approval.'));
 
-const answered = v.object({ step: text, missing: described(v.number(), 'How many more people must approve.') });
+const answered = v.object({
+  step: text,
+  missing: described(v.number(), 'How many more people must approve.'),
+});
 
 export const approvalEndpoints: readonly Endpoint[] = [
   jsonEndpoint(
@@ -26,12 +29,16 @@ export const approvalEndpoints: readonly Endpoint[] = [
             needs: text,
             startedBy: text,
             terms: texts,
-            steps: v.array(v.object({ name: text, targets: texts, work: text, terms: texts, ifFails: optionalText })),
+            steps: v.array(
+              v.object({ name: text, targets: texts, work: text, terms: texts, ifFails: optionalText }),
+            ),
           }),
         ),
       }),
     },
-    async ({ person, params }) => ({ items: await openQuestions(person.context, await runOf(person, params.run)) }),
+    async ({ person, params }) => ({
+      items: await openQuestions(person.context, await runOf(person, params.run)),
+    }),
   ),
   jsonEndpoint(
     {
@@ -43,7 +50,10 @@ export const approvalEndpoints: readonly Endpoint[] = [
       body: {
         step,
         question: v.optional(
-          described(whole(1, Number.MAX_SAFE_INTEGER), 'From listQuestions. Required for a step that is listed there.'),
+          described(
+            whole(1, Number.MAX_SAFE_INTEGER),
+            'From listQuestions. Required for a step that is listed there.',
+          ),
         ),
       },
       returns: answered,
@@ -69,6 +79,9 @@ export const approvalEndpoints: readonly Endpoint[] = [
       returns: answered,
     },
     async ({ person, params, body }) =>
-      answerStep(person.context, await runOf(person, params.run), { step: body.step, refusal: body.reason ?? '' }),
+      answerStep(person.context, await runOf(person, params.run), {
+        step: body.step,
+        refusal: body.reason ?? '',
+      }),
   ),
 ];

@@ -19,7 +19,11 @@ type Returned<Value> = unknown extends Value
       ? { readonly [Name in keyof Value]: Returned<Value[Name]> }
       : Value;
 
-export interface Described<Params extends Fields = Fields, Query extends Fields = Fields, Body extends Fields = Fields> {
+export interface Described<
+  Params extends Fields = Fields,
+  Query extends Fields = Fields,
+  Body extends Fields = Fields,
+> {
   /** The operationId. */
   readonly name: string;
   readonly method: Route['method'];
@@ -34,8 +38,10 @@ export interface Described<Params extends Fields = Fields, Query extends Fields 
   readonly idempotencyKey?: 'honoured' | 'refused';
 }
 
-export interface Checked<Params extends Fields, Query extends Fields, Body extends Fields>
-  extends Pick<Call, 'response' | 'signal'> {
+export interface Checked<Params extends Fields, Query extends Fields, Body extends Fields> extends Pick<
+  Call,
+  'response' | 'signal'
+> {
   readonly person: Person;
   readonly params: Values<Params>;
   readonly query: Values<Query>;
@@ -68,11 +74,16 @@ const problemOf = (place: string, issue: v.BaseIssue<unknown>): string => {
 };
 
 /** Returns its input, because valibot's copy would silently lack fields with names such as `prototype`. So no schema may transform. */
-const checked = <Entries extends Fields>(place: string, entries: Entries | undefined, input: unknown): Values<Entries> => {
+const checked = <Entries extends Fields>(
+  place: string,
+  entries: Entries | undefined,
+  input: unknown,
+): Values<Entries> => {
   if (typeof input !== 'object' || input === null || Array.isArray(input))
     throw invalid(['the body must be a JSON object']);
   const { issues } = v.safeParse(v.strictObject(entries ?? {}), input);
-  if (issues !== undefined) throw invalid(issues.slice(0, problemsMax).map((issue) => problemOf(place, issue)));
+  if (issues !== undefined)
+    throw invalid(issues.slice(0, problemsMax).map((issue) => problemOf(place, issue)));
   return input as Values<Entries>;
 };
 
@@ -88,7 +99,8 @@ const checkStorable = (value: unknown, depth = 0): void => {
 };
 
 const isNumeric = (schema: Fields[string] | undefined): boolean =>
-  schema !== undefined && ('wrapped' in schema ? (schema.wrapped as v.GenericSchema) : schema).type === 'number';
+  schema !== undefined &&
+  ('wrapped' in schema ? (schema.wrapped as v.GenericSchema) : schema).type === 'number';
 
 const queryOf = ({ searchParams }: URL, entries: Fields = {}): object =>
   Object.fromEntries(

@@ -12,7 +12,12 @@ export const name = v.pipe(
 );
 
 export const whole = (least: number, most: number) =>
-  v.pipe(v.number('must be a whole number'), v.integer('must be a whole number'), v.minValue(least), v.maxValue(most));
+  v.pipe(
+    v.number('must be a whole number'),
+    v.integer('must be a whole number'),
+    v.minValue(least),
+    v.maxValue(most),
+  );
 
 export const instant = described(whole(0, 8.64e15), 'Milliseconds since 1970.');
 
@@ -29,7 +34,10 @@ export const values = v.record(v.string(), v.unknown());
 /** Valibot takes a list for a record. */
 export const givenValues = v.pipe(
   v.unknown(),
-  v.check((given) => typeof given === 'object' && given !== null && !Array.isArray(given), 'must be an object'),
+  v.check(
+    (given) => typeof given === 'object' && given !== null && !Array.isArray(given),
+    'must be an object',
+  ),
   v.metadata({ type: 'object' }),
 );
 

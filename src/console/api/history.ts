@@ -13,7 +13,10 @@ const filters = {
   node: v.exactOptional(name),
   plan: v.exactOptional(name),
   person: v.exactOptional(
-    described(v.pipe(text, v.minLength(1), v.maxLength(300)), 'NAME or REALM:NAME of a person who started, answered or cancelled the run.'),
+    described(
+      v.pipe(text, v.minLength(1), v.maxLength(300)),
+      'NAME or REALM:NAME of a person who started, answered or cancelled the run.',
+    ),
   ),
   status: v.exactOptional(v.picklist(historyStatuses)),
   fromMs: v.exactOptional(instant),
@@ -36,7 +39,9 @@ const entry = {
   nodeCount: v.optional(v.number()),
   failedCount: v.optional(v.number()),
   nodeStatus: v.optional(described(text, 'The result on the node that was searched for.')),
-  actions: v.array(v.object({ kind: text, atMs: time, by: text, step: optionalText, nodes: v.optional(texts) })),
+  actions: v.array(
+    v.object({ kind: text, atMs: time, by: text, step: optionalText, nodes: v.optional(texts) }),
+  ),
   isPartial: described(v.boolean(), 'The servers deleted the run before this console had read all of it.'),
 };
 
@@ -45,8 +50,10 @@ const result = { status: optionalText, cause: optionalText };
 const details = v.object({
   ...entry,
   parameters: v.optional(v.record(text, text)),
-  nodes: v.array(v.object({ node: text, status: text })),
-  steps: v.array(v.object({ name: text, work: text, ...result, nodes: v.array(v.object({ node: text, ...result })) })),
+  nodes: v.array(v.object({ node: text, ...result })),
+  steps: v.array(
+    v.object({ name: text, work: text, ...result, nodes: v.array(v.object({ node: text, ...result })) }),
+  ),
 });
 
 const found = <Found>(one: Found | undefined, what: string): Found => {
@@ -57,7 +64,8 @@ const found = <Found>(one: Found | undefined, what: string): Found => {
 /** `history`: undefined in the local dashboard. */
 export const historyEndpoints = (history: History | undefined): readonly Endpoint[] => {
   const withHistory = async <Result>(use: (present: History) => Promise<Result>): Promise<Result> => {
-    if (history === undefined) throw new HttpError(404, 'only a console keeps a history: see futurestore console');
+    if (history === undefined)
+      throw new HttpError(404, 'only a console keeps a history: see futurestore console');
     try {
       return await use(history);
     } catch (error) {
@@ -96,14 +104,20 @@ export const historyEndpoints = (history: History | undefined): readonly Endpoin
         summary: 'Download all runs that match',
         query: {
           ...filters,
-          format: described(v.picklist(['json', 'csv', 'csv-nodes']), 'csv has a row for each run, and csv-nodes for each run and node.'),
+          format: described(
+            v.picklist(['json', 'csv', 'csv-nodes']),
+            'csv has a row for each run, and csv-nodes for each run and node.',
+          ),
         },
         returns: ['application/json', 'text/csv'],
       },
       ({ person, query: { format, ...query }, response }) =>
         withHistory(async (present) => {
           const { contentType, fileName, chunks } = present.export(await person.scope(), query, format);
-          response.writeHead(200, { 'Content-Type': contentType, 'Content-Disposition': `attachment; filename="${fileName}"` });
+          response.writeHead(200, {
+            'Content-Type': contentType,
+            'Content-Disposition': `attachment; filename="${fileName}"`,
+          });
           await pipeline(chunks, response);
         }),
     ),
@@ -129,7 +143,9 @@ export const historyEndpoints = (history: History | undefined): readonly Endpoin
         returns: details,
       },
       ({ person, params: { plan, run } }) =>
-        withHistory(async (present) => found(await present.run(await person.scope(), plan, run), `run ${run}`)),
+        withHistory(async (present) =>
+          found(await present.run(await person.scope(), plan, run), `run ${run}`),
+        ),
     ),
   ];
 };

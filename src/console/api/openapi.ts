@@ -36,7 +36,10 @@ const operationOf = ({ name, summary, params, query, body, status, returns, ...r
   parameters: [
     ...parametersIn('path', params),
     ...parametersIn('query', query),
-    ...parametersIn('header', rest.idempotencyKey === 'honoured' ? { 'Idempotency-Key': v.optional(idempotencyKey) } : {}),
+    ...parametersIn(
+      'header',
+      rest.idempotencyKey === 'honoured' ? { 'Idempotency-Key': v.optional(idempotencyKey) } : {},
+    ),
   ],
   ...(body && { requestBody: { required: !v.is(v.object(body), {}), content: json(v.strictObject(body)) } }),
   responses: {
@@ -51,7 +54,8 @@ const operationOf = ({ name, summary, params, query, body, status, returns, ...r
 export const openApiDocument = (endpoints: readonly Endpoint[]): object => {
   const paths: Record<string, Record<string, object>> = {};
   for (const endpoint of endpoints)
-    (paths[endpoint.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {})[endpoint.method.toLowerCase()] = operationOf(endpoint);
+    (paths[endpoint.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {})[endpoint.method.toLowerCase()] =
+      operationOf(endpoint);
   return {
     openapi: '3.1.0',
     info: { title: 'Futurestore console', version: '1' },
@@ -60,10 +64,17 @@ export const openApiDocument = (endpoints: readonly Endpoint[]): object => {
     paths,
     components: {
       securitySchemes: {
-        bearer: { type: 'http', scheme: 'bearer', description: "A CI job's OIDC token, or the secret of futurestore login." },
+        bearer: {
+          type: 'http',
+          scheme: 'bearer',
+          description: "A CI job's OIDC token, or the secret of futurestore login.",
+        },
       },
       responses: {
-        problem: { description: 'An error (RFC 9457).', content: { 'application/problem+json': { schema: schemaOf(problem) } } },
+        problem: {
+          description: 'An error (RFC 9457).',
+          content: { 'application/problem+json': { schema: schemaOf(problem) } },
+        },
       },
     },
   };

@@ -38,7 +38,10 @@ export const pageEndpoints: readonly Endpoint[] = [
       path: '/views',
       summary: 'Get what a page shows, such as incidents, waits or servers',
       body: { topic: topicSchema },
-      returns: described(v.looseObject({ kind: text }), 'Its fields follow the pages, and can change in any release.'),
+      returns: described(
+        v.looseObject({ kind: text }),
+        'Its fields follow the pages, and can change in any release.',
+      ),
     },
     async ({ person, body: { topic }, signal }) => {
       const problem = problemOfTopic(topic);
@@ -65,7 +68,8 @@ export const pageEndpoints: readonly Endpoint[] = [
       try {
         return { text: await source.act(action) };
       } catch (error) {
-        const isRefusal = error instanceof Error && !(error instanceof FuturestoreError) && error.name === 'Error';
+        const isRefusal =
+          error instanceof Error && !(error instanceof FuturestoreError) && error.name === 'Error';
         throw isRefusal ? new HttpError(409, error.message) : error;
       }
     },

@@ -20,11 +20,15 @@ interface Page<Item> {
 /** `keyOf` is unique, and orders the items. */
 export const page = <Item>(
   all: readonly Item[],
-  { limit = defaultLimit, after }: { readonly limit?: number | undefined; readonly after?: string | undefined },
+  {
+    limit = defaultLimit,
+    after,
+  }: { readonly limit?: number | undefined; readonly after?: string | undefined },
   keyOf: (item: Item) => string,
   order: 'ascending' | 'descending' = 'ascending',
 ): Page<Item> => {
-  const precedes = (one: string, other: string): boolean => (order === 'ascending' ? one < other : one > other);
+  const precedes = (one: string, other: string): boolean =>
+    order === 'ascending' ? one < other : one > other;
   const last = after === undefined ? undefined : Buffer.from(after, 'base64url').toString();
   const rest = all
     .map((item) => ({ item, key: keyOf(item) }))

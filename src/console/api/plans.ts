@@ -5,9 +5,23 @@ import {
   previewPublished,
   showPublication,
   startPublished,
+  type PublishedPlan,
 } from '../../orchestration/operations/index.ts';
+import { parameterInput, planRunKey } from '../../orchestration/plans/index.ts';
+import type { Scope } from '../../protocol/scopes/index.ts';
 import { jsonEndpoint, type Endpoint } from './endpoint.ts';
-import { described, givenValues, name, optionalText, parametersIn, startedRun, text, texts, values, windowMs } from './fields.ts';
+import {
+  described,
+  givenValues,
+  name,
+  optionalText,
+  parametersIn,
+  startedRun,
+  text,
+  texts,
+  values,
+  windowMs,
+} from './fields.ts';
 import { page, pageOf, pageQuery } from './paging.ts';
 import { created } from './runs.ts';
 
@@ -24,15 +38,37 @@ const publishedPlan = v.object({
       type: described(text, 'A Puppet type.'),
       description: optionalText,
       default: v.optional(v.unknown()),
+      input: described(
+        v.object({
+          kind: described(
+            v.picklist(['choice', 'number', 'text', 'lines', 'json']),
+            '`lines` is a list of strings.',
+          ),
+          choices: v.optional(v.array(v.unknown())),
+          what: described(text, 'What a value must be, in words.'),
+          isOptional: v.boolean(),
+        }),
+        'How a form can ask for it.',
+      ),
     }),
   ),
   signature: v.optional(v.object({ key: text, until: text })),
   fixed: described(values, 'The parameters that a request cannot set.'),
   nodes: v.optional(described(texts, 'Selectors for the nodes that the plan may use.')),
+  mayStart: v.boolean(),
+});
+
+/** Without a `start` rule, the servers serve those who may write the run themselves. */
+const forForms = (published: PublishedPlan, scope: Scope) => ({
+  ...published,
+  parameters: published.parameters.map((one) => ({ ...one, input: parameterInput(one.type) })),
+  mayStart: scope.mayStart(published.plan) || scope.allowsPattern('resolve', planRunKey(published.plan, '*')),
 });
 
 const params = { plan: name };
-const parameters = v.optional(described(givenValues, 'Strings are converted to the types that the plan declares.'));
+const parameters = v.optional(
+  described(givenValues, 'Strings are converted to the types that the plan declares.'),
+);
 
 export const planEndpoints: readonly Endpoint[] = [
   jsonEndpoint(
@@ -44,7 +80,11 @@ export const planEndpoints: readonly Endpoint[] = [
       query: pageQuery,
       returns: pageOf(publishedPlan),
     },
-    async ({ person, query }) => page(await listPublications(person.context), query, ({ plan }) => plan),
+    async ({ person, query }) => {
+      const { items, next } = page(await listPublications(person.context), query, ({ plan }) => plan);
+      const scope = await person.scope();
+      return { items: items.map((one) => forForms(one, scope)), next };
+    },
   ),
   jsonEndpoint(
     {
@@ -55,7 +95,8 @@ export const planEndpoints: readonly Endpoint[] = [
       params,
       returns: publishedPlan,
     },
-    ({ person, params: { plan } }) => showPublication(person.context, plan),
+    async ({ person, params: { plan } }) =>
+      forForms(await showPublication(person.context, plan), await person.scope()),
   ),
   jsonEndpoint(
     {
@@ -84,7 +125,11 @@ export const planEndpoints: readonly Endpoint[] = [
       path: '/plans/:plan/runs',
       summary: 'Start a published plan',
       params,
-      body: { parameters, noop: v.optional(described(v.boolean(), 'Only report what would change.')), windowMs },
+      body: {
+        parameters,
+        noop: v.optional(described(v.boolean(), 'Only report what would change.')),
+        windowMs,
+      },
       idempotencyKey: 'honoured',
       status: 201,
       returns: startedRun,

@@ -18,19 +18,24 @@ export const runEvents: Endpoint = streamEndpoint(
     name: 'followRun',
     method: 'GET',
     path: '/runs/:run/events',
-    summary: 'Follow a run: the events `status`, and finally `end`, have the data of getRun; `problem` has an error',
+    summary:
+      'Follow a run: the events `status`, and finally `end`, have the data of getRun; `problem` has an error',
     params: runParams,
     returns: ['text/event-stream'],
   },
   async ({ person, params, response, signal }) => {
     const address = await runOf(person, params.run);
-    response.writeHead(200, { 'Content-Type': 'text/event-stream', 'X-Accel-Buffering': 'no' }).flushHeaders();
-    const send = (event: string, data: unknown): boolean => response.write(`event: ${event}\ndata: ${jsonText(data)}\n\n`);
+    response
+      .writeHead(200, { 'Content-Type': 'text/event-stream', 'X-Accel-Buffering': 'no' })
+      .flushHeaders();
+    const send = (event: string, data: unknown): boolean =>
+      response.write(`event: ${event}\ndata: ${jsonText(data)}\n\n`);
     const timer = setInterval(() => response.writableNeedDrain || response.write(':\n\n'), keepAliveMs);
     try {
       for await (const status of watchRun(person.context, address, signal)) {
         const hasEnded = status.outcome !== undefined;
-        if (!send(hasEnded ? 'end' : 'status', v.parse(runSchema, runJson(status)))) await once(response, 'drain', { signal });
+        if (!send(hasEnded ? 'end' : 'status', v.parse(runSchema, runJson(status))))
+          await once(response, 'drain', { signal });
         if (!hasEnded) await sleep(pauseMs, undefined, { signal });
       }
     } catch (error) {

@@ -61,7 +61,10 @@ export const runParams = { run: name };
 export const runOf = async ({ context }: Person, id: string): Promise<RunAddress> => {
   const found = await runWithId(context.client, id, context.timeoutMs);
   if (found !== undefined) return { plan: found.plan, run: found.run };
-  throw new OrchestrationError('not_found', `no run ${id} is visible to you: older runs are under ${apiRoot}/history`);
+  throw new OrchestrationError(
+    'not_found',
+    `no run ${id} is visible to you: older runs are under ${apiRoot}/history`,
+  );
 };
 
 export const created = (response: ServerResponse, started: RunAddress): RunAddress => {
@@ -69,7 +72,12 @@ export const created = (response: ServerResponse, started: RunAddress): RunAddre
   return started;
 };
 
-const endOf = async ({ client }: Person, { plan, run }: RunAddress, seconds: number, signal: AbortSignal): Promise<void> => {
+const endOf = async (
+  { client }: Person,
+  { plan, run }: RunAddress,
+  seconds: number,
+  signal: AbortSignal,
+): Promise<void> => {
   try {
     await client.await(planResultKey(plan, run), { timeoutMs: seconds * 1000, signal });
   } catch (error) {
@@ -87,12 +95,25 @@ export const runEndpoints: readonly Endpoint[] = [
       summary: 'List the runs that the servers still have, newest first',
       query: { plan: v.optional(name), ...pageQuery },
       returns: pageOf(
-        v.object({ plan: text, run: text, status, cause: optionalText, by: text, startedAtMs: time, endedAtMs: v.optional(time) }),
+        v.object({
+          plan: text,
+          run: text,
+          status,
+          cause: optionalText,
+          by: text,
+          startedAtMs: time,
+          endedAtMs: v.optional(time),
+        }),
       ),
     },
     async ({ person, query }) => {
       const runs = await listPlanRuns(person.context, query.plan);
-      const { items, next } = page(runs, query, ({ startedAt, plan, run }) => `${startedAt} ${plan} ${run}`, 'descending');
+      const { items, next } = page(
+        runs,
+        query,
+        ({ startedAt, plan, run }) => `${startedAt} ${plan} ${run}`,
+        'descending',
+      );
       return {
         items: items.map((run) => ({
           ...run,
@@ -112,7 +133,9 @@ export const runEndpoints: readonly Endpoint[] = [
       summary: 'Get the status of a run, or wait for its end',
       params: runParams,
       query: {
-        wait: v.optional(described(whole(0, 60), 'Respond when the run has ended, or after this many seconds.')),
+        wait: v.optional(
+          described(whole(0, 60), 'Respond when the run has ended, or after this many seconds.'),
+        ),
       },
       returns: runSchema,
     },
@@ -162,7 +185,8 @@ export const runEndpoints: readonly Endpoint[] = [
       body: { reason: v.optional(reason) },
       returns: v.object({ cancelled: described(v.boolean(), 'False if the run had already ended.') }),
     },
-    async ({ person, params, body }) => cancelRun(person.context, await runOf(person, params.run), body.reason),
+    async ({ person, params, body }) =>
+      cancelRun(person.context, await runOf(person, params.run), body.reason),
   ),
   jsonEndpoint(
     {
@@ -177,6 +201,9 @@ export const runEndpoints: readonly Endpoint[] = [
       returns: startedRun,
     },
     async ({ person, params, body, idempotencyKey, response }) =>
-      created(response, await resumeRun(person.context, await runOf(person, params.run), { ...body, idempotencyKey })),
+      created(
+        response,
+        await resumeRun(person.context, await runOf(person, params.run), { ...body, idempotencyKey }),
+      ),
   ),
 ];

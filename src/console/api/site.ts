@@ -12,7 +12,18 @@ import {
   runSchedule,
 } from '../../orchestration/operations/index.ts';
 import { jsonEndpoint, type Endpoint } from './endpoint.ts';
-import { described, done, name, optionalText, reason, startedRun, text, texts, time, values } from './fields.ts';
+import {
+  described,
+  done,
+  name,
+  optionalText,
+  reason,
+  startedRun,
+  text,
+  texts,
+  time,
+  values,
+} from './fields.ts';
 import { page, pageOf, pageQuery } from './paging.ts';
 import { created } from './runs.ts';
 
@@ -20,7 +31,14 @@ const schedule = { schedule: name };
 
 const pausing = (verb: 'pause' | 'resume', summary: string): Endpoint =>
   jsonEndpoint(
-    { name: `${verb}Schedule`, method: 'POST', path: `/schedules/:schedule/${verb}`, summary, params: schedule, returns: done },
+    {
+      name: `${verb}Schedule`,
+      method: 'POST',
+      path: `/schedules/:schedule/${verb}`,
+      summary,
+      params: schedule,
+      returns: done,
+    },
     async ({ person, params }) => {
       await pauseSchedule(person.context, params.schedule, verb === 'pause');
       return {};
@@ -39,7 +57,11 @@ export const siteEndpoints: readonly Endpoint[] = [
     async ({ person }) => {
       const scope = await person.scope();
       const mayFollow = scope.followedPlans().toSorted();
-      return { principal: person.principal, mayStart: mayFollow.filter((plan) => scope.mayStart(plan)), mayFollow };
+      return {
+        principal: person.principal,
+        mayStart: mayFollow.filter((plan) => scope.mayStart(plan)),
+        mayFollow,
+      };
     },
   ),
   jsonEndpoint(
@@ -93,7 +115,9 @@ export const siteEndpoints: readonly Endpoint[] = [
           nextMs: v.optional(time),
           problem: optionalText,
           last: v.optional(v.object({ run: text, outcome: optionalText })),
-          leftOut: v.optional(described(v.object({ atMs: time, reason: text }), 'A later time at which no run started.')),
+          leftOut: v.optional(
+            described(v.object({ atMs: time, reason: text }), 'A later time at which no run started.'),
+          ),
         }),
       ),
     },
@@ -113,10 +137,18 @@ export const siteEndpoints: readonly Endpoint[] = [
       status: 201,
       returns: startedRun,
     },
-    async ({ person, params, response }) => created(response, await runSchedule(person.context, params.schedule)),
+    async ({ person, params, response }) =>
+      created(response, await runSchedule(person.context, params.schedule)),
   ),
   jsonEndpoint(
-    { name: 'removeSchedule', method: 'DELETE', path: '/schedules/:schedule', summary: 'Remove a schedule', params: schedule, returns: done },
+    {
+      name: 'removeSchedule',
+      method: 'DELETE',
+      path: '/schedules/:schedule',
+      summary: 'Remove a schedule',
+      params: schedule,
+      returns: done,
+    },
     async ({ person, params }) => {
       await removeSchedule(person.context, params.schedule);
       return {};
@@ -130,10 +162,19 @@ export const siteEndpoints: readonly Endpoint[] = [
       summary: 'List the nodes that hold a turn or wait for one, by turn and node',
       query: pageQuery,
       returns: pageOf(
-        v.object({ turn: text, node: text, status: text, sinceMs: time, atMost: v.number(), detail: text, advice: optionalText }),
+        v.object({
+          turn: text,
+          node: text,
+          status: text,
+          sinceMs: time,
+          atMost: v.number(),
+          detail: text,
+          advice: optionalText,
+        }),
       ),
     },
-    async ({ person, query }) => page(await listTurns(person.context), query, ({ turn, node }) => `${turn} ${node}`),
+    async ({ person, query }) =>
+      page(await listTurns(person.context), query, ({ turn, node }) => `${turn} ${node}`),
   ),
   jsonEndpoint(
     {
@@ -158,7 +199,9 @@ export const siteEndpoints: readonly Endpoint[] = [
       summary: 'List who started, approved, refused or cancelled runs, oldest first',
       query: {
         limit: pageQuery.limit,
-        after: v.optional(described(text, 'The id of an event, or `start`. Default: only the newest events.')),
+        after: v.optional(
+          described(text, 'The id of an event, or `start`. Default: only the newest events.'),
+        ),
       },
       returns: v.object({
         items: v.array(

@@ -1,6 +1,10 @@
 /** Responses in JSON, and errors as problem details (RFC 9457). */
 import { STATUS_CODES, type ServerResponse } from 'node:http';
-import { InvalidPlanError, OrchestrationError, type RefusalReason } from '../../orchestration/operations/index.ts';
+import {
+  InvalidPlanError,
+  OrchestrationError,
+  type RefusalReason,
+} from '../../orchestration/operations/index.ts';
 import { FuturestoreError, type ErrorCode } from '../../protocol/index.ts';
 
 interface HttpErrorOptions extends ErrorOptions {
@@ -21,7 +25,11 @@ export class HttpError extends Error {
   readonly headers: Readonly<Record<string, string>>;
   readonly details: Details;
 
-  constructor(status: number, detail: string, { code, headers = {}, details = {}, ...options }: HttpErrorOptions = {}) {
+  constructor(
+    status: number,
+    detail: string,
+    { code, headers = {}, details = {}, ...options }: HttpErrorOptions = {},
+  ) {
     super(detail, options);
     this.name = 'HttpError';
     this.status = status;

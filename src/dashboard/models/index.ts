@@ -7,3 +7,5 @@ export * from './parts.ts';
 export * from './plan-net.ts';
 export * from './topics.ts';
 export * from './views.ts';
+export * from './site-views.ts';
+export * from './visible.ts';

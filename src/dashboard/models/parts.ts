@@ -44,6 +44,9 @@ export type ActionRequest =
       readonly forMs: number;
     }
   | { readonly name: 'take-back-note'; readonly incident: string }
+  | { readonly name: 'pause-schedule' | 'resume-schedule' | 'remove-schedule'; readonly schedule: string }
+  /** `checksum`: of the schedule that the question has shown. */
+  | { readonly name: 'run-schedule'; readonly schedule: string; readonly checksum: string }
   | { readonly name: 'name-cluster'; readonly text: string }
   | { readonly name: 'cancel' | 'resume'; readonly plan: string; readonly run: string }
   /** `question`: for a step with a rule, the id of what the page has shown. */

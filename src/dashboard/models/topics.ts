@@ -22,6 +22,8 @@ export type Topic =
   | { readonly kind: 'future'; readonly key: string; readonly window: Window }
   | { readonly kind: 'cluster' }
   | { readonly kind: 'plan-runs'; readonly window: Window }
+  | { readonly kind: 'schedules'; readonly window: Window }
+  | { readonly kind: 'turns'; readonly window: Window }
   /** `step`: the one whose targets are listed. */
   | {
       readonly kind: 'plan-run';

@@ -1,4 +1,5 @@
 /** Each topic's view, as plain data. Rows have an `id` that identifies them while their list changes. */
+import type { SchedulesView, TurnsView } from './site-views.ts';
 import type { Action, Happening, Link, Names, Rows, Tone } from './parts.ts';
 import type { Topic } from './topics.ts';
 import type { NetGameView } from './net-game.ts';
@@ -171,11 +172,25 @@ export interface NodeRow {
   readonly id: string;
   readonly node: string;
   readonly tone: Tone;
-  /** 'away', 'applying', 'waiting', or the last outcome. */
+  /** 'away', 'applying', 'waiting', the last outcome of Puppet, or else 'connected'. */
   readonly status: string;
   readonly detail: string;
   /** Absent if it has never run. */
   readonly sinceMs?: number;
+  /** Its connection, its facts and its turns. */
+  readonly about: string;
+  readonly lastOrder?: LastOrder;
+}
+
+export interface LastOrder {
+  readonly plan: string;
+  readonly run: string;
+  readonly step: string;
+  /** Of the run. */
+  readonly title: string;
+  readonly tone: Tone;
+  readonly status: string;
+  readonly sinceMs: number;
 }
 
 interface NodesView {
@@ -455,6 +470,8 @@ export type View =
   | NodeView
   | FutureView
   | ClusterView
+  | SchedulesView
+  | TurnsView
   | PlanRunsView
   | PlanRunView
   | OutputView

@@ -11,13 +11,19 @@ import { placeOf, type Place } from './state/address.ts';
 import { enter } from './state/entrance.ts';
 import { ClusterPage } from './views/cluster.tsx';
 import { FuturePage } from './views/future.tsx';
+import { HistoryPage } from './views/history.tsx';
 import { IncidentPage, IncidentsPage } from './views/incidents.tsx';
 import { NodePage } from './views/node.tsx';
 import { NodesPage } from './views/nodes.tsx';
 import { NowPage } from './views/now.tsx';
+import { PastRunPage } from './views/past-run.tsx';
 import { PlanNetPage } from './views/plan-net.tsx';
 import { PlanRunPage } from './views/plan-run.tsx';
 import { PlanRunsPage } from './views/plan-runs.tsx';
+import { PublishedPage } from './views/published.tsx';
+import { SchedulesPage } from './views/schedules.tsx';
+import { StartPage } from './views/start.tsx';
+import { TurnsPage } from './views/turns.tsx';
 import { WaitPage } from './views/wait.tsx';
 import { WaitsPage } from './views/waits.tsx';
 
@@ -48,6 +54,18 @@ function PageOf({ place }: { readonly place: Place }): JSX.Element {
       return <PlanRunPage key={place.run} plan={place.plan} run={place.run} step={place.step} />;
     case 'plan-net':
       return <PlanNetPage key={place.run} plan={place.plan} run={place.run} />;
+    case 'published':
+      return <PublishedPage />;
+    case 'start':
+      return <StartPage key={place.plan} plan={place.plan} />;
+    case 'schedules':
+      return <SchedulesPage />;
+    case 'turns':
+      return <TurnsPage />;
+    case 'history':
+      return <HistoryPage search={place.search} />;
+    case 'past-run':
+      return <PastRunPage key={place.run} plan={place.plan} run={place.run} />;
     case 'cluster':
       return <ClusterPage />;
     case 'nowhere':

@@ -23,6 +23,8 @@ import { outputView } from './views/output.ts';
 import { Painter } from './views/painter.ts';
 import { planNetView } from './views/plan-net.ts';
 import { planRunsView, planRunView } from './views/plans.ts';
+import { schedulesView } from './views/schedules.ts';
+import { turnsView } from './views/turns.ts';
 import { waitsView, waitView } from './views/waits.ts';
 import { watchedOf, type Watched } from './watched.ts';
 
@@ -395,6 +397,10 @@ const viewOf = (painter: Painter, topic: Topic, { known, output }: Looked): Show
       return clusterView(painter);
     case 'plan-runs':
       return planRunsView(painter, topic);
+    case 'schedules':
+      return schedulesView(painter, topic);
+    case 'turns':
+      return turnsView(painter, topic);
     case 'plan-run':
       return planRunView(painter, topic);
     case 'output':

@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { WebSocketServer, type RawData, type WebSocket } from 'ws';
 import { UnidentifiedSockets } from '../../lib/admission/index.ts';
-import type { PageMessage, ServerMessage } from '../models/index.ts';
+import { withVisibleText, type PageMessage, type ServerMessage } from '../models/index.ts';
 import { readPageMessage } from './page-messages.ts';
 import type { Source } from './source.ts';
 import { Visit } from './visit.ts';
@@ -63,23 +63,6 @@ export class LiveSockets {
     for (const client of this.#sockets.clients) client.terminate();
   }
 }
-
-/**
- * Whatever is invisible, or turns the direction of the text around it. Lines and tabs stay, because values have them, and so do the
- * joiners of emoji and several scripts.
- */
-const misleading = /(?![\n\t\u200c\u200d])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
-
-const visible = (text: string): string =>
-  text.replace(misleading, (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`);
-
-/** Users' texts may contain anything, and can be names of fields, as the status of a node is. On the page, no text can look like another one. */
-const withVisibleText = (_: string, value: unknown): unknown => {
-  if (typeof value === 'string') return visible(value);
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
-  if (Object.keys(value).every((name) => name.search(misleading) < 0)) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [visible(name), field]));
-};
 
 const receive = (socket: WebSocket, { version, restart }: LiveSocketsOptions, admit: Admit): void => {
   let visit: Visit | undefined;

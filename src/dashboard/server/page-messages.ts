@@ -26,6 +26,8 @@ export const topicSchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('incidents'), window }),
   v.strictObject({ kind: v.literal('incident'), cluster: text, id: text, atMs: v.exactOptional(moment) }),
   v.strictObject({ kind: v.literal('plan-runs'), window }),
+  v.strictObject({ kind: v.literal('schedules'), window }),
+  v.strictObject({ kind: v.literal('turns'), window }),
   v.strictObject({
     kind: v.literal('plan-run'),
     plan: text,
@@ -62,6 +64,11 @@ export const actionSchema = v.variant('name', [
     forMs: v.pipe(id, v.maxValue(7 * 24 * 3600 * 1000)),
   }),
   v.strictObject({ name: v.literal('take-back-note'), incident: segment }),
+  v.strictObject({
+    name: v.picklist(['pause-schedule', 'resume-schedule', 'remove-schedule']),
+    schedule: segment,
+  }),
+  v.strictObject({ name: v.literal('run-schedule'), schedule: segment, checksum: text }),
   v.strictObject({ name: v.literal('name-cluster'), text }),
   v.strictObject({ name: v.picklist(['cancel', 'resume']), plan: segment, run: segment }),
   v.strictObject({
@@ -131,6 +138,8 @@ export const problemOfTopic = (topic: Topic): string | undefined => {
     case 'nodes':
     case 'cluster':
     case 'plan-runs':
+    case 'schedules':
+    case 'turns':
     case 'net-game':
       return undefined;
     default:

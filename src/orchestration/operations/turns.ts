@@ -52,19 +52,25 @@ const readQueues = async (
     .map(([, line]) => line.filter((seeker) => statusOf(seeker) !== undefined));
 };
 
-/** Without `turn`: all turns. */
-export const listTurns = async (context: OperationContext, turn?: string): Promise<readonly TurnEntry[]> =>
-  (await readQueues(context, turn)).flatMap((line) =>
-    line.map((seeker) => ({
+/** `line`: the nodes of one turn. */
+export const turnEntries = (line: readonly TurnSeeker[]): readonly TurnEntry[] =>
+  line.flatMap((seeker) => {
+    const status = statusOf(seeker);
+    if (status === undefined) return [];
+    return {
       turn: seeker.turn,
       node: seeker.node,
-      status: statusOf(seeker) ?? 'released',
+      status,
       sinceMs: seeker.granted.changedAtMs,
       atMost: seeker.request.atMost,
       detail: detailOf(line, seeker),
       ...(isKept(seeker) && { advice: turnAdvice(seeker) }),
-    })),
-  );
+    };
+  });
+
+/** Without `turn`: all turns. */
+export const listTurns = async (context: OperationContext, turn?: string): Promise<readonly TurnEntry[]> =>
+  (await readQueues(context, turn)).flatMap(turnEntries);
 
 export interface ReleaseRequest {
   readonly turn: string;

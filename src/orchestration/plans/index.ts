@@ -122,3 +122,4 @@ export { withControls } from './proof/controls.ts';
 export * from './signed-plan.ts';
 export { readSignedPlan, readSignedText, signedPlanBytesMax } from './records/signed-plans.ts';
 export { noScripts, storedSources, type PlanHolder } from './stored-sources.ts';
+export { parameterInput } from './parameter-input.ts';

@@ -48,23 +48,37 @@ const approve = async (run: string): Promise<void> => {
   const questions = async () => (await api.call(rose, `GET /runs/${run}/questions`)).json.items;
   await expect.poll(questions).toHaveLength(1);
   const [{ question }] = await questions();
-  expect((await api.call(rose, `POST /runs/${run}/approve`, { question })).json).toEqual({ step: 'gate', missing: 0 });
+  expect((await api.call(rose, `POST /runs/${run}/approve`, { question })).json).toEqual({
+    step: 'gate',
+    missing: 0,
+  });
 };
 
 test('one person requests a run, another approves it, and a long poll ends with it', async () => {
   const parameters = { version: '2.4', prototype: true };
-  expect((await api.call(dora, 'POST /plans/deploy/preview', { parameters })).json).toMatchObject({ nodes: ['web1'] });
+  expect((await api.call(dora, 'POST /plans/deploy/preview', { parameters })).json).toMatchObject({
+    nodes: ['web1'],
+  });
   const started = await api.call(dora, 'POST /plans/deploy/runs', { parameters });
   const { run } = started.json;
-  expect([started.status, started.headers.get('location')]).toEqual([201, `/api/v1/runs/${encodeURIComponent(run)}`]);
+  expect([started.status, started.headers.get('location')]).toEqual([
+    201,
+    `/api/v1/runs/${encodeURIComponent(run)}`,
+  ]);
   const ended = api.call(dora, `GET /runs/${run}?wait=60`);
   expect((await api.call(dora, `GET /runs/${run}?wait=1`)).json).toMatchObject({ status: 'running' });
   const [asked] = (await api.call(rose, `GET /runs/${run}/questions`)).json.items;
   expect(asked.steps[1].work).toMatch(/2\.4.*true/);
   expect((await api.call(dora, `POST /runs/${run}/approve`, { question: asked.question })).status).toBe(403);
-  expect((await api.call(rose, `POST /runs/${run}/approve`)).json).toMatchObject({ status: 400, reason: 'invalid_request' });
+  expect((await api.call(rose, `POST /runs/${run}/approve`)).json).toMatchObject({
+    status: 400,
+    reason: 'invalid_request',
+  });
   await approve(run);
-  expect((await ended).json).toMatchObject({ status: 'ok', steps: [{}, { targets: [{ node: 'web1', status: 'changed' }] }] });
+  expect((await ended).json).toMatchObject({
+    status: 'ok',
+    steps: [{}, { targets: [{ node: 'web1', status: 'changed' }] }],
+  });
 });
 
 // Promise: requests-start-once
@@ -82,7 +96,9 @@ test('an Idempotency-Key starts one run, also on two consoles at once, and never
   const changed = await api.call(dora, 'POST /plans/deploy/runs', { parameters: { version: '4' } }, headers);
   expect(changed.json).toMatchObject({ status: 422, reason: 'key_reused' });
   const action = { name: 'run', nodes: ['web1'] };
-  expect((await api.call(dora, 'POST /actions', { action }, headers)).json.detail).toContain('Idempotency-Key');
+  expect((await api.call(dora, 'POST /actions', { action }, headers)).json.detail).toContain(
+    'Idempotency-Key',
+  );
 });
 
 test('a failed run has its reason, and is resumed once for one key', async () => {
@@ -94,9 +110,14 @@ test('a failed run has its reason, and is resumed once for one key', async () =>
   const resume = () => api.call(dora, `POST /runs/${run}/resume`, undefined, { 'idempotency-key': 'again' });
   const resumed = (await resume()).json.run;
   expect([resumed === run, (await resume()).json.run]).toEqual([false, resumed]);
-  expect((await api.call(dora, `POST /runs/${resumed}/resume`)).json).toMatchObject({ status: 409, reason: 'still_running' });
+  expect((await api.call(dora, `POST /runs/${resumed}/resume`)).json).toMatchObject({
+    status: 409,
+    reason: 'still_running',
+  });
   expect((await api.call(rose, `POST /runs/${resumed}/cancel`)).status).toBe(403);
-  expect((await api.call(dora, `POST /runs/${resumed}/cancel`, { reason: 'wrong day' })).json).toEqual({ cancelled: true });
+  expect((await api.call(dora, `POST /runs/${resumed}/cancel`, { reason: 'wrong day' })).json).toEqual({
+    cancelled: true,
+  });
   expect((await api.call(dora, `GET /runs/${resumed}`)).json.cause).toBe('cancelled by dora: wrong day');
 });
 
@@ -109,9 +130,14 @@ test('server-sent events follow a run to its end', async () => {
     text += Buffer.from(chunk).toString();
     if (hasAnswered || !text.includes('Deploy 1?')) continue;
     hasAnswered = true;
-    expect((await api.call(rose, `POST /runs/${run}/refuse`, { reason: 'no\n\nevent: end' })).status).toBe(200);
+    expect((await api.call(rose, `POST /runs/${run}/refuse`, { reason: 'no\n\nevent: end' })).status).toBe(
+      200,
+    );
   }
-  const events = [...text.matchAll(/^event: (\w+)\ndata: (.*)\n\n/gm)].map(([, event, data]) => [event, JSON.parse(data ?? '').status]);
+  const events = [...text.matchAll(/^event: (\w+)\ndata: (.*)\n\n/gm)].map(([, event, data]) => [
+    event,
+    JSON.parse(data ?? '').status,
+  ]);
   expect(events).toEqual([...events.slice(0, -1).map(() => ['status', 'running']), ['end', 'failed']]);
   expect(events.length).toBeGreaterThan(1);
 });
@@ -119,19 +145,33 @@ test('server-sent events follow a run to its end', async () => {
 test('each person sees and does only what their role allows', async () => {
   const { run } = await startPlan(rig.adminContext(planTexts({ payroll: plain })), { plan: 'payroll' });
   const begins = { kind: 'again', calendar: '0 3 * * *' } as const;
-  await addSchedule(rig.adminContext(), { name: 'nightly', plan: 'payroll', published: true, begins, zone: 'UTC' }, Date.now());
+  await addSchedule(
+    rig.adminContext(),
+    { name: 'nightly', plan: 'payroll', published: true, begins, zone: 'UTC' },
+    Date.now(),
+  );
   const seen = async (visitor: Visitor, path: string, field: string): Promise<unknown> => {
     const { json } = await api.call(visitor, `GET ${path}`);
     return [...new Set((json.items ?? []).map((item: Record<string, string>) => item[field]))].toSorted();
   };
   await expect.poll(() => seen(vera, '/history', 'plan')).toEqual(['deploy', 'payroll']);
   for (const path of ['/plans', '/runs', '/history'])
-    expect([await seen(dora, path, 'plan'), await seen(vera, path, 'plan')]).toEqual([['deploy'], ['deploy', 'payroll']]);
+    expect([await seen(dora, path, 'plan'), await seen(vera, path, 'plan')]).toEqual([
+      ['deploy'],
+      ['deploy', 'payroll'],
+    ]);
   expect([await seen(dora, '/nodes', 'node'), await seen(vera, '/nodes', 'node')]).toEqual([[], ['web1']]);
-  expect([await seen(dora, '/schedules', 'name'), await seen(vera, '/schedules', 'name')]).toEqual([[], ['nightly']]);
+  expect([await seen(dora, '/schedules', 'name'), await seen(vera, '/schedules', 'name')]).toEqual([
+    [],
+    ['nightly'],
+  ]);
   expect((await api.call(dora, 'GET /history/export?format=csv')).text).not.toContain('payroll');
   expect((await api.call(vera, 'GET /history/export?format=csv')).text).toContain('payroll');
-  expect((await api.call(dora, 'GET /me')).json).toEqual({ principal: 'console:dora', mayStart: ['deploy'], mayFollow: ['deploy'] });
+  expect((await api.call(dora, 'GET /me')).json).toEqual({
+    principal: 'console:dora',
+    mayStart: ['deploy'],
+    mayFollow: ['deploy'],
+  });
   const expected: readonly (readonly [Visitor, string, number])[] = [
     [vera, `GET /runs/${run}`, 200],
     [vera, `GET /history/runs/payroll/${run}`, 200],
@@ -155,7 +195,7 @@ test('pages have each run once, although runs are added in between', async () =>
   await Promise.all([start(), start(), start()]);
   const all = (await api.call(dora, 'GET /runs')).json.items.map(({ run }: { run: string }) => run);
   const paged: string[] = [];
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const { json } = await api.call(dora, `GET /runs?limit=2${after && `&after=${after}`}`);
     paged.push(...json.items.map(({ run }: { run: string }) => run));
     after = json.next;

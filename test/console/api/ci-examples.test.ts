@@ -12,7 +12,9 @@ import { Issuer } from '../support/ci-issuer.ts';
 import { Rig } from '../support/rig.ts';
 
 const guide = readFileSync(new URL('../../../docs/guides/ci.md', import.meta.url), 'utf8');
-const [settings = '', script = '', github = '', gitlab = ''] = [...guide.matchAll(/^```\w+\n([^]*?)^```/gm)].map(([, block]) => block);
+const [settings = '', script = '', github = '', gitlab = ''] = [
+  ...guide.matchAll(/^```\w+\n([^]*?)^```/gm),
+].map(([, block]) => block);
 const hasTools = spawnSync('sh', ['-c', 'command -v curl && command -v jq']).status === 0;
 
 let rig: Rig;
@@ -30,20 +32,30 @@ beforeAll(async () => {
     },
   });
   node = await rig.node('web1');
-  await rig.publish('deploy', 'parameters: { version: { type: String } }\nsteps: [{ name: web, targets: web1, apply: { shop: { version: $version } } }]');
+  await rig.publish(
+    'deploy',
+    'parameters: { version: { type: String } }\nsteps: [{ name: web, targets: web1, apply: { shop: { version: $version } } }]',
+  );
   writeFileSync(rig.path('run-plan.sh'), script);
 });
 afterAll(() => rig.close());
 
 const job = (line: string, variables: Record<string, string>): Promise<{ code: unknown; output: string }> =>
   new Promise((resolve) => {
-    const env = { PATH: process.env['PATH'], CONSOLE: rig.url, CURL_CA_BUNDLE: rig.path('ca', 'servers.pem'), ...variables };
+    const env = {
+      PATH: process.env['PATH'],
+      CONSOLE: rig.url,
+      CURL_CA_BUNDLE: rig.path('ca', 'servers.pem'),
+      ...variables,
+    };
     execFile('sh', ['-c', line], { cwd: rig.directory, env }, (error, stdout, stderr) =>
       resolve({ code: error?.code ?? 0, output: stdout + stderr }),
     );
   });
 
-test('the job for GitHub Actions waits for its run, and starts no second one for the same key', async ({ skip }) => {
+test('the job for GitHub Actions waits for its run, and starts no second one for the same key', async ({
+  skip,
+}) => {
   skip(!hasTools, 'curl and jq are needed');
   const claims = { repository: 'acme/shop', ref: 'refs/heads/main', environment: 'production' };
   const runner = createServer((request, response) => {
@@ -72,10 +84,21 @@ test('the job for GitLab fails with the reason of its run, or of its refusal', a
   node.fails = 'the disk is full';
   const run = async (ref: string) =>
     job(parse(gitlab).deploy.script[0], {
-      CONSOLE_TOKEN: await issuer.sign({ project_path: 'acme/shop', ref, ref_type: 'branch', environment: 'production' }),
+      CONSOLE_TOKEN: await issuer.sign({
+        project_path: 'acme/shop',
+        ref,
+        ref_type: 'branch',
+        environment: 'production',
+      }),
       CI_JOB_ID: '8',
       CI_COMMIT_SHA: 'c3',
     });
-  expect(await run('main')).toEqual({ code: 1, output: expect.stringMatching(/ended as failed: .*the disk is full/) });
-  expect(await run('other')).toEqual({ code: 1, output: expect.stringContaining('no rule under ci matches') });
+  expect(await run('main')).toEqual({
+    code: 1,
+    output: expect.stringMatching(/ended as failed: .*the disk is full/),
+  });
+  expect(await run('other')).toEqual({
+    code: 1,
+    output: expect.stringContaining('no rule under ci matches'),
+  });
 });

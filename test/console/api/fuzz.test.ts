@@ -8,7 +8,8 @@ import { Api, type JsonSchema, type Operation } from '../support/api.ts';
 import { Rig } from '../support/rig.ts';
 import type { Visitor } from '../support/visitor.ts';
 
-const plan = 'parameters: { web1: { type: Boolean, default: false } }\nsteps: [{ name: web, targets: web1, apply: shop }]';
+const plan =
+  'parameters: { web1: { type: Boolean, default: false } }\nsteps: [{ name: web, targets: web1, apply: shop }]';
 
 let rig: Rig;
 let api: Api;
@@ -40,15 +41,17 @@ const valid = (schema: JsonSchema): fc.Arbitrary<unknown> => {
   if (type === 'boolean') return fc.boolean();
   if (type === 'integer' || type === 'number')
     return fc.integer({ min: schema.minimum ?? -1000, max: schema.maximum ?? 2 ** 40 });
-  if (type === 'array') return fc.array(valid(schema.items ?? {}), { minLength: schema.minItems ?? 0, maxLength: 3 });
+  if (type === 'array')
+    return fc.array(valid(schema.items ?? {}), { minLength: schema.minItems ?? 0, maxLength: 3 });
   if (type === 'string') {
     const random = fc.oneof(fc.string({ minLength }), fc.string({ minLength, unit: 'binary' }));
-    return fc.oneof({ arbitrary: fc.constantFrom(...names), weight: 3 }, { arbitrary: random, weight: 1 }).filter(
-      (text) => pattern === undefined || new RegExp(pattern).test(text),
-    );
+    return fc
+      .oneof({ arbitrary: fc.constantFrom(...names), weight: 3 }, { arbitrary: random, weight: 1 })
+      .filter((text) => pattern === undefined || new RegExp(pattern).test(text));
   }
   if (type !== 'object') return anything;
-  if (properties === undefined) return fc.dictionary(fc.constantFrom(...names, '__proto__'), anything, { maxKeys: 1 });
+  if (properties === undefined)
+    return fc.dictionary(fc.constantFrom(...names, '__proto__'), anything, { maxKeys: 1 });
   const fields = Object.fromEntries(Object.entries(properties).map(([name, one]) => [name, valid(one)]));
   return fc.record(fields, { requiredKeys: [...required] });
 };
@@ -56,10 +59,20 @@ const valid = (schema: JsonSchema): fc.Arbitrary<unknown> => {
 type Parts = Record<string, unknown>;
 
 /** By place and name, such as `query limit`, and `body`. */
-const partsOf = ({ parameters, requestBody }: Operation): ReadonlyMap<string, { schema: JsonSchema; required: boolean }> =>
-  new Map([
+const partsOf = ({
+  parameters,
+  requestBody,
+}: Operation): ReadonlyMap<string, { schema: JsonSchema; required: boolean }> =>
+  new Map<string, { schema: JsonSchema; required: boolean }>([
     ...parameters.map((one) => [`${one.in} ${one.name}`, one] as const),
-    ...(requestBody ? [['body', { schema: requestBody.content['application/json']?.schema ?? {}, required: requestBody.required }] as const] : []),
+    ...(requestBody
+      ? [
+          [
+            'body',
+            { schema: requestBody.content['application/json']?.schema ?? {}, required: requestBody.required },
+          ] as const,
+        ]
+      : []),
   ]);
 
 const requestsOf = (operation: Operation): fc.Arbitrary<Parts> => {
@@ -72,11 +85,20 @@ const requestsOf = (operation: Operation): fc.Arbitrary<Parts> => {
 const send = ({ method, path }: Operation, parts: Parts): ReturnType<Api['call']> => {
   const within = (place: string): Record<string, string> =>
     Object.fromEntries(
-      Object.entries(parts).flatMap(([name, value]) => (name.startsWith(`${place} `) ? [[name.slice(place.length + 1), String(value)]] : [])),
+      Object.entries(parts).flatMap(([name, value]) =>
+        name.startsWith(`${place} `) ? [[name.slice(place.length + 1), String(value)]] : [],
+      ),
     );
-  const address = path.replaceAll(/\{(\w+)\}/g, (_, name: string) => encodeURIComponent(within('path')[name] ?? ''));
+  const address = path.replaceAll(/\{(\w+)\}/g, (_, name: string) =>
+    encodeURIComponent(within('path')[name] ?? ''),
+  );
   const query = new URLSearchParams(within('query')).toString();
-  return api.call(visitor, `${method} ${address}?${query}`, 'body' in parts ? JSON.stringify(parts['body']) : undefined, within('header'));
+  return api.call(
+    visitor,
+    `${method} ${address}?${query}`,
+    'body' in parts ? JSON.stringify(parts['body']) : undefined,
+    within('header'),
+  );
 };
 
 const numRuns = shortOrLong(12, 500);
@@ -105,8 +127,14 @@ test('a request that fits the document gets a documented response, and causes no
 test('a request with one part that does not fit is refused', async () => {
   for (const operation of api.operations)
     for (const [name, { schema }] of partsOf(operation)) {
-      const text = fc.oneof(fc.string({ minLength: 1 }), fc.constantFrom('-1', '1.5', '1e3', 'x'.repeat(1001)));
-      const inBody = fc.oneof(anything, fc.dictionary(fc.constantFrom(...Object.keys(schema.properties ?? {}), 'other'), anything));
+      const text = fc.oneof(
+        fc.string({ minLength: 1 }),
+        fc.constantFrom('-1', '1.5', '1e3', 'x'.repeat(1001)),
+      );
+      const inBody = fc.oneof(
+        anything,
+        fc.dictionary(fc.constantFrom(...Object.keys(schema.properties ?? {}), 'other'), anything),
+      );
       const wrong = (name === 'body' ? inBody : text).filter(
         (value) => name === 'body' || (/^\S(.*\S)?$/.test(String(value)) && !/^\.+$/.test(String(value))),
       );

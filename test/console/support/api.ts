@@ -55,7 +55,11 @@ export class Api {
   constructor(document: Document) {
     this.document = document;
     this.operations = Object.entries(document.paths).flatMap(([path, methods]) =>
-      Object.entries(methods).map(([method, operation]) => ({ ...operation, path, method: method.toUpperCase() })),
+      Object.entries(methods).map(([method, operation]) => ({
+        ...operation,
+        path,
+        method: method.toUpperCase(),
+      })),
     );
   }
 
@@ -68,7 +72,12 @@ export class Api {
   }
 
   /** `request`: such as 'GET /runs?limit=2'. A string body is sent as it is. */
-  async call(visitor: Visitor, request: string, body?: unknown, headers: Record<string, string> = {}): Promise<Answer> {
+  async call(
+    visitor: Visitor,
+    request: string,
+    body?: unknown,
+    headers: Record<string, string> = {},
+  ): Promise<Answer> {
     const [method = '', path = ''] = request.split(' ');
     const response = await visitor.fetch(`/api/v1${path}`, {
       method,
@@ -79,12 +88,19 @@ export class Api {
     const text = await response.text();
     const type = response.headers.get('content-type')?.split(';')[0] ?? '';
     const operation = this.operations.find(
-      (one) => one.method === method && new RegExp(`^${one.path.replaceAll(/\{\w+\}/g, '[^/?]+')}(\\?|$)`).test(path),
+      (one) =>
+        one.method === method &&
+        new RegExp(`^${one.path.replaceAll(/\{\w+\}/g, '[^/?]+')}(\\?|$)`).test(path),
     );
-    const content = status >= 400 ? this.document.components.responses.problem.content : operation?.responses[status]?.content;
+    const content =
+      status >= 400
+        ? this.document.components.responses.problem.content
+        : operation?.responses[status]?.content;
     expect(Object.keys(content ?? {}), `${request}: ${status} ${text}`).toContain(type);
     const json: unknown = type.endsWith('json') ? JSON.parse(text) : undefined;
-    expect(this.fits(content?.[type]?.schema ?? {}, json), `${request}: ${this.#ajv.errorsText()}`).toBe(true);
+    expect(this.fits(content?.[type]?.schema ?? {}, json), `${request}: ${this.#ajv.errorsText()}`).toBe(
+      true,
+    );
     return { status, headers: response.headers, text, json };
   }
 }

@@ -11,7 +11,11 @@ import { plural, Span } from './texts.tsx';
 const pages: readonly (readonly [place: Place, text: string, kinds: readonly Place['kind'][]])[] = [
   [{ kind: 'now' }, 'Incidents', ['now', 'incidents', 'incident']],
   [{ kind: 'waits', filter: '' }, 'Waits', ['waits', 'wait', 'future']],
-  [{ kind: 'plan-runs' }, 'Plans', ['plan-runs', 'plan-run', 'plan-net']],
+  [
+    { kind: 'plan-runs' },
+    'Plans',
+    ['plan-runs', 'plan-run', 'plan-net', 'published', 'start', 'schedules', 'turns', 'history', 'past-run'],
+  ],
   [{ kind: 'nodes', filter: '' }, 'Nodes', ['nodes', 'node']],
   [{ kind: 'cluster' }, 'Cluster', ['cluster']],
 ];

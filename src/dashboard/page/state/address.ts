@@ -4,15 +4,27 @@
  */
 import { linkPrefix, type Topic } from '../../models/index.ts';
 
+export const searchFields = ['node', 'plan', 'person'] as const;
+
+export type HistorySearch = Readonly<Partial<Record<(typeof searchFields)[number], string>>>;
+
+/** Without the empty fields. */
+export const searchIn = (read: (name: string) => string): HistorySearch =>
+  Object.fromEntries(
+    searchFields.map((name) => [name, read(name).trim()] as const).filter(([, text]) => text !== ''),
+  );
+
 /** What an address names: a topic without what depends on scrolling. */
 export type Place =
-  | { readonly kind: 'now' | 'cluster' | 'plan-runs' | 'incidents' }
+  | { readonly kind: 'now' | 'cluster' | 'plan-runs' | 'incidents' | 'schedules' | 'turns' | 'published' }
+  | { readonly kind: 'start'; readonly plan: string }
+  | { readonly kind: 'history'; readonly search: HistorySearch }
   | { readonly kind: 'incident'; readonly cluster: string; readonly id: string; readonly atMs?: number }
   | { readonly kind: 'waits' | 'nodes'; readonly filter: string }
   | { readonly kind: 'wait' | 'future'; readonly key: string }
   | { readonly kind: 'node'; readonly node: string }
   | { readonly kind: 'plan-run'; readonly plan: string; readonly run: string; readonly step?: string }
-  | { readonly kind: 'plan-net'; readonly plan: string; readonly run: string }
+  | { readonly kind: 'plan-net' | 'past-run'; readonly plan: string; readonly run: string }
   /** No page has this address. */
   | { readonly kind: 'nowhere'; readonly address: string };
 
@@ -55,7 +67,19 @@ export function addressOf(place: Place | Topic): string {
     case 'plan-net':
       return `${addressOfRun(place)}/net`;
     case 'cluster':
-      return '#/cluster';
+    case 'schedules':
+    case 'turns':
+      return `#/${place.kind}`;
+    case 'published':
+      return '#/start';
+    case 'start':
+      return `#/start/${encodeURIComponent(place.plan)}`;
+    case 'history': {
+      const query = Object.entries(place.search).map(([name, text]) => `${name}=${encodeURIComponent(text)}`);
+      return query.length === 0 ? '#/history' : `#/history?${query.join('&')}`;
+    }
+    case 'past-run':
+      return `#/history/${encodeURIComponent(place.plan)}/${encodeURIComponent(place.run)}`;
     case 'nowhere':
       return `#/${place.address}`;
     default:
@@ -118,7 +142,15 @@ function placeOfParts([page = '', ...rest]: readonly string[], query: string): P
       return { kind: 'plan-run', plan: first, run: second, ...(step !== '' && { step }) };
     }
     case 'cluster':
-      return key === '' ? { kind: 'cluster' } : undefined;
+    case 'schedules':
+    case 'turns':
+      return key === '' ? { kind: page } : undefined;
+    case 'start':
+      if (key === '') return { kind: 'published' };
+      return isWhole && second === '' ? { kind: 'start', plan: first } : undefined;
+    case 'history':
+      if (key === '') return { kind: 'history', search: searchIn((name) => parameterOf(query, name)) };
+      return isWhole && second !== '' ? { kind: 'past-run', plan: first, run: second } : undefined;
     default:
       return undefined;
   }

@@ -5,7 +5,7 @@ import { Live } from './live.ts';
 import { connect } from './socket.ts';
 
 /** Lets a reload and other tabs in, until the dashboard ends. */
-const sessionName = 'futurestore-dashboard';
+export const sessionName = 'futurestore-dashboard';
 
 /** Takes the secret from the address before anything else can see it. */
 export function enter(): Live {

@@ -1,24 +1,42 @@
 /** The Nodes page: all nodes, unhealthy ones first. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { NodeRow } from '../../models/index.ts';
+import type { LastOrder, NodeRow } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
 import { Filter } from '../parts/filter.tsx';
 import { LongList } from '../parts/long-list.tsx';
 import { Empty, Heading, Showing } from '../parts/notices.tsx';
 import { Status } from '../parts/signs.tsx';
-import { plural, Span, ToNode } from '../parts/texts.tsx';
+import { plural, Span, To, ToNode } from '../parts/texts.tsx';
 import { firstWindow } from '../state/row-heights.ts';
 
-const drawNode = ({ node, tone, status, detail, sinceMs }: NodeRow): JSX.Element => (
+const drawNode = ({ node, tone, status, detail, sinceMs, about, lastOrder }: NodeRow): JSX.Element => (
   <div class="line">
     <Status sign={tone}>{status}</Status>
     <span class="name">
       <ToNode node={node} />
+      {about !== '' && <bdi class="about">{about}</bdi>}
     </span>
-    <span class="detail">{detail}</span>
+    <span class="detail">
+      {detail}
+      {lastOrder !== undefined && <LastOrderText order={lastOrder} />}
+    </span>
     <span class="since">{sinceMs !== undefined && <Span sinceMs={sinceMs} />}</span>
   </div>
+);
+
+const LastOrderText = ({
+  order: { plan, run, step, title, tone, status, sinceMs },
+}: {
+  readonly order: LastOrder;
+}): JSX.Element => (
+  <span class="about">
+    Last order:{' '}
+    <To place={{ kind: 'plan-run', plan, run, step }}>
+      <bdi>{title}</bdi>
+    </To>
+    , <Status sign={tone}>{status}</Status>, <Span sinceMs={sinceMs} /> ago
+  </span>
 );
 
 export function NodesPage({ filter }: { readonly filter: string }): JSX.Element {

@@ -35,6 +35,9 @@ export function PlanRunPage({ plan, run, step }: PlanRunPageProps): JSX.Element 
                 Only a plan’s most recent runs are kept. This one may have been deleted, or you may lack
                 permission to see it.
               </p>
+              <p>
+                <To place={{ kind: 'past-run', plan, run }}>Look for it in the history</To>
+              </p>
             </Empty>
           )}
         </>

@@ -5,6 +5,7 @@ import type { ComingRun, PlanRunRow } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
 import { LongList } from '../parts/long-list.tsx';
 import { Empty, Heading, Showing } from '../parts/notices.tsx';
+import { PlanTabs } from '../parts/plan-tabs.tsx';
 import { Command } from '../parts/question.tsx';
 import { Status } from '../parts/signs.tsx';
 import { plural, Span, To } from '../parts/texts.tsx';
@@ -60,6 +61,7 @@ export function PlanRunsPage(): JSX.Element {
     <Showing shown={shown} title="Plans">
       {({ runs, coming }) => (
         <>
+          <PlanTabs current="plan-runs" />
           <header class="summary">
             <Heading title="Plans">Plan runs</Heading>
             {runs.total > 0 && <p>{plural(runs.total, 'run')}, newest first</p>}

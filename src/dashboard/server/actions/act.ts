@@ -15,6 +15,7 @@ import {
   resumeAction,
   runAction,
 } from './plan-actions.ts';
+import { scheduleAction } from './schedule-actions.ts';
 
 export interface Actor {
   readonly client: StoreClient & Pick<Client, 'drainServer' | 'revoke' | 'restore' | 'resolve' | 'delete'>;
@@ -74,6 +75,11 @@ export const act = async (actor: Actor, plans: PlansPicture, request: ActionRequ
       return cancelAction(context, plans, request.run);
     case 'resume':
       return resumeAction(context, plans, request.run);
+    case 'pause-schedule':
+    case 'resume-schedule':
+    case 'remove-schedule':
+    case 'run-schedule':
+      return scheduleAction(context, request);
     case 'note': {
       const { incident, isOnIt, text, forMs } = request;
       const value = {

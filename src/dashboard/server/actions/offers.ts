@@ -13,6 +13,7 @@ import {
   stepText,
   unfitNodesProblem,
 } from '../../../orchestration/plans/index.ts';
+import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';
 import { connectionKey } from '../../../orchestration/waits/index.ts';
 import { answerKey } from '../../../protocol/keys/index.ts';
 import { turnAtWorkKey, turnGrantedKey } from '../../../protocol/waiting/index.ts';
@@ -24,6 +25,7 @@ import { rangesText } from '../incidents/texts.ts';
 import { lastWorkOf, type PlansPicture, type RunState } from '../views/plans-picture.ts';
 import { agentWork } from './plan-actions.ts';
 import type { Rights } from './rights.ts';
+import { scheduleOffers } from './schedule-actions.ts';
 
 export interface Offers {
   /** Principals whose access is revoked, as far as the viewer may know. */
@@ -50,6 +52,7 @@ export interface Offers {
   /** Whether the viewer can say something about an incident, and take it back. */
   mayReplyTo(incident: string): boolean;
   forCluster(): readonly Action[];
+  forSchedule(schedule: KnownSchedule): readonly Action[];
   /** For a step that asks a person. */
   forQuestion(run: RunState, step: string, asks: string): readonly Action[];
 }
@@ -267,6 +270,7 @@ export const offersFor = (rights: Rights, connection: readonly string[] = []): O
         },
       ];
     },
+    forSchedule: (schedule) => scheduleOffers(schedule, rights, command),
     outputCommand: (run, node) => command('output', run, node),
     mayRecord: rights.may('resolve', recordKey('*')),
     mayReplyTo: (incident) => {

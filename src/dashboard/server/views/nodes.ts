@@ -20,11 +20,21 @@ import type {
   Window,
 } from '../../models/index.ts';
 import { chosenNodes } from './chosen-nodes.ts';
+import { lastOrderOf } from './last-orders.ts';
 import { shownOutputOf } from './output.ts';
 import type { Picture } from './picture.ts';
 import { workText } from './plans.ts';
 import { toneInPlan } from './plans-picture.ts';
 import { rowsOf } from './rows.ts';
+import { allTurns, turnsText } from './turns.ts';
+
+/** Only Puppet reports runs, and a node can do other work all day. */
+const statusOf = ({ status, connection }: NodeState): string =>
+  status === 'no run' && connection.kind === 'connected' ? 'connected' : status;
+
+const connectionTexts = { connected: 'connected', away: 'offline', unknown: 'connection unknown' };
+
+const factsShown = 4;
 
 export const nodesView = (
   picture: Picture,
@@ -33,20 +43,27 @@ export const nodesView = (
   const { nodes, waits } = picture;
   const wanted = filter.toLowerCase();
   const chosen = chosenNodes(picture, filter);
-  const isShown = ({ node, status }: NodeState): boolean =>
+  const isShown = (state: NodeState): boolean =>
     typeof chosen === 'object'
-      ? chosen.has(node)
-      : node.toLowerCase().includes(wanted) || status.toLowerCase().includes(wanted);
+      ? chosen.has(state.node)
+      : state.node.toLowerCase().includes(wanted) || statusOf(state).toLowerCase().includes(wanted);
   const shown = wanted === '' ? nodes.sorted : nodes.sorted.filter(isShown);
   const counts = new Map<string, { tone: Tone; count: number }>();
-  for (const { status, tone } of shown) {
-    const count = counts.get(status) ?? { tone, count: 0 };
+  for (const state of shown) {
+    const status = statusOf(state);
+    const count = counts.get(status) ?? { tone: state.tone, count: 0 };
     count.count += 1;
     counts.set(status, count);
   }
+  const turns = allTurns(picture);
   return {
     kind: 'nodes',
-    nodes: rowsOf(shown, window, ({ node, tone, status, detail, sinceMs }) => {
+    nodes: rowsOf(shown, window, (state) => {
+      const { node, tone, detail, sinceMs, connection } = state;
+      const status = statusOf(state);
+      const { variables, facts } = picture.facts.nodes.nodeRecords.get(node) ?? {};
+      const values = Object.values({ ...variables, ...facts }).filter((value) => value !== node);
+      const lastOrder = lastOrderOf(picture.plans, node);
       const stalled = status === 'waiting' ? stalledWaitOf(waits, node) : undefined;
       return {
         id: node,
@@ -55,6 +72,14 @@ export const nodesView = (
         status,
         detail: stalled?.story ?? detail,
         ...(sinceMs !== undefined && { sinceMs }),
+        about: [
+          ['connected', 'away'].includes(status) ? '' : connectionTexts[connection.kind],
+          values.slice(0, factsShown).join(' '),
+          turnsText(turns, node),
+        ]
+          .filter(Boolean)
+          .join(' · '),
+        ...(lastOrder && { lastOrder }),
       };
     }),
     counts: Object.fromEntries(counts),
@@ -79,7 +104,7 @@ export const nodeView = (picture: Picture, { node }: { readonly node: string }):
     tone: waits.some(({ isStalled }) => isStalled)
       ? 'bad'
       : (state?.tone ?? (waits.length > 0 ? 'waiting' : 'off')),
-    status: state?.status ?? (waits.length > 0 ? 'waiting' : 'unknown'),
+    status: (state && statusOf(state)) ?? (waits.length > 0 ? 'waiting' : 'unknown'),
     ...(state?.connection.kind === 'away' && { awaySinceMs: state.connection.sinceMs }),
     ...(state?.connection.kind === 'unknown' &&
       state.lastSeenMs !== undefined && { lastSeenMs: state.lastSeenMs }),
@@ -207,7 +232,7 @@ const outdatedOf = ({ facts }: Picture, run: NodeRun | undefined): readonly Outd
   });
 
 const factsOf = (
-  { facts, waits, offers }: Picture,
+  { facts, waits, offers, nodes }: Picture,
   node: string,
   principal: string | undefined,
   latest: NodeRun | undefined,
@@ -219,7 +244,11 @@ const factsOf = (
     typeof catalog === 'object' && catalog !== null && 'environment' in catalog
       ? catalog.environment
       : undefined;
+  const connection = nodes.byName.get(node)?.connection.kind ?? 'unknown';
+  const turns = turnsText(allTurns({ facts }), node);
   return [
+    ...(connection === 'unknown' ? [] : [{ name: 'Connection', text: connectionTexts[connection] }]),
+    ...(turns === '' ? [] : [{ name: 'Turns', text: turns }]),
     ...(nodeRecord === undefined
       ? []
       : [

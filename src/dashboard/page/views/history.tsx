@@ -1,0 +1,148 @@
+/** The History page: search and export the runs that a console has archived. */
+import type { JSX } from 'preact';
+import type { Tone } from '../../models/index.ts';
+import { Answered, Pages, useAnswer, type Page } from '../parts/answers.tsx';
+import { Empty, Heading, Unseen } from '../parts/notices.tsx';
+import { PlanTabs } from '../parts/plan-tabs.tsx';
+import { Status } from '../parts/signs.tsx';
+import { Moment, plural, To } from '../parts/texts.tsx';
+import { addressOf, searchFields, searchIn, type HistorySearch } from '../state/address.ts';
+import { apiRoot } from '../state/api.ts';
+
+export interface HistoryEntry {
+  readonly plan: string;
+  readonly run?: string;
+  readonly title: string;
+  readonly status: string;
+  readonly startedAtMs: number;
+  readonly startedBy?: string;
+  readonly cause?: string;
+  readonly noop?: boolean;
+  readonly nodeCount?: number;
+  readonly nodeStatus?: string;
+}
+
+interface Found extends Page<HistoryEntry> {
+  readonly gaps: readonly { readonly text: string }[];
+}
+
+const tones = new Map<string, Tone>([
+  ...['ok', 'changed', 'unchanged', 'published'].map((status) => [status, 'good'] as const),
+  ...['cancelled', 'skipped', 'unknown', 'withdrawn'].map((status) => [status, 'off'] as const),
+  ['running', 'busy'],
+]);
+
+export const Outcome = ({ status = 'unknown' }: { readonly status?: string | undefined }): JSX.Element => (
+  <Status sign={tones.get(status) ?? 'bad'}>{status.replace('_', ' ')}</Status>
+);
+
+const drawEntry = ({
+  plan,
+  run,
+  title,
+  status,
+  startedAtMs,
+  startedBy,
+  cause,
+  noop,
+  nodeCount,
+  nodeStatus,
+}: HistoryEntry): JSX.Element => (
+  <div class="line">
+    <Outcome status={status} />
+    <span class="name">
+      {run === undefined ? (
+        <bdi>{title}</bdi>
+      ) : (
+        <To place={{ kind: 'past-run', plan, run }}>
+          <bdi>{title}</bdi>
+        </To>
+      )}
+    </span>
+    <span class="detail">
+      <bdi>
+        {[
+          startedBy && `by ${startedBy}`,
+          nodeCount && plural(nodeCount, 'node'),
+          noop && 'noop',
+          nodeStatus && `this node: ${nodeStatus}`,
+          cause,
+        ]
+          .filter(Boolean)
+          .join(' · ')}
+      </bdi>
+    </span>
+    <span class="since">
+      <Moment atMs={startedAtMs} />
+    </span>
+  </div>
+);
+
+const labels = { node: 'Node', plan: 'Plan', person: 'Person' };
+const formats = { json: 'JSON', csv: 'CSV', 'csv-nodes': 'CSV with a row per node' };
+
+const find = (event: SubmitEvent): void => {
+  event.preventDefault();
+  const fields = new FormData(event.currentTarget as HTMLFormElement);
+  location.hash = addressOf({ kind: 'history', search: searchIn((name) => fields.get(name) as string) });
+};
+
+export function HistoryPage({ search }: { readonly search: HistorySearch }): JSX.Element {
+  const query = (more: Record<string, string>): string =>
+    new URLSearchParams({ ...search, ...more }).toString();
+  const path = `/history?${query({ limit: '50' })}`;
+  const answer = useAnswer<Found>(path);
+  const isLocal = answer?.ok === false && answer.status === 404;
+  return (
+    <>
+      <PlanTabs current="history" />
+      <header class="summary">
+        <Heading title="History">History</Heading>
+        {!isLocal && (
+          <form key={path} class="search" role="search" aria-label="History" onSubmit={find}>
+            {searchFields.map((name) => (
+              <label key={name} class="filter">
+                {labels[name]}
+                <input
+                  name={name}
+                  defaultValue={search[name] ?? ''}
+                  spellcheck={false}
+                  autocapitalize="none"
+                />
+              </label>
+            ))}
+            <button class="main">Search</button>
+          </form>
+        )}
+      </header>
+      {isLocal ? (
+        <Empty title="Only a console keeps a history">
+          <p>This dashboard shows the recent runs that the servers have. See futurestore console --help.</p>
+        </Empty>
+      ) : (
+        <Answered answer={answer}>
+          {(found) => (
+            <>
+              <Unseen reasons={found.gaps.map(({ text }) => text)} />
+              {found.items.length === 0 ? (
+                <Empty title="No runs match" />
+              ) : (
+                <>
+                  <Pages key={path} path={path} page={found} label="Runs" draw={drawEntry} />
+                  <p class="ways rest">
+                    Export all matches:
+                    {Object.entries(formats).map(([format, text]) => (
+                      <a key={format} href={`${apiRoot}/history/export?${query({ format })}`} download>
+                        {text}
+                      </a>
+                    ))}
+                  </p>
+                </>
+              )}
+            </>
+          )}
+        </Answered>
+      )}
+    </>
+  );
+}

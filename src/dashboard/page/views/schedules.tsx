@@ -1,0 +1,70 @@
+/** The Schedules page. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { ScheduleRow } from '../../models/index.ts';
+import { useTopic } from '../parts/context.ts';
+import { LongList } from '../parts/long-list.tsx';
+import { Empty, Heading, Showing } from '../parts/notices.tsx';
+import { PlanTabs } from '../parts/plan-tabs.tsx';
+import { Actions, Command } from '../parts/question.tsx';
+import { Status } from '../parts/signs.tsx';
+import { To } from '../parts/texts.tsx';
+import { firstWindow } from '../state/row-heights.ts';
+
+const drawSchedule = ({
+  id,
+  plan,
+  tone,
+  status,
+  detail,
+  by,
+  last,
+  leftOut,
+  actions,
+}: ScheduleRow): JSX.Element => (
+  <div class="entry">
+    <p class="what">
+      <Status sign={tone}>{status}</Status>
+    </p>
+    <div class="why">
+      <h2>
+        <bdi>{id}</bdi>
+      </h2>
+      <p>
+        Starts <bdi>{plan}</bdi> for <bdi>{by}</bdi>: <bdi>{detail}</bdi>
+      </p>
+      {last !== undefined && (
+        <p>
+          Last run: <To place={{ kind: 'plan-run', plan: last.plan, run: last.run }}>{last.status}</To>
+        </p>
+      )}
+      {leftOut !== undefined && <p class="warning">The latest start was skipped: {leftOut}</p>}
+      <Actions actions={actions} />
+    </div>
+  </div>
+);
+
+export function SchedulesPage(): JSX.Element {
+  const [window, look] = useState(firstWindow);
+  const shown = useTopic({ kind: 'schedules', window });
+  return (
+    <Showing shown={shown} title="Schedules">
+      {({ schedules }) => (
+        <>
+          <PlanTabs current="schedules" />
+          <header class="summary">
+            <Heading title="Schedules">Schedules</Heading>
+          </header>
+          {schedules.total === 0 ? (
+            <Empty title="No schedules are visible to you">
+              <p>A schedule starts a plan at set times. To see how to add one:</p>
+              <Command text="futurestore schedule add --help" />
+            </Empty>
+          ) : (
+            <LongList list={schedules} label="Schedules" guess={130} look={look} draw={drawSchedule} />
+          )}
+        </>
+      )}
+    </Showing>
+  );
+}

@@ -1,0 +1,52 @@
+/** The Turns page: the nodes that hold a turn or wait for one. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { TurnRow } from '../../models/index.ts';
+import { useTopic } from '../parts/context.ts';
+import { LongList } from '../parts/long-list.tsx';
+import { Empty, Heading, Showing } from '../parts/notices.tsx';
+import { PlanTabs } from '../parts/plan-tabs.tsx';
+import { Actions } from '../parts/question.tsx';
+import { Status } from '../parts/signs.tsx';
+import { Span, ToNode } from '../parts/texts.tsx';
+import { firstWindow } from '../state/row-heights.ts';
+
+const drawTurn = ({ turn, node, tone, status, detail, sinceMs, actions }: TurnRow): JSX.Element => (
+  <div class="line">
+    <Status sign={tone}>{status}</Status>
+    <span class="name">
+      <ToNode node={node} /> in <bdi>{turn}</bdi>
+    </span>
+    <span class="why">
+      <bdi class="note">{detail}</bdi>
+      <Actions actions={actions} />
+    </span>
+    <span class="since">
+      <Span sinceMs={sinceMs} />
+    </span>
+  </div>
+);
+
+export function TurnsPage(): JSX.Element {
+  const [window, look] = useState(firstWindow);
+  const shown = useTopic({ kind: 'turns', window });
+  return (
+    <Showing shown={shown} title="Turns">
+      {({ turns }) => (
+        <>
+          <PlanTabs current="turns" />
+          <header class="summary">
+            <Heading title="Turns">Turns</Heading>
+          </header>
+          {turns.total === 0 ? (
+            <Empty title="No turns are visible to you">
+              <p>A node is listed here while it holds a turn or waits for one.</p>
+            </Empty>
+          ) : (
+            <LongList list={turns} label="Turns" guess={40} look={look} draw={drawTurn} />
+          )}
+        </>
+      )}
+    </Showing>
+  );
+}

@@ -1,0 +1,95 @@
+/** The buttons of a schedule: who is offered which, and what they do. */
+import { createHash } from 'node:crypto';
+import {
+  findSchedule,
+  pauseSchedule,
+  removeSchedule,
+  runSchedule,
+  type OperationContext,
+} from '../../../orchestration/operations/index.ts';
+import { jsonText, planRunKey } from '../../../orchestration/plans/index.ts';
+import type { KnownSchedule } from '../../../orchestration/schedules/index.ts';
+import { nameOf } from '../../../orchestration/waits/index.ts';
+import { scheduleKey, stateKeyOfSchedule } from '../../../protocol/keys/index.ts';
+import type { Action, ActionRequest } from '../../models/index.ts';
+import { refusedAs } from './plan-actions.ts';
+import type { Rights } from './rights.ts';
+
+const checksumOf = ({ schedule }: KnownSchedule): string =>
+  createHash('sha256').update(jsonText(schedule)).digest('hex');
+
+/** It runs with the viewer's permissions, so the viewer sees all of it. */
+const contentOf = ({ schedule: { parameters, files, noop } }: KnownSchedule): readonly string[] => [
+  ...(noop ? ['noop'] : []),
+  ...Object.entries(parameters).map(([name, value]) => `${name}=${jsonText(value)}`),
+  ...Object.values(files).map(({ file, text }) => `${file}:\n${text}`),
+];
+
+export const scheduleOffers = (
+  known: KnownSchedule,
+  rights: Rights,
+  command: (...words: readonly string[]) => string,
+): readonly Action[] => {
+  const { name: schedule, state, principal } = known;
+  const { plan, published } = known.schedule;
+  const key = scheduleKey(schedule);
+  const verb = state.isPaused ? 'resume' : 'pause';
+  const pause: Action = {
+    request: { name: `${verb}-schedule`, schedule },
+    label: state.isPaused ? 'Resume' : 'Pause',
+    question: state.isPaused
+      ? `${schedule} starts ${plan} again from its next time. Times that passed while it was paused are skipped.`
+      : `${schedule} starts no runs until it is resumed. A run in progress continues.`,
+    command: command('schedule', verb, schedule),
+    isFinal: false,
+  };
+  const run: Action = {
+    request: { name: 'run-schedule', schedule, checksum: checksumOf(known) },
+    label: 'Run now',
+    question: published
+      ? `This requests a run of the published plan ${plan} in your name.`
+      : `This starts ${plan} with your permissions. ${nameOf(principal)} wrote it:`,
+    work: contentOf(known),
+    command: command('schedule', 'run', schedule),
+    isFinal: false,
+  };
+  const remove: Action = {
+    request: { name: 'remove-schedule', schedule },
+    label: 'Remove',
+    question: `${schedule} starts no more runs. A run in progress continues.`,
+    command: command('schedule', 'remove', schedule),
+    isFinal: true,
+  };
+  const mayRun =
+    (published && rights.mayStart?.(plan)) === true || rights.may('resolve', planRunKey(plan, '*'));
+  return [
+    ...(rights.may('resolve', stateKeyOfSchedule(key)) ? [pause] : []),
+    ...(mayRun ? [run] : []),
+    ...(rights.may('delete', key) ? [remove] : []),
+  ];
+};
+
+const perform = async (
+  context: OperationContext,
+  request: Extract<ActionRequest, { schedule: string }>,
+): Promise<string> => {
+  const { schedule } = request;
+  if (request.name === 'run-schedule') {
+    const confirm = async (): Promise<void> => {
+      if (checksumOf(await findSchedule(context, schedule)) !== request.checksum)
+        throw new Error(`${schedule} has changed since this dialog was opened: review it again.`);
+    };
+    await confirm();
+    return `Started run ${(await runSchedule(context, schedule, confirm)).run}.`;
+  }
+  if (request.name === 'remove-schedule') {
+    await removeSchedule(context, schedule);
+    return `${schedule} was removed.`;
+  }
+  const isPaused = request.name === 'pause-schedule';
+  await pauseSchedule(context, schedule, isPaused);
+  return `${schedule} was ${isPaused ? 'paused' : 'resumed'}.`;
+};
+
+export const scheduleAction: typeof perform = (context, request) =>
+  perform(context, request).catch(refusedAs({}));

@@ -1,0 +1,53 @@
+/** The latest order of each node. */
+import { nodeOfKey } from '../../../protocol/keys/index.ts';
+import type { LastOrder } from '../../models/index.ts';
+import { stepOfOrder, toneInPlan, type PlansPicture, type RunState } from './plans-picture.ts';
+
+/** A run is a new object after each change. */
+const known = new WeakMap<RunState, ReadonlyMap<string, LastOrder>>();
+
+const lastOrdersIn = ({ facts, title }: RunState): ReadonlyMap<string, LastOrder> => {
+  const { plan, id: run, orders, result, endedAtMs = 0 } = facts;
+  const last = new Map<string, LastOrder>();
+  const note = (node: string, step: string, status: string, sinceMs: number): void => {
+    if (sinceMs >= (last.get(node)?.sinceMs ?? 0))
+      last.set(node, {
+        plan,
+        run,
+        step,
+        title,
+        status,
+        tone: status === 'ok' ? 'good' : toneInPlan(status),
+        sinceMs,
+      });
+  };
+  for (const [key, order] of orders) {
+    const status = order.result?.outcome ?? (order.begunAtMs === undefined ? 'ordered' : 'working');
+    note(
+      nodeOfKey(key) ?? '',
+      stepOfOrder(key),
+      status,
+      order.endedAtMs ?? order.begunAtMs ?? order.orderedAtMs,
+    );
+  }
+  // The orders of a finished run are deleted long before its result.
+  for (const { name, done, leftOut } of orders.size === 0 ? (result?.steps ?? []) : []) {
+    for (const node of done) note(node, name, 'ok', endedAtMs);
+    for (const [node, { outcome }] of Object.entries(leftOut))
+      if (outcome !== 'skipped') note(node, name, outcome, endedAtMs);
+  }
+  return last;
+};
+
+export const lastOrderOf = ({ runs }: PlansPicture, node: string): LastOrder | undefined => {
+  let latest: LastOrder | undefined;
+  for (const run of runs) {
+    // A long run can give an order after a later run has ended.
+    if (latest !== undefined && (run.facts.endedAtMs ?? Infinity) <= latest.sinceMs) continue;
+    const orders = known.get(run) ?? lastOrdersIn(run);
+    known.set(run, orders);
+    const order = orders.get(node);
+    if (order !== undefined && order.sinceMs > (latest?.sinceMs ?? -1)) latest = order;
+  }
+  return latest;
+};

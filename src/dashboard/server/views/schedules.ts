@@ -1,0 +1,50 @@
+/** The view of all schedules. */
+import { dueAt, timeText, type KnownSchedule } from '../../../orchestration/schedules/index.ts';
+import { nameOf } from '../../../orchestration/waits/index.ts';
+import type { ScheduleRow, ViewOf, Window } from '../../models/index.ts';
+import type { Picture } from './picture.ts';
+import { rowsOf } from './rows.ts';
+
+type Timing = Pick<ScheduleRow, 'tone' | 'status' | 'detail'>;
+
+const timingOf = ({ schedule, state }: KnownSchedule, nowMs: number): Timing => {
+  const { begins, zone } = schedule;
+  try {
+    const when =
+      begins.kind === 'once' ? `once, ${timeText(begins.atMs, zone)}` : `${begins.calendar} (${zone})`;
+    if (state.isPaused) return { tone: 'off', status: 'paused', detail: when };
+    const due = dueAt(schedule, state, nowMs);
+    if (due.kind === 'never') return { tone: 'off', status: 'finished', detail: when };
+    return {
+      tone: 'good',
+      status: 'active',
+      detail: begins.kind === 'once' ? when : `${when}, next on ${timeText(due.atMs, zone)}`,
+    };
+  } catch (error) {
+    // Somebody may have written a wrong calendar or zone by hand.
+    return { tone: 'bad', status: 'invalid', detail: error instanceof Error ? error.message : String(error) };
+  }
+};
+
+export const schedulesView = (
+  { facts, plans, offers }: Picture,
+  { window }: { readonly window: Window },
+): ViewOf<'schedules'> => {
+  const all = facts.schedules.known.toSorted((one, other) => (one.name < other.name ? -1 : 1));
+  return {
+    kind: 'schedules',
+    schedules: rowsOf(all, window, (known) => {
+      const { run, leftOut } = known.state;
+      const last = run && plans.byRun.get(run.id);
+      return {
+        id: known.name,
+        plan: known.schedule.plan,
+        ...timingOf(known, facts.nowMs),
+        by: nameOf(known.principal),
+        ...(last && { last: { plan: last.facts.plan, run: last.facts.id, status: last.status } }),
+        ...(leftOut && { leftOut: leftOut.reason }),
+        actions: offers.forSchedule(known),
+      };
+    }),
+  };
+};
