@@ -82,6 +82,12 @@ const requestsOf = (operation: Operation): fc.Arbitrary<Parts> => {
   });
 };
 
+/** Few random requests get past every check, so the published plan is always tried without options. */
+const simplestOf = (operation: Operation): readonly Parts[] => {
+  const required = [...partsOf(operation)].flatMap(([name, part]) => (part.required ? name : []));
+  return required.join() === 'path plan' ? [{ 'path plan': 'deploy' }] : [];
+};
+
 const send = ({ method, path }: Operation, parts: Parts): ReturnType<Api['call']> => {
   const within = (place: string): Record<string, string> =>
     Object.fromEntries(
@@ -104,7 +110,7 @@ const send = ({ method, path }: Operation, parts: Parts): ReturnType<Api['call']
 const numRuns = shortOrLong(12, 500);
 
 test('the document is valid OpenAPI', async () => {
-  expect(await new Validator().validate(JSON.stringify(api.document))).toEqual({ valid: true });
+  expect(await new Validator().validate(JSON.parse(JSON.stringify(api.document)))).toEqual({ valid: true });
   expect(new Set(api.operations.map(({ operationId }) => operationId)).size).toBe(api.operations.length);
 });
 
@@ -118,7 +124,7 @@ test('a request that fits the document gets a documented response, and causes no
         statuses.add(status);
         expect(status, `${operation.operationId}: ${text}`).toBeLessThan(500);
       }),
-      { numRuns },
+      { numRuns, examples: simplestOf(operation).map((parts) => [parts]) },
     );
   expect([...statuses]).toEqual(expect.arrayContaining([200, 201, 400, 403, 404, 409]));
   expect(rig.log.filter((line) => line.includes('"level":50'))).toEqual([]);
