@@ -80,7 +80,6 @@ describe.skipIf(chromiumFile === undefined)('the pages', () => {
     expect(
       await page.evaluate('document.documentElement.scrollWidth <= innerWidth && !document.images.length'),
     ).toBe(true);
-    if (process.env['SHOT']) await page.screenshot({ path: `/tmp/s/shot-${Date.now()}.png`, fullPage: true });
     return page.locator('body').innerText();
   };
 
