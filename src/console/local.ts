@@ -72,7 +72,16 @@ export const openDashboard = async (options: DashboardOptions): Promise<Dashboar
         if (isSession(bearerOf(request) ?? '')) return person;
         throw new HttpError(401, `this request has no dashboard session. ${advice}`);
       });
-    const running = await startOnPort(port, (port) => startServer({ source, port, advice, restart, routes, ...(options.files !== undefined && { files: options.files }) }));
+    const running = await startOnPort(port, (port) =>
+      startServer({
+        source,
+        port,
+        advice,
+        restart,
+        routes,
+        ...(options.files !== undefined && { files: options.files }),
+      }),
+    );
     server = running;
     return { port: running.port, newLink: () => running.newLink(), close };
   } catch (error) {
