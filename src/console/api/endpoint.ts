@@ -99,8 +99,7 @@ const checkStorable = (value: unknown, depth = 0): void => {
 };
 
 const isNumeric = (schema: Fields[string] | undefined): boolean =>
-  schema !== undefined &&
-  ('wrapped' in schema ? (schema.wrapped as v.GenericSchema) : schema).type === 'number';
+  schema !== undefined && ('wrapped' in schema ? schema.wrapped : schema).type === 'number';
 
 const queryOf = ({ searchParams }: URL, entries: Fields = {}): object =>
   Object.fromEntries(
@@ -146,6 +145,7 @@ const routeOf = <Params extends Fields, Query extends Fields, Body extends Field
     }),
 });
 
+// oxlint-disable-next-line typescript/no-generated-empty-object-type -- an object without fields is meant
 type None = Record<never, never>;
 
 /** The response has only the fields of its schema, so the document is complete. */

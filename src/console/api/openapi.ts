@@ -25,7 +25,7 @@ const parametersIn = (place: 'path' | 'query' | 'header', entries: v.ObjectEntri
     name,
     in: place,
     required: !('wrapped' in schema),
-    schema: schemaOf('wrapped' in schema ? (schema.wrapped as v.GenericSchema) : schema),
+    schema: schemaOf('wrapped' in schema ? schema.wrapped : schema),
   }));
 
 const json = (schema: v.GenericSchema): object => ({ 'application/json': { schema: schemaOf(schema) } });

@@ -152,7 +152,9 @@ test('each person sees and does only what their role allows', async () => {
   );
   const seen = async (visitor: Visitor, path: string, field: string): Promise<unknown> => {
     const { json } = await api.call(visitor, `GET ${path}`);
-    return [...new Set((json.items ?? []).map((item: Record<string, string>) => item[field]))].toSorted();
+    return [
+      ...new Set<string>((json.items ?? []).map((item: Record<string, string>) => item[field])),
+    ].toSorted();
   };
   await expect.poll(() => seen(vera, '/history', 'plan')).toEqual(['deploy', 'payroll']);
   for (const path of ['/plans', '/runs', '/history'])

@@ -1,6 +1,6 @@
 /** Requests are generated from the OpenAPI document alone, and then damaged. */
 import { Validator } from '@seriousme/openapi-schema-validator';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { planTexts, startPlan } from '../../../src/orchestration/operations/index.ts';
 import { shortOrLong } from '../../support/length.ts';
@@ -141,8 +141,9 @@ test('a request with one part that does not fit is refused', async () => {
         anything,
         fc.dictionary(fc.constantFrom(...Object.keys(schema.properties ?? {}), 'other'), anything),
       );
-      const wrong = (name === 'body' ? inBody : text).filter(
-        (value) => name === 'body' || (/^\S(.*\S)?$/.test(String(value)) && !/^\.+$/.test(String(value))),
+      const wrong: fc.Arbitrary<unknown> = (name === 'body' ? inBody : text).filter(
+        (value: unknown) =>
+          name === 'body' || (/^\S(.*\S)?$/.test(String(value)) && !/^\.+$/.test(String(value))),
       );
       await fc.assert(
         fc.asyncProperty(requestsOf(operation), wrong, async (parts, value) => {

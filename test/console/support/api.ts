@@ -44,6 +44,7 @@ export interface Answer {
   readonly status: number;
   readonly headers: Headers;
   readonly text: string;
+  // oxlint-disable-next-line typescript/no-explicit-any -- checked against the document at run time
   readonly json: any;
 }
 
