@@ -44,7 +44,7 @@ export type Route = {
   | { readonly isPublic: true; handle(call: Call): Promise<void> | void }
 );
 
-export interface Part {
+interface Part {
   readonly routes?: readonly Route[];
   close?(): Promise<void> | void;
 }

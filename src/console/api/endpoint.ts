@@ -38,7 +38,7 @@ export interface Described<
   readonly idempotencyKey?: 'honoured' | 'refused';
 }
 
-export interface Checked<Params extends Fields, Query extends Fields, Body extends Fields> extends Pick<
+interface Checked<Params extends Fields, Query extends Fields, Body extends Fields> extends Pick<
   Call,
   'response' | 'signal'
 > {

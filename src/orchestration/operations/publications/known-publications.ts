@@ -56,7 +56,7 @@ export const publicationIn = (future: Future | undefined): Publication | undefin
   return read?.ok === true ? read.value : undefined;
 };
 
-export const publishedPlan = (
+const publishedPlan = (
   { generation, producer }: Pick<Future, 'generation' | 'producer'>,
   { plan, files, fixed, nodes, commit, publishedAtMs, signature }: Publication,
 ): PublishedPlan => {

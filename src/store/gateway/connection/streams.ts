@@ -15,7 +15,7 @@ import type { Outbox } from './outbox.ts';
 import type { RequestsOwner } from './requests.ts';
 
 /** What the streams need from their connection. */
-export interface StreamsOwner {
+interface StreamsOwner {
   readonly id: ConnectionId;
   readonly principal: string;
   violated(problem: string): void;
