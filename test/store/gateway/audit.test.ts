@@ -437,6 +437,7 @@ test('docs/guides/monitoring.md lists the lines with all their fields', async ()
       ...who,
       'request',
     ),
+    stream: [...who, 'kind', 'order'],
     changed: all(
       changes.filter((line) => line !== undefined),
       'index',
