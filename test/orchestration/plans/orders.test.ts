@@ -58,7 +58,7 @@ describe('an order', () => {
 
   test('with an unknown field is refused, since that could be a restriction', () => {
     expect(refused({ nop: true })).toBe(
-      'the order has an unknown field "nop"; valid fields are work, noop, beginByMs, timeoutMs, purpose',
+      'the order has an unknown field "nop"; valid fields are work, noop, beginByMs, timeoutMs, purpose, signedPlan',
     );
     expect(refusedWork({ kind: 'agent', tags: [], user: 'shop' })).toBe(
       'work has an unknown field "user"; valid fields are kind, tags, environment, onlyCompile',
