@@ -2,6 +2,7 @@
  * npm run bench:console: a console process with TLS, on a real server with a large site, while people watch and nodes finish runs. Prints
  * each figure beside its target, and exits with 1 if one is missed.
  */
+import { setMaxListeners } from 'node:events';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
@@ -126,6 +127,7 @@ const browse = async (watchers: readonly Watcher[], signal: AbortSignal): Promis
 
 const rig = await Rig.start({ tls: true, parts: [], files: 'dist/dashboard' });
 const stop = new AbortController();
+setMaxListeners(0, stop.signal);
 try {
   await rig.stopConsole();
   console.log(

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { WebSocketServer, type RawData, type WebSocket } from 'ws';
 import { UnidentifiedSockets } from '../../lib/admission/index.ts';
 import { withVisibleText, type PageMessage, type ServerMessage } from '../models/index.ts';
+import { Pacer } from './pacer.ts';
 import { readPageMessage } from './page-messages.ts';
 import type { Source } from './source.ts';
 import { Visit } from './visit.ts';
@@ -35,6 +36,7 @@ export const refuseUpgrade = (socket: Socket, status: number, problem = ''): voi
 export class LiveSockets {
   readonly #options: LiveSocketsOptions;
   readonly #strangers: UnidentifiedSockets<Socket>;
+  readonly #pacer = new Pacer();
   readonly #sockets = new WebSocketServer({
     noServer: true,
     maxPayload: messageBytesMax,
@@ -51,7 +53,7 @@ export class LiveSockets {
     this.#strangers.enter(socket);
     socket.once('close', () => this.#strangers.leave(socket));
     this.#sockets.handleUpgrade(request, socket, head, (webSocket) =>
-      receive(webSocket, this.#options, (hello) => {
+      receive(webSocket, this.#options, this.#pacer, (hello) => {
         const entry = admit(hello);
         if (entry.ok) this.#strangers.leave(socket);
         return entry;
@@ -64,7 +66,12 @@ export class LiveSockets {
   }
 }
 
-const receive = (socket: WebSocket, { version, restart }: LiveSocketsOptions, admit: Admit): void => {
+const receive = (
+  socket: WebSocket,
+  { version, restart }: LiveSocketsOptions,
+  pacer: Pacer,
+  admit: Admit,
+): void => {
   let visit: Visit | undefined;
   const send = (message: ServerMessage): void => socket.send(JSON.stringify(message, withVisibleText));
   const timer = setTimeout(() => socket.terminate(), helloTimeoutMs);
@@ -92,20 +99,24 @@ const receive = (socket: WebSocket, { version, restart }: LiveSocketsOptions, ad
     }
     clearTimeout(timer);
     const { session, source } = entry;
-    visit = new Visit(source, {
-      send,
-      welcome: () =>
-        send({
-          kind: 'welcome',
-          session,
-          principal: source.principal,
-          clusterName: source.clusterName,
-          restart,
-          version,
-        }),
-      get waitingBytes() {
-        return socket.bufferedAmount;
+    visit = new Visit(
+      source,
+      {
+        send,
+        welcome: () =>
+          send({
+            kind: 'welcome',
+            session,
+            principal: source.principal,
+            clusterName: source.clusterName,
+            restart,
+            version,
+          }),
+        get waitingBytes() {
+          return socket.bufferedAmount;
+        },
       },
-    });
+      pacer,
+    );
   });
 };

@@ -1,14 +1,10 @@
 /** One browser tab's subscriptions. */
 import { changesBetween } from '../models/index.ts';
 import type { Line, PageMessage, ServerMessage, Topic, View } from '../models/index.ts';
+import { Pacer } from './pacer.ts';
 import { problemOfTopic } from './page-messages.ts';
 import type { Followed, Source } from './source.ts';
 
-/** A page can't show more changes, and nobody could read them. */
-const pauseMs = 100;
-/** Views of ten thousand nodes take a while to make. The pause is so many times as long, so that a processor has little to do. */
-const pausePerWork = 4;
-const pauseMaxMs = 1000;
 const topicsMax = 32;
 
 interface Looked {
@@ -33,17 +29,17 @@ const waitingBytesMax = 1024 * 1024;
 export class Visit {
   readonly #source: Source;
   readonly #socket: VisitSocket;
+  readonly #pacer: Pacer;
   readonly #topics = new Map<number, Looked>();
   readonly #unwatch: () => void;
   #names: string | undefined;
   #line: Line | undefined;
-  #timer: NodeJS.Timeout | undefined;
-  #workMs = 0;
 
-  constructor(source: Source, socket: VisitSocket) {
+  constructor(source: Source, socket: VisitSocket, pacer = new Pacer()) {
+    this.#pacer = pacer;
     this.#source = source;
     this.#socket = socket;
-    this.#unwatch = source.watch(() => this.#sendSoon());
+    this.#unwatch = source.watch(() => pacer.soon(this.#update));
     this.#send();
   }
 
@@ -74,7 +70,7 @@ export class Visit {
   }
 
   close(): void {
-    clearTimeout(this.#timer);
+    this.#pacer.cancel(this.#update);
     this.#unwatch();
     for (const { followed } of this.#topics.values()) followed.close();
     this.#topics.clear();
@@ -100,18 +96,10 @@ export class Visit {
     this.#sendTopic(id, looked, true);
   }
 
-  #sendSoon(): void {
-    this.#timer ??= setTimeout(
-      () => {
-        this.#timer = undefined;
-        const begunMs = performance.now();
-        if (this.#socket.waitingBytes > waitingBytesMax) this.#sendSoon();
-        else this.#send();
-        this.#workMs = performance.now() - begunMs;
-      },
-      Math.min(pauseMaxMs, Math.max(pauseMs, pausePerWork * this.#workMs)),
-    );
-  }
+  readonly #update = (): void => {
+    if (this.#socket.waitingBytes > waitingBytesMax) this.#pacer.soon(this.#update);
+    else this.#send();
+  };
 
   #send(): void {
     const { line, principal, clusterName } = this.#source;

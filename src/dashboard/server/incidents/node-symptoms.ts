@@ -36,7 +36,7 @@ const usual: Words = { what: 'failed', next: (them) => `Fix the cause, then run 
 const wordsFor = (status: string): Words =>
   (Object.hasOwn(words, status) ? words[status] : undefined) ?? usual;
 
-type Parts = Pick<Picture, 'nodes' | 'waits' | 'plans' | 'facts' | 'offers'>;
+type Parts = Pick<Picture, 'nodes' | 'waits' | 'plans' | 'facts'>;
 
 /** A node that has been away for longer has probably been shut down for good. The list of nodes still shows it. */
 const awayShownMs = 24 * 3600 * 1000;
@@ -48,7 +48,7 @@ export const nodeSymptoms = (parts: Parts): readonly Symptom[] => [
 ];
 
 /** Nodes that are away. Each one that others wait for is an incident of its own. */
-const awayNodes = ({ nodes, waits, plans, facts, offers }: Parts): readonly Symptom[] => {
+const awayNodes = ({ nodes, waits, plans, facts }: Parts): readonly Symptom[] => {
   /** By whom the missing values would come, and whether the symptom of the wait says already that the node is away. */
   const awaited = new Map(
     waits.causes.flatMap(({ missing: { cause, isStalled, node } }) =>
@@ -76,10 +76,7 @@ const awayNodes = ({ nodes, waits, plans, facts, offers }: Parts): readonly Symp
       next: `Start ${node} or its relay (the dashboard cannot do this), then run Puppet on it.`,
       more: { text: `View ${node}`, topic: { kind: 'node', node } },
     })),
-    ...unmissed(
-      all.filter(({ node }) => !awaited.has(node)),
-      offers,
-    ),
+    ...unmissed(all.filter(({ node }) => !awaited.has(node))),
   ];
 };
 
@@ -94,7 +91,7 @@ const restartingNodes = ({ runs }: Parts['plans']): ReadonlySet<string> => {
 };
 
 /** Nobody waits for them, so one line is enough. */
-const unmissed = (away: readonly NodeState[], offers: Parts['offers']): readonly Symptom[] => {
+const unmissed = (away: readonly NodeState[]): readonly Symptom[] => {
   const [first] = away;
   if (first === undefined) return [];
   const names = away.map(({ node }) => node);
@@ -114,7 +111,7 @@ const unmissed = (away: readonly NodeState[], offers: Parts['offers']): readonly
         names.length === 1
           ? { text: `View ${first.node}`, topic: { kind: 'node', node: first.node } }
           : { text: 'All offline nodes', topic: { kind: 'nodes', filter: 'away', window: firstRows } },
-      actions: () => (names.length === 1 ? offers.toForget(first.node) : []),
+      actions: (offers) => (names.length === 1 ? offers.toForget(first.node) : []),
     },
   ];
 };
@@ -125,7 +122,7 @@ const writtenSinceMs = ({ history }: Parts['facts'], id: string): number => {
   return latest === undefined || latest.untilMs !== undefined ? Infinity : latest.sinceMs;
 };
 
-const failedNodes = ({ nodes, plans, facts, offers }: Parts): readonly Symptom[] => {
+const failedNodes = ({ nodes, plans, facts }: Parts): readonly Symptom[] => {
   const failed = lastFailedRuns(nodes.sorted);
   const told = toldByPlans(failed, nodes.byName, plans.runs, failedPlans(plans, facts.nowMs));
   const failing = failingNodes(nodes.sorted, (node) => failed.has(node) && !told.has(node));
@@ -154,7 +151,7 @@ const failedNodes = ({ nodes, plans, facts, offers }: Parts): readonly Symptom[]
               text: 'All nodes with this outcome',
               topic: { kind: 'nodes', filter: status, window: firstRows },
             },
-      actions: () => offers.toRun(names, plans, facts.nodes),
+      actions: (offers) => offers.toRun(names, plans, facts.nodes),
     };
   });
 };

@@ -1,5 +1,6 @@
 /** A symptom is one observed problem. Symptoms that share a root cause form one incident. */
 import type { Action, Link } from '../../models/index.ts';
+import type { Offers } from '../actions/offers.ts';
 
 /** What can be in trouble. `run` is the run of a plan. */
 export type Thing =
@@ -46,6 +47,6 @@ export interface Symptom {
   /** The next step of an operator, as a sentence. */
   readonly next: string;
   readonly more: Link;
-  /** Made when somebody sees them: there can be a thousand incidents. */
-  readonly actions?: () => readonly Action[];
+  /** Made when somebody sees them: there can be a thousand incidents, and viewers with different rights share them. */
+  readonly actions?: (offers: Offers) => readonly Action[];
 }

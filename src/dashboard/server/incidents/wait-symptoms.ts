@@ -9,7 +9,7 @@ import type { Symptom } from './symptom.ts';
 import { namesText, valueName, verb } from './texts.ts';
 import { keptTurn } from './turn-symptoms.ts';
 
-type Parts = Pick<Picture, 'facts' | 'waits' | 'nodes' | 'plans' | 'offers'>;
+type Parts = Pick<Picture, 'facts' | 'waits' | 'nodes' | 'plans'>;
 
 /** Most waits that come to nothing for a moment are over before anybody could read about them. */
 const youngestMs = 5000;
@@ -108,12 +108,12 @@ const missingValues = (group: Group, parts: Parts): Symptom => {
     what: isPattern ? `Too few values match ${key}` : `${key} has not been declared`,
     effect: waitersText(group, 'it'),
     consequence: waitersText(group, key),
-    ...(owner !== undefined && { actions: () => toRun(owner, parts) }),
+    ...(owner !== undefined && { actions: (offers: Picture['offers']) => toRun(owner, parts, offers) }),
   };
 };
 
 /** As things are when somebody sees it: the symptom may be older. Whoever is away can't be told to do anything. */
-const toRun = (node: string, { nodes, plans, facts, offers }: Parts): readonly Action[] =>
+const toRun = (node: string, { nodes, plans, facts }: Parts, offers: Picture['offers']): readonly Action[] =>
   nodes.byName.get(node)?.connection.kind === 'away' ? [] : offers.toRun([node], plans, facts.nodes);
 
 const brokenPromise = (
@@ -144,7 +144,7 @@ const brokenPromise = (
       group,
       group.length === 1 ? `${node}’s ${valueName(key)}` : `${group.length} values from ${node}`,
     ),
-    actions: () => toRun(node, parts),
+    actions: (offers) => toRun(node, parts, offers),
   };
 };
 

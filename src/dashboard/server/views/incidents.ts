@@ -32,7 +32,7 @@ export const incidentRow = (parts: Parts, incident: Incident): IncidentRow => {
     ...(failsAtMs !== undefined && { failsAtMs }),
     held: { total: held.size, first: held.first(heldShown) },
     details: shown.map(({ more }) => more),
-    actions: withoutCopies(shown.flatMap(({ actions }) => actions?.() ?? [])),
+    actions: withoutCopies(shown.flatMap(({ actions }) => actions?.(parts.offers) ?? [])),
     notes: notes.map(({ who, ...note }) => ({ id: who, who, ...note })),
     mayReply: parts.offers.mayReplyTo(id),
     address: topicOf(parts, id),

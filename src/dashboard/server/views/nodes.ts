@@ -36,6 +36,26 @@ const connectionTexts = { connected: 'connected', away: 'offline', unknown: 'con
 
 const factsShown = 4;
 
+type Counts = ViewOf<'nodes'>['counts'];
+
+/** Most viewers look at the same unfiltered list. */
+const knownCounts = new WeakMap<readonly NodeState[], Counts>();
+
+const countsOf = (nodes: readonly NodeState[]): Counts => {
+  const known = knownCounts.get(nodes);
+  if (known !== undefined) return known;
+  const counts = new Map<string, { tone: Tone; count: number }>();
+  for (const state of nodes) {
+    const status = statusOf(state);
+    const count = counts.get(status) ?? { tone: state.tone, count: 0 };
+    count.count += 1;
+    counts.set(status, count);
+  }
+  const all = Object.fromEntries(counts);
+  knownCounts.set(nodes, all);
+  return all;
+};
+
 export const nodesView = (
   picture: Picture,
   { filter, window }: { readonly filter: string; readonly window: Window },
@@ -48,13 +68,6 @@ export const nodesView = (
       ? chosen.has(state.node)
       : state.node.toLowerCase().includes(wanted) || statusOf(state).toLowerCase().includes(wanted);
   const shown = wanted === '' ? nodes.sorted : nodes.sorted.filter(isShown);
-  const counts = new Map<string, { tone: Tone; count: number }>();
-  for (const state of shown) {
-    const status = statusOf(state);
-    const count = counts.get(status) ?? { tone: state.tone, count: 0 };
-    count.count += 1;
-    counts.set(status, count);
-  }
   const turns = allTurns(picture);
   return {
     kind: 'nodes',
@@ -82,7 +95,7 @@ export const nodesView = (
         ...(lastOrder && { lastOrder }),
       };
     }),
-    counts: Object.fromEntries(counts),
+    counts: countsOf(shown),
     ...(shown.length === 0 && typeof chosen === 'string' && { problem: chosen }),
   };
 };

@@ -42,6 +42,7 @@ export class Painter implements Picture {
   readonly #incidents = new Kept<readonly Incident[]>();
   readonly #servers = new Kept<string>();
   readonly #waitSymptoms = new Kept<readonly Symptom[]>();
+  readonly #nodeSymptoms = new Kept<readonly Symptom[]>();
   readonly #calm = new Kept<NowView['calm']>();
 
   readonly #offers: () => Offers;
@@ -80,19 +81,21 @@ export class Painter implements Picture {
   }
 
   get incidents(): readonly Incident[] {
+    const common = this.#shared ?? this;
     return this.#incidents.get([...this.#parts, this.facts.history], () => {
       const symptoms = [
         ...serverSymptoms(this.facts),
         ...turnSymptoms(this),
-        ...this.#waitSymptoms.get([this.waits], () => waitSymptoms(this)),
+        ...common.#waitSymptoms.get([this.waits], () => waitSymptoms(common)),
         ...planSymptoms(this),
-        ...nodeSymptoms(this),
+        ...common.#nodeSymptoms.get([...common.#parts, this.facts.history], () => nodeSymptoms(common)),
       ];
       return incidentsOf(symptoms, workingPlans(this.plans));
     });
   }
 
   get calm(): NowView['calm'] {
+    if (this.#shared !== undefined) return this.#shared.calm;
     return this.#calm.get(this.#parts, () => calmOf(this));
   }
 
