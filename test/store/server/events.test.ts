@@ -1,10 +1,6 @@
 /** The events of runs: what leaves one, who may write them, and how they are read. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import {
-  listEvents,
-  type EventsRequest,
-  type OperationContext,
-} from '../../../src/orchestration/operations/index.ts';
+import { listEvents, type EventsRequest } from '../../../src/orchestration/operations/index.ts';
 import {
   eventKey,
   eventsKept,
@@ -50,7 +46,7 @@ const read = (request: EventsRequest = {}) => {
         store.list({ pattern: pattern(text), after, limit, values: true, bytesMax: 400, nowMs }),
       ),
   };
-  return listEvents({ client, timeoutMs: 1000 } as unknown as OperationContext, request);
+  return listEvents({ client, timeoutMs: 1000 }, request);
 };
 
 const lineOf = ({ kind, by, step, node, outcome }: RunEvent): string =>

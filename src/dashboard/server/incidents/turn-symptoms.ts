@@ -9,11 +9,7 @@ import { namesText, verb } from './texts.ts';
 export const turnOn = ({ turn, node }: TurnSeeker): Thing => `turn ${turn} ${node}`;
 
 /** `line`: all nodes that hold the turn or wait for it. */
-export const keptTurn = (
-  holder: TurnSeeker,
-  line: readonly TurnSeeker[],
-  { offers }: Pick<Picture, 'offers'>,
-): Symptom => {
+export const keptTurn = (holder: TurnSeeker, line: readonly TurnSeeker[]): Symptom => {
   const { turn, node, atWork, granted } = holder;
   const waiting = new Set(line.filter(isWaiting).map((seeker) => seeker.node));
   const waiters =
@@ -33,7 +29,7 @@ export const keptTurn = (
     consequence: `${waiters}${node} still holds turn ${turn}.`,
     next: turnAdvice(holder),
     more: { text: `${node} still holds turn ${turn}`, topic: { kind: 'node', node } },
-    actions: () => offers.toRelease(turn, node),
+    actions: (offers) => offers.toRelease(turn, node),
   };
 };
 
@@ -41,10 +37,10 @@ export const keptTurn = (
 const isKept = (seeker: TurnSeeker): boolean =>
   hasTurn(seeker) && seeker.atWork?.state !== 'pending' && turnTrouble(seeker) !== undefined;
 
-export const turnSymptoms = (parts: Pick<Picture, 'facts' | 'offers'>): readonly Symptom[] => {
+export const turnSymptoms = (parts: Pick<Picture, 'facts'>): readonly Symptom[] => {
   const { lines } = parts.facts.plans.turns;
   return [...lines.names].flatMap((turn) => {
     const line = lines.get(turn);
-    return line.filter(isKept).map((holder) => keptTurn(holder, line, parts));
+    return line.filter(isKept).map((holder) => keptTurn(holder, line));
   });
 };

@@ -43,7 +43,7 @@ const heldUpByTurn = (cause: WaitCause, parts: Parts): readonly Symptom[] => {
   const holder = whoHoldsUp(line);
   if (holder === undefined) return [];
   // The turn's own symptom names the waiters already.
-  return [{ ...keptTurn(holder, line, parts), held: common([cause]).held, consequence: '' }];
+  return [{ ...keptTurn(holder, line), held: common([cause]).held, consequence: '' }];
 };
 
 /** A page asks for its own part of the list. */
