@@ -156,7 +156,7 @@ test('each person sees and does only what their role allows', async () => {
       ...new Set<string>((json.items ?? []).map((item: Record<string, string>) => item[field])),
     ].toSorted();
   };
-  await expect.poll(() => seen(vera, '/history', 'plan')).toEqual(['deploy', 'payroll']);
+  await expect.poll(() => seen(vera, '/history', 'run')).toContain(run);
   for (const path of ['/plans', '/runs', '/history'])
     expect([await seen(dora, path, 'plan'), await seen(vera, path, 'plan')]).toEqual([
       ['deploy'],
