@@ -493,7 +493,10 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect([notes, await isKept()], output).toEqual([['restart', 'healthy'], false]);
   });
 
-  test('a restart that is due is delivered in a turn, also if the run skips the futurestore_turn', async () => {
+  test('a restart that is due is delivered in a turn, also if the run skips the futurestore_turn', async ({
+    skip,
+  }) => {
+    skip(!isLong, onlyInLongRuns);
     const { note, apply, sicken, repair } = scene('due');
     const rest = `${note('prepare', "before => Exec['restart']")} class mysql { ${note('restart')} } include mysql
       futurestore_turn { 'due': } ~> Class['mysql']`;
@@ -559,7 +562,10 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect(notes, output).toEqual([]);
   });
 
-  test('a restart that has failed is tried again also if another turn can notify it, too', async () => {
+  test('a restart that has failed is tried again also if another turn can notify it, too', async ({
+    skip,
+  }) => {
+    skip(!isLong, onlyInLongRuns);
     const { note, apply, sicken, repair } = scene('shared');
     const rest = `${note('restart')} ${note('healthy')}
       futurestore_turn { 'shared': until => Exec['healthy'] } ~> Exec['restart']
@@ -587,7 +593,10 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect(output).toContain('no value for nodes/db1/out/never');
   });
 
-  test('a check that begins before its turn fails that turn, and the restart waits for the repair', async () => {
+  test('a check that begins before its turn fails that turn, and the restart waits for the repair', async ({
+    skip,
+  }) => {
+    skip(!isLong, onlyInLongRuns);
     const { note, apply, isKept } = scene('around');
     const until = (check: string): string => `${note('other', '')}
       class mysql { ${note('healthy')} futurestore_turn { 'around': until => ${check} } ~> ${note('restart')} }
@@ -684,7 +693,8 @@ describe.skipIf(!puppetVersion)(`futurestore_turn in Puppet ${puppetVersion}`, (
     expect(output).toMatch(/acquired the turn.*Exec\[restart\]: Triggered.*released the turn/s);
   });
 
-  test('an ordered class that lacks the restart leaves its turn due', async () => {
+  test('an ordered class that lacks the restart leaves its turn due', async ({ skip }) => {
+    skip(!isLong, onlyInLongRuns);
     const { note, apply } = scene('postponed');
     const turn = "futurestore_turn { 'postponed': }";
     const rest = `${note('restart')} ${turn} ~> Exec['restart']`;
