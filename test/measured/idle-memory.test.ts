@@ -8,6 +8,7 @@ import { FakeSource } from '../store/feed/support/fake-source.ts';
 import { ServerCluster } from '../store/server/support/server-cluster.ts';
 import { ManyConnections } from '../store/gateway/many-connections.ts';
 import { heapBytes } from '../support/heap-bytes.ts';
+import { isLong, onlyInLongRuns } from '../support/length.ts';
 
 interface Idle {
   readonly connections: number;
@@ -103,7 +104,8 @@ const awaitOf = (id: number, key: string): Request => ({
 });
 
 describe('on a whole server, behind the sockets', { timeout: 120_000 }, () => {
-  test('an idle subscription takes at most 400 bytes, with its pattern', async () => {
+  test('an idle subscription takes at most 400 bytes, with its pattern', async ({ skip }) => {
+    skip(!isLong, onlyInLongRuns);
     const each = await measure('subscription, one on each of 100,000 connections', {
       connections: 100_000,
       each: 1,
@@ -115,7 +117,8 @@ describe('on a whole server, behind the sockets', { timeout: 120_000 }, () => {
     expect(each).toBeLessThanOrEqual(400);
   });
 
-  test('a waiting key takes at most 300 bytes, with its name and its timeout', async () => {
+  test('a waiting key takes at most 300 bytes, with its name and its timeout', async ({ skip }) => {
+    skip(!isLong, onlyInLongRuns);
     const many = await measure('awaited key, 100 on each of 1,000 connections', {
       connections: 1000,
       each: 100,
