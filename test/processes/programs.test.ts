@@ -1,4 +1,6 @@
 /** Commands and scripts on nodes, as somebody types them, with real relays. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,7 +10,7 @@ import type { Client } from '../../src/client/index.ts';
 import { faultsOf } from '../support/accessibility.ts';
 import { chromiumFile } from '../support/chromium.ts';
 import { startDashboard } from '../support/dashboard.ts';
-import { ProcessCluster, run } from '../support/process-cluster.ts';
+import { command as program, ProcessCluster, run } from '../support/process-cluster.ts';
 import { PuppetAgents } from '../support/puppet-agents.ts';
 
 let cluster: ProcessCluster;
@@ -44,28 +46,46 @@ afterAll(async () => {
 const futurestore = (...line: readonly string[]) =>
   run([...line, '--profile', cluster.path('admin.yaml')], { cwd: cluster.path() });
 
-test('what a command prints is shown while it runs, and nothing of it stays in the store', async () => {
+/** How output is read from relays without streams. */
+const outputRequests = async (): Promise<readonly string[]> =>
+  (await client.list('nodes/*/orders/*/*/result')).futures.flatMap(({ key }) =>
+    key.includes('~') ? key : [],
+  );
+
+test('what a command prints is shown while it runs, and nothing of it is written to the store', async () => {
   const go = cluster.path('go');
   const command = `echo begun; until [ -e ${go} ]; do sleep 0.1; done; echo done`;
-  const ended = futurestore('command', 'run', command, '--nodes', 'web*', '--follow');
-  const parts = async () => (await client.list('nodes/*/orders/*/*/result')).futures;
-  // Each node is asked for what comes next.
-  await expect.poll(async () => (await parts()).filter(({ key }) => key.includes('~6/')).length).toBe(2);
+  // Otherwise the nodes would do nothing else.
+  onTestFinished(() => writeFileSync(go, ''));
+  const line = [
+    'command',
+    'run',
+    command,
+    '--nodes',
+    'web*',
+    '--follow',
+    '--profile',
+    cluster.path('admin.yaml'),
+  ];
+  const child = spawn(process.execPath, [program, ...line]);
+  const ended = once(child, 'close');
+  let stdout = '';
+  child.stdout.on('data', (chunk: Buffer) => (stdout += chunk.toString()));
+  await expect.poll(() => stdout.match(/^web\d: begun$/gm)?.length).toBe(2);
+  expect(await outputRequests()).toEqual([]);
   writeFileSync(go, '');
-  const { code, stdout } = await ended;
-  expect(code).toBe(0);
+  expect(await ended).toEqual([0, null]);
   for (const node of ['web1', 'web2'])
     expect(stdout.split('\n').filter((line) => line.startsWith(node))).toEqual([
       `${node}: begun`,
       `${node}: done`,
     ]);
-  expect((await parts()).filter(({ key }) => key.includes('~'))).toEqual([]);
   const id = /\(run (\S+)\) succeeded/.exec(stdout)?.[1] ?? '';
   expect((await futurestore('output', id, 'web2')).stdout).toBe('begun\ndone\n');
 });
 
 test.skipIf(chromiumFile === undefined)(
-  'a page shows what a command prints while it goes on, and no node is asked when the page is left',
+  'a page shows what a command prints while it goes on, and writes nothing to the store for that',
   async () => {
     const dashboard = await startDashboard(cluster.path('admin.yaml'));
     onTestFinished(() => void dashboard.stop());
@@ -88,14 +108,10 @@ test.skipIf(chromiumFile === undefined)(
     await expect
       .poll(printed)
       .toEqual([1, 2].map((n) => expect.stringMatching(`web${n}\\s+<b>begun</b>\\s*$`)));
-    const asked = async (): Promise<number> =>
-      (await client.list('nodes/*/orders/*/*/result')).futures.filter(({ key }) => key.includes('~')).length;
-    await expect.poll(asked).toBe(2);
+    expect(await outputRequests()).toEqual([]);
     await page.goto(new URL('/#/nodes/web2', dashboard.link).href);
     await shown('<b>begun</b>');
-    await expect.poll(asked).toBe(1);
     await page.goto(new URL('/#/', dashboard.link).href);
-    await expect.poll(asked).toBe(0);
     writeFileSync(go, '');
     expect((await ended).code).toBe(0);
     await page.goBack();
