@@ -71,7 +71,7 @@ export class Outbox {
 
   static async read(client: NotifyClient, name: string): Promise<Outbox> {
     const outbox = new Outbox(client, name);
-    // The state first: whoever queues more afterwards changes it, and so makes this copy's next write fail.
+    // The state first: a console that queues more later changes it, and so makes this copy's next write fail.
     const state = await client.get(keyOf(name, 'state'), { timeoutMs });
     outbox.#state = parsed(stateSchema, state);
     outbox.#stateRevision = state?.revision;

@@ -19,7 +19,7 @@ interface Common {
 }
 
 interface Http extends Common {
-  /** A secret: whoever has the address of a chat's webhook can post there. */
+  /** A secret: anyone with the address of a chat's webhook can post there. */
   readonly url: string;
   readonly use_proxy: boolean;
 }

@@ -1,7 +1,7 @@
 /** Schedules: plans that the servers start at a set time, once or repeatedly. */
 import type { StoredPlan } from './publication.ts';
 
-/** The value of `schedules/NAME`. Whoever has written it starts the runs: they have that principal's rights. */
+/** The value of `schedules/NAME`. Its author starts the runs: they have that principal's rights. */
 export interface Schedule extends StoredPlan {
   /** It has no files and tasks of its own, but requests the plan that is published under its name. */
   readonly published?: true;

@@ -16,7 +16,7 @@ import {
 export const noSecrets = (holder: PlanHolder): string =>
   `${holder} cannot store sensitive parameters: have the task read a file on the node, or get the value of a future`;
 
-/** The servers have neither a certificate for PuppetDB nor the files of whoever has stored the plan. */
+/** The servers have neither a certificate for PuppetDB nor the files of the plan's author. */
 export const unavailableFacts = (holder: PlanHolder, wanted: readonly Wanted[]): readonly string[] => {
   const problems: Readonly<Record<string, string>> = {
     answer: `${holder} cannot query PuppetDB: select nodes by facts, by classes, or by a group without a query`,

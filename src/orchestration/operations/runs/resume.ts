@@ -28,7 +28,7 @@ export const refuseSigned = (steps: readonly Step[]): void => {
     );
 };
 
-/** Unless its plan is published, a resumed run has the rights of whoever resumes it, who should therefore see what it does. */
+/** Unless its plan is published, a resumed run has the rights of the resuming user, who should therefore see what it does. */
 export interface ResumePreview {
   readonly startedBy: string;
   /** The caller started the earlier run. */
