@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { join } from 'node:path';
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { RelayClient } from '../../src/cli/command/relay-client.ts';
 import { run } from '../../src/cli/index.ts';
@@ -35,6 +35,7 @@ const command = async (
     readonly input?: string;
     readonly interruption?: AbortSignal;
     readonly onOutput?: (text: string) => void;
+    readonly onError?: (text: string) => void;
   } = {},
 ): Promise<Ran> => {
   const profile = join(site.directory, 'profile.yaml');
@@ -48,7 +49,12 @@ const command = async (
         more.onOutput?.(stdout);
       },
     },
-    stderr: { write: (data) => (stderr += String(data)) },
+    stderr: {
+      write: (data) => {
+        stderr += String(data);
+        more.onError?.(stderr);
+      },
+    },
     stdin: Readable.from(more.input === undefined ? [] : [Buffer.from(more.input)]),
     variables: { FUTURESTORE_PROFILE: profile },
     workingDirectory: site.directory,
@@ -270,6 +276,20 @@ describe('through the relay', () => {
     expect(code).toBe(6);
     expect(stderr).toMatch(/relay\.sock cannot be reached \(ENOENT\)/);
   });
+});
+
+test('turn waits for a relay that is not running yet, and then for its first connection', async () => {
+  await relay.close();
+  await site.away();
+  rmSync(join(site.directory, 'state'), { recursive: true });
+  let said = '';
+  const line = ['turn', 't', '--relay-patience', '1h', '--timeout', '1h', '--if-kept', '--', 'false'];
+  const ran = command('relay', line, { onError: (text) => (said = text) });
+  await eventually('it misses the relay', () => said.includes('cannot be reached'));
+  relay = await site.relay();
+  await eventually('it misses the servers', () => said.includes('the relay has not reached a server yet'));
+  await site.back();
+  expect(await ran).toMatchObject({ code: 0 });
 });
 
 test('a watch that its user ends is cancelled, with and without the relay', async () => {

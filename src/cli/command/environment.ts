@@ -90,7 +90,7 @@ export interface VerbClient {
   sealPackage?(content: Uint8Array, nodes: readonly string[], options: RequestOptions): Promise<Uint8Array>;
   /** Cluster time, which takes a majority of the servers. A relay does not offer it. */
   clock?(options: RequestOptions): Promise<number>;
-  /** Only of a relay: its principal, as 'realm:name'. Undefined if it has never reached a server. */
+  /** Only of a relay: its principal, as 'realm:name'. Undefined before its first connection; throws if that was refused. */
   identify?(): Promise<string | undefined>;
   /** Only of a relay: POST /v1/turn. Relays of earlier releases answer NOT_FOUND. */
   turn?(body: Readonly<Record<string, unknown>>, options: AwaitOptions): Promise<unknown>;

@@ -343,7 +343,9 @@ export class RelayClient implements VerbClient {
 
   async identify(): Promise<string | undefined> {
     const status = await this.#json({ method: 'GET', path: '/v1/status', timeoutMs: slackMs });
-    return (status as { readonly principal: string | null }).principal ?? undefined;
+    const { principal, last_error: error } = status as { principal: string | null; last_error?: JsonError };
+    if (principal === null && error?.code === 'UNAUTHENTICATED') throw errorOf(error);
+    return principal ?? undefined;
   }
 
   async turn(

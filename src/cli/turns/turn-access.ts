@@ -23,19 +23,22 @@ export interface TurnAccess {
   acquire(): Promise<HeldTurn>;
 }
 
-export interface TurnContext {
+export interface RetryContext {
   readonly environment: CommandEnvironment;
+  /** What ends the present request: first the limits of the wait, and then only an interruption. */
+  readonly ends: { readonly signal: AbortSignal };
+  /** A request has failed and will be repeated, unless this throws. */
+  readonly onTrouble: (error: Error) => void;
+}
+
+export interface TurnContext extends RetryContext {
   readonly client: VerbClient;
   readonly node: string;
   readonly turn: string;
   readonly request: TurnRequest;
   readonly pids: readonly number[];
-  /** What ends the present request: first the limits of the wait, and then only an interruption. */
-  readonly ends: { readonly signal: AbortSignal };
   readonly onBusy: () => void;
   readonly onWhy: (why: string) => void;
-  /** A request has failed and will be repeated, unless this throws. */
-  readonly onTrouble: (error: Error) => void;
 }
 
 const askMs = 30_000;
@@ -46,7 +49,7 @@ const lastWordMs = 5000;
 const cancelled = (): FuturestoreError => new FuturestoreError('CANCELLED', 'the wait was interrupted');
 
 export const pause = async (
-  { environment, ends }: TurnContext,
+  { environment, ends }: RetryContext,
   ms: number,
   over?: AbortSignal,
 ): Promise<void> => {
@@ -63,7 +66,10 @@ export const pause = async (
   if (ends.signal.aborted) throw cancelled();
 };
 
-const repeated = async <Answer>(context: TurnContext, ask: () => Promise<Answer>): Promise<Answer> => {
+export const repeated = async <Answer>(
+  context: RetryContext,
+  ask: () => Promise<Answer>,
+): Promise<Answer> => {
   for (;;) {
     try {
       return await ask();

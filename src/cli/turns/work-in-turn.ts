@@ -8,7 +8,8 @@ import { roughly, visible } from '../command/output.ts';
 import { SocketError } from '../command/relay-client.ts';
 import { notFound, runCheck, WaitingCommand, type Ended, type Output } from './children.ts';
 import { isRebootCommand, watchForShutdown } from './reboots.ts';
-import { pause, turnAccess, type HeldTurn, type TurnContext } from './turn-access.ts';
+import { pause, repeated, turnAccess } from './turn-access.ts';
+import type { HeldTurn, RetryContext, TurnContext } from './turn-access.ts';
 
 export interface TurnWork {
   readonly turn: string;
@@ -56,32 +57,35 @@ export const workInTurn = async (
   const { turn, atMost } = work;
   const say: Say = (text) => environment.stderr.write(`futurestore: ${text}\n`);
   const interrupted = environment.interruption();
-  const node = await ownNode(client, Math.min(askMs, work.timeoutMs ?? askMs));
   const ends = { signal: AbortSignal.any([interrupted, after(work.timeoutMs ?? Infinity)]) };
-  const command = new WaitingCommand(work.command, work.output);
+  const retrying = { environment, ends, onTrouble: troubleReporter(environment, work, say) };
   let lastWhy = '';
-  const onWhy = (why: string): void => {
-    if (why !== lastWhy) say(`${visible(node)} waits for its turn of ${turn}: ${visible(why)}`);
-    lastWhy = why;
+  const waitFailed = (error: unknown): never => {
+    if (interrupted.aborted)
+      throw new FuturestoreError('CANCELLED', `the wait for turn ${turn} was interrupted`);
+    throw ends.signal.aborted ? tooLate(work, visible(lastWhy)) : explained(error, turn);
   };
-  const context: TurnContext = {
-    environment,
-    client,
-    node,
-    turn,
-    request: { atMost, what: environment.variables['FUTURESTORE_WHAT'] ?? basename(work.command[0] ?? '') },
-    pids: command.pids,
-    ends,
-    onWhy,
-    onBusy: () => onWhy(`another program on ${node} is using the turn`),
-    onTrouble: troubleReporter(environment, work, say),
-  };
+  let command: WaitingCommand | undefined;
   try {
-    const held = await acquire(context, work).catch((error: unknown) => {
-      if (interrupted.aborted)
-        throw new FuturestoreError('CANCELLED', `the wait for turn ${turn} was interrupted`);
-      throw ends.signal.aborted ? tooLate(work, visible(lastWhy)) : explained(error, turn);
-    });
+    const node = await (client.identify === undefined
+      ? nodeOfProfile(client, Math.min(askMs, work.timeoutMs ?? askMs))
+      : nodeOfRelay(client, retrying).catch(waitFailed));
+    command = new WaitingCommand(work.command, work.output);
+    const onWhy = (why: string): void => {
+      if (why !== lastWhy) say(`${visible(node)} waits for its turn of ${turn}: ${visible(why)}`);
+      lastWhy = why;
+    };
+    const context: TurnContext = {
+      ...retrying,
+      client,
+      node,
+      turn,
+      request: { atMost, what: environment.variables['FUTURESTORE_WHAT'] ?? basename(work.command[0] ?? '') },
+      pids: command.pids,
+      onWhy,
+      onBusy: () => onWhy(`another program on ${node} is using the turn`),
+    };
+    const held = await acquire(context, work).catch(waitFailed);
     ends.signal = interrupted;
     if (held === undefined) return { node, status: 'not started', exitCode: 0 };
     if (held.isLeftOver)
@@ -91,7 +95,7 @@ export const workInTurn = async (
   } catch (error) {
     throw error instanceof RelayGone ? new SocketError('UNAVAILABLE', error.message) : error;
   } finally {
-    command.dismiss();
+    command?.dismiss();
   }
 };
 
@@ -149,17 +153,21 @@ const explained = (error: unknown, turn: string): unknown => {
   return new FuturestoreError('PERMISSION_DENIED', `${error.message} (${hint})`);
 };
 
-/** The name of the node, which is that of the identity. */
-const ownNode = async (client: VerbClient, timeoutMs: number): Promise<string> => {
-  // Both have an answer of a server, and then the client knows who it is.
-  if (client.identify === undefined) await client.clock?.({ timeoutMs });
-  const principal = (await client.identify?.()) ?? client.state.server?.principal;
-  if (principal !== undefined) return principal.slice(principal.indexOf(':') + 1);
-  throw new FuturestoreError(
-    'UNAVAILABLE',
-    'no server is reachable, so the turn cannot be acquired: try again later',
-  );
+/** A node has the name of its identity, which it learns from the first answer of a server. */
+const nodeOf = (principal: string | undefined, problem: string): string => {
+  if (principal === undefined) throw new FuturestoreError('UNAVAILABLE', problem);
+  return principal.slice(principal.indexOf(':') + 1);
 };
+
+const nodeOfProfile = async (client: VerbClient, timeoutMs: number): Promise<string> => {
+  await client.clock?.({ timeoutMs });
+  const problem = 'no server is reachable, so the turn cannot be acquired: try again later';
+  return nodeOf(client.state.server?.principal, problem);
+};
+
+/** After a boot or an installation, the relay may not be listening or connected yet. */
+const nodeOfRelay = (client: VerbClient, retrying: RetryContext): Promise<string> =>
+  repeated(retrying, async () => nodeOf(await client.identify?.(), 'the relay has not reached a server yet'));
 
 interface Circumstances {
   readonly command: WaitingCommand;
