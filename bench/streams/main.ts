@@ -94,9 +94,10 @@ const repeated = async (work: () => Promise<number>): Promise<number> => {
   return median(results);
 };
 
-// As in the systemd unit.
+// As in their systemd unit. The other processes do not have these variables.
 Object.assign(process.env, serverMemory);
 const system = await futurestore.start();
+for (const name of Object.keys(serverMemory)) Reflect.deleteProperty(process.env, name);
 const { cluster } = system;
 const nodes = new OrderNodes(cluster);
 const client = clientOf(system, 2);
