@@ -5,7 +5,14 @@ import { describe, expect, test } from 'vitest';
 
 const source = join(dirname(fileURLToPath(import.meta.url)), '..', 'src');
 
-const lib = ['lib/admission', 'lib/certificates', 'lib/collections', 'lib/issuing', 'lib/text'];
+const lib = [
+  'lib/admission',
+  'lib/certificates',
+  'lib/collections',
+  'lib/garbage',
+  'lib/issuing',
+  'lib/text',
+];
 const protocol = [
   ...lib,
   'protocol',
@@ -21,6 +28,7 @@ const mayImport: Record<string, readonly string[]> = {
   'lib/admission': [],
   'lib/certificates': ['lib/text'],
   'lib/collections': [],
+  'lib/garbage': [],
   'lib/issuing': ['lib/certificates'],
   'lib/text': [],
   protocol: ['protocol/scopes'],

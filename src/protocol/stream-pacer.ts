@@ -10,7 +10,7 @@ import type { StreamData, StreamPacket } from './stream-packets.ts';
 
 /** On a long path, half of its round trip is allowed, or the path could not be filled. */
 const queueDelayMsMax = 20;
-const bytesUnderWayMin = streamLimits.recordBytesMax;
+const bytesUnderWayMin = streamLimits.slowRecordBytes;
 const bytesUnderWayMax = 3 * 1024 * 1024;
 
 const probe: StreamPacket = { kind: 'probe' };

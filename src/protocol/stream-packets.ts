@@ -40,8 +40,9 @@ export type StreamPacket = RoutedPacket | { readonly kind: 'listen' | 'probe' | 
 const kibibyte = 1024;
 
 export const streamLimits = {
-  /** An answer can wait behind one record on a socket. */
-  recordBytesMax: 64 * kibibyte,
+  /** An answer can wait behind one record on a socket, so larger ones are sent only on a fast path. */
+  slowRecordBytes: 64 * kibibyte,
+  recordBytesMax: 256 * kibibyte,
   /** What a record costs beside its bytes, so that a window also limits the number of records. */
   recordOverheadBytes: 512,
   windowBytesMin: 64 * kibibyte,

@@ -50,7 +50,7 @@ describe.each(codecs)('stream packets in $subprotocol', (codec) => {
 
   test.each<[string, readonly StreamPacket[]]>([
     ['has no stream number', [record(0, 1)]],
-    ['has 65537 bytes', [record(1, streamLimits.recordBytesMax + 1)]],
+    ['has 262145 bytes', [record(1, streamLimits.recordBytesMax + 1)]],
     ['window is 65535', [{ ...open, window: window - 1 }]],
     ['window is 2097153', [{ ...open, window: streamLimits.windowBytesMax + 1 }]],
     ['a public key has 32 bytes', [{ ...open, key: key.subarray(1) }]],
@@ -77,7 +77,7 @@ test('a small record does not keep its large frame in memory', () => {
 });
 
 describe('the pacer', () => {
-  const recordBytes = streamLimits.recordBytesMax;
+  const recordBytes = streamLimits.slowRecordBytes;
 
   /** Sends for a minute over a link with an unlimited queue. `queueMs`: the longest wait that an answer would have had. */
   const overLink = (

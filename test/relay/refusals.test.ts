@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { RelayClient } from '../../src/cli/command/relay-client.ts';
 import { FuturestoreError } from '../../src/protocol/index.ts';
 import { issue, makeCa } from '../support/certificates.ts';
 import { Site, eventually } from './support/site.ts';
@@ -42,6 +43,13 @@ describe('the cache stands in for servers that cannot be reached, not for server
     await site.away();
     await relay.connected(false);
     expect((await get(relay, 'nodes/a')).status).not.toBe(200);
+  });
+
+  test('a relay that has never been accepted says so when it is asked for its name', async () => {
+    const stranger = await issue(await makeCa('another'), { cn: 'web1', client: true });
+    const relay = await site.relay({ makeClient: (options) => site.connect({ ...options, ...stranger }) });
+    await relay.post('/v1/await', { keys: ['nodes/a'] });
+    await expect(new RelayClient(relay.socket).identify()).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
   });
 
   test('a relay that was refused gives no cached value, also after a restart and without a network', async () => {

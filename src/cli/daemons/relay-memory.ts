@@ -4,7 +4,7 @@
  */
 import process from 'node:process';
 import { setFlagsFromString } from 'node:v8';
-import { collectGarbage } from './collect-garbage.ts';
+import { collectGarbage, onBulkStreaming } from '../../lib/garbage/index.ts';
 import { releaseProgramPages } from './program-pages.ts';
 
 const set = (...flags: readonly string[]): void => {
@@ -42,12 +42,24 @@ export const collectAtRest = (collect: () => void, usedMs = processorMs): void =
   }, lookEveryMs).unref();
 };
 
+const interpreted = ['--no-opt', '--no-maglev', '--no-sparkplug'];
+const hasMaglev = Number.parseInt(process.versions.node, 10) >= 24;
+const compiled = ['--opt', '--sparkplug', ...(hasMaglev ? ['--maglev'] : [])];
+
 /** To be called before the relay's modules are loaded. */
 export const staySmall = (): void => {
   // No machine code, and no more room for new objects than at the start. What is garbage by the end of the start is collected at
   // once, before the heap grows.
-  set('--no-opt', '--no-maglev', '--no-sparkplug', '--semi-space-growth-factor=1', '--gc-global');
+  set(...interpreted, '--semi-space-growth-factor=1', '--gc-global');
+  let isFast = false;
+  // Until the next rest: with the settings above, a large transfer would take more than twice the processor time.
+  onBulkStreaming(() => {
+    if (!isFast) set(...compiled, '--no-gc-global', '--heap-growing-percent=150');
+    isFast = true;
+  });
   collectAtRest(() => {
+    if (isFast) set(...interpreted, '--heap-growing-percent=0');
+    isFast = false;
     // Functions that ran only once are compiled again if they are needed. Objects are moved together, which frees half-used pages.
     set('--no-gc-global', '--stress-flush-code', '--compact-on-every-full-gc');
     collectGarbage(true);

@@ -1,8 +1,8 @@
 /** Memory settings for a server process. */
 import process from 'node:process';
 import { setFlagsFromString } from 'node:v8';
+import { collectGarbage } from '../../lib/garbage/index.ts';
 import { takeMemoryFrom } from '../../protocol/index.ts';
-import { collectGarbage } from './collect-garbage.ts';
 
 /**
  * Environment variables for malloc, which save about 10 KiB for each agent. glibc reads them only when a process

@@ -80,11 +80,12 @@ export class AcceptedStream implements IncomingStream {
 
   async write(bytes: Uint8Array): Promise<void> {
     const channel = this.#acceptedChannel();
-    for (let at = 0; at < bytes.length; at += channel.recordBytes) {
+    for (let at = 0; at < bytes.length;) {
       const part = bytes.subarray(at, at + channel.recordBytes);
       while (!channel.hasRoomFor(part.length)) await this.#next();
       channel.send({ kind: 'data', offset: this.#writeOffset, bytes: part });
       this.#writeOffset += part.length;
+      at += part.length;
     }
   }
 
@@ -155,6 +156,7 @@ export class AcceptedStream implements IncomingStream {
       this.#wire,
       new StreamCipher('node', this.#open, keys.publicKey, secrets),
       window,
+      this.#parts.environment,
     );
     this.#wire.send({ kind: 'accept', stream, window, key: keys.publicKey });
     return this.#channel;

@@ -1,11 +1,16 @@
 /** One accepted connection of a stream: encrypts its records, and keeps both directions within the window. */
+import { countStreamedBytes } from '../../lib/garbage/index.ts';
 import { recordCost, streamLimits } from '../../protocol/index.ts';
 import type { Failure, RoutedPacket, StreamData, StreamOpen } from '../../protocol/index.ts';
+import type { ClientEnvironment } from '../environment.ts';
 import { tampered } from './cipher.ts';
 import type { StreamCipher, StreamRecord } from './cipher.ts';
 
 /** Of a header, and of what a handler returns. They fit into a quarter of the smallest window, as records do. */
 export const textBytesMax = streamLimits.windowBytesMin / 4;
+
+/** At this rate, the largest record passes the slowest link of the path in 26 ms. */
+const fastBytesPerMs = 10_000;
 
 export type LaterPacket = Exclude<RoutedPacket, StreamOpen>;
 
@@ -21,18 +26,27 @@ export class Channel {
   readonly #wire: Wire;
   readonly #cipher: StreamCipher;
   readonly #window: number;
-  /** So several records are under way, and the sender never waits for credit that the receiver is still collecting. */
-  readonly recordBytes: number;
+  readonly #clock: Pick<ClientEnvironment, 'now'>;
+  /** The path's speed is measured by the credit for each whole window. */
+  #measuredFrom: { readonly atMs: number; readonly creditedBytes: number };
+  #isFast = false;
   #sentBytes = 0;
   #creditedBytes = 0;
   #unconsumedBytes = 0;
   #consumedBytes = 0;
 
-  constructor(wire: Wire, cipher: StreamCipher, window: number) {
+  constructor(wire: Wire, cipher: StreamCipher, window: number, clock: Pick<ClientEnvironment, 'now'>) {
     this.#wire = wire;
     this.#cipher = cipher;
     this.#window = window;
-    this.recordBytes = Math.min(streamLimits.recordBytesMax, Math.floor(window / 4));
+    this.#clock = clock;
+    this.#measuredFrom = { atMs: clock.now(), creditedBytes: 0 };
+  }
+
+  /** With a quarter of the window at most, the sender never waits for credit that the receiver is still collecting. */
+  get recordBytes(): number {
+    const { recordBytesMax, slowRecordBytes } = streamLimits;
+    return Math.min(this.#isFast ? recordBytesMax : slowRecordBytes, Math.floor(this.#window / 4));
   }
 
   /** The cost of all records that were sent, and of those that the other end has consumed. */
@@ -51,16 +65,23 @@ export class Channel {
   send(record: StreamRecord): void {
     this.#sentBytes += recordCost(record.bytes.length);
     this.#wire.send(this.#cipher.seal(this.#wire.stream, record));
+    countStreamedBytes(record.bytes.length);
   }
 
   credited(bytes: number): void {
     this.#creditedBytes = Math.min(this.#sentBytes, this.#creditedBytes + bytes);
+    const measuredBytes = this.#creditedBytes - this.#measuredFrom.creditedBytes;
+    if (measuredBytes < this.#window) return;
+    const atMs = this.#clock.now();
+    this.#isFast = measuredBytes >= fastBytesPerMs * (atMs - this.#measuredFrom.atMs);
+    this.#measuredFrom = { atMs, creditedBytes: this.#creditedBytes };
   }
 
   /** Throws DATA_DAMAGED. */
   receive(packet: StreamData): StreamRecord {
     this.#unconsumedBytes += recordCost(packet.bytes.length);
     if (this.#unconsumedBytes > this.#window) throw tampered('the window was exceeded');
+    countStreamedBytes(packet.bytes.length);
     return this.#cipher.open(packet);
   }
 

@@ -232,6 +232,7 @@ export class OpenedStream implements Stream {
       attempt.wire,
       new StreamCipher('opener', attempt.open, key, secrets),
       window,
+      this.#environment,
     );
     const bytes = Buffer.from(this.#request.parameters ?? '');
     attempt.channel.send({ kind: 'request', offset: this.#readOffset, bytes });

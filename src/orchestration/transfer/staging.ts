@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { amountOfBytes } from '../../lib/text/index.ts';
 import { TransferError } from './errors.ts';
-import { flush } from './write-tree.ts';
+import { flush } from './new-file.ts';
 
 export class Staging {
   readonly name = `.futurestore-${randomBytes(8).toString('hex')}`;

@@ -1,16 +1,13 @@
 /** Writes a received file or directory. The sender is not trusted: it can create only new files and directories below the root. */
-import { closeSync, fchmodSync, fchownSync, fsync, mkdirSync, openSync, writeSync } from 'node:fs';
-import { promisify } from 'node:util';
+import { fchmodSync, fchownSync, mkdirSync, openSync } from 'node:fs';
 import type { FileContent } from '../plans/index.ts';
 import type { Channel } from './channel.ts';
 import { TransferError } from './errors.ts';
+import { NewFile } from './new-file.ts';
 import { readNote } from './notes.ts';
 import type { Entry } from './notes.ts';
 import { pathIn } from './read-tree.ts';
 import { isSameContent, TreeLimits, TreeSum } from './tree-sum.ts';
-
-/** Asynchronous, because it can take longer than a server waits for a sign of life. */
-export const flush = promisify(fsync);
 
 const isName = (name: string): boolean => /^(?!\.{1,2}$)[^\0\u0100-\uFFFF]+$/.test(name);
 
@@ -38,18 +35,19 @@ export const receiveTree = async (
   root: string,
   { modeMask, owner, expected, progress }: ReceiveOptions,
 ): Promise<FileContent> => {
-  const setAccess = (descriptor: number, mode: number): void => {
+  const setAccess = ({ descriptor }: NewFile, mode: number): void => {
     if (owner !== undefined) fchownSync(descriptor, owner.uid, owner.gid);
     fchmodSync(descriptor, mode);
   };
   const sum = new TreeSum();
   const limits = new TreeLimits();
   const directories: Entry[] = [];
-  let file: number | undefined;
+  let file: NewFile | undefined;
   const finishFile = async (): Promise<void> => {
+    await file?.finish();
     const finished = file;
     file = undefined;
-    if (finished !== undefined) await flush(finished).finally(() => closeSync(finished));
+    await finished?.close();
   };
   try {
     for (let isFirst = true; ; isFirst = false) {
@@ -57,7 +55,7 @@ export const receiveTree = async (
       if (message.type === 'data' && file !== undefined) {
         if (sum.bytes + message.length > (expected?.bytes ?? Infinity)) throw mismatch();
         for (const part of message.parts) {
-          for (let at = 0; at < part.length;) at += writeSync(file, part, at);
+          await file.write(part);
           sum.data(part);
         }
         progress?.(sum.bytes);
@@ -70,7 +68,7 @@ export const receiveTree = async (
         if (expected === undefined ? content.sum !== note.sum : !isSameContent(content, expected))
           throw mismatch();
         for (const { path, mode } of directories) {
-          file = openSync(pathIn(root, path), 'r');
+          file = new NewFile(openSync(pathIn(root, path), 'r'));
           setAccess(file, (mode & modeMask) | 0o700);
           await finishFile();
         }
@@ -83,11 +81,11 @@ export const receiveTree = async (
         mkdirSync(pathIn(root, note.path), 0o700);
         directories.push(note);
       } else {
-        file = openSync(pathIn(root, note.path), 'wx', 0o600);
+        file = new NewFile(openSync(pathIn(root, note.path), 'wx', 0o600));
         setAccess(file, note.mode & modeMask);
       }
     }
   } finally {
-    if (file !== undefined) closeSync(file);
+    await file?.close();
   }
 };

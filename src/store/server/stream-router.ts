@@ -4,6 +4,7 @@
  * No server knows where a relay is connected. So `open` goes to the node's connections here and to all peers, and the first one to
  * accept becomes the other end. A connection that is dead without anybody knowing just never accepts.
  */
+import { countStreamedBytes } from '../../lib/garbage/index.ts';
 import { windowWithin } from '../../protocol/index.ts';
 import type { Failure, RoutedPacket, StreamOpen } from '../../protocol/index.ts';
 import { nodeOfKey } from '../../protocol/keys/index.ts';
@@ -129,7 +130,10 @@ export class StreamRouter {
     }
     const to = from === route.opener ? route.others[0] : route.opener;
     if (to === undefined || !route.isAccepted) return;
-    if (packet.kind === 'data') this.#passedBytes += packet.bytes.length;
+    if (packet.kind === 'data') {
+      this.#passedBytes += packet.bytes.length;
+      countStreamedBytes(packet.bytes.length);
+    }
     if (to.party.send({ ...packet, stream: to.stream })) return;
     if (to.party.peer !== undefined) this.peerLost(to.party.peer);
   }

@@ -1,7 +1,7 @@
 /** Finished runs cost bounded memory: what the orchestrator holds, what the store keeps, and what is refused. */
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { collectGarbage } from '../../../src/cli/daemons/collect-garbage.ts';
+import { collectGarbage } from '../../../src/lib/garbage/index.ts';
 import { Listing } from '../../../src/orchestration/orchestrator/listing.ts';
 import { RunAtWork } from '../../../src/orchestration/orchestrator/run-at-work.ts';
 import type { RunLimits } from '../../../src/orchestration/orchestrator/run-limits.ts';

@@ -2,6 +2,7 @@
  * The streams of one connection: who may open and accept them, and their windows. A window is charged to the principal's memory
  * when the stream opens, and neither end can make the servers hold more than that.
  */
+import { countStreamedBytes } from '../../../lib/garbage/index.ts';
 import { denied, recordCost, streamLimits, StreamPacer, windowWithin } from '../../../protocol/index.ts';
 import type { Failure, Refusal, RoutedPacket, StreamOpen, StreamPacket } from '../../../protocol/index.ts';
 import { nodeRecordKey, orderResultKey } from '../../../protocol/keys/index.ts';
@@ -121,6 +122,7 @@ export class ConnectionStreams {
         if (packet.kind !== 'data') continue;
         const stream = this.#open.get(packet.stream);
         if (stream !== undefined) stream.receivedBytes += recordCost(packet.bytes.length);
+        countStreamedBytes(packet.bytes.length);
       }
       outbox.sendNow({ answers: [], pushes: [], streams });
     }
@@ -161,6 +163,7 @@ export class ConnectionStreams {
     else if (packet.kind === 'data') {
       const onlyReads = stream.role === 'opener' && !stream.isPrivate;
       stream.sentBytes += recordCost(packet.bytes.length);
+      countStreamedBytes(packet.bytes.length);
       if (stream.sentBytes > (onlyReads ? streamLimits.requestWindowBytes : stream.window))
         return 'has exceeded its window: wait for credit';
     } else {
