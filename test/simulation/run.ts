@@ -113,6 +113,7 @@ const phases = (world: World, healing: () => void): void => {
   if (!oneConnectionEach(world) || !nobodyOverstays(world)) return;
   if (!serveAll(world)) return;
   if (!finishChanges(world)) return;
+  if (!interruptStreams(world)) return;
   if (!revokeOne(world)) return;
   if (!converge(world, 'after the healing')) return;
   // After a restart of all servers, the state on disk must be the state that was in memory.
@@ -221,6 +222,20 @@ const settle = (world: World): boolean => {
     },
     () => ['every request ends', `${settleWithinMs} ms after the healing ${unrestOf(world) ?? ''}`],
   );
+};
+
+/** `settle` alone would lift the restriction of the opener as soon as it applies. */
+const interruptStreams = (world: World): boolean => {
+  const { transfers } = world;
+  if (world.plan.hasTransfers !== true) return true;
+  transfers.interrupt(world.accessOperator);
+  const hasEnded = until(
+    world,
+    settleWithinMs,
+    () => transfers.unrest === undefined,
+    () => ['interrupted streams end', `after ${settleWithinMs} ms ${transfers.unrest ?? ''}`],
+  );
+  return hasEnded && settle(world);
 };
 
 const serveAll = (world: World): boolean => {

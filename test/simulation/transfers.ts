@@ -5,6 +5,7 @@
 import { Client, FuturestoreError } from '../../src/client/index.ts';
 import type { ClientEnvironment, IncomingStream, Stream, StreamHandler } from '../../src/client/index.ts';
 import { protobufCodec, streamLimits } from '../../src/protocol/index.ts';
+import type { AccessOperator } from './access-operator.ts';
 import { agentRealm, nameOf } from './agent-policies.ts';
 import type { AccessChecks } from './checks/index.ts';
 import { clientEnvironment } from './client-environment.ts';
@@ -43,6 +44,8 @@ interface Transfer {
   /** What the receiver has stored. On the node, this survives a restart. */
   received: number;
   callerKey?: string;
+  /** The node awaits this once, when the opener has half of the bytes. */
+  midway?: (() => Promise<void>) | undefined;
 }
 
 interface Process {
@@ -60,6 +63,8 @@ export class Transfers {
   #relay: Process | undefined;
   #current: Transfer | undefined;
   #isResting = false;
+  #keptRelay = Promise.resolve();
+  #isInterrupting = false;
 
   constructor(world: ProgramWorld, access: AccessChecks) {
     this.#world = world;
@@ -71,7 +76,8 @@ export class Transfers {
 
   start(): void {
     if (this.#world.plan.hasTransfers !== true) return;
-    hold(this.#world, exact, this.#keepRelay());
+    this.#keptRelay = this.#keepRelay();
+    hold(this.#world, exact, this.#keptRelay);
     hold(this.#world, exact, this.#transferAll());
   }
 
@@ -80,12 +86,42 @@ export class Transfers {
     this.#isResting = true;
   }
 
+  /**
+   * For a healed cluster. Random faults rarely hit an open stream, and the next fault would release a stream that the last one left
+   * stuck. So one stream loses its node, and the opener of another loses the right to read.
+   */
+  interrupt(accessOperator: AccessOperator): void {
+    this.#isInterrupting = true;
+    const interrupted = this.#interrupt(accessOperator).then(() => void (this.#isInterrupting = false));
+    hold(this.#world, exact, interrupted);
+  }
+
   get unrest(): string | undefined {
     const transfer = this.#current;
-    return (
-      transfer &&
-      `the ${transfer.kind} of agent ${this.#opener} is at byte ${transfer.received} of ${transfer.size}`
-    );
+    if (transfer === undefined) return this.#isInterrupting ? 'a stream is about to open' : undefined;
+    return `the ${transfer.kind} of agent ${this.#opener} is at byte ${transfer.received} of ${transfer.size}`;
+  }
+
+  async #interrupt(accessOperator: AccessOperator): Promise<void> {
+    const { time } = this.#world;
+    const killNode = (): Promise<void> => {
+      this.#restartRelay();
+      return new Promise(() => undefined);
+    };
+    const forbidReading = async (): Promise<void> => {
+      const restrictions = [[this.#opener, 'writes']] as const;
+      await new Promise((answered) =>
+        accessOperator.begin({ kind: 'apply_policies', restrictions }, answered),
+      );
+      await pause(time, time.world, 1000);
+    };
+    await this.#keptRelay;
+    this.#relay = this.#startRelay();
+    for (const midway of [killNode, forbidReading]) {
+      const kind = this.#random.pick(['download', 'output'] as const);
+      await this.#complete({ kind, size: 200, meanPauseMs: 5, received: 0, midway });
+    }
+    await this.#relay.client.close();
   }
 
   #startProcess(agent: number): Process {
@@ -100,20 +136,23 @@ export class Transfers {
   }
 
   async #keepRelay(): Promise<void> {
-    const { time, network, operations } = this.#world;
+    const { time } = this.#world;
     while (!this.#isResting || this.#current !== undefined) {
       const isKilled = !this.#isResting && this.#random.chance(0.15);
-      if (this.#relay === undefined || this.#relay.client.state.kind === 'closed' || isKilled) {
-        if (this.#relay !== undefined) {
-          this.#relay.life.alive = false;
-          network.agentGone(this.#node, this.#random.chance(0.1));
-          operations.add('end of streams restarted');
-        }
-        this.#relay = this.#startRelay();
-      }
+      if (this.#relay === undefined || this.#relay.client.state.kind === 'closed' || isKilled)
+        this.#restartRelay();
       await pause(time, time.world, 500);
     }
     await this.#relay?.client.close();
+  }
+
+  #restartRelay(): void {
+    if (this.#relay !== undefined) {
+      this.#relay.life.alive = false;
+      this.#world.network.agentGone(this.#node, this.#random.chance(0.1));
+      this.#world.operations.add('end of streams restarted');
+    }
+    this.#relay = this.#startRelay();
   }
 
   #startRelay(): Process {
@@ -139,8 +178,18 @@ export class Transfers {
     if (stream.offset > 0 || (transfer.kind === 'upload' && transfer.received > 0))
       this.#world.operations.add('stream resumed');
     stream.accept({ received: transfer.kind === 'upload' ? transfer.received : 0 });
-    if (transfer.kind !== 'upload') return this.#send(transfer, stream.offset, stream);
-    for await (const bytes of stream) await this.#store(transfer, bytes, life);
+    if (transfer.kind === 'upload') {
+      for await (const bytes of stream) await this.#store(transfer, bytes, life);
+      return;
+    }
+    const { midway } = transfer;
+    if (midway === undefined) return this.#send(transfer, stream.offset, stream);
+    transfer.midway = undefined;
+    const half = transfer.size / 2;
+    await stream.write(bytesAt(0, half));
+    while (transfer.received < half && !stream.signal.aborted) await pause(this.#world.time, life, 50);
+    await midway();
+    await this.#send(transfer, half, stream);
   }
 
   async #transferAll(): Promise<void> {
@@ -151,12 +200,16 @@ export class Transfers {
       if (this.#isResting) return;
       const size = random.whole(0, random.pick([100, 600_000, 3_000_000]));
       const kind = random.pick(['upload', 'download', 'output'] as const);
-      this.#current = { kind, size, meanPauseMs: random.pick([5, 150]), received: 0 };
-      const opener = this.#startProcess(this.#opener);
-      await this.#transfer(this.#current, opener).catch((error: unknown) => this.#refused(error));
-      this.#current = undefined;
-      await opener.client.close();
+      await this.#complete({ kind, size, meanPauseMs: random.pick([5, 150]), received: 0 });
     }
+  }
+
+  async #complete(transfer: Transfer): Promise<void> {
+    this.#current = transfer;
+    const opener = this.#startProcess(this.#opener);
+    await this.#transfer(transfer, opener).catch((error: unknown) => this.#refused(error));
+    this.#current = undefined;
+    await opener.client.close();
   }
 
   async #transfer(transfer: Transfer, { client, life }: Process): Promise<void> {

@@ -22,6 +22,7 @@ export const streamMutations: readonly Mutation[] = [
     file: 'store/gateway/connection/connection.ts',
     find: 'if (!this.ended) this.#streams?.permit(scope);',
     replace: '',
+    quick: true,
   },
   {
     name: 'lost-end-of-stream-untold',
@@ -29,5 +30,6 @@ export const streamMutations: readonly Mutation[] = [
     file: 'store/server/requests/gateways.ts',
     find: 'streams.connectionClosed(gateway, connection);',
     replace: '',
+    quick: true,
   },
 ];
