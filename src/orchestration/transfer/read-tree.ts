@@ -4,6 +4,7 @@
  */
 import { closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import type { Stats } from 'node:fs';
+import process from 'node:process';
 import { setImmediate } from 'node:timers/promises';
 import type { FileContent } from '../plans/index.ts';
 import { newFrame, payloadBytesMax } from './channel.ts';
@@ -82,7 +83,9 @@ function* walk(root: string, { refusal, skipped, signal }: ReadOptions): Generat
         const mode = (stats.mode & 0o777) | 0o700;
         yield { entry: { path, mode, isDirectory: true }, descriptor, stats, name };
         const inner = [...ancestors, identity];
-        for (const child of readdirSync(location, 'latin1').toSorted().toReversed())
+        // By its descriptor: the path may have become a link to a directory that must not be listed.
+        const listed = process.platform === 'linux' ? `/proc/self/fd/${descriptor}` : location;
+        for (const child of readdirSync(listed, 'latin1').toSorted().toReversed())
           left.push({ path: path === '' ? child : `${path}/${child}`, ancestors: inner });
       }
     } catch (error) {
