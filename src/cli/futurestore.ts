@@ -15,6 +15,7 @@ import { packageVersion } from './package-version.ts';
 const samePressMs = 500;
 
 let hangupListener: (() => void) | undefined;
+let areOutputErrorsHandled = false;
 
 let noteInterruption: () => void;
 const interrupted = new Promise<void>((resolve) => {
@@ -83,6 +84,9 @@ const environment: CommandEnvironment = {
   onHangup: (listener) => {
     hangupListener = listener;
   },
+  handleOutputErrors: () => {
+    areOutputErrorsHandled = true;
+  },
   interruption,
 };
 
@@ -92,6 +96,7 @@ const lingerMs = 1000;
 const endSoon = (): void => void setTimeout(() => process.exit(), lingerMs).unref();
 
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+  if (areOutputErrorsHandled) return;
   // A reader such as `head` may close the pipe early. The command still does its work, so that its exit code is true. A watch has no other end.
   if (error.code === 'EPIPE') return process.argv[2] === 'watch' ? endSoon() : undefined;
   environment.stderr.write(`futurestore: cannot write to standard output: ${error.message}\n`);

@@ -1,8 +1,10 @@
 /** Files and input with real servers, relays and order processes, some of which are killed. */
+import { execFile } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connectWithProfile } from '../../src/client/index.ts';
 import {
@@ -13,7 +15,7 @@ import {
 } from '../../src/orchestration/operations/index.ts';
 import { interruptedStreams } from '../support/interrupted-streams.ts';
 import { OrderNodes } from '../support/order-nodes.ts';
-import { eventually, ProcessCluster, run } from '../support/process-cluster.ts';
+import { command, eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 
 let cluster: ProcessCluster;
 let nodes: OrderNodes;
@@ -74,6 +76,19 @@ test('each of several nodes gets all of the input, and has its own directory in 
     'web2/version',
   ]);
   await nodes.kill('web2');
+});
+
+test.each([
+  ['| head -1', 'EPIPE'],
+  ['> /dev/full', 'ENOSPC'],
+])('--raw %s stops the program', async (redirection, code) => {
+  const line = `("$0" "$1" command run yes --raw --nodes web1 --profile admin.yaml; echo $? >&2) ${redirection}`;
+  const options = { cwd: cluster.path() };
+  const { stderr } = await promisify(execFile)('sh', ['-c', line, process.execPath, command], options);
+  expect(stderr).toMatch(new RegExp(`^futurestore: web1: cannot write .*\\(${code}\\)\n255\n$`));
+  // The node's queue is free again.
+  const next = await futurestore(['command', 'run', 'true', '--nodes', 'web1', '--begin-within', '60s']);
+  expect(next.code).toBe(0);
 });
 
 test('a download as another user reads only what that user may', async ({ skip }) => {

@@ -69,6 +69,23 @@ describe('command run', () => {
     });
   });
 
+  test('--raw exits with 255 for a failure of its own, which is no exit code of the program', async () => {
+    const line = ['command', 'run', 'true', '--raw', '--nodes', 'web1'];
+    expect(await operator.run(line, { interruption: AbortSignal.abort() })).toMatchObject({
+      code: 255,
+      stderr: 'futurestore: the order was cancelled\n',
+    });
+  });
+
+  test.each([
+    ['', /must not be empty/],
+    ['taken/out', /cannot write to .*taken\/out: not a directory/],
+  ])('--output-dir %j is refused before the program runs', async (directory, problem) => {
+    write(operator.local('taken'), '');
+    const { stderr } = await command(`touch ${remote('ran')}`, ['--output-dir', directory]);
+    expect([stderr, existsSync(remote('ran'))]).toEqual([expect.stringMatching(problem), false]);
+  });
+
   test('--output-dir saves both outputs for each node', async () => {
     expect(
       (await command(String.raw`printf '\377\0'; echo no >&2; false`, ['--output-dir', 'out'])).code,

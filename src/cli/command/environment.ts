@@ -16,10 +16,10 @@ import type {
 } from '../../protocol/index.ts';
 
 export interface OutputStream {
-  /** Bytes are written as they are. It returns false if they are buffered; `done` is then called when they are written. */
-  write(data: string | Uint8Array, done?: () => void): unknown;
+  /** Bytes are written as they are. It returns false if they are buffered; `done` is then called when they are written, or cannot be. */
+  write(data: string | Uint8Array, done?: (error?: Error | null) => void): unknown;
   readonly isTTY?: boolean;
-  /** The size of the terminal. It changes with the window. */
+  /** The size of the terminal. It changes with the window, and is 0 if the terminal does not know it. */
   readonly columns?: number;
   readonly rows?: number;
 }
@@ -154,6 +154,8 @@ export interface CommandEnvironment {
   connect(profileFile: string, tokenFile?: string): Promise<CommandClient>;
   /** From now on, SIGHUP calls the listener instead of ending the process. */
   onHangup(listener: () => void): void;
+  /** From now on, a failed write to `stdout` is left to the writer instead of ending the process. */
+  handleOutputErrors?(): void;
   /** The socket of the relay that this profile names; undefined if it names none. */
   relayOf(profileFile: string): Promise<string | undefined>;
   /** The client opens a connection for each request. */

@@ -30,7 +30,7 @@ import {
 } from '../command/command-options.ts';
 import type { ClientOptions } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { badOption, EndedWith, UsageError } from '../command/exit-codes.ts';
+import { badOption, describeError, EndedWith, exitCodes, UsageError } from '../command/exit-codes.ts';
 import { showSensitiveOption } from './follow-command.ts';
 import type { ShownOutput } from './follow-command.ts';
 import { limitsOf, runWork, signerOf, withNodeOptions } from './order-commands.ts';
@@ -80,6 +80,14 @@ type WorkFor = (context: OperationContext, targets: Targets) => Promise<ProgramW
 
 /** As with ssh, for a program that has no exit code of its own. */
 const noExitCode = 255;
+
+/** The command's own exit codes could be mistaken for the program's, such as the 1 of grep. */
+const failRaw = (environment: CommandEnvironment, error: unknown): never => {
+  const { line, exit } = describeError(error);
+  if (error instanceof EndedWith || exit === exitCodes.usage) throw error;
+  warningTo(environment)(line);
+  throw new EndedWith(noExitCode);
+};
 
 /** Like ssh: the output and the exit code are the program's own. */
 const runRaw = async (
@@ -146,7 +154,8 @@ const runProgram = async (
     );
     return { work: await signed(work), end };
   };
-  if (options.raw === true) return runRaw(environment, options, signedFor);
+  if (options.raw === true)
+    return runRaw(environment, options, signedFor).catch((error: unknown) => failRaw(environment, error));
   await runWork(environment, options.nodes, options, {
     name,
     workFor: signedFor,

@@ -1,10 +1,21 @@
 /** The options `--stdin`, `--raw` and `--output-dir`: this machine's end of a program's input and output. */
-import { closeSync, mkdirSync, mkdtempSync, openSync, readSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  accessSync,
+  closeSync,
+  constants,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { nodeDirectory } from '../../orchestration/operations/index.ts';
+import { fileProblem, nodeDirectory } from '../../orchestration/operations/index.ts';
 import type { LocalEnd, ProgramOutput } from '../../orchestration/operations/index.ts';
 import type { CommandEnvironment, OutputStream } from '../command/environment.ts';
+import { UsageError } from '../command/exit-codes.ts';
 
 export interface StreamOptions {
   readonly stdin?: true;
@@ -14,14 +25,23 @@ export interface StreamOptions {
 
 const partBytes = 128 * 1024;
 
+const writing = <T>(what: string, work: () => T): T => {
+  try {
+    return work();
+  } catch (error) {
+    throw fileProblem(`cannot write ${what}`, error);
+  }
+};
+
 /** Several nodes read the input at their own pace. The file has no name, so it is gone when this process exits. */
 const spooled = async (stdin: AsyncIterable<Uint8Array>): Promise<NonNullable<LocalEnd['input']>> => {
-  const directory = mkdtempSync(join(tmpdir(), 'futurestore-'));
+  const what = `the input to a temporary file in ${tmpdir()} (TMPDIR)`;
+  const directory = writing(what, () => mkdtempSync(join(tmpdir(), 'futurestore-')));
   const file = openSync(join(directory, 'input'), 'wx+', 0o600);
   rmSync(directory, { recursive: true });
   let size = 0;
   for await (const bytes of stdin) {
-    writeFileSync(file, bytes);
+    writing(what, () => writeFileSync(file, bytes));
     size += bytes.length;
   }
   return async function* () {
@@ -31,21 +51,46 @@ const spooled = async (stdin: AsyncIterable<Uint8Array>): Promise<NonNullable<Lo
   };
 };
 
+/** A failed write fails the order, which stops the program: `tail -f` must not outlive its reader. */
 const sinkOf =
-  (stream: OutputStream) =>
-  async (bytes: Uint8Array): Promise<void> => {
-    if (stream.write(bytes) === false) await new Promise<void>((done) => stream.write('', () => done()));
-  };
+  (stream: OutputStream, name: string) =>
+  (bytes: Uint8Array): Promise<void> =>
+    new Promise((written, failed) => {
+      const done = (error?: Error | null): void =>
+        error ? failed(fileProblem(`cannot write to the caller's ${name}`, error)) : written();
+      if (stream.write(bytes, done) !== false) written();
+    });
+
+const rawOutput = (environment: CommandEnvironment): NonNullable<LocalEnd['output']> => {
+  environment.handleOutputErrors?.();
+  return () => ({
+    stdout: sinkOf(environment.stdout, 'standard output'),
+    stderr: sinkOf(environment.stderr, 'standard error'),
+  });
+};
 
 const filesIn = (directory: string): ProgramOutput => {
-  mkdirSync(directory, { recursive: true });
-  const stdout = openSync(join(directory, 'stdout'), 'w', 0o600);
-  const stderr = openSync(join(directory, 'stderr'), 'w', 0o600);
+  const what = `to ${directory} on the caller's machine`;
+  const open = (name: string): number => writing(what, () => openSync(join(directory, name), 'w', 0o600));
+  writing(what, () => mkdirSync(directory, { recursive: true }));
+  const [stdout, stderr] = [open('stdout'), open('stderr')];
   return {
-    stdout: (bytes) => writeFileSync(stdout, bytes),
-    stderr: (bytes) => writeFileSync(stderr, bytes),
+    stdout: (bytes) => writing(what, () => writeFileSync(stdout, bytes)),
+    stderr: (bytes) => writing(what, () => writeFileSync(stderr, bytes)),
     close: () => [stdout, stderr].forEach((file) => closeSync(file)),
   };
+};
+
+/** Checks the directory now, because a program's output cannot be had again after it has run. */
+const savedOutput = (workingDirectory: string, outputDir: string): NonNullable<LocalEnd['output']> => {
+  if (outputDir === '')
+    throw new UsageError('--output-dir must not be empty: use . for the working directory');
+  const directory = resolve(workingDirectory, outputDir);
+  writing(`to ${directory}`, () => {
+    mkdirSync(directory, { recursive: true });
+    accessSync(directory, constants.W_OK);
+  });
+  return (node) => filesIn(nodeDirectory(directory, node));
 };
 
 export const usesStreams = ({ stdin, raw, outputDir }: StreamOptions): boolean =>
@@ -57,9 +102,7 @@ export const localEndOf = async (
   { stdin, raw, outputDir }: StreamOptions,
   nodes: readonly string[],
 ): Promise<Pick<LocalEnd, 'input' | 'output'>> => ({
+  ...(raw && { output: rawOutput(environment) }),
+  ...(outputDir !== undefined && { output: savedOutput(environment.workingDirectory, outputDir) }),
   ...(stdin && { input: nodes.length === 1 ? () => environment.stdin : await spooled(environment.stdin) }),
-  ...(raw && { output: () => ({ stdout: sinkOf(environment.stdout), stderr: sinkOf(environment.stderr) }) }),
-  ...(outputDir !== undefined && {
-    output: (node: string) => filesIn(nodeDirectory(resolve(environment.workingDirectory, outputDir), node)),
-  }),
 });

@@ -30,6 +30,7 @@ export type { LocalEnd, ProgramOutput } from './attached/local-end.ts';
 export { downloadFrom, runOnNode, runShell } from './attached/one-node.ts';
 export type { NodeOutcome } from './attached/one-node.ts';
 export type { ServedRun, TransferProgress } from './attached/served-run.ts';
+export { fileProblem } from '../transfer/index.ts';
 export { ifAllowed, inParallel, listAll, statesOf } from './reads.ts';
 export { listTurns, releaseTurn, turnEntries } from './turns.ts';
 export type { TurnEntry } from './turns.ts';
