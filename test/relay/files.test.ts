@@ -191,7 +191,10 @@ describe('file upload', () => {
     );
     const line = ['file', 'upload', 'shop/large', remote(), '--nodes', 'web1'];
     const onOutput = (text: string): string => (shown = text);
-    expect((await operator.run(line, { ...options, isTTY: true, msPerLook: 100, onOutput })).code).toBe(0);
+    // As in a container or on a serial console.
+    const terminal = { isTTY: true, terminalSize: { columns: 0, rows: 0 } };
+    expect((await operator.run(line, { ...options, ...terminal, msPerLook: 100, onOutput })).code).toBe(0);
+    expect(shown).toMatch(/running for/);
     rmSync(remote('large'));
     expect((await operator.run(line)).stdout).toMatch(
       /^web1: uploaded 11.4 MiB to \S+\n\nupload large on web1 .*ok\n$/,
@@ -423,6 +426,23 @@ describe('plan steps', () => {
     expect((await operator.run(['plan', 'run', 'files'])).code).toBe(3);
     const resumed = await operator.run(['plan', 'resume', 'files', '--yes']);
     expect(resumed.stderr).toMatch(/outside the working directory/);
+  });
+
+  test('Ctrl-C does not cancel a run whose transfers have finished', async () => {
+    write(local('orchestration/a'), 'one');
+    const steps = [
+      { name: 'up', upload: 'a', destination: remote(), targets: 'web1' },
+      { name: 'rest', command: `until test -e ${remote('go')}; do sleep 0.05; done`, targets: 'web1' },
+    ];
+    write(local('orchestration/detach.yaml'), JSON.stringify({ steps }));
+    const interruption = new AbortController();
+    const { stderr } = await operator.run(['plan', 'run', 'detach'], {
+      interruption: interruption.signal,
+      onOutput: (text) => void (text.includes('rest: web1') && interruption.abort()),
+    });
+    write(remote('go'), '');
+    expect(stderr).toMatch(/the run is still in progress/);
+    expect((await operator.run(['plan', 'status', 'detach', '--follow'])).code).toBe(0);
   });
 
   test('a program serves them while its client is open', async () => {

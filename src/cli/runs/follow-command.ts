@@ -94,7 +94,7 @@ export const followRun = async (
     await followed.follow(interruption);
     await live?.stop();
   } catch (error) {
-    if (interruption.aborted && served !== undefined) {
+    if (interruption.aborted && served?.isNeededBy(followed.view) === true) {
       await cancelRun(context, address, 'the command that serves its files and input was interrupted');
       throw await failure(
         'CANCELLED',

@@ -110,7 +110,8 @@ export class RunDisplay {
   #writeTable(block: Block, nowMs: number): void {
     const { view, facts, waits } = this.#run;
     if (view === undefined || facts === undefined) return;
-    const { columns = usualColumns, rows = usualRows } = this.#output;
+    const columns = this.#output.columns || usualColumns;
+    const rows = this.#output.rows || usualRows;
     // The cursor stands in the line below.
     const bars = this.#bars();
     block.write([

@@ -86,6 +86,7 @@ export interface RunOptions {
   readonly relay?: string;
   readonly input?: readonly Uint8Array[];
   readonly isTTY?: boolean;
+  readonly terminalSize?: { readonly columns: number; readonly rows: number };
   /** Whether standard error is a terminal. */
   readonly stderrIsTTY?: boolean;
   /** What somebody types at the terminal. */
@@ -123,6 +124,7 @@ export const runCommand = async (
   const environment: CommandEnvironment = {
     stdout: {
       isTTY: options.isTTY === true,
+      ...options.terminalSize,
       write: (data) => {
         written.push(Buffer.from(data));
         options.onOutput?.(Buffer.concat(written).toString());

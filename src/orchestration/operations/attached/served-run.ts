@@ -12,7 +12,7 @@ import {
   recordContentType,
   writeOrderResult,
 } from '../../plans/index.ts';
-import type { OrderResult, Step } from '../../plans/index.ts';
+import type { OrderResult, PlanView, Step } from '../../plans/index.ts';
 import { Channel, disconnectedMsMax, StreamEnded } from '../../transfer/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
 import type { RunAddress } from '../runs/followed-run.ts';
@@ -123,6 +123,14 @@ export class ServedRun {
         totalBytes += one.totalBytes;
       }
       return { step, bytes, totalBytes };
+    });
+  }
+
+  /** False once all attached steps have finished: the rest of the run can do without this process. */
+  isNeededBy(view: PlanView | undefined): boolean {
+    return [...this.#steps.keys()].some((name) => {
+      const { status = 'waiting' } = view?.steps.find((step) => step.name === name) ?? {};
+      return status === 'waiting' || status === 'working';
     });
   }
 
