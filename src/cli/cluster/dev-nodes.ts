@@ -110,8 +110,8 @@ export const prepareDemo = async (options: DemoOptions): Promise<Demo> => {
     // No reboots, restarts or tasks such as patching: every node is this machine.
     const orders =
       puppet === undefined
-        ? { take: ['command'] }
-        : { take: ['command', 'apply'], puppet: writePuppet(puppet, name, home), modulepath };
+        ? { take: ['command', 'file'] }
+        : { take: ['command', 'file', 'apply'], puppet: writePuppet(puppet, name, home), modulepath };
     appendFileSync(profile, `orders: ${JSON.stringify(orders)}\n`);
     const socket = join(sockets, `${name}.sock`);
     return {

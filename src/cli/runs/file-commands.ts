@@ -78,7 +78,10 @@ const fileCommand = (group: Command, name: string): Command =>
     .option('--parallel', "run beside the node's other orders instead of waiting for them")
     .option('--key <file>', 'sign the order with your private key; relays identify NAME.key as NAME')
     .option('--noop', 'only report what would be transferred')
-    .addHelpText('after', '\nThis command must keep running until all nodes are done.');
+    .addHelpText(
+      'after',
+      "\nThis command must keep running until all nodes are done.\nThere is no --run-as: nodes read and write files as the relay's user.",
+    );
 
 export const addFileCommands = (program: Command, environment: CommandEnvironment): void => {
   const file = program.command('file').description('copy files to and from nodes');

@@ -46,6 +46,10 @@ const otherWords: Readonly<Record<string, string>> = {
   message: "use a step's description, or request an approval with approve",
 };
 
+/** Bolt's upload and download steps have it. */
+const noTransferUser =
+  "a transfer always runs as the relay's user; to change the owner of an upload, add a command step with chown";
+
 const isWithoutNodes = (kind: StepKind): boolean => kind === 'plan' || kind === 'approve';
 
 /** The one thing that the step does. Its other words are checked, too. */
@@ -58,7 +62,8 @@ export const kindOfStep = (step: Part): StepKind | undefined => {
   const found = others.length > 0 && !others.some(isWithoutNodes) ? others : all;
   const [kind] = found;
   if (kind !== undefined && found.length === 1) {
-    step.only(stepKeywords[kind], known);
+    const isTransfer = kind === 'upload' || kind === 'download';
+    step.only(stepKeywords[kind], (name) => (isTransfer && name === 'run_as' ? noTransferUser : known(name)));
     if (step.field(kind) !== undefined) return kind;
     return step.problem(`${kind} has no value`);
   }
