@@ -8,6 +8,10 @@ export interface RoleSettings {
   readonly users: readonly string[];
   readonly view: boolean;
   readonly notes: boolean;
+  /** May pause and resume schedules. */
+  readonly schedules: boolean;
+  /** May release turns. */
+  readonly turns: boolean;
   /** Names of published plans. */
   readonly start: readonly string[];
   readonly approve: readonly string[];

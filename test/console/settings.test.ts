@@ -87,6 +87,7 @@ test.each<[object, string]>([
   [{ roles: { developers: { groups: 'dev', view: true } } }, 'roles.developers.groups: must be a list'],
   [{ roles: { developers: { groups: ['dev'] } } }, 'roles.developers: allows nothing'],
   [{ roles: { developers: { start: ['*'] } } }, 'without wildcards'],
+  [{ roles: { ops: { start: ['a'], turns: true } } }, 'roles.ops.turns: has no effect without view'],
   [{ roles: { admin: { view: true } } }, 'built-in policies'],
   [{ roles: [{ view: true }] }, 'roles: must be a group of settings, got a list'],
   [{ ci: [{ ...rule, ref: undefined }] }, 'ci[0].ref: is missing'],

@@ -11,7 +11,7 @@ import {
 } from '../../src/orchestration/operations/index.ts';
 import { connectionKey } from '../../src/orchestration/waits/index.ts';
 import { turnGrantedKey } from '../../src/protocol/keys/index.ts';
-import { Rig } from '../console/support/rig.ts';
+import { Rig, rigRoles } from '../console/support/rig.ts';
 import { faultsOf } from '../support/accessibility.ts';
 import { chromiumFile } from '../support/chromium.ts';
 import { openDashboard } from '../../src/console/index.ts';
@@ -37,7 +37,8 @@ describe.skipIf(chromiumFile === undefined)('the pages', () => {
   let browser: Browser;
 
   beforeAll(async () => {
-    rig = await Rig.start({ tls: true, files: 'dist/dashboard' });
+    const roles = { ...rigRoles, operators: { view: true, schedules: true, turns: true } };
+    rig = await Rig.start({ tls: true, files: 'dist/dashboard', settings: async () => ({ roles }) });
     const { client } = await rig.node('web1');
     await client.declare(connectionKey('web1'));
     await client.resolve(turnGrantedKey('web1', 'galera'), 'kept');
@@ -73,6 +74,12 @@ describe.skipIf(chromiumFile === undefined)('the pages', () => {
     await follow(page, 'Plans');
     return page;
   };
+  const act = async (page: Page, label: string, result: string): Promise<void> => {
+    await press(page, label);
+    await expect.poll(() => page.getByRole('dialog').innerText()).toContain(result);
+    await press(page, 'Close');
+  };
+  const schedules = () => listSchedules(rig.adminContext(), Date.now());
   /** Also checks the page's accessibility, and that it fits its window. */
   const shows = async (page: Page, ...texts: readonly string[]): Promise<string> => {
     for (const text of texts) await expect.poll(() => page.locator('body').innerText()).toContain(text);
@@ -149,7 +156,25 @@ describe.skipIf(chromiumFile === undefined)('the pages', () => {
     await shows(vera, 'console:rose', 'approved gate', markup);
   });
 
-  test('an administrator starts a dry run, and changes schedules and turns, in the local dashboard', async () => {
+  test('an operator pauses and resumes a schedule, and releases a turn', async () => {
+    const olga = await logIn('olga', 'operators');
+    await follow(olga, 'Schedules');
+    expect(await shows(olga, 'Pause…')).not.toMatch(/Remove…|Run now…/);
+    await press(olga, 'Pause…');
+    await act(olga, 'Pause', 'was paused');
+    expect(await schedules()).toMatchObject([{ isPaused: true }]);
+    await press(olga, 'Resume…');
+    await act(olga, 'Resume', 'was resumed');
+    await shows(olga, 'active');
+    await follow(olga, 'Turns');
+    await shows(olga, 'keeps its turn');
+    await press(olga, 'Release the turn on web1…');
+    await olga.getByLabel('Reason').fill('it is repaired');
+    await act(olga, 'Release the turn on web1', 'Released turn galera');
+    expect(await listTurns(rig.adminContext())).toMatchObject([{ status: 'released' }]);
+  });
+
+  test('an administrator starts a dry run, and runs and removes a schedule, in the local dashboard', async () => {
     const dashboard = await openDashboard({
       profile: rig.path('admin.yaml'),
       port: 0,
@@ -163,31 +188,13 @@ describe.skipIf(chromiumFile === undefined)('the pages', () => {
     await follow(page, 'Plans');
     await follow(page, 'History');
     await shows(page, 'Only a console keeps a history');
-    const act = async (label: string, result: string): Promise<void> => {
-      await press(page, label);
-      await expect.poll(() => page.getByRole('dialog').innerText()).toContain(result);
-      await press(page, 'Close');
-    };
-    const schedules = () => listSchedules(rig.adminContext(), Date.now());
     await follow(page, 'Schedules');
-    await press(page, 'Pause…');
-    await act('Pause', 'was paused');
-    expect(await schedules()).toMatchObject([{ isPaused: true }]);
     await press(page, 'Run now…');
     await shows(page, 'apply: payroll');
-    await act('Run now', 'Started run');
+    await act(page, 'Run now', 'Started run');
     expect(await listPlanRuns(rig.adminContext(), 'backup')).toHaveLength(1);
-    await press(page, 'Resume…');
-    await act('Resume', 'was resumed');
-    await shows(page, 'active');
     await press(page, 'Remove…');
-    await act('Remove', 'was removed');
+    await act(page, 'Remove', 'was removed');
     expect(await schedules()).toEqual([]);
-    await follow(page, 'Turns');
-    await shows(page, 'keeps its turn');
-    await press(page, 'Release the turn on web1…');
-    await page.getByLabel('Reason').fill('it is repaired');
-    await act('Release the turn on web1', 'Released turn galera');
-    expect(await listTurns(rig.adminContext())).toMatchObject([{ status: 'released' }]);
   });
 });

@@ -36,9 +36,23 @@ const ownRules: readonly RuleDocument[] = [
   { allow: ['*'], on: [`${consolePrefix}/**`, 'incidents/**'] },
 ];
 
-const rulesOf = ({ view, notes, start, approve }: RoleSettings): readonly RuleDocument[] => [
+const releaseRules: readonly RuleDocument[] = [
+  { allow: ['reject'], on: 'nodes/*/turns/*/granted' },
+  { allow: ['delete'], on: 'nodes/*/turns/*/at_work' },
+];
+
+const rulesOf = ({
+  view,
+  notes,
+  schedules,
+  turns,
+  start,
+  approve,
+}: RoleSettings): readonly RuleDocument[] => [
   ...(view ? viewRules : []),
   ...(notes ? [{ allow: ['resolve', 'delete'], on: 'incidents/*/notes/${user}' }] : []),
+  ...(schedules ? [{ allow: ['resolve'], on: 'schedules/*/state' }] : []),
+  ...(turns ? releaseRules : []),
   ...(start.length > 0 ? [{ start }] : []),
   ...(approve.length > 0
     ? [

@@ -1,6 +1,7 @@
 /**
- * The most that a principal of a realm with `capped: true` may do, whatever its policies allow: read all but sensitive values, request runs of published plans
- * and their cancellation, answer approvals, and write the incident history. A console holds the key of such a realm.
+ * The most that a principal of a realm with `capped: true` may do, whatever its policies allow: read all but sensitive values, request
+ * runs of published plans and their cancellation, answer approvals, pause and resume schedules, release turns, and write the incident
+ * history. A console holds the key of such a realm.
  */
 import { isKeyVerb, type ClusterVerb, type KeyVerb, type Verb } from './document.ts';
 import { contains, matches, overlaps, parsePattern, type Pattern } from './patterns.ts';
@@ -26,6 +27,9 @@ const writable = ({ realm, name }: Principal, verb: KeyVerb): readonly Pattern[]
     ...(name === consoleName ? [`${consolePrefix}/**`] : []),
     ...(verb === 'resolve' || verb === 'delete' ? [`plans/*/requests/${realm}/${name}/*`] : []),
     ...(verb === 'resolve' || verb === 'reject' ? ['plans/*/runs/*/approvals/**'] : []),
+    ...(verb === 'resolve' ? ['schedules/*/state'] : []),
+    ...(verb === 'reject' ? ['nodes/*/turns/*/granted'] : []),
+    ...(verb === 'delete' ? ['nodes/*/turns/*/at_work'] : []),
   ]);
 
 /** The pattern of the keys that match both. They must overlap. */

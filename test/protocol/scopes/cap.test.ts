@@ -30,6 +30,11 @@ const keys = [
   'nodes/web1/orders/20270101-0000-aaaaaa@a/one.1',
   'nodes/web1/orders/20270101-0000-aaaaaa@b/one.1',
   'futurestore/console/links/1',
+  'schedules/nightly',
+  'schedules/nightly/state',
+  'nodes/web1/turns/db',
+  'nodes/web1/turns/db/granted',
+  'nodes/web1/turns/db/at_work',
 ];
 
 const allowedBy = (scope: Scope): readonly string[] => [
@@ -40,7 +45,7 @@ const allowedBy = (scope: Scope): readonly string[] => [
 ];
 
 // Promise: a-console-is-not-root
-test('of all permissions, a capped realm keeps only reads, its own requests, answers and incidents', () => {
+test('of all permissions, a capped realm keeps only reads, its own requests, answers, pauses, releases and incidents', () => {
   expect(
     allowedBy(scopeWith(roleRules.admin)).filter(
       (one) => !/^(get|await|list|subscribe) | incidents/.test(one),
@@ -52,6 +57,9 @@ test('of all permissions, a capped realm keeps only reads, its own requests, ans
     'reject plans/a/runs/1/approvals/gate',
     'resolve plans/b/runs/1/approvals/gate/console/ann',
     'reject plans/b/runs/1/approvals/gate/console/ann',
+    'resolve schedules/nightly/state',
+    'reject nodes/web1/turns/db/granted',
+    'delete nodes/web1/turns/db/at_work',
     'cluster.status',
     'member.list',
   ]);

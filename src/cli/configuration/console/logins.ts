@@ -92,6 +92,8 @@ export const role = section({
   users: listOf(words("a person's name, in quotes")),
   view: v.optional(yesOrNo(), false),
   notes: v.optional(yesOrNo(), false),
+  schedules: v.optional(yesOrNo(), false),
+  turns: v.optional(yesOrNo(), false),
   start: plans(),
   approve: plans(),
 });

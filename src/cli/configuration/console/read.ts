@@ -49,11 +49,14 @@ const contradictions = (settings: Checked): SettingProblem[] => {
       'needs both bind_dn and bind_password, or neither',
   );
   report('roles', Object.keys(roles).length === 0 && 'must have at least one role');
-  for (const [name, { view, start, approve }] of Object.entries(roles))
+  for (const [name, { view, notes, schedules, turns, start, approve }] of Object.entries(roles)) {
     report(
       `roles.${name}`,
       !view && start.length + approve.length === 0 && 'allows nothing: set view, start or approve',
     );
+    for (const [setting, isSet] of Object.entries({ notes, schedules, turns }))
+      report(`roles.${name}.${setting}`, isSet && !view && 'has no effect without view: set view: true');
+  }
   for (const [index, rule] of ci.entries())
     for (const name of rule.roles)
       report(

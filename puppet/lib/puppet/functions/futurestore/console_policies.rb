@@ -55,10 +55,16 @@ Puppet::Functions.create_function(:'futurestore::console_policies') do
     [{ 'allow' => %w[get await list subscribe], 'on' => '**' }, { 'allow' => ['cluster.status', 'member.list'] }]
   end
 
+  def release_rules
+    [{ 'allow' => ['reject'], 'on' => 'nodes/*/turns/*/granted' }, { 'allow' => ['delete'], 'on' => 'nodes/*/turns/*/at_work' }]
+  end
+
   def rules_of(role)
     start, approve = %w[start approve].map { |name| Array(role[name]) }
     rules = role['view'] == true ? view_rules : []
     rules << { 'allow' => %w[resolve delete], 'on' => 'incidents/*/notes/${user}' } if role['notes'] == true
+    rules << { 'allow' => ['resolve'], 'on' => 'schedules/*/state' } if role['schedules'] == true
+    rules += release_rules if role['turns'] == true
     rules << { 'start' => start } unless start.empty?
     return rules if approve.empty?
 
