@@ -7,21 +7,45 @@ import { externalLevelDb, lazyBuiltins, moduleUrls } from './bundle-plugins.mjs'
 import { read, root } from './files.mjs';
 import { thirdPartyFiles } from './third-party.mjs';
 
-/** @import { OutputChunk } from 'rolldown' */
+/** @import { InputOptions, OutputChunk, OutputOptions } from 'rolldown' */
 /** @import { OutputFile } from './files.mjs' */
 
 const source = join(root, 'src');
 
 /** What programs import. */
 const library = ['client/index', 'orchestration/index', 'orchestration/nets/index'];
-/** What is started by its path: the command, threads, and the process that carries out an order. */
+/** What is started by its path: the command and its threads. */
 const scripts = [
   'cli/futurestore',
   'cli/daemons/gateway-thread',
   'cli/daemons/orchestrator-thread',
   'cli/daemons/upkeep-thread',
-  'relay/orders/runner',
 ];
+/** The process that executes an order. Running relays of older versions start it by this path, too. */
+const runner = 'relay/orders/runner';
+
+const treeshake = {
+  moduleSideEffects: [
+    { test: /\/node_modules\/|\/protocol\/(protobuf\.ts|generated\/.*)$/, sideEffects: true },
+    // A workaround for Node.js 20 imports it without a name.
+    { test: /^node:tls$/, sideEffects: true },
+    { test: new RegExp(`/src/(${[...scripts, runner].join('|')})\\.ts$`), sideEffects: true },
+    { test: /./, sideEffects: false },
+  ],
+};
+
+/**
+ * @param {InputOptions} input
+ * @param {OutputOptions} output
+ */
+const chunksOf = async (input, output) => {
+  const tsconfig = join(root, 'tsconfig.json');
+  const modules = await rolldown({ cwd: root, platform: 'node', tsconfig, treeshake, ...input });
+  const comments = { legal: false, annotation: false, jsdoc: false };
+  const files = await modules.generate({ comments, ...output });
+  await modules.close();
+  return files.output.filter((file) => file.type === 'chunk');
+};
 
 /**
  * A script runs when it is loaded. `import()` of a module's entry point loads every chunk with a part of that module, even a script.
@@ -37,39 +61,37 @@ const refuseImportedScripts = (chunks) => {
   }
 };
 
+const commandAndLibrary = async () => {
+  const entries = [...library, ...scripts];
+  const chunks = await chunksOf(
+    {
+      input: Object.fromEntries(entries.map((entry) => [entry, join(source, `${entry}.ts`)])),
+      plugins: [moduleUrls(source), externalLevelDb(), lazyBuiltins],
+      // Optional packages of `ws`, which nobody has installed beside a bundle.
+      transform: {
+        define: { 'process.env.WS_NO_BUFFER_UTIL': '"1"', 'process.env.WS_NO_UTF_8_VALIDATE': '"1"' },
+      },
+    },
+    // With the hash, a process that is running never loads a part of another version.
+    { chunkFileNames: 'chunks/[name]-[hash].js' },
+  );
+  refuseImportedScripts(chunks);
+  return chunks;
+};
+
+/** Every order waits for this process to start. It shares no chunks and is CommonJS, which halves the time that Node.js needs for that. */
+const orderRunner = () =>
+  chunksOf(
+    { input: { [runner]: join(source, `${runner}.ts`) } },
+    { format: 'cjs', strict: true, chunkFileNames: `${dirname(runner)}/[name]-[hash].js` },
+  );
+
 /** @returns {Promise<OutputFile[]>} */
 const bundlePrograms = async () => {
-  const entries = [...library, ...scripts];
-  const modules = await rolldown({
-    input: Object.fromEntries(entries.map((entry) => [entry, join(source, `${entry}.ts`)])),
-    cwd: root,
-    platform: 'node',
-    tsconfig: join(root, 'tsconfig.json'),
-    plugins: [moduleUrls(source), externalLevelDb(), lazyBuiltins],
-    treeshake: {
-      moduleSideEffects: [
-        { test: /\/node_modules\/|\/protocol\/(protobuf\.ts|generated\/.*)$/, sideEffects: true },
-        // A workaround for Node.js 20 imports it without a name.
-        { test: /^node:tls$/, sideEffects: true },
-        { test: new RegExp(`/src/(${scripts.join('|')})\\.ts$`), sideEffects: true },
-        { test: /./, sideEffects: false },
-      ],
-    },
-    // Optional packages of `ws`, which nobody has installed beside a bundle.
-    transform: {
-      define: { 'process.env.WS_NO_BUFFER_UTIL': '"1"', 'process.env.WS_NO_UTF_8_VALIDATE': '"1"' },
-    },
-  });
-  const { output } = await modules.generate({
-    comments: { legal: false, annotation: false, jsdoc: false },
-    // With the hash, a process that is running never loads a part of another version.
-    chunkFileNames: 'chunks/[name]-[hash].js',
-  });
-  await modules.close();
-  const chunks = output.filter((file) => file.type === 'chunk');
-  refuseImportedScripts(chunks);
+  const chunks = [...(await commandAndLibrary()), ...(await orderRunner())];
   return [
     ...chunks.map(/** @returns {OutputFile} */ ({ fileName, code }) => [join('dist', fileName), code]),
+    [join('dist', dirname(runner), 'package.json'), '{ "type": "commonjs" }\n'],
     ...thirdPartyFiles(chunks.flatMap(({ moduleIds }) => moduleIds)),
   ];
 };

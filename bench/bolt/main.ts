@@ -8,6 +8,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import process from 'node:process';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { stringify } from 'yaml';
 import { command, eventually, freeBasePort, ProcessCluster } from '../../test/support/process-cluster.ts';
@@ -15,10 +16,12 @@ import { PuppetAgents } from '../../test/support/puppet-agents.ts';
 import { median } from '../statistics.ts';
 
 const rounds = 21;
+/** A relay uses slower memory settings from its start until it has been idle once: see relay-memory.ts. */
+const idleMs = 11_000;
 const sshd = '/usr/sbin/sshd';
 
-const plan = `plan bench () {
-  return Integer[1, ${rounds}].map |$round| {
+const plan = `plan bench (Integer $rounds) {
+  return Integer[1, $rounds].map |$round| {
     ['relay', 'ssh'].map |$target| {
       $start = Timestamp()
       run_task('bench::echo', $target, text => 'hello')
@@ -111,8 +114,13 @@ try {
   await (await cluster.connect()).await(['nodes/web1/relay', 'nodes/web1/relay/certificate']);
   const env = { ...process.env, BOLT_DISABLE_ANALYTICS: 'true' };
   const options = { cwd: writeProject(cluster, port), env };
-  const { stdout } = await promisify(execFile)('bolt', ['plan', 'run', 'bench', '--format', 'json'], options);
-  const [first = [], ...later] = JSON.parse(stdout) as number[][];
+  const runBolt = async (count: number): Promise<number[][]> => {
+    const args = ['plan', 'run', 'bench', `rounds=${count}`, '--format', 'json'];
+    return JSON.parse((await promisify(execFile)('bolt', args, options)).stdout) as number[][];
+  };
+  const [firstEver = []] = await runBolt(1);
+  await sleep(idleMs);
+  const [first = [], ...later] = await runBolt(rounds);
   const medians = [0, 1].map((column) => median(later.map((round) => round[column] ?? Number.NaN)));
   const row = (title: string, cells: readonly string[]): void =>
     console.log(title.padEnd(36), ...cells.map((cell) => cell.padStart(10)));
@@ -120,6 +128,7 @@ try {
   row('', ['relay', 'SSH']);
   row(`a task, median of ${later.length}`, medians.map(inMs));
   row('the first task of a Bolt process', first.map(inMs));
+  row('the first task of a new cluster', firstEver.map(inMs));
   const isMet = (medians[0] ?? Infinity) <= (medians[1] ?? 0);
   console.log(`A task costs ${isMet ? 'no more' : 'MORE'} through a relay than over SSH.`);
   process.exitCode = isMet ? 0 : 1;

@@ -1,35 +1,9 @@
 /** The `bolt` command: lets Bolt and OpenBolt use relays instead of SSH. */
 import type { Command } from 'commander';
-import { readInventory } from '../../orchestration/operations/index.ts';
-import { clientCommand, nodesHelp, timeoutOf, writeJson } from '../command/command-options.ts';
-import type { ClientOptions } from '../command/command-options.ts';
+import { clientCommand, nodesHelp } from '../command/command-options.ts';
 import type { CommandEnvironment } from '../command/environment.ts';
-import { UsageError } from '../command/exit-codes.ts';
-import { withOperations } from '../runs/with-operations.ts';
-import { boltGroups, boltTargets } from './inventory.ts';
+import type { InventoryOptions } from './print-inventory.ts';
 import type { SetupOptions } from './setup.ts';
-
-interface InventoryOptions extends ClientOptions {
-  readonly groups?: true;
-  readonly prefix?: string;
-}
-
-const inventory = async (
-  environment: CommandEnvironment,
-  selectors: readonly string[],
-  options: InventoryOptions,
-): Promise<void> => {
-  const { prefix = '' } = options;
-  if (!/^[\w.-]*$/.test(prefix)) throw new UsageError('--prefix can contain only letters, digits and . _ -');
-  await withOperations(environment, options, await timeoutOf(options), async (context) => {
-    const withGroups = options.groups === true;
-    const found = await readInventory(context, { selectors, withGroups });
-    await writeJson(
-      environment,
-      withGroups ? { groups: boltGroups(found, prefix) } : { targets: boltTargets(found) },
-    );
-  });
-};
 
 export const addBoltCommands = (program: Command, environment: CommandEnvironment): void => {
   const bolt = program.command('bolt').description('Let Bolt or OpenBolt reach nodes through their relays.');
@@ -51,8 +25,8 @@ export const addBoltCommands = (program: Command, environment: CommandEnvironmen
     .argument('[nodes...]', `${nodesHelp} (default: all)`)
     .option('--groups', 'print the groups instead')
     .option('--prefix <text>', 'put this before the name of each group')
-    .action((selectors: readonly string[], options: InventoryOptions) =>
-      inventory(environment, selectors, options),
+    .action(async (selectors: readonly string[], options: InventoryOptions) =>
+      (await import('./print-inventory.ts')).printInventory(environment, selectors, options),
     );
   bolt
     .command('serve', { hidden: true })

@@ -85,7 +85,7 @@ export const serveRelay = async (options: ServeRelayOptions, interruption: Abort
       ownNames: settings === undefined ? [] : ownNames(options.profile, settings),
       certificate: () => ownCertificate(options.profile),
       hasPuppet: settings !== undefined && isPuppetInstalled(settings.puppet),
-      runners: processRunners(),
+      runners: processRunners(options.stateDirectory),
       restart: () => restarting.abort(),
       versions: versionsOf(options.stateDirectory),
       strangers: () => strangersIn(options.stateDirectory),

@@ -36,7 +36,7 @@ import {
 } from './kept-output.ts';
 import { launchOf } from './other-user.ts';
 import { betweenTransactions } from './package-transactions.ts';
-import { makeFifos, Pipe } from './pipe.ts';
+import { fifos, makeFifos, Pipe } from './pipe.ts';
 import { endTree, pidsOfTree } from './processes.ts';
 import type { Ending } from './puppet-outcome.ts';
 import { versionOf } from './puppet-settings.ts';
@@ -169,6 +169,7 @@ const carryOutAll = async (directory: string, task: Task, stop: AbortSignal): Pr
     for (const command of task.commands) {
       if (stop.aborted) break;
       if (command.puppet !== undefined) runs.push(command.puppet.id);
+      makeFifos(directory, command);
       const { cause, outcome: ended, ...rest } = await run(directory, command, output, stop);
       told = rest;
       const title = task.commands.length > 1 ? `${command.title}: ` : '';
@@ -203,6 +204,7 @@ const valuesIn = async (directory: string): Promise<CatalogValues> => {
 
 const skipped = (cause: string): OrderResult => ({ outcome: 'skipped', cause, runs: [] });
 
+/** `makeFifos` must have been called for the command. */
 const run = async (
   directory: string,
   command: Command,
@@ -224,11 +226,11 @@ const run = async (
       for (const tail of tails) tail.write(bytes);
     };
   const object = tells === 'task' ? new TaskOutput(writeTo(stdout)) : undefined;
-  makeFifos(['errors', ...(tells === undefined ? [] : ['said'])].map((name) => join(directory, name)));
-  const errors = new Pipe(join(directory, 'errors'), raw?.stderr ?? writeTo(stderr, longStderr));
+  const errors = new Pipe(join(directory, fifos.stderr), raw?.stderr ?? writeTo(stderr, longStderr));
   const takeStdout = object === undefined ? writeTo(stdout) : (bytes: Uint8Array) => object.take(bytes);
   // Nothing is decided by Puppet's output, and one pipe keeps its lines in their exact order.
-  const said = tells === undefined ? errors : new Pipe(join(directory, 'said'), raw?.stdout ?? takeStdout);
+  const said =
+    tells === undefined ? errors : new Pipe(join(directory, fifos.stdout), raw?.stdout ?? takeStdout);
   const pipes = new Set([errors, said]);
   const read = input === undefined ? streamed : openSync(join(directory, input), 'r');
   let exitCode: number | null;

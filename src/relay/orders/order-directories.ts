@@ -9,6 +9,8 @@ import type { Host } from '../host.ts';
 import type { PreparedTask } from './order-tasks.ts';
 import { taskFiles } from './task.ts';
 
+export const ordersIn = (stateDirectory: string): string => join(stateDirectory, 'orders');
+
 export class OrderDirectories {
   readonly #parent: string;
   readonly #host: Host;
@@ -17,7 +19,7 @@ export class OrderDirectories {
   constructor(stateDirectory: string, host: Host) {
     this.#host = host;
     this.#files = host.files;
-    this.#parent = join(stateDirectory, 'orders');
+    this.#parent = ordersIn(stateDirectory);
   }
 
   /** `prepare` gets the path of the new directory. */

@@ -235,12 +235,18 @@ export class OrderIntake {
     clusterMs: number,
   ): Promise<void> {
     const signal = this.#relay.stopping;
-    const group = await this.#claim(key, order, windowEndMs, clusterMs);
-    if (group.size === 0) return;
-    // The answer to the claim may have been held up.
-    const missed = this.#tooLate(order, windowEndMs, await this.#relay.uplink.client.clock({ signal }));
-    if (missed === undefined) await this.#claimed.begin(group, order, allowed, windowEndMs);
-    else await this.#claimed.ended(group, missed);
+    // Node.js needs about as long to start as the servers need to record the claim and the start.
+    const discardRunner = isProgram(order) ? this.#relay.runners.prepare?.() : undefined;
+    try {
+      const group = await this.#claim(key, order, windowEndMs, clusterMs);
+      if (group.size === 0) return;
+      // The answer to the claim may have been held up.
+      const missed = this.#tooLate(order, windowEndMs, await this.#relay.uplink.client.clock({ signal }));
+      if (missed === undefined) await this.#claimed.begin(group, order, allowed, windowEndMs);
+      else await this.#claimed.ended(group, missed);
+    } finally {
+      discardRunner?.();
+    }
   }
 
   /** A node that has missed the window has not failed: the run skips it, and can be resumed. */

@@ -5,8 +5,10 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { closeSync, constants, openSync, unlinkSync } from 'node:fs';
 import { Socket } from 'node:net';
+import { join } from 'node:path';
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Command } from './task.ts';
 
 /** After the program has ended, the rest of what it has printed is there at once. */
 const quietMs = 100;
@@ -16,12 +18,21 @@ const restWithinMs = 2_000;
 /** A supervisor may give the relay a `PATH` without the system's own programs. */
 const systemPath = (): string => `${process.env['PATH'] ?? ''}:/usr/bin:/bin`;
 
-/** Starting a program is most of the cost, so one call makes them all. The files must not exist yet. */
-export const makeFifos = (paths: readonly string[]): void =>
-  void execFileSync('mkfifo', ['-m', '600', ...paths], {
+/** Their names in the order's directory. */
+export const fifos = { stdin: 'input', stdout: 'said', stderr: 'errors' } as const;
+
+/** Creates those that a command needs. Starting `mkfifo` is most of the cost, so one call makes them all. */
+export const makeFifos = (directory: string, { tells }: Command, hasStreamedInput = false): void => {
+  const names = [
+    fifos.stderr,
+    ...(tells === undefined ? [] : [fifos.stdout]),
+    ...(hasStreamedInput ? [fifos.stdin] : []),
+  ];
+  execFileSync('mkfifo', ['-m', '600', ...names.map((name) => join(directory, name))], {
     env: { PATH: systemPath() },
     stdio: ['ignore', 'ignore', 'pipe'],
   });
+};
 
 export class Pipe {
   /** For the program. */

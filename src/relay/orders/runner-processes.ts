@@ -1,15 +1,19 @@
 /** Starts and stops the processes that execute orders, and finds them again after a relay restart. */
 import { spawn } from 'node:child_process';
-import { closeSync, openSync } from 'node:fs';
+import type { ChildProcess } from 'node:child_process';
+import { closeSync, mkdirSync, openSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
 import { isAlive } from '../../orchestration/processes/index.ts';
 import type { ProcessId } from '../../orchestration/processes/index.ts';
+import { ordersIn } from './order-directories.ts';
 import { killSession } from './processes.ts';
-import { readFileIfThere, taskFiles } from './task.ts';
+import { markName, readFileIfThere, taskFiles } from './task.ts';
 
 export interface Runners {
+  /** Saves time by starting the next order's process early. It does nothing until `start`, and exits if the returned function is called first. */
+  prepare?(): () => void;
   /** Carries out what the directory says, if nobody has begun it yet. `onExit` may be called to save the wait for the next check. */
   start(directory: string, onExit: () => void): void;
   isRunning(directory: string): boolean;
@@ -19,15 +23,64 @@ export interface Runners {
   cleanUp(directory: string): void;
 }
 
-/** Tells the processes of an order from all others. */
-const markName = 'FUTURESTORE_ORDER';
-
 const begunBy = (directory: string): ProcessId | undefined => {
   const text = readFileIfThere(directory, taskFiles.begun);
   return text === undefined ? undefined : (JSON.parse(text) as ProcessId);
 };
 
-export const processRunners = (): Runners => {
+/** The process waits for its order's directory on standard input, and exits if that ends without one, as when the relay dies. */
+const spawnRunner = (script: string, logDirectory: string): ChildProcess => {
+  const log = openSync(join(logDirectory, taskFiles.log), 'a', 0o600);
+  try {
+    // In its own session, so that it continues without the relay.
+    const child = spawn(process.execPath, [script], {
+      cwd: '/',
+      detached: true,
+      stdio: ['pipe', log, log],
+      env: { ...process.env, NOTIFY_SOCKET: '' },
+    });
+    // Without a process, `isRunning` is false, and the order is reported as lost.
+    child.on('error', () => undefined).stdin?.on('error', () => undefined);
+    child.unref();
+    return child;
+  } finally {
+    closeSync(log);
+  }
+};
+
+const isUp = ({ pid, exitCode, signalCode }: ChildProcess): boolean =>
+  pid !== undefined && exitCode === null && signalCode === null;
+
+export const processRunners = (
+  stateDirectory: string,
+  script = fileURLToPath(new URL('./runner.js', import.meta.url)),
+): Runners => {
+  /** Holds the log of the prepared process until that has an order. */
+  const preparedIn = join(ordersIn(stateDirectory), 'next');
+  let prepared: ChildProcess | undefined;
+  const discard = (): void => {
+    prepared?.stdin?.destroy();
+    prepared = undefined;
+    try {
+      rmSync(preparedIn, { recursive: true, force: true });
+    } catch {
+      // The next start of the relay removes it.
+    }
+  };
+  const takePrepared = (directory: string): ChildProcess | undefined => {
+    const child = prepared;
+    if (child === undefined) return undefined;
+    try {
+      if (!isUp(child)) return undefined;
+      renameSync(join(preparedIn, taskFiles.log), join(directory, taskFiles.log));
+      prepared = undefined;
+      return child;
+    } catch {
+      return undefined;
+    } finally {
+      discard();
+    }
+  };
   /** The directories of this process's own children. */
   const started = new Set<string>();
   const isRunning = (directory: string): boolean => {
@@ -36,23 +89,20 @@ export const processRunners = (): Runners => {
     return begun !== undefined && isAlive(begun);
   };
   return {
+    prepare: () => {
+      if (prepared !== undefined) return () => undefined;
+      try {
+        mkdirSync(preparedIn, { recursive: true, mode: 0o700 });
+        prepared = spawnRunner(script, preparedIn);
+      } catch {
+        // `start` tries again, and reports the error.
+      }
+      const child = prepared;
+      return () => (prepared === child ? discard() : undefined);
+    },
     start: (directory, onExit) => {
-      const log = openSync(join(directory, taskFiles.log), 'a', 0o600);
-      // In a session of its own, so that it goes on without the relay.
-      const child = spawn(
-        process.execPath,
-        [fileURLToPath(new URL('./runner.js', import.meta.url)), directory],
-        {
-          cwd: '/',
-          detached: true,
-          stdio: ['ignore', log, log],
-          env: { ...process.env, [markName]: directory, NOTIFY_SOCKET: '' },
-        },
-      );
-      closeSync(log);
-      // Without a process, `isRunning` is false, and the order is reported as lost.
-      child.on('error', () => undefined);
-      child.unref();
+      const child = takePrepared(directory) ?? spawnRunner(script, directory);
+      child.stdin?.end(directory);
       if (child.pid !== undefined) started.add(directory);
       child.once('exit', () => {
         started.delete(directory);

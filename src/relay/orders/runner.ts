@@ -1,13 +1,21 @@
-/** The process that executes one order: `node runner.js DIRECTORY`. See `carry-out.ts`. */
+/** The process that executes one order. It reads the order's directory from standard input. See `carry-out.ts`. */
+import { readFileSync } from 'node:fs';
 import process from 'node:process';
 import { carryOut } from './carry-out.ts';
 import { lockHolderName } from './catalog-lock.ts';
+import { markName } from './task.ts';
 
+// A relay of an older version that is still running passes it as an argument.
+const directory = process.argv[2] ?? readFileSync(0, 'utf8');
+// The order was not started, or the relay has died.
+if (directory === '') process.exit();
+process.env[markName] = directory;
 process.title = lockHolderName;
 // The relay keeps its own files to itself. Those that Puppet and its commands make are for others: this is what Puppet's service has.
 process.umask(0o022);
 const cancelled = new AbortController();
 process.on('SIGTERM', () => cancelled.abort());
-const [, , directory] = process.argv;
-if (directory === undefined) throw new Error('the directory of the order is missing');
-await carryOut(directory, cancelled.signal);
+// The relay reports the result when this process has exited, so Node.js's own cleanup is skipped.
+process.on('beforeExit', () => process.exit());
+// A rejection ends the process, with the error in its log.
+void carryOut(directory, cancelled.signal);

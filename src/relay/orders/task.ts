@@ -87,6 +87,9 @@ export const taskFiles = {
   staging: 'staging',
 } as const;
 
+/** The variable with the order's directory, which distinguishes the programs of an order from all others. */
+export const markName = 'FUTURESTORE_ORDER';
+
 /** The directory with a script, or with the files of a task. */
 export const filesName = 'files';
 

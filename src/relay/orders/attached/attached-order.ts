@@ -16,6 +16,7 @@ import {
 } from '../../../orchestration/transfer/index.ts';
 import type { Verdict } from '../../../orchestration/transfer/index.ts';
 import { accountOf, asUser } from '../other-user.ts';
+import { fifos, makeFifos } from '../pipe.ts';
 import { failedBy, taskFiles } from '../task.ts';
 import type { AttachedTask, Command, ProgramStreams } from '../task.ts';
 import { CallerLink } from './caller-link.ts';
@@ -36,6 +37,7 @@ interface AttachedOrder {
 export const carryOutAttached = async (order: AttachedOrder, stop: AbortSignal): Promise<OrderResult> => {
   const link = new CallerLink(order.directory, stop);
   try {
+    if (order.command !== undefined) makeFifos(order.directory, order.command, order.attached.input);
     await link.connected();
     return await exchange(order, link);
   } catch (error) {
@@ -85,7 +87,7 @@ const exchange = async (order: AttachedOrder, link: CallerLink): Promise<OrderRe
   let transferred = upload && (await receiveUpload(upload, { ...context, owner, staging }));
   // The file is in place, whatever becomes of the caller.
   if (command === undefined && transferred !== undefined) return resultOf(transferred, order);
-  const input = attached.input && new InputPipe(join(directory, 'input'));
+  const input = attached.input && new InputPipe(join(directory, fifos.stdin));
   const ready = new AbortController();
   const verdict = readUntilVerdict(channel, input, () => ready.abort());
   const whenReady = (): Promise<unknown> => Promise.race([once(ready.signal, 'abort'), verdict]);

@@ -1,7 +1,6 @@
 /** A pipe for a program's standard input. Node.js would give it a socket, which a script cannot open as /dev/stdin. */
 import { closeSync, constants, openSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { makeFifos } from '../pipe.ts';
 import { flushed } from './sockets.ts';
 
 const releaseEachMs = 20;
@@ -14,9 +13,8 @@ export class InputPipe {
   #releasing: NodeJS.Timeout | undefined;
   #isClosed = false;
 
-  /** `path`: a file that does not exist yet. */
+  /** `path`: from `makeFifos`. */
   constructor(path: string) {
-    makeFifos([path]);
     this.#path = path;
     // Opened for both, it lets the other two opens return at once.
     const both = openSync(path, constants.O_RDWR);
