@@ -1,6 +1,6 @@
 /** Bolt through relays: a replay of its calls, and a real Bolt where one is installed. Three servers, and three nodes on this machine. */
 import { execFile, spawn, spawnSync } from 'node:child_process';
-import { randomBytes, randomUUID } from 'node:crypto';
+import { generateKeyPairSync, randomBytes, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,10 +8,11 @@ import { dirname, join } from 'node:path';
 import process from 'node:process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { parse, stringify } from 'yaml';
+import { parse, parseDocument, stringify } from 'yaml';
 import type { Client } from '../../src/client/index.ts';
 import { listShownRuns, planTexts } from '../../src/orchestration/operations/index.ts';
 import { certificateKey, connectionKey, nodeRecordKey } from '../../src/protocol/keys/index.ts';
+import { token, tokenKey, tokenRealm } from '../store/gateway/token-issuer.ts';
 import { command, eventually, ProcessCluster, run } from '../support/process-cluster.ts';
 import { PuppetAgents } from '../support/puppet-agents.ts';
 import { argumentsOf, largeUpload, recorded } from './bolt/calls.ts';
@@ -49,9 +50,29 @@ const emptyNodes = (): void => {
   }
 };
 
+/** Its holder may read, and write only what the reference asks for orders. */
+const addTokenUser = async (): Promise<void> => {
+  const { key, jwk } = await tokenKey();
+  fs.writeFileSync(cluster.path('token'), await token({ key, expiresIn: 24 * 3600 }));
+  const policy = parseDocument(fs.readFileSync(cluster.path('policy.yaml'), 'utf8'));
+  policy.setIn(['realms', 'ci'], tokenRealm([jwk]));
+  policy.setIn(
+    ['policies', 'operator'],
+    [
+      { allow: ['get', 'await', 'list', 'subscribe'], on: '**' },
+      { allow: ['declare', 'resolve', 'reject', 'delete'], on: ['plans/**', 'nodes/*/orders/**'] },
+    ],
+  );
+  policy.addIn(['bindings'], { realm: 'ci', policies: ['operator'] });
+  fs.writeFileSync(cluster.path('policy.yaml'), policy.toString());
+};
+
 beforeAll(async () => {
   if (!hasRuby) return;
-  cluster = await ProcessCluster.start();
+  cluster = await ProcessCluster.create();
+  await addTokenUser();
+  for (const id of cluster.ids) cluster.startServer(id);
+  await cluster.ready();
   agents = new PuppetAgents(cluster, () => ({ SHELL: '/bin/bash' }));
   client = await cluster.connect();
   await Promise.all(nodes.map((node) => agents.add(node, '', 'orders: { take: [script] }\n')));
@@ -385,5 +406,45 @@ test.skipIf(!hasBolt)(
       .split('\n')
       .filter((line) => line.includes('root@web1'));
     expect(made.slice(0, expectedCalls.length)).toEqual(expectedCalls);
+  },
+);
+
+// Last, because its node would be one of the real Bolt's targets.
+test.skipIf(!hasRuby)(
+  'with a token and a key, the packaged stand-in reaches a node that requires signatures',
+  async () => {
+    const { publicKey, privateKey } = generateKeyPairSync('ed25519');
+    fs.writeFileSync(cluster.path('ops.pub'), publicKey.export({ type: 'spki', format: 'pem' }));
+    fs.writeFileSync(cluster.path('ops.key'), privateKey.export({ type: 'pkcs8', format: 'pem' }));
+    await agents.add('db1', '', 'orders: { take: [script], signed: [script], keys: { ops: ../ops.pub } }\n');
+    await client.await([nodeRecordKey('db1'), certificateKey('db1')]);
+    fs.writeFileSync(
+      cluster.path('ci.yaml'),
+      stringify({ endpoints: gates.endpoints, ca: 'ca/servers.pem' }),
+    );
+    // As in the deb and rpm packages: a copy, beside a script that starts the command.
+    fs.mkdirSync(inSite('bin'));
+    fs.copyFileSync(standIn, inSite('bin', 'futurestore-ssh'));
+    fs.writeFileSync(inSite('bin', 'futurestore'), `#!/bin/sh\nexec ${process.execPath} ${command} "$@"\n`, {
+      mode: 0o755,
+    });
+
+    const script = `exec 2>&1
+    futurestore-ssh $LOGIN root@db1 -- 'echo unsigned'; echo $?
+    futurestore-ssh $LOGIN --key ops.key root@db1 -- "mkdir -m 700 $STAGED"
+    futurestore-ssh --copy $LOGIN --key ops.key "$SOURCE" "root@db1:$STAGED/index.txt"
+    echo input | futurestore-ssh $LOGIN --key ops.key root@db1 -- "cat $STAGED/index.txt -"; echo $?
+    futurestore-ssh --copy $LOGIN --key ops.key "root@db1:$STAGED/index.txt" "$PWD/saved"; cat saved/index.txt`;
+    const variables = {
+      PATH: `${inSite('bin')}:${process.env['PATH']}`,
+      LOGIN: '--profile ci.yaml --token-file token',
+      SOURCE: inSite('project/modules/shop/files/site/index.txt'),
+      STAGED: inSite('tmp', randomUUID()),
+    };
+    const options = { cwd: cluster.path(), env: { ...process.env, ...env, ...variables } };
+    const { stdout } = await promisify(execFile)('sh', ['-c', script], options);
+    expect(stdout).toMatch(
+      /^futurestore: db1 accepts a script only with .*signature.*\n255\nindex\ninput\n0\nindex\n$/,
+    );
   },
 );

@@ -1,7 +1,7 @@
 /**
  * What somebody gets who installs Futurestore from git, or packs it in a fresh clone: of the last commit, as git has it.
  */
-import { execFile } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -97,6 +97,13 @@ test.for(['from git', 'packed in a fresh clone'])(
       profile,
     ]);
     expect(settled.stdout).toContain('is resolved');
+
+    // Only `futurestore bolt serve` has this answer. It exits with the shell, which stands in for Bolt.
+    if (spawnSync('ruby', ['--version']).status === 0) {
+      const call = '"$0-ssh" --profile "$1" root@web9 -- exit 2>&1; echo $?';
+      const answered = await execute('sh', ['-c', call, installed, profile]);
+      expect(answered.stdout).toMatch(/there is no node web9.*\n255\n$/);
+    } else console.warn('SKIPPED: ruby is not installed, so the installed futurestore-ssh is not started');
 
     writeFileSync(join(project, 'main.ts'), program);
     writeFileSync(join(project, 'example.ts'), example);

@@ -11,7 +11,9 @@ const limits = { timeoutMs: 24 * 3600 * 1000 };
 const ignore = (): void => undefined;
 
 const unfinished = (node: string, { run, outcome, cause }: NodeOutcome): Error =>
-  new Error(`the order for ${node} is ${outcome}${cause === undefined ? '' : `: ${cause}`} (run ${run})`);
+  new Error(
+    `the order for ${node} has the outcome ${outcome}${cause === undefined ? '' : `: ${cause}`} (run ${run})`,
+  );
 
 export const nodeAccess = (
   context: OperationContext,

@@ -7,9 +7,9 @@ import type { Path } from './yaml-edits.ts';
 export interface WantedSettings {
   /** The name or path of `futurestore-ssh`. */
   readonly program: string;
-  /** For `futurestore-ssh`. Absent: keep those that the inventory has. */
-  readonly options?: readonly string[] | undefined;
-  /** The plugin's parameters. Absent: the inventory does not get the plugin. */
+  /** Files, by the options of `futurestore-ssh`. Other options that the inventory has are kept. */
+  readonly options: Readonly<Record<string, string>>;
+  /** The plugin's parameters, apart from those files. Absent: the inventory does not get the plugin. */
   readonly plugin?: Readonly<Record<string, string>> | undefined;
 }
 
@@ -28,6 +28,30 @@ const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? v
 const isPlugin = (value: unknown): boolean => isMap(value) && '_plugin' in value;
 const isOurPlugin = (value: unknown): boolean => valueAt(value, ['_plugin']) === 'futurestore';
 const isStandIn = (command: unknown): boolean => /(?:^|\/)futurestore-ssh$/.test(String([command].flat()[0]));
+
+/** The arguments in a setting that names `futurestore-ssh`. */
+const argumentsOf = (command: unknown): readonly unknown[] =>
+  isStandIn(command) ? listOf(command).filter((word, index) => index > 0 && word !== '--copy') : [];
+
+const valueOf = (args: readonly unknown[], option: string): unknown =>
+  args.includes(option) ? args[args.lastIndexOf(option) + 1] : undefined;
+
+const withOptions = (args: readonly unknown[], options: WantedSettings['options']): readonly unknown[] => {
+  const all = [...args];
+  for (const [option, file] of Object.entries(options))
+    if (all.includes(option)) all[all.lastIndexOf(option) + 1] = file;
+    else all.push(option, file);
+  return all;
+};
+
+/** The plugin's parameters that make it connect as `futurestore-ssh` does with these arguments. */
+const loginOf = (args: readonly unknown[]): Readonly<Record<string, unknown>> => {
+  const [profile, tokenFile] = [valueOf(args, '--profile'), valueOf(args, '--token-file')];
+  return {
+    ...(profile !== undefined && { profile }),
+    ...(tokenFile !== undefined && { token_file: tokenFile }),
+  };
+};
 
 /** The inventory itself, its groups and their targets. */
 const entriesOf = (entry: unknown, path: Path = []): readonly (readonly [Path, unknown])[] => [
@@ -99,9 +123,20 @@ export const changeInventory = (
   };
   const ssh = (key: string): Path => ['config', 'ssh', key];
   set(ssh('native-ssh'), true);
-  for (const [key, ...mode] of [['ssh-command'], ['copy-command', '--copy']] as const)
-    if (options !== undefined || !isStandIn(valueAt(data, ssh(key))))
-      set(ssh(key), [program, ...mode, ...(options ?? [])]);
+  for (const [key, ...mode] of [['ssh-command'], ['copy-command', '--copy']] as const) {
+    const command = valueAt(data, ssh(key));
+    if (Object.keys(options).length > 0 || !isStandIn(command))
+      set(ssh(key), [program, ...mode, ...withOptions(argumentsOf(command), options)]);
+  }
+  const oldArguments = argumentsOf(valueAt(data, ssh('ssh-command')));
+  const [oldLogin, login] = [loginOf(oldArguments), loginOf(withOptions(oldArguments, options))];
+  // Otherwise Bolt would get its targets from one cluster, and send their work to another.
+  for (const [path, entry] of entriesOf(data))
+    if (
+      isOurPlugin(entry) &&
+      ['profile', 'token_file'].every((key) => valueAt(entry, [key]) === oldLogin[key])
+    )
+      for (const [key, file] of Object.entries(login)) set([...path, key], file);
   // Bolt's default is the name of the operator's own account, which nodes need not have.
   if ((valueAt(data, ssh('user')) ?? undefined) === undefined) set(ssh('user'), 'root');
   // Bolt refuses this with native-ssh. It concerns ~/.ssh/config, which relays do not use.
@@ -112,7 +147,8 @@ export const changeInventory = (
   if (plugin !== undefined && !usesPlugin(before)) {
     // Bolt refuses an inventory in which two groups have the same name.
     const prefix = listOf(valueAt(data, ['groups'])).length > 0 && { prefix: 'futurestore_' };
-    const references = { targets: plugin, groups: { list: 'groups', ...prefix, ...plugin } };
+    const common = { ...login, ...plugin };
+    const references = { targets: common, groups: { list: 'groups', ...prefix, ...common } };
     for (const [key, parameters] of Object.entries(references)) {
       const [present, reference] = [valueAt(data, [key]), { _plugin: 'futurestore', ...parameters }];
       if (Array.isArray(present)) set([key, present.length], reference);

@@ -99,20 +99,18 @@ const changedInventory = (
     throw new UsageError(`the file ${found} does not exist`);
   };
   const [profile, tokenFile, key] = [options.profile, options.tokenFile, options.key].map(absolute);
-  const given = Object.entries({ '--profile': profile, '--token-file': tokenFile, '--key': key }).flatMap(
-    ([name, value]) => (value === undefined ? [] : [name, value]),
-  );
-  const command = programName('futurestore', 'futurestore.js', environment);
-  const plugin = {
-    ...(profile !== undefined && { profile }),
-    ...(tokenFile !== undefined && { token_file: tokenFile }),
-    ...(command !== 'futurestore' && { command }),
+  const given = {
+    ...(profile !== undefined && { '--profile': profile }),
+    ...(tokenFile !== undefined && { '--token-file': tokenFile }),
+    ...(key !== undefined && { '--key': key }),
   };
+  const command = programName('futurestore', 'futurestore.js', environment);
+  const plugin = command === 'futurestore' ? {} : { command };
   try {
     const text = readInventory(file);
     return changeInventory(text, {
       program: programName('futurestore-ssh', 'futurestore-ssh', environment),
-      options: given.length === 0 ? undefined : given,
+      options: given,
       plugin: options.addNodes === true || !hasTargets(text) ? plugin : undefined,
     });
   } catch (error) {

@@ -126,6 +126,37 @@ test('--add-nodes keeps clear of existing groups, and a later run keeps the prof
   expect(fs.existsSync(path('site/futurestore/bolt_plugin.json'))).toBe(true);
 });
 
+test('a later run changes only the options that it is given, also for the plugin', async () => {
+  const other = { _plugin: 'futurestore', profile: 'other-cluster.yaml' };
+  const { setup, inventory, path } = project({ 'old.yaml': '', 'new.yaml': '', token: '', 'ops.key': '' });
+  await setup('--profile', '../old.yaml');
+  fs.writeFileSync(path('inventory.yaml'), inventory().replace('targets: [', `$&${JSON.stringify(other)}, `));
+  await setup('--key', '../ops.key');
+  await setup('--token-file', '../token');
+  await setup('--profile', '../new.yaml');
+  const options = ['--profile', path('new.yaml'), '--key', path('ops.key'), '--token-file', path('token')];
+  const plugin = { _plugin: 'futurestore', profile: path('new.yaml'), token_file: path('token') };
+  expect(parse(inventory())).toEqual({
+    config: {
+      ssh: {
+        'native-ssh': true,
+        'ssh-command': ['futurestore-ssh', ...options],
+        'copy-command': ['futurestore-ssh', '--copy', ...options],
+        user: 'root',
+      },
+    },
+    targets: [other, plugin],
+    groups: [{ ...plugin, list: 'groups' }],
+  });
+});
+
+test('a plugin that is added later gets the profile of the first run', async () => {
+  const { setup, inventory, path } = project({ 'inventory.yaml': 'targets: [db1]\n', 'ops.yaml': '' });
+  await setup('--profile', '../ops.yaml');
+  await setup('--add-nodes');
+  expect(parse(inventory())).toMatchObject({ targets: ['db1', { profile: path('ops.yaml') }] });
+});
+
 test('--noop writes nothing', async () => {
   const { setup, path } = project({});
   expect((await setup('--noop')).stdout).toMatch(/^Would change[^]*Would link/);
