@@ -70,6 +70,8 @@ test('changes nothing if one plan has a mistake, or none is marked', async () =>
     'publish: true\nsteps: [',
     marked.replace('agent', 'agnet'),
     `publish:\n${steps}`,
+    `pubish: true\n${steps}`,
+    `published: true\n${steps}`,
     '',
   ]) {
     put('deploy.yaml', text);

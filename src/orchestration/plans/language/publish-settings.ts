@@ -1,4 +1,5 @@
 /** What a plan's own file says about publishing it, and which parameters it declares. Neither needs the plan to be compiled. */
+import { nearestName } from '../../../lib/text/index.ts';
 import type { ParameterValue } from '../parameter-values.ts';
 import type { Parameters } from '../publication.ts';
 import { isMap } from './parts.ts';
@@ -49,12 +50,20 @@ const settingsOf = (part: Part): PlanHeader['publish'] => {
   };
 };
 
+/** Otherwise publishing its directory would skip the plan, or withdraw it. */
+const refuseMisspelledPublish = (root: Part): void => {
+  const names = isMap(root.value) ? Object.keys(root.value) : [];
+  if (names.includes('steps'))
+    root.only(['publish', ...names.filter((name) => nearestName(name, ['publish']) === undefined)]);
+};
+
 export const readPlanHeader = (file: PlanFile): PlanHeader => {
   const problems: PlanProblem[] = [];
   const root = parsePlanFile(file, problems);
   const description = root?.field('description')?.text();
   const parameters = (root?.field('parameters')?.fields() ?? []).map(declared);
   const section = root?.fields().find(([name]) => name === 'publish')?.[1];
+  if (root !== undefined && section === undefined) refuseMisspelledPublish(root);
   const publish = section && settingsOf(section);
   return {
     problems,
