@@ -109,6 +109,15 @@ test('check-config detects the file, and prints the roles but no secret', async 
   expect(stdout + json.stdout).not.toMatch(/hunter2|PRIVATE/);
 });
 
+test('check-config lists every permission of a role', async () => {
+  read({
+    oidc,
+    roles: { staff: { groups: ['ops'], view: true, notes: true, schedules: true, turns: true } },
+  });
+  const { stdout } = await runCommand(['check-config', path('console.yaml')]);
+  expect(stdout).toMatch(/staff +group ops +view, annotate incidents, pause schedules, release turns$/m);
+});
+
 test("new roles replace the earlier ones in a policy file, and leave the site's own policies alone", () => {
   const file = path('policy.yaml');
   const own =

@@ -17,6 +17,13 @@ const certificateWarnings = ({ url, tls }: ConsoleSettings, nowMs: number): read
   ];
 };
 
+const switches = [
+  ['view', 'view'],
+  ['notes', 'annotate incidents'],
+  ['schedules', 'pause schedules'],
+  ['turns', 'release turns'],
+] as const;
+
 export const checkConsole = ({ file, nowMs }: FileToCheck): Findings => {
   const settings = readConsoleSettings(file);
   const { url, listen, servers, session, oidc, ldap, ci, roles } = settings;
@@ -37,7 +44,7 @@ export const checkConsole = ({ file, nowMs }: FileToCheck): Findings => {
       'ldap.group_base': ldap.group_base,
     }),
   };
-  const rows = Object.entries(roles).map(([name, { groups, users, view, start, approve }]) => [
+  const rows = Object.entries(roles).map(([name, { groups, users, start, approve, ...role }]) => [
     name,
     [
       ...groups.map((group) => `group ${group}`),
@@ -47,7 +54,7 @@ export const checkConsole = ({ file, nowMs }: FileToCheck): Findings => {
         .map((rule) => `CI of ${rule.repository} at ${rule.ref}`),
     ].join(', ') || 'login links only',
     [
-      ...(view ? ['view'] : []),
+      ...switches.flatMap(([setting, text]) => (role[setting] ? [text] : [])),
       ...start.map((plan) => `start ${plan}`),
       ...approve.map((plan) => `approve ${plan}`),
     ].join(', '),
