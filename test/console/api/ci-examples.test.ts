@@ -102,3 +102,10 @@ test('the job for GitLab fails with the reason of its run, or of its refusal', a
     output: expect.stringContaining('no rule under ci matches'),
   });
 });
+
+test('the script refuses an argument that is not NAME=VALUE, instead of ignoring it', async ({ skip }) => {
+  skip(!hasTools, 'curl and jq are needed');
+  const { code, output } = await job('sh run-plan.sh deploy 9 version 2.4', { CONSOLE_TOKEN: 'unused' });
+  expect(code).not.toBe(0);
+  expect(output).toContain('version is not NAME=VALUE');
+});
