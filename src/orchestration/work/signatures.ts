@@ -23,12 +23,12 @@ export const makeOperatorKey = (): OperatorKey => {
   };
 };
 
-const ed25519 = (what: string, read: () => KeyObject): KeyObject => {
+const ed25519 = (what: string, read: () => KeyObject, advice = ''): KeyObject => {
   let key: KeyObject;
   try {
     key = read();
   } catch {
-    throw new FuturestoreError('CONFIGURATION_INVALID', `${what} is not a PEM key`);
+    throw new FuturestoreError('CONFIGURATION_INVALID', `${what} is not a PEM key${advice}`);
   }
   if (key.asymmetricKeyType === 'ed25519') return key;
   const text = `${what} has the type ${key.asymmetricKeyType ?? 'secret'}: it must be Ed25519`;
@@ -43,7 +43,8 @@ export const checkOperatorKey = (publicKey: string): void => {
 /** `key`: the name under which the relays' profiles have the public key. Throws CONFIGURATION_INVALID for a wrong private key. */
 export const signWork = (work: SignedWork, key: string, privateKey: string): SignedText => {
   const text = JSON.stringify(work);
-  const secret = ed25519('the private key', () => createPrivateKey(privateKey));
+  const advice = ': use the private key without a passphrase, not the public key';
+  const secret = ed25519('the private key', () => createPrivateKey(privateKey), advice);
   return { text, key, signature: sign(null, Buffer.from(text), secret).toString('base64') };
 };
 

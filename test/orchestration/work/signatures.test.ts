@@ -55,4 +55,5 @@ test('a changed text, another key and an unknown one are refused', () => {
 
 test('only an Ed25519 key signs', () => {
   expect(() => signWork(work, 'ops', 'x')).toThrow('the private key is not a PEM key');
+  expect(() => signWork(work, 'ops', makeOperatorKey().publicKey)).toThrow('not the public key');
 });
