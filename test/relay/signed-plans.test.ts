@@ -99,6 +99,26 @@ test('a node that demands signatures takes part in a signed plan, and in no othe
   expect((await start()).stderr).toContain("web1 accepts a command only with an operator's signature");
 });
 
+test('publishing a signed plan without the key warns that it loses its signature', async () => {
+  const warnings = async (...words: readonly string[]): Promise<string> =>
+    (await operator.run(['plan', ...words, 'deploy.yaml'], { nowMs: Date.now() })).stderr;
+  const lost = 'deploy was signed with the key ops, but the new version is not';
+  expect(await warnings('publish', '--force', '--key', 'ops.key')).not.toContain(lost);
+  expect(await warnings('diff')).toContain(lost);
+  expect(await warnings('publish')).toContain(lost);
+  expect(await warnings('publish', '--force')).not.toContain(lost);
+});
+
+test('a published pattern is printed as it was written, and control characters are escaped', async () => {
+  const pattern = String.raw`Pattern[/\A[0-9]+\z/]`;
+  await publish(`description: "a\\e[2Jb"${planText()}`, '--key', 'ops.key');
+  const { stdout } = await operator.run(['plan', 'published', 'deploy']);
+  expect(stdout).toContain(`version: ${pattern}`);
+  expect(stdout).toContain(String.raw`a\u001b[2Jb`);
+  write(operator.local('deploy.yaml'), planText().replace('[0-9]', '[1-9]'));
+  expect((await operator.run(['plan', 'diff', 'deploy.yaml'])).stdout).toContain(pattern);
+});
+
 // Promise: signed-plans-limit-a-compromised-server
 test('it refuses every order that is not a step of the plan, for this node, with permitted parameters', async () => {
   const shop = {

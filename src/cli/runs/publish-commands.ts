@@ -1,6 +1,6 @@
 /** The commands for published plans: `plan publish`, `diff`, `published`, `withdraw` and `start`. */
 import type { Command } from 'commander';
-import { withoutUnprintable } from '../../lib/text/index.ts';
+import { onOneLine, withoutUnprintable } from '../../lib/text/index.ts';
 import {
   listPublications,
   publishPlans,
@@ -64,7 +64,7 @@ const differenceLines = ({
     `  ${what}`,
     ...lines.map((line) => `    ${line}`),
   ]);
-  return [`${plan} differs from version ${version}:`, ...changes.map((line) => visible(line)), ...report];
+  return [`${plan} differs from version ${version}:`, ...changes.map(onOneLine), ...report];
 };
 
 const planSignerOf = async (
@@ -111,7 +111,7 @@ const detailLines = (published: PublishedPlan): readonly string[] => {
     ['parameters', parameters.map(parameterText)],
   ];
   return rows.flatMap(([what, texts]) =>
-    texts.map((text, at) => `${(at === 0 ? what : '').padEnd(12)}${visible(text)}`),
+    texts.map((text, at) => `${(at === 0 ? what : '').padEnd(12)}${onOneLine(text)}`),
   );
 };
 

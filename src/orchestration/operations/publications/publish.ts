@@ -6,7 +6,7 @@ import { planOfPublication, publicationKey } from '../../../protocol/keys/index.
 import { planProblemText, readPlanHeader, recordContentType, writePublication } from '../../plans/index.ts';
 import type { PlanProof, PlanSignature } from '../../plans/index.ts';
 import { nameOf } from '../../waits/index.ts';
-import { clusterTime, ownPrincipal } from '../context.ts';
+import { clusterTime, ownPrincipal, warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
 import { InvalidPlanError, OrchestrationError } from '../errors.ts';
 import { knownNodes } from '../nodes/known-nodes.ts';
@@ -132,6 +132,11 @@ const publishOne = async (
       what: 'signature',
       lines: [...signatureLines('-', earlier), ...signatureLines('+', fresh)],
     });
+  if (earlier !== undefined && fresh === undefined)
+    warn(
+      context,
+      `${plan} was signed with the key ${earlier.key}, but the new version is not, so it cannot run on nodes that demand signatures: add --key`,
+    );
   const isSame = found.length === 0 && force !== true;
   const change = isSame ? 'unchanged' : before === undefined ? 'added' : 'replaced';
   const signature = isSame ? earlier : fresh;

@@ -1,5 +1,5 @@
 /** A proof for people. */
-import { withoutUnprintable } from '../../../lib/text/index.ts';
+import { onOneLine } from '../../../lib/text/index.ts';
 import { jsonText } from '../parameter-values.ts';
 import type { PlanProof } from './prove.ts';
 
@@ -9,12 +9,6 @@ const nodesText = (nodes: readonly string[]): string => {
   const more = nodes.length - namedMax;
   return nodes.slice(0, namedMax).join(', ') + (more > 0 ? ` and ${more} more` : '') || 'no node';
 };
-
-/** Patterns and commands keep their backslashes. */
-const onOneLine = (text: string): string =>
-  withoutUnprintable(
-    text.trimEnd().replaceAll(/\p{Cc}/gu, (character) => JSON.stringify(character).slice(1, -1)),
-  );
 
 const approvalLines = ({ steps }: PlanProof): readonly string[] => {
   const gates = steps.filter(({ isApproval }) => isApproval);
