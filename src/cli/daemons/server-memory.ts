@@ -48,8 +48,8 @@ export const collectGarbageOfLoading = (keys: number): void => {
 const mebibyte = 1024 * 1024;
 /** V8 starts a full collection when this much has been added in array buffers. */
 const noticedBytes = 80 * mebibyte;
-/** Stored bytes may grow by this much, or by half if that is more, before garbage is collected. */
-const growthBytesMin = 128 * mebibyte;
+/** Stored bytes may grow by this much, or by a quarter if that is more, before garbage is collected. */
+const growthBytesMin = 48 * mebibyte;
 /** Memory grows unseen between two looks: by 50 MB if 200 MB of values are written each second. */
 const checkMs = 250;
 /** Less new memory than this is not worth a look, which takes as long as a few heartbeats. */
@@ -101,7 +101,7 @@ export const keepStoredBytes = (): void => {
     }
     newBytes = 0;
     leastBytes = Math.min(leastBytes, bytes);
-    if (bytes - leastBytes < Math.max(growthBytesMin, leastBytes / 2)) return;
+    if (bytes - leastBytes < Math.max(growthBytesMin, leastBytes / 4)) return;
     leastBytes = bytes;
     void new ArrayBuffer(noticedBytes);
   };
