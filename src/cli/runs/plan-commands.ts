@@ -71,8 +71,8 @@ const list = async (
       return;
     }
     const nowMs = await clusterTime(context);
-    new Table(environment.stdout, ['RUN', 'PLAN', 'OUTCOME', 'BEGAN', 'BY', 'CAUSE']).write(
-      runs.map(({ run, plan: name, outcome = 'goes on', startedAt, by, cause = '' }) => [
+    new Table(environment.stdout, ['RUN', 'PLAN', 'OUTCOME', 'STARTED', 'BY', 'CAUSE']).write(
+      runs.map(({ run, plan: name, outcome = 'running', startedAt, by, cause = '' }) => [
         visible(run),
         visible(name),
         outcome,

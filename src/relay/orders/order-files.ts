@@ -69,7 +69,7 @@ const refuseOther = (work: TaskWork, secrets: TaskWork['parameters'], own: Known
   if (!isSame)
     throw new FuturestoreError(
       'NOT_FOUND',
-      `this node has a different version of the task ${work.name} than the order specifies, and its relay accepts no unsigned scripts`,
+      `this node has a different version of the task ${work.name} than the order specifies, and its relay accepts no unsigned scripts: deploy the same version here, or publish the plan again if it is a published one`,
     );
   // The operator's machine may know that a type is optional whose definition this node lacks.
   const unknown = [...(facts.parameters ?? [])].flatMap(([name, one]) =>

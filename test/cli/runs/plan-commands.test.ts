@@ -311,8 +311,8 @@ describe('a run that has ended', () => {
     await plan(cluster, ['run', 'simple.yaml']);
     const { stdout } = await plan(cluster, ['list']);
     expect(stdout.replaceAll(/\d{8}-\d{4}-\w{6}/g, 'RUN')).toMatchInlineSnapshot(`
-      "RUN                   PLAN    OUTCOME  BEGAN   BY     CAUSE
-      RUN  simple  failed   0s ago  admin  step database failed on db1: Exec[a] failed
+      "RUN                   PLAN    OUTCOME  STARTED  BY     CAUSE
+      RUN  simple  failed   0s ago   admin  step database failed on db1: Exec[a] failed
       "
     `);
   });

@@ -159,6 +159,7 @@ describe('publishing', () => {
       ["steps: [{ name: one, agent: true, targets: '@list' }]", 'cannot read node lists from files'],
       [`publish: { nodes: 'nodes[certname] {}' }\n${step}`, 'cannot query PuppetDB'],
       [`publish: { nodes: wbe1 }\n${step}`, 'there is no node wbe1'],
+      [`publish: { nodes: web2 }\n${step}`, 'web1 is not among the allowed nodes'],
       [`publish: { nodes: }\n${step}`, 'nodes must list at least one selector'],
       [`publish: { node: web1 }\n${step}`, 'unknown keyword node'],
       [`publish: { fixed: { color: red } }\n${step}`, 'has no parameter color'],
@@ -518,6 +519,7 @@ describe('a schedule of a published plan', () => {
     expect(await status()).toMatchObject({ published: true, last: { run: second.id, outcome: 'ok' } });
     expect((await cluster.act(runSchedule(cluster.as('eve'), 'often'))).run).toMatch(/@deploy$/);
     await cluster.act(withdrawPlan(cluster.as('admin'), 'deploy'));
+    expect((await status())?.problem).toContain('deploy is not published');
     await pass(61_000);
     expect((await status())?.leftOut?.reason).toContain('no plan deploy is published');
     await publish();

@@ -1,11 +1,13 @@
 /** The status of schedules: when each starts next, and how its last run went. */
 import { formatDuration } from '../../../protocol/index.ts';
+import { publicationKey } from '../../../protocol/keys/index.ts';
 import { planResultKey, planRunKey, readPlanResult } from '../../plans/index.ts';
 import type { ScheduledRun, ScheduleState } from '../../plans/index.ts';
 import { dueAt, timeText } from '../../schedules/index.ts';
 import type { KnownSchedule } from '../../schedules/index.ts';
 import { nameOf } from '../../waits/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
+import { ifAllowed } from '../reads.ts';
 import { knownSchedules } from './known-schedules.ts';
 
 const noBytes = new Uint8Array(0);
@@ -46,6 +48,7 @@ export const scheduleStatus = async (
   const { plan, published, begins, zone, windowMs } = schedule;
   const { run, leftOut, isPaused } = state;
   const outcome = run && (await outcomeOf(client, run, timeoutMs));
+  const isUnpublished = published === true && (await isWithdrawn(client, plan, timeoutMs));
   const own = {
     name,
     plan,
@@ -61,6 +64,12 @@ export const scheduleStatus = async (
   try {
     const due = dueAt(schedule, state, nowMs);
     if (due.kind === 'never') return own;
+    if (isUnpublished)
+      return {
+        ...own,
+        nextMs: due.atMs,
+        problem: `${plan} is not published: publish it, or remove the schedule`,
+      };
     const isLate = due.kind !== 'later' && nowMs - due.atMs > promptMs;
     const problem =
       outcome === goesOn
@@ -73,6 +82,12 @@ export const scheduleStatus = async (
 };
 
 const goesOn = 'goes on';
+
+/** False if the caller may not know. */
+const isWithdrawn = async (client: StoreClient, plan: string, timeoutMs: number): Promise<boolean> => {
+  const read = client.get(publicationKey(plan), { timeoutMs });
+  return (await ifAllowed(read.then((future) => future?.state !== 'resolved'))) === true;
+};
 
 /** Undefined if the run is no longer there. */
 const outcomeOf = async (

@@ -120,11 +120,21 @@ const selectorWithin = (
   const within = new Set(limit);
   // As a request is compiled.
   const visible = limit === undefined ? nodes : nodes.filter(({ name }) => within.has(name));
+  const select = (selectors: readonly string[]): SelectedNodes => {
+    const selected = selectNodes(selectors, visible, further);
+    if (selected.ok || selected.wanted.length > 0 || limit === undefined) return selected;
+    // "There is no node" would be misleading for a node that only the limit hides.
+    const unlimited = selectNodes(selectors, nodes, further);
+    const outside = unlimited.ok ? unlimited.nodes.find((name) => !within.has(name)) : undefined;
+    if (outside === undefined) return selected;
+    const problem = `${outside} is not among the allowed nodes: change the targets, or add it to the nodes of publish`;
+    return { ...selected, problems: [problem] };
+  };
   const known = new Map<string, SelectedNodes>();
   return (selectors) => {
     if (hasPlaceholder(selectors)) return { ok: true, nodes: limit ?? [] };
     const key = JSON.stringify(selectors);
-    const selected = known.get(key) ?? selectNodes(selectors, visible, further);
+    const selected = known.get(key) ?? select(selectors);
     known.set(key, selected);
     return selected;
   };
