@@ -345,6 +345,8 @@ describe("the relay's profile", () => {
       expect((await file(['upload', 'a', remote(path)])).reason, path).toMatch(outside);
     for (const path of ['opener/secret', 'open/door', 'open/door/secret', 'open/key'])
       expect((await file(['download', remote(path), 'out'])).reason, path).toMatch(outside);
+    // The path as written counts too, so that an error does not reveal which files exist elsewhere.
+    expect((await file(['download', remote('opener/missing'), 'out'])).reason).toMatch(outside);
     expect((await file(['upload', 'a', `${remote('open')}/../opener`])).code).toBe(2);
     const dotted = {
       kind: 'file',

@@ -3,6 +3,7 @@ import { afterEach, expect, test } from 'vitest';
 import { closeCodes, streamLimits } from '../../../src/protocol/index.ts';
 import type { RoutedPacket, StreamData, StreamOpen, StreamPacket } from '../../../src/protocol/index.ts';
 import type { GatewayLimits } from '../../../src/store/gateway/index.ts';
+import { issue } from './certificates.ts';
 import { startGateway } from './harness.ts';
 import type { Rig, TestAgent } from './harness.ts';
 
@@ -71,6 +72,34 @@ test.each<[string, StreamPacket]>([
     reason: expect.stringContaining(reason),
   });
   expect(passedOn()).toHaveLength(1);
+});
+
+/** Offers stream 2, with the smallest window, to a client that may serve it. */
+const offered = async (): Promise<TestAgent> => {
+  rig = await startGateway();
+  const agent = await rig.greeted({ credentials: await issue(rig.world.puppet, { subject: 'CN=onlooker' }) });
+  await send(agent, { kind: 'listen' });
+  deliver(open(2, { window: streamLimits.windowBytesMin }));
+  await agent.until(() => received(agent).some(({ kind }) => kind === 'open'));
+  return agent;
+};
+
+// Promise: streams-are-bounded
+test('passes on one window from a node, and closes its connection if it sends more without credit', async () => {
+  const agent = await offered();
+  const whole = { ...record(streamLimits.windowBytesMin - streamLimits.recordOverheadBytes), stream: 2 };
+  await send(agent, { ...accept, stream: 2 }, whole);
+  agent.send({ requests: [], streams: [{ ...record(1), stream: 2 }] });
+  expect((await agent.closed).reason).toContain('has exceeded its window');
+  expect(passedOn().map(({ kind }) => kind)).toEqual(['accept', 'data']);
+});
+
+// Promise: streams-are-bounded
+test('closes the connection of a node that accepts with a larger window than it was offered', async () => {
+  const agent = await offered();
+  agent.send({ requests: [], streams: [{ ...accept, stream: 2, window: streamLimits.windowBytesMax }] });
+  expect((await agent.closed).reason).toContain('a larger window than was offered');
+  expect(passedOn()).toEqual([]);
 });
 
 // Promise: streams-are-bounded
