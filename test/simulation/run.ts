@@ -228,7 +228,9 @@ const settle = (world: World): boolean => {
 const interruptStreams = (world: World): boolean => {
   const { transfers } = world;
   if (world.plan.hasTransfers !== true) return true;
-  transfers.interrupt(world.accessOperator);
+  // The first change of access needs all members, and some runs never replace a lost one.
+  const isWhole = membersOfWorld(world).length === world.members.length;
+  transfers.interrupt(isWhole ? world.accessOperator : undefined);
   const hasEnded = until(
     world,
     settleWithinMs,
