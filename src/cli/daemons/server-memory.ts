@@ -103,6 +103,7 @@ export const keepStoredBytes = (): void => {
     leastBytes = Math.min(leastBytes, bytes);
     if (bytes - leastBytes < Math.max(growthBytesMin, leastBytes / 4)) return;
     leastBytes = bytes;
-    void new ArrayBuffer(noticedBytes);
+    // The bundler would drop an unused `new ArrayBuffer`.
+    Buffer.allocUnsafeSlow(noticedBytes);
   };
 };
