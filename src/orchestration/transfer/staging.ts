@@ -58,7 +58,8 @@ export class Staging {
   /** A file replaces a file in one step. A directory cannot, so with `replaces` the old entry is moved away first. */
   async commit(name: string, replaces: boolean): Promise<void> {
     const target = join(this.#parent, name);
-    const old = join(this.#inside, 'old');
+    // Not inside: the staging directory is deleted if this process dies, and nothing has replaced the old entry yet.
+    const old = join(this.#parent, `${this.name}.old`);
     const present = replaces ? lstatSync(target, { throwIfNoEntry: false }) : undefined;
     const isSwapped = present !== undefined && (present.isDirectory() || lstatSync(this.path).isDirectory());
     if (isSwapped) renameSync(target, old);
@@ -70,6 +71,7 @@ export class Staging {
     }
     const parent = openSync(this.#parent, 'r');
     await flush(parent).finally(() => closeSync(parent));
+    if (isSwapped) renameSync(old, join(this.#inside, 'old'));
   }
 
   remove(): void {

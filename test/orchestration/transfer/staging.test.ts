@@ -1,9 +1,14 @@
 /** How received files reach their destination. */
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { Staging } from '../../../src/orchestration/transfer/index.ts';
 import { temporaryDirectory } from '../../cli/support/command.ts';
+
+vi.mock(import('node:fs'), async (original) => {
+  const fs = await original();
+  return { ...fs, renameSync: vi.fn<typeof fs.renameSync>(fs.renameSync) };
+});
 
 // Promise: uploads-are-atomic
 test.each([
@@ -28,4 +33,26 @@ test.each([
   staging.remove();
   expect([statSync(target).ino, readFileSync(join(target, inner), 'utf8')]).toEqual([ino, 'new']);
   expect(readdirSync(directory.path)).toEqual(['target']);
+});
+
+// Promise: uploads-are-atomic
+test('a replaced directory survives the cleanup, if nothing happens after the first rename', async () => {
+  const directory = temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  mkdirSync(join(directory.path, 'target'));
+  writeFileSync(join(directory.path, 'target', 'inner'), 'old');
+  const staging = new Staging(directory.path);
+  mkdirSync(staging.path);
+  const fs = await vi.importActual<typeof import('node:fs')>('node:fs');
+  const die = (): never => {
+    throw new Error('killed');
+  };
+  vi.mocked(renameSync)
+    .mockImplementationOnce(fs.renameSync)
+    .mockImplementationOnce(die)
+    .mockImplementationOnce(die);
+  await expect(staging.commit('target', true)).rejects.toThrow('killed');
+  staging.remove();
+  expect(readdirSync(directory.path)).toEqual([`${staging.name}.old`]);
+  expect(readFileSync(join(directory.path, `${staging.name}.old`, 'inner'), 'utf8')).toBe('old');
 });
