@@ -91,6 +91,14 @@ test.each([
   expect(next.code).toBe(0);
 });
 
+test('--stdin refuses a directory, which Node.js would read as empty input', async () => {
+  const line = `"$0" "$1" command run 'tee ${cluster.path('emptied')}' --stdin --nodes web1 --profile admin.yaml < .; echo $? >&2`;
+  const options = { cwd: cluster.path() };
+  const { stderr } = await promisify(execFile)('sh', ['-c', line, process.execPath, command], options);
+  expect(stderr).toMatch(/standard input is a directory[^]*\n2\n$/);
+  expect(existsSync(cluster.path('emptied'))).toBe(false);
+});
+
 test('a download as another user reads only what that user may', async ({ skip }) => {
   skip(process.getuid?.() !== 0, 'only root can act as another user');
   const context = contextOf();

@@ -1,5 +1,4 @@
 /** The commands declare, resolve, reject, delete and touch. */
-import { fstatSync } from 'node:fs';
 import type { Command } from 'commander';
 import { defaultContentType, limits, rejectionCodes, resolveTo } from '../../protocol/index.ts';
 import type { Operation, OperationResult, Preconditions } from '../../protocol/index.ts';
@@ -19,6 +18,7 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { EndedWith, exitCodes } from '../command/exit-codes.ts';
 import { keyProblem } from '../../protocol/scopes/index.ts';
 import { asText, visible, writtenAsJson } from '../command/output.ts';
+import { standardInput } from '../command/standard-input.ts';
 
 interface WriteOptions extends ClientOptions {
   readonly ifRevision?: string;
@@ -69,16 +69,9 @@ const readValue = async (environment: CommandEnvironment, argument: string): Pro
     throw await failure('INVALID_ARGUMENT', text);
   }
   if (argument !== '-') return Buffer.from(argument);
-  const { fd } = environment.stdin;
-  const source = fd === undefined ? undefined : fstatSync(fd);
-  // Node.js does not read these, and gives an empty stream in their place.
-  if (source !== undefined && (source.isDirectory() || source.isBlockDevice())) {
-    const what = source.isDirectory() ? 'a directory' : 'a block device';
-    throw await failure('INVALID_ARGUMENT', `standard input is ${what}: redirect a file or a pipe instead`);
-  }
   const chunks: Uint8Array[] = [];
   let length = 0;
-  for await (const chunk of environment.stdin) {
+  for await (const chunk of standardInput(environment)) {
     chunks.push(chunk);
     length += chunk.byteLength;
     if (length > limits.valueBytesMax) {

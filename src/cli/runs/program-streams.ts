@@ -16,6 +16,7 @@ import { fileProblem, nodeDirectory } from '../../orchestration/operations/index
 import type { LocalEnd, ProgramOutput } from '../../orchestration/operations/index.ts';
 import type { CommandEnvironment, OutputStream } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
+import { standardInput } from '../command/standard-input.ts';
 
 export interface StreamOptions {
   readonly stdin?: true;
@@ -97,6 +98,11 @@ export const usesStreams = ({ stdin, raw, outputDir }: StreamOptions): boolean =
   (stdin ?? raw ?? outputDir) !== undefined;
 
 /** One node gets the input as it comes. */
+const inputFor = async (
+  nodes: readonly string[],
+  stdin: AsyncIterable<Uint8Array>,
+): Promise<NonNullable<LocalEnd['input']>> => (nodes.length === 1 ? () => stdin : spooled(stdin));
+
 export const localEndOf = async (
   environment: CommandEnvironment,
   { stdin, raw, outputDir }: StreamOptions,
@@ -104,5 +110,5 @@ export const localEndOf = async (
 ): Promise<Pick<LocalEnd, 'input' | 'output'>> => ({
   ...(raw && { output: rawOutput(environment) }),
   ...(outputDir !== undefined && { output: savedOutput(environment.workingDirectory, outputDir) }),
-  ...(stdin && { input: nodes.length === 1 ? () => environment.stdin : await spooled(environment.stdin) }),
+  ...(stdin && { input: await inputFor(nodes, standardInput(environment)) }),
 });
