@@ -1,11 +1,11 @@
 /** A real relay that demands signatures gets the orders of a signed plan, and orders that a compromised server could forge. */
 import { chmodSync, existsSync, readFileSync, rmSync } from 'node:fs';
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { publishPlans, showPublication } from '../../src/orchestration/operations/index.ts';
 import { readOrder, readPublication } from '../../src/orchestration/plans/index.ts';
 import type { Order, SignedStep, Work } from '../../src/orchestration/plans/index.ts';
 import { makeOperatorKey } from '../../src/orchestration/work/index.ts';
-import { nodeRecordKey, publicationKey } from '../../src/protocol/keys/index.ts';
+import { connectionKey, nodeRecordKey, publicationKey } from '../../src/protocol/keys/index.ts';
 import { Operator, write } from './support/operator.ts';
 import { classOf } from './support/orders.ts';
 
@@ -74,12 +74,20 @@ const forge = async (changes: Forgery = {}): Promise<string> => {
 };
 
 const kinds = ['command', 'apply', 'agent', 'restart', 'task'] as const;
+const demanding = () => ({
+  take: kinds,
+  signed: kinds,
+  keys: { ops: ops.publicKey },
+  modulepath: operator.remote('modules'),
+});
 
 beforeAll(async () => {
   operator = await Operator.start();
-  await operator.relay({ take: kinds, signed: kinds, keys: { ops: ops.publicKey } });
+  await operator.relay(demanding());
   const own = await operator.client.get(nodeRecordKey('web1'));
   await operator.client.resolve(nodeRecordKey('db1'), own?.value ?? '');
+  // Offline, and the first by name: publishing must ask web1 about tasks.
+  await operator.client.reject(connectionKey('db1'));
   write(operator.local('ops.key'), ops.privateKey);
   write(operator.local('other/ops.key'), other.privateKey);
   chmodSync(write(program(), `#!/bin/sh\necho "$*" >> ${operator.remote('log')}\n`), 0o755);
@@ -172,6 +180,46 @@ test('it refuses every order that is not a step of the plan, for this node, with
   );
 });
 
+// Promise: signed-plans-limit-a-compromised-server
+test("a signed task runs, and another task's files are refused in its place", async () => {
+  const task = (word: string): string =>
+    write(operator.remote('modules/shop/tasks/init.sh'), `#!/bin/sh\n${program()} ${word} "$PT_version"\n`);
+  const plan = 'steps: [{ name: install, task: shop, parameters: { version: "7" }, targets: web1 }]';
+  const orderOfRun = async (): Promise<Order> => {
+    const { stdout, stderr, code } = await operator.run(['plan', 'start', 'deploy', '--json']);
+    expect(code, stdout + stderr).toBe(0);
+    const { run } = JSON.parse(stdout) as { run: string };
+    const stored = await operator.client.get(`nodes/web1/orders/${run}/install.1`);
+    const read = readOrder(stored?.value ?? new Uint8Array());
+    if (!read.ok) throw new Error(read.problem);
+    return read.value;
+  };
+  task('first');
+  await publish(plan, '--key', 'ops.key');
+  const first = await orderOfRun();
+  task('second');
+  await publish(plan, '--key', 'ops.key');
+  const second = await orderOfRun();
+  expect(await forge({ work: first.work, parameters: {} })).toContain('its work is not that of step');
+  expect(await forge({ work: second.work, parameters: {} })).toBe('accepted');
+  expect(noted()).toBe('first 7\nsecond 7\nsecond 7\n');
+});
+
+test('a signed plan can reboot a node that refuses every other reboot', async () => {
+  const systemctl = program();
+  await operator.relay({ take: ['reboot'], signed: ['reboot'], keys: { ops: ops.publicKey }, systemctl });
+  onTestFinished(() => operator.relay(demanding()));
+  await publish('steps: [{ name: install, reboot: true, targets: web1 }]', '--key', 'ops.key');
+  const work = { kind: 'reboot', backWithinMs: 600_000, message: 'forged' } as const;
+  expect(await forge({ work, parameters: {} })).toContain('its work is not that of step');
+  const ended = operator.run(['plan', 'start', 'deploy']);
+  await expect.poll(noted).toBe('reboot --message=Futurestore: deploy, step install\n');
+  await operator.site.stopRelay();
+  await operator.node.reboot(0);
+  await operator.relay();
+  expect(await ended).toMatchObject({ code: 0 });
+});
+
 test('it refuses a plan that was signed with another key, or for other nodes', async () => {
   await publish(planText(), '--key', 'other/ops.key');
   expect(await forge()).toContain('the signature does not match the operator key "ops"');
@@ -202,7 +250,7 @@ test('a step whose targets demand no signature gets orders that older relays can
     { step: 'install' },
     undefined,
   ]);
-  await operator.relay({ take: kinds, signed: kinds, keys: { ops: ops.publicKey } });
+  await operator.relay(demanding());
 });
 
 test('publishing again signs only when something has changed or half of the time is over', async () => {

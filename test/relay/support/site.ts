@@ -339,8 +339,12 @@ export class Site {
 
   /** Stops the relay, and starts the next one in its place. */
   async replaceRelay(options: Partial<RelayOptions>): Promise<RunningRelay> {
-    await this.#relays.at(-1)?.close();
+    await this.stopRelay();
     return this.relay(options);
+  }
+
+  async stopRelay(): Promise<void> {
+    await this.#relays.at(-1)?.close();
   }
 
   async close(): Promise<void> {

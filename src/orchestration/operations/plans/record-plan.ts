@@ -10,7 +10,7 @@ import type {
   PlanHolder,
 } from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
-import { askTasks, takersOf } from '../work/asked-tasks.ts';
+import { askOneOf } from '../work/asked-tasks.ts';
 import type { OpenedPlan } from './plan-source.ts';
 
 export interface Recording {
@@ -22,14 +22,13 @@ export interface Recording {
 
 /** What a node says about the task, since the servers cannot send its files. */
 const askedTask = async (
-  { client, timeoutMs }: OperationContext,
+  context: OperationContext,
   task: string,
   { holder, nodes: known }: Recording,
 ): Promise<TaskDescription | string> => {
-  const [node] = takersOf({ nodes: known.map(({ name }) => name), known }, 'task');
-  if (node === undefined) return `no node accepts the task ${task}`;
-  const answer = await askTasks(client, node, task, timeoutMs);
-  const problem = `${visible(node)}: ${answer.problem ?? ''}. A${holder.slice(1)} sends no files, so the nodes must have the module`;
+  const answer = await askOneOf(context, { nodes: known.map(({ name }) => name), known }, task);
+  if (answer === undefined) return `no node accepts the task ${task}`;
+  const problem = `${visible(answer.node)}: ${answer.problem ?? ''}. A${holder.slice(1)} sends no files, so the nodes must have the module`;
   return answer.task ?? problem;
 };
 

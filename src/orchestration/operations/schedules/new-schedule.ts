@@ -27,7 +27,7 @@ import { findPublication } from '../publications/known-publications.ts';
 import { startPublished } from '../publications/request.ts';
 import { launchRun } from '../runs/start.ts';
 import type { StartedRun } from '../runs/start.ts';
-import { askTasks, takersOf } from '../work/asked-tasks.ts';
+import { askOneOf } from '../work/asked-tasks.ts';
 import { findSchedule, storeSchedule } from './known-schedules.ts';
 
 export interface ScheduleRequest {
@@ -169,13 +169,11 @@ const plannedWithPresentTasks = async (
   schedule: Schedule,
   known: readonly KnownNode[],
 ): Promise<Plan> => {
-  const { client, timeoutMs } = context;
   const plan = await plannedNow(context, schedule, known);
   const present = new Map<string, TaskDescription>();
   for (const { work, targets } of plan.steps) {
     if (work.kind !== 'task' || present.has(work.name)) continue;
-    const [node] = takersOf({ nodes: targets, known }, 'task');
-    const answer = node === undefined ? undefined : await askTasks(client, node, work.name, timeoutMs);
+    const answer = await askOneOf(context, { nodes: targets, known }, work.name);
     if (answer?.task !== undefined) present.set(work.name, answer.task);
   }
   if (present.size === 0) return plan;

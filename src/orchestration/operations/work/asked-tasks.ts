@@ -3,10 +3,13 @@ import { randomBytes } from 'node:crypto';
 import { declareOperation, deleteOperation } from '../../../client/index.ts';
 import { visible } from '../../../lib/text/index.ts';
 import { formatDuration, hasErrorCode } from '../../../protocol/index.ts';
+import { nodeOfKey } from '../../../protocol/keys/index.ts';
 import { patchTask, readTaskAnswer, taskQuestionKey } from '../../plans/index.ts';
 import type { TaskAnswer, TaskDescription } from '../../plans/index.ts';
+import { connectionsPattern, offlineNodes } from '../../waits/index.ts';
 import type { OperationContext, StoreClient } from '../context.ts';
 import type { Targets } from '../nodes/targets.ts';
+import { listAll } from '../reads.ts';
 
 export const askTasks = async (
   client: Pick<StoreClient, 'batch' | 'await'>,
@@ -38,6 +41,20 @@ export const takersOf = ({ nodes, known }: Targets, kind: 'task' | 'script'): re
   return nodes.filter((node) => taking.has(node));
 };
 
+/** Asks one of the nodes that accept tasks, if possible a connected one. Undefined if none accepts them. */
+export const askOneOf = async (
+  { client, timeoutMs }: Asking,
+  targets: Targets,
+  task: string,
+): Promise<(TaskAnswer & { readonly node: string }) | undefined> => {
+  const takers = takersOf(targets, 'task');
+  const connections = takers.length > 1 ? await listAll(client, connectionsPattern, { timeoutMs }) : [];
+  const offline = offlineNodes(connections);
+  const known = new Set(connections.map(({ key }) => nodeOfKey(key)));
+  const node = takers.find((one) => known.has(one) && !offline.has(one)) ?? takers[0];
+  return node === undefined ? undefined : { ...(await askTasks(client, node, task, timeoutMs)), node };
+};
+
 /**
  * Older relays that accept no scripts run the patch task only if the order names their version of it. Newer relays run their own version
  * anyway. Undefined if there is no such relay among the nodes, or it does not answer.
@@ -58,12 +75,11 @@ export const patchOfOlderRelays = async (
 
 /** Or why no node can run it. */
 export const taskOfNodes = async (
-  { client, timeoutMs }: Asking,
+  context: Asking,
   name: string,
-  { nodes, known }: Targets,
+  targets: Targets,
 ): Promise<TaskDescription | string> => {
-  const [node] = takersOf({ nodes, known }, 'task');
-  if (node === undefined) return `no node accepts the task ${name}`;
-  const { task, problem = '' } = await askTasks(client, node, name, timeoutMs);
-  return task ?? `${visible(node)}: ${problem}`;
+  const answer = await askOneOf(context, targets, name);
+  if (answer === undefined) return `no node accepts the task ${name}`;
+  return answer.task ?? `${visible(answer.node)}: ${answer.problem ?? ''}`;
 };
