@@ -1,14 +1,10 @@
 /** How received files reach their destination. */
-import { mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import fs, { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Staging } from '../../../src/orchestration/transfer/index.ts';
 import { temporaryDirectory } from '../../cli/support/command.ts';
-
-vi.mock(import('node:fs'), async (original) => {
-  const fs = await original();
-  return { ...fs, renameSync: vi.fn<typeof fs.renameSync>(fs.renameSync) };
-});
 
 // Promise: uploads-are-atomic
 test.each([
@@ -43,14 +39,17 @@ test('a replaced directory survives the cleanup, if nothing happens after the fi
   writeFileSync(join(directory.path, 'target', 'inner'), 'old');
   const staging = new Staging(directory.path);
   mkdirSync(staging.path);
-  const fs = await vi.importActual<typeof import('node:fs')>('node:fs');
-  const die = (): never => {
+  const rename = fs.renameSync;
+  // vi.mock would miss the module if the tests of another file have loaded it already.
+  const spy = vi.spyOn(fs, 'renameSync').mockImplementationOnce(rename);
+  spy.mockImplementation(() => {
     throw new Error('killed');
-  };
-  vi.mocked(renameSync)
-    .mockImplementationOnce(fs.renameSync)
-    .mockImplementationOnce(die)
-    .mockImplementationOnce(die);
+  });
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    spy.mockRestore();
+    syncBuiltinESMExports();
+  });
   await expect(staging.commit('target', true)).rejects.toThrow('killed');
   staging.remove();
   expect(readdirSync(directory.path)).toEqual([`${staging.name}.old`]);
