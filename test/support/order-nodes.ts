@@ -8,15 +8,18 @@ import { command, run, type ProcessCluster } from './process-cluster.ts';
 
 export class OrderNodes {
   readonly #cluster: ProcessCluster;
+  readonly #program: string;
   readonly #relays = new Map<string, ChildProcess>();
 
-  constructor(cluster: ProcessCluster) {
+  /** `program`: the build that makes the certificates and runs the relays. */
+  constructor(cluster: ProcessCluster, program = command) {
     this.#cluster = cluster;
+    this.#program = program;
   }
 
   /** `profile`: settings for its relay. `prefix`: a command that executes the rest of its arguments in its own place. */
   async add(name: string, client: Client, profile: object, prefix: readonly string[] = []): Promise<void> {
-    const made = await run(['cert', name, '--dir', this.#cluster.path()]);
+    const made = await run(['cert', name, '--dir', this.#cluster.path()], { command: this.#program });
     if (made.code !== 0) throw new Error(`no certificate for ${name}: ${made.stderr}`);
     const file = this.#profileOf(name);
     writeFileSync(
@@ -37,7 +40,7 @@ export class OrderNodes {
     const [program, ...words] = [
       ...prefix,
       process.execPath,
-      command,
+      this.#program,
       'relay',
       '--profile',
       this.#profileOf(name),
