@@ -185,15 +185,19 @@ describe('flow control', () => {
       isPrivate: false,
       serve: async (stream) => {
         stream.accept();
-        if (stream.parameters === '') return stream.write(content);
-        for (; written < content.length; written += 16_384)
-          await stream.write(content.subarray(written, written + 16_384));
+        if (stream.parameters === '') return stream.write(content.subarray(stream.offset));
+        for (let at = stream.offset; at < content.length; at += 16_384) {
+          written = Math.max(written, at);
+          await stream.write(content.subarray(at, at + 16_384));
+        }
       },
     });
     const bob = await cluster.connect('bob');
     const stalled = await bob.openStream({ order, kind: 'file', parameters: 'counted' });
     expect(digest(await download(bob))).toBe(digest(content));
     expect(written).toBeLessThanOrEqual(mebibyte / 2);
+    // Unread bytes are sent again.
+    cluster.at(1).transport.closeStreams(asMemberId(1));
     expect(digest(await readAll(stalled))).toBe(digest(content));
   });
 
