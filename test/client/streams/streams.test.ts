@@ -95,11 +95,17 @@ describe('a stream', () => {
     ['another server', 1],
   ])('carries bytes to and from a node at %s, without a log entry', async (_, place) => {
     const admin = await cluster.connect('admin');
+    const input: Uint8Array[] = [];
     const echo: StreamHandler = {
       isPrivate: true,
       serve: async (stream) => {
-        stream.accept({ header: `${stream.principal} ${stream.parameters}` });
-        for await (const bytes of stream) await stream.write(bytes);
+        const earlier = Buffer.concat(input);
+        stream.accept({ header: `${stream.principal} ${stream.parameters}`, received: earlier.length });
+        await stream.write(earlier.subarray(stream.offset));
+        for await (const bytes of stream) {
+          input.push(bytes);
+          await stream.write(bytes);
+        }
         return 'done';
       },
     };
@@ -180,12 +186,13 @@ describe('a stream', () => {
 describe('flow control', () => {
   // Promise: streams-are-bounded
   test('stops a node after one window if the opener does not read, and other streams continue', async () => {
-    let written = 0;
+    let [written, connections] = [0, 0];
     await cluster.node({
       isPrivate: false,
       serve: async (stream) => {
         stream.accept();
         if (stream.parameters === '') return stream.write(content.subarray(stream.offset));
+        connections += 1;
         for (let at = stream.offset; at < content.length; at += 16_384) {
           written = Math.max(written, at);
           await stream.write(content.subarray(at, at + 16_384));
@@ -197,7 +204,9 @@ describe('flow control', () => {
     expect(digest(await download(bob))).toBe(digest(content));
     expect(written).toBeLessThanOrEqual(mebibyte / 2);
     // Unread bytes are sent again.
+    const before = connections;
     cluster.at(1).transport.closeStreams(asMemberId(1));
+    await eventually('the stream has resumed', () => connections > before);
     expect(digest(await readAll(stalled))).toBe(digest(content));
   });
 
