@@ -86,6 +86,7 @@ test.for([
   'an upload through an old server on the $side side fails with the reason',
   async ({ node, server }, { skip }) => {
     if (typeof old === 'string') skip(old);
+    await lead(newServer);
     const line = ['file', 'upload', 'admin.yaml', cluster.path('uploaded'), '--nodes', node];
     const { code, stdout } = await operate(command, server, ...line);
     expect([code, stdout]).toEqual([3, expect.stringContaining('upgrade all servers')]);
