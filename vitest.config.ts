@@ -8,8 +8,16 @@ import { shortOrLong } from './test/support/length.ts';
  * may depend on them.
  */
 const hung = {
-  modules: { testTimeout: shortOrLong(60_000, 3_600_000), hookTimeout: 60_000 },
-  processes: { testTimeout: shortOrLong(300_000, 3_600_000), hookTimeout: 300_000 },
+  modules: {
+    testTimeout: shortOrLong(60_000, 3_600_000),
+    hookTimeout: 60_000,
+    provide: { fileTimeoutMs: shortOrLong(600_000, 14_400_000) },
+  },
+  processes: {
+    testTimeout: shortOrLong(300_000, 3_600_000),
+    hookTimeout: 300_000,
+    provide: { fileTimeoutMs: shortOrLong(1_800_000, 14_400_000) },
+  },
 };
 
 /** What is asked again and again until it holds. */
@@ -18,7 +26,8 @@ const expect = { poll: { timeout: 50_000 } };
 /** One more than there are processors, since tests of the relay wait for real timers and processes. */
 const workers = availableParallelism() + 1;
 
-const setupFiles = ['test/support/leave-nothing-behind.ts'];
+const watchdog = 'test/support/watchdog.ts';
+const setupFiles = [watchdog, 'test/support/leave-nothing-behind.ts'];
 
 /** Without results of an earlier run, Vitest starts the largest files first. These would then finish last, with idle processors. */
 const slow =
@@ -45,7 +54,7 @@ export default defineConfig({
           ...hung.modules,
           expect,
           name: 'modules',
-          setupFiles: ['test/support/seeded-properties.ts'],
+          setupFiles: [watchdog, 'test/support/seeded-properties.ts'],
           // The files of a worker share its modules: loading these again for each file took as long as the tests.
           isolate: false,
           restoreMocks: true,
