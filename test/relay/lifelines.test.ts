@@ -359,6 +359,17 @@ describe('a program with a lifeline', () => {
     await eventually('b is rejected', async () => (await stateOf('nodes/b')) === 'PRODUCER_LOST');
   });
 
+  test('is known to the relay before it can announce anything, since the relay may be killed right after that', async () => {
+    if (areMissing('perl')) return;
+    const heldBy = vi.spyOn(Lifelines.prototype, 'heldBy');
+    // However busy the machine is, the relay does not stop waiting for perl.
+    const host = { ...systemHost, sleep: () => new Promise<void>(() => undefined) };
+    await relay.close();
+    relay = await site.relay({ host });
+    const { lifeline } = await startProgram();
+    expect(heldBy).toHaveBeenCalledWith(lifeline, expect.objectContaining({ pid: process.pid }));
+  });
+
   describe('that has died with its machine', () => {
     const reboot = async (): Promise<void> => {
       await relay.close();

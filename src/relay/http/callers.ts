@@ -10,14 +10,14 @@ import type { ProcessId, Shown } from '../../orchestration/processes/index.ts';
 
 /**
  * Node.js can't ask the kernel whose process is at the other end of a Unix socket. These programs can, with the connection as their
- * standard input, and each Linux distribution has one of them.
+ * descriptor 3, and each Linux distribution has one of them. As standard input, Node.js would make it blocking, also for the relay.
  */
 const askers = [
-  ['perl', '-MSocket', '-e', 'print unpack "i", getsockopt STDIN, SOL_SOCKET, SO_PEERCRED'],
+  ['perl', '-MSocket', '-e', 'open S, "<&=3"; print unpack "i", getsockopt S, SOL_SOCKET, SO_PEERCRED'],
   [
     'python3',
     '-c',
-    'import socket as s, struct; print(*struct.unpack("i", s.socket(fileno=0).getsockopt(s.SOL_SOCKET, s.SO_PEERCRED, 4)))',
+    'import socket as s, struct; print(*struct.unpack("i", s.socket(fileno=3).getsockopt(s.SOL_SOCKET, s.SO_PEERCRED, 4)))',
   ],
 ] as const;
 const answerMs = 5_000;
@@ -25,7 +25,10 @@ const answerMs = 5_000;
 /** Undefined if the program is not there. */
 const ask = ([program, ...options]: readonly [string, ...string[]], connection: number) =>
   new Promise<number | undefined>((resolve) => {
-    const child = spawn(program, options, { stdio: [connection, 'pipe', 'ignore'], timeout: answerMs });
+    const child = spawn(program, options, {
+      stdio: ['ignore', 'pipe', 'ignore', connection],
+      timeout: answerMs,
+    });
     let said = '';
     child.stdout?.on('data', (data: Buffer) => (said += data.toString()));
     child.once('error', () => resolve(undefined));
@@ -33,9 +36,10 @@ const ask = ([program, ...options]: readonly [string, ...string[]], connection: 
   });
 
 const callerOf = async ({ socket }: IncomingMessage): Promise<number | undefined> => {
-  const { _handle: handle } = socket as { readonly _handle?: { readonly fd?: number } };
-  if (handle?.fd === undefined) return undefined;
   for (const asker of askers) {
+    // The connection may have been closed while the last one ran.
+    const { _handle: handle } = socket as { readonly _handle?: { readonly fd?: number } | null };
+    if (handle?.fd === undefined) return undefined;
     const pid = await ask(asker, handle.fd);
     if (pid !== undefined) return pid;
   }

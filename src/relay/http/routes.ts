@@ -392,6 +392,8 @@ const watch = async (relay: Interface, call: Call): Promise<void> => {
 
 /** How soon the death of a shell is noticed. */
 const lookMs = 1_000;
+/** Puppet continues without a lease if it has no response after 5 s. */
+const holderWaitMs = 4_000;
 
 /** Done when the program hangs up, or when the shell has ended that holds the connection through `curl`. */
 const heldBy = async (
@@ -417,7 +419,11 @@ const lifeline = async (relay: Interface, call: Call): Promise<void> => {
   const shell = isCurl(call.request) ? await shellBehind(call.request) : undefined;
   const id = lifelines.open();
   if (shell !== undefined) lifelines.heldBy(id, shell);
-  else void holderOf(call.request).then((holder) => holder && lifelines.heldBy(id, holder));
+  else {
+    // If the relay is killed before it knows the holder, the next one cannot tell when to reject that program's futures.
+    const noted = holderOf(call.request).then((holder) => holder && lifelines.heldBy(id, holder));
+    await Promise.race([noted, relay.host.sleep(holderWaitMs, call.signal).catch(() => undefined)]);
+  }
   call.response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' });
   call.response.write(`${JSON.stringify({ lifeline: id })}\n`);
   await heldBy(relay, shell, call.signal);
