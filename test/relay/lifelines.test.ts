@@ -1,7 +1,7 @@
 /** Programs that hold a connection to the relay: what they have begun ends with them. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { request as httpRequest } from 'node:http';
+import { request as httpRequest, ServerResponse } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Client } from '../../src/client/index.ts';
@@ -368,6 +368,19 @@ describe('a program with a lifeline', () => {
     relay = await site.relay({ host });
     const { lifeline } = await startProgram();
     expect(heldBy).toHaveBeenCalledWith(lifeline, expect.objectContaining({ pid: process.pid }));
+  });
+
+  test('gets its lease after 4 s if it is not identified yet, and is identified later', async () => {
+    if (areMissing('perl')) return;
+    const sleep: typeof systemHost.sleep = (ms, signal) =>
+      ms === 4_000 ? Promise.resolve() : systemHost.sleep(ms, signal);
+    await relay.close();
+    relay = await site.relay({ host: { ...systemHost, sleep } });
+    const answered = vi.spyOn(ServerResponse.prototype, 'writeHead');
+    const heldBy = vi.spyOn(Lifelines.prototype, 'heldBy');
+    await startProgram();
+    await eventually('it is identified', () => heldBy.mock.calls.length > 0);
+    expect(answered).toHaveBeenCalledBefore(heldBy);
   });
 
   describe('that has died with its machine', () => {
