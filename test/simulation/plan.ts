@@ -288,8 +288,24 @@ export interface FleetPlan {
   readonly hasReruns?: boolean;
 }
 
+/** A sequence of faults on servers (themes.ts). */
+export type StoreTheme =
+  | 'absent-subscribers'
+  | 'answers-after-restart'
+  | 'deposed-while-writing'
+  | 'lost-handover'
+  | 'lost-session-opening'
+  | 'member-changes'
+  | 'old-disk-copies'
+  | 'revoked-while-closing'
+  | 'slow-apply'
+  | 'snapshot-races'
+  | 'stale-leader'
+  | 'wrong-clock-elected';
+
 export interface Plan {
   readonly seed: number;
+  readonly theme?: StoreTheme;
   /** The length of the first phase, until the healing. */
   readonly durationMs: number;
   readonly servers: readonly ServerPlan[];

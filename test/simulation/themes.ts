@@ -2,7 +2,7 @@
  * Some runs have a theme: several events that are only dangerous together, in a certain order. Random faults alone would
  * rarely produce them. Themes have their own random stream, so they do not change the other runs.
  */
-import type { Fault, Plan, ServerPlan, Target } from './plan.ts';
+import type { Fault, Plan, ServerPlan, StoreTheme, Target } from './plan.ts';
 import { Random, weighted } from './random.ts';
 
 type Theme = (plan: Plan, random: Random) => Plan;
@@ -62,7 +62,7 @@ const change = (random: Random, atMs: number): Fault[] => {
   return [{ atMs, kind: 'remove_member', target: random.pick<Target>(['follower', 'newest', 'leader']) }];
 };
 
-const changes: Theme = (plan, random) => {
+const memberChanges: Theme = (plan, random) => {
   const durationMs = Math.max(plan.durationMs, 12_000);
   const longer = { ...plan, durationMs, servers: withServers(plan, 3, 5) };
   const faults = series(longer, random, { least: 2000, more: 2000 }, (atMs) => {
@@ -98,7 +98,7 @@ const besideCopies: ReadonlySet<Fault['kind']> = new Set<Fault['kind']>([
   'transfer_leader',
 ]);
 
-const copies: Theme = (plan, random) => {
+const oldDiskCopies: Theme = (plan, random) => {
   const durationMs = Math.max(plan.durationMs, 14_000);
   const longer = { ...plan, durationMs, servers: withServers(plan, 3, 5) };
   const rest = random.chance(0.5) ? plan.faults.filter(({ kind }) => besideCopies.has(kind)) : [];
@@ -126,7 +126,7 @@ const copies: Theme = (plan, random) => {
 
 // ---- members need snapshots while earlier messages to them are still in flight ----
 
-const lagging: Theme = (plan, random) => {
+const snapshotRaces: Theme = (plan, random) => {
   const durationMs = Math.max(plan.durationMs, 10_000);
   const retained = random.pick([[500], [500, 500, 100_000, 1_000_000]]);
   const servers = withServers(plan, 3, 7).map((server) => ({
@@ -160,7 +160,7 @@ const lagging: Theme = (plan, random) => {
 /** Held messages arrive when a partition ends, but only if it ends before the links are given up. So it lasts at most this. */
 const heldForMs = 1400;
 
-const stuck: Theme = (plan, random) => {
+const deposedWhileWriting: Theme = (plan, random) => {
   const electionTimeoutMs = 300;
   const faster = {
     ...plan,
@@ -188,7 +188,7 @@ const stuck: Theme = (plan, random) => {
 
 // ---- a leader hears old answers while it does not know yet that there is a newer leader ----
 
-const overtaken: Theme = (plan, random) => {
+const staleLeader: Theme = (plan, random) => {
   const electionTimeoutMs = 300;
   const agents = plan.agents.map((agent) => ({
     ...agent,
@@ -217,7 +217,7 @@ const overtaken: Theme = (plan, random) => {
 
 // ---- an agent is revoked while its connection is being closed, before it has read what was sent ----
 
-const parting: Theme = (plan, random) => {
+const revokedWhileClosing: Theme = (plan, random) => {
   const agents = plan.agents.map((agent) => ({
     ...agent,
     thinkMs: Math.min(agent.thinkMs, 60),
@@ -245,7 +245,7 @@ const parting: Theme = (plan, random) => {
 
 // ---- subscribers are away for longer than deletions are remembered ----
 
-const absent: Theme = (plan, random) => {
+const absentSubscribers: Theme = (plan, random) => {
   const store = { tombstonesMax: random.pick([1, 3]), tombstoneAgeMs: 500 };
   const agents = busy(plan).map((agent) => ({ ...agent, subscriptions: Math.max(1, agent.subscriptions) }));
   const faults = series(plan, random, { least: 800, more: 1500 }, (atMs) => [
@@ -261,7 +261,7 @@ const absent: Theme = (plan, random) => {
 
 // ---- the opening of a session is lost in flight, and the writes behind it are not ----
 
-const openings: Theme = (plan, random) => {
+const lostSessionOpening: Theme = (plan, random) => {
   const latencyMs = random.pick([20, 40]);
   const agents = plan.agents.map((agent) => ({
     ...agent,
@@ -285,7 +285,7 @@ const openings: Theme = (plan, random) => {
 
 // ---- servers go by an old configuration, since applying lags behind committing ----
 
-const behind: Theme = (plan, random) => {
+const slowApply: Theme = (plan, random) => {
   const electionTimeoutMs = 500;
   const agents = plan.agents.map((agent) => ({
     ...agent,
@@ -319,7 +319,7 @@ const behind: Theme = (plan, random) => {
 
 // ---- a leader hands over, and the server that should lead next never hears of it ----
 
-const unheard: Theme = (plan, random) => {
+const lostHandover: Theme = (plan, random) => {
   const electionTimeoutMs = 300;
   const faster = { ...plan, electionTimeoutMs, heartbeatIntervalMs: 50, servers: withServers(plan, 3, 5) };
   // An operator's request is repeated for three election timeouts. The next one begins after that.
@@ -332,7 +332,7 @@ const unheard: Theme = (plan, random) => {
 
 // ---- a server is restarted, and the answers to its earlier process are still on their way ----
 
-const restarted: Theme = (plan, random) => {
+const answersAfterRestart: Theme = (plan, random) => {
   const latencyMs = random.pick([5, 10, 20]);
   const agents = plan.agents.map((agent) => ({
     ...agent,
@@ -366,7 +366,7 @@ const restarted: Theme = (plan, random) => {
 
 // ---- a server with a wrong clock is elected right after a restart, and knows cluster time only from a follower ----
 
-const timeless: Theme = (plan, random) => {
+const wrongClockElected: Theme = (plan, random) => {
   const electionTimeoutMs = 300;
   const servers = withServers(plan, 3, 3);
   const wrong = random.whole(1, servers.length);
@@ -390,26 +390,31 @@ const timeless: Theme = (plan, random) => {
   return { ...faster, faults: sorted(random.chance(0.3) ? [...plan.faults, ...faults] : faults) };
 };
 
-const themes: readonly (readonly [theme: Theme | undefined, weight: number])[] = [
-  [openings, 5],
+interface NamedTheme {
+  readonly name: StoreTheme;
+  readonly apply: Theme;
+}
+
+const themes: readonly (readonly [theme: NamedTheme | undefined, weight: number])[] = [
+  [{ name: 'lost-session-opening', apply: lostSessionOpening }, 5],
   // A new theme goes beside this line and takes its weight from it, so that all other seeds keep their themes.
   [undefined, 20],
-  [timeless, 3],
-  [unheard, 3],
-  [restarted, 3],
-  [behind, 8],
-  [parting, 4],
-  [overtaken, 8],
-  [changes, 16],
-  [copies, 8],
-  [lagging, 8],
-  [stuck, 7],
-  [absent, 7],
+  [{ name: 'wrong-clock-elected', apply: wrongClockElected }, 3],
+  [{ name: 'lost-handover', apply: lostHandover }, 3],
+  [{ name: 'answers-after-restart', apply: answersAfterRestart }, 3],
+  [{ name: 'slow-apply', apply: slowApply }, 8],
+  [{ name: 'revoked-while-closing', apply: revokedWhileClosing }, 4],
+  [{ name: 'stale-leader', apply: staleLeader }, 8],
+  [{ name: 'member-changes', apply: memberChanges }, 16],
+  [{ name: 'old-disk-copies', apply: oldDiskCopies }, 8],
+  [{ name: 'snapshot-races', apply: snapshotRaces }, 8],
+  [{ name: 'deposed-while-writing', apply: deposedWhileWriting }, 7],
+  [{ name: 'absent-subscribers', apply: absentSubscribers }, 7],
 ];
 
 /** Gives some of the runs a theme. */
 export const withTheme = (plan: Plan): Plan => {
   const random = new Random(plan.seed, 'theme');
   const theme = weighted(random, themes);
-  return theme === undefined ? plan : theme(plan, random);
+  return theme === undefined ? plan : { ...theme.apply(plan, random), theme: theme.name };
 };

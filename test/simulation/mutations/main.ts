@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { mutations } from './list.ts';
 import type { Mutation } from './mutation.ts';
+import { seedsFor } from './seeds.ts';
 import { Workshop, type Trial } from './workshop.ts';
 
 /** Seeds per mutation with --short, which runs for every change. */
@@ -50,8 +51,8 @@ const shardOf = (text: string): Shard => {
 
 const rowOf = ({ mutation, failure, seeds, seconds }: Outcome): string => {
   const result = failure === undefined ? `SURVIVED ${seeds}` : `${seeds}`;
-  const check = failure?.check === 'hangs' ? `hangs at seed ${failure.seed}` : (failure?.check ?? '-');
-  return `${mutation.name.padEnd(34)} ${result.padStart(13)} ${seconds.toFixed(0).padStart(6)} s  ${check.padEnd(26)} ${mutation.rule}`;
+  const check = failure === undefined ? '-' : `seed ${failure.seed}: ${failure.check}`;
+  return `${mutation.name.padEnd(34)} ${result.padStart(13)} ${seconds.toFixed(0).padStart(6)} s  ${check.padEnd(36)} ${mutation.rule}`;
 };
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
@@ -64,7 +65,7 @@ const tryAll = async (chosen: readonly Mutation[], options: Options, seeds: numb
     try {
       for (let mutation = waiting.shift(); mutation !== undefined; mutation = waiting.shift()) {
         const startedMs = performance.now();
-        const trial = await workshop.try(mutation, options.first ?? mutation.likelySeed ?? 1, seeds);
+        const trial = await workshop.try(mutation, seedsFor(mutation, seeds, options.first));
         const outcome = { ...trial, mutation, seconds: (performance.now() - startedMs) / 1000 };
         outcomes.push(outcome);
         print(rowOf(outcome));
@@ -91,7 +92,7 @@ const main = async (options: Options): Promise<void> => {
     throw new Error(`there is no ${options.short ? 'quick ' : ''}mutation ${unknown.join(', ')}`);
   print(`${chosen.length} mutations, at most ${seeds} seeds for each`);
   print(
-    `${'mutation'.padEnd(34)} ${'found after'.padStart(13)} ${'took'.padStart(8)}  ${'by'.padEnd(26)} rule`,
+    `${'mutation'.padEnd(34)} ${'found after'.padStart(13)} ${'took'.padStart(8)}  ${'by'.padEnd(36)} rule`,
   );
   const outcomes = await tryAll(chosen, options, seeds);
   const survivors = outcomes.filter(({ failure }) => failure === undefined);

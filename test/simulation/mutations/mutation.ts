@@ -1,4 +1,9 @@
 import type { FleetTheme } from '../fleet/themes.ts';
+import type { AgentPlan, FaultKind, FleetPlan, NodeFault, Plan, StoreTheme } from '../plan.ts';
+
+/** Something that a scenario may have: a theme, a kind of fault, or an option that is set. */
+export type Feature =
+  StoreTheme | FaultKind | NodeFault['kind'] | keyof Plan | keyof AgentPlan | keyof FleetPlan;
 
 export interface Mutation {
   readonly name: string;
@@ -11,8 +16,10 @@ export interface Mutation {
   readonly replace: string;
   /** It is tried with the runs of `npm run simulate -- --relays`, or only with those of the theme that provokes it. */
   readonly relays?: true | FleetTheme;
+  /** Seeds whose scenario lacks one of these are skipped, because they can hardly reveal the bug. */
+  readonly needs?: readonly Feature[];
   /** Found within a few seeds, so --short tries it too. */
   readonly quick?: true;
-  /** A seed that has found it, where the first few do not. Trials begin there, which only saves time. */
+  /** A seed that has found it, where the first few do not. It is tried first, which only saves time. */
   readonly likelySeed?: number;
 }

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { runTrial, type Seeds } from './trial-process.ts';
 
-/** Says what trial.ts does, and at the 7th seed what a mutation may do. */
-const trialThat = (does: string): Promise<Seeds> => {
+/** Imitates trial.ts. Runs the code `does` at seed 7, and `onLoad` before the first seed. */
+const trialThat = (does: string, onLoad = ''): Promise<Seeds> => {
   const directory = mkdtempSync(join(tmpdir(), 'futurestore-trial-'));
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   const script = join(directory, 'trial.mjs');
@@ -13,18 +13,19 @@ const trialThat = (does: string): Promise<Seeds> => {
     script,
     `import { writeSync } from 'node:fs';
      const tell = (line) => writeSync(1, JSON.stringify(line) + '\\n');
-     const [first, count] = process.argv.slice(2).map(Number);
+     const all = process.argv[2].split(',').map(Number);
+     ${onLoad}
      let seeds = 0;
      let failure;
-     while (seeds < count && failure === undefined) {
-       const seed = first + seeds;
+     while (seeds < all.length && failure === undefined) {
+       const seed = all[seeds];
        tell({ begins: seed });
        seeds += 1;
        if (seed === 7) { ${does} }
      }
      tell({ seeds, failure });`,
   );
-  return runTrial({ script, directory, first: 5, seeds: 400, seedMsMax: 1500 });
+  return runTrial({ script, directory, seeds: [30, 2, 7, 9], seedMsMax: 1500 });
 };
 
 test('a mutation that hangs is killed after the processor time for one seed, and reported with the seed', async () => {
@@ -44,8 +45,12 @@ test.each([
   expect(failure?.problem).toContain(problem);
 });
 
+test('a mutation whose code does not even load is an error, and does not count as found', async () => {
+  await expect(trialThat('', 'missingName;')).rejects.toThrow(/did not start.*missingName/s);
+});
+
 test('a mutation is reported with the check that found it, or has run through all seeds', async () => {
   const found = await trialThat("failure = { seed, check: 'some check', problem: 'p' };");
   expect(found).toEqual({ seeds: 3, failure: { seed: 7, check: 'some check', problem: 'p' } });
-  expect(await trialThat('')).toEqual({ seeds: 400 });
+  expect(await trialThat('')).toEqual({ seeds: 4 });
 });

@@ -1,6 +1,7 @@
 /** Runs trial.ts in a process, and returns the result, even if that process hangs or dies in the middle of a seed. */
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 
 export interface Seeds {
@@ -14,13 +15,12 @@ export interface Seeds {
 export type TrialLine = { readonly begins: number } | Seeds;
 
 export interface TrialOptions {
-  /** The script that node runs, with the first seed and the number of seeds as arguments. */
+  /** The script that node runs, with the comma-separated seeds as its first argument. */
   readonly script: string;
   readonly directory: string;
   /** Further arguments. */
   readonly flags?: readonly string[];
-  readonly first: number;
-  readonly seeds: number;
+  readonly seeds: readonly number[];
   /** Processor time for one seed. */
   readonly seedMsMax: number;
 }
@@ -52,15 +52,15 @@ export const runTrial = ({
   script,
   directory,
   flags = [],
-  first,
   seeds,
   seedMsMax,
 }: TrialOptions): Promise<Seeds> => {
-  const child = spawn(process.execPath, [script, `${first}`, `${seeds}`, ...flags], {
+  const child = spawn(process.execPath, ['--max-semi-space-size=64', script, seeds.join(), ...flags], {
     cwd: directory,
+    env: { ...process.env, NODE_COMPILE_CACHE: join(directory, 'compile-cache') },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
-  let seed = first;
+  let seed: number | undefined;
   let result: Seeds | undefined;
   let hangs = false;
   let problem = '';
@@ -83,10 +83,14 @@ export const runTrial = ({
     if ('begins' in said) seed = said.begins;
     else result = said;
   });
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
     const ended = (how: string): void => {
       clearInterval(looking);
-      const begun = seed - first + 1;
+      if (seed === undefined) {
+        reject(new Error(`the simulation did not start: ${problem || how}`));
+        return;
+      }
+      const begun = seeds.indexOf(seed) + 1;
       if (hangs) {
         const failure = {
           seed,

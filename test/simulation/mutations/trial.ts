@@ -21,14 +21,13 @@ const judge = async (seed: number): Promise<Seeds['failure']> => {
 };
 
 const main = async (): Promise<void> => {
-  const first = Number(process.argv[2] ?? 1);
-  const count = Number(process.argv[3] ?? 1);
   let failure: Seeds['failure'];
   let seeds = 0;
-  while (seeds < count && failure === undefined) {
-    tell({ begins: first + seeds });
-    failure = await judge(first + seeds);
+  for (const seed of (process.argv[2] ?? '').split(',').map(Number)) {
+    tell({ begins: seed });
+    failure = await judge(seed);
     seeds += 1;
+    if (failure !== undefined) break;
   }
   tell({ seeds, ...(failure && { failure }) });
 };

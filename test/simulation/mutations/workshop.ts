@@ -36,14 +36,14 @@ export class Workshop {
   }
 
   /** Runs seeds with the mutation until one fails that does not fail without it. */
-  async try(mutation: Mutation, firstSeed: number, seeds: number): Promise<Trial> {
+  async try(mutation: Mutation, seeds: readonly number[]): Promise<Trial> {
     const restore = this.#mutate(mutation);
     try {
       const unsound: number[] = [];
       const flags = mutation.relays === undefined ? [] : ['--relays', String(mutation.relays)];
       let done = 0;
-      while (done < seeds) {
-        const { failure, seeds: begun } = await this.#run(this.#built, firstSeed + done, seeds - done, flags);
+      while (done < seeds.length) {
+        const { failure, seeds: begun } = await this.#run(this.#built, seeds.slice(done), flags);
         done += begun;
         if (failure === undefined) break;
         if (await this.#isSound(failure.seed, flags)) return { seeds: done, failure, unsound };
@@ -63,7 +63,7 @@ export class Workshop {
     const name = [seed, ...flags].join(' ');
     const isSound =
       this.#soundSeeds.get(name) ??
-      (await this.#run(join(this.#root, 'build'), seed, 1, flags)).failure === undefined;
+      (await this.#run(join(this.#root, 'build'), [seed], flags)).failure === undefined;
     this.#soundSeeds.set(name, isSound);
     return isSound;
   }
@@ -85,8 +85,8 @@ export class Workshop {
     return () => writeFileSync(path, sound);
   }
 
-  #run(built: string, first: number, seeds: number, flags: readonly string[]): Promise<Seeds> {
+  #run(built: string, seeds: readonly number[], flags: readonly string[]): Promise<Seeds> {
     const script = join(built, 'simulation', 'test', 'simulation', 'mutations', 'trial.js');
-    return runTrial({ script, directory: this.#directory, flags, first, seeds, seedMsMax });
+    return runTrial({ script, directory: this.#directory, flags, seeds, seedMsMax });
   }
 }

@@ -8,6 +8,7 @@ export const accessMutations: readonly Mutation[] = [
     file: 'store/state/records/access.ts',
     find: 'return writeRefusal(operations, judgement.scope, principal)?.failure;',
     replace: 'return undefined;',
+    needs: ['apply_policies'],
   },
   {
     name: 'unusable-policies-applied',
@@ -15,6 +16,7 @@ export const accessMutations: readonly Mutation[] = [
     file: 'store/server/requests/policy-checks.ts',
     find: 'if (problem === undefined) {',
     replace: 'if (id > 0) {',
+    needs: ['apply_policies'],
   },
   {
     name: 'judgement-kept-too-long',
@@ -22,6 +24,7 @@ export const accessMutations: readonly Mutation[] = [
     file: 'store/state/records/access.ts',
     find: 'if (known?.version === this.version) return known;',
     replace: 'if (known !== undefined) return known;',
+    needs: ['apply_policies'],
   },
   {
     name: 'access-event-after-the-changes',
@@ -30,6 +33,7 @@ export const accessMutations: readonly Mutation[] = [
     find: 'for (const { events } of this.#attached) events.push(event);',
     replace:
       'for (const attached of this.#attached) queueMicrotask(() => { attached.events.push(event); this.#options.schedule(); });',
+    needs: ['apply_policies'],
   },
   {
     name: 'revoked-not-closed',
@@ -37,6 +41,7 @@ export const accessMutations: readonly Mutation[] = [
     file: 'store/gateway/gateway.ts',
     find: '      else connection.revoke();\n    }',
     replace: '    }',
+    needs: ['revoke'],
   },
   {
     name: 'revoked-read-on',
@@ -44,6 +49,7 @@ export const accessMutations: readonly Mutation[] = [
     file: 'store/gateway/connection/outbox.ts',
     find: 'return this.#ws.bufferedAmount > 0;',
     replace: 'return false;',
+    needs: ['revoked-while-closing'],
   },
   {
     name: 'closed-read-on',
@@ -51,6 +57,7 @@ export const accessMutations: readonly Mutation[] = [
     file: 'store/gateway/connection/connection.ts',
     find: 'if (unsent) this.#owner.closedWithUnsent(this);',
     replace: 'void unsent;',
+    needs: ['revoked-while-closing'],
   },
   {
     name: 'withdrawn-read-on',
@@ -58,6 +65,7 @@ export const accessMutations: readonly Mutation[] = [
     file: 'store/gateway/connection/connection.ts',
     find: 'if (this.#outbox.unsent && scopeBefore !== undefined && readsLess(scopeBefore, scope))\n      this.#destroy(1006);',
     replace: 'void scopeBefore;',
+    needs: ['answerBufferedBytesMax'],
   },
   {
     name: 'followed-on-when-not-allowed',
@@ -65,6 +73,7 @@ export const accessMutations: readonly Mutation[] = [
     file: 'store/gateway/access/withdrawal.ts',
     find: 'withdrawReads(from);\n  withdrawSubscriptions(from);\n  from.outbox.changeAnswers((body) => withVisibleValues(body, from.scope));',
     replace: 'void [withdrawReads, withVisibleValues, withdrawSubscriptions, from];',
+    needs: ['apply_policies'],
   },
   {
     name: 'access-not-told-after-a-snapshot',
@@ -72,6 +81,7 @@ export const accessMutations: readonly Mutation[] = [
     file: 'store/server/state/applied-state.ts',
     find: 'this.#accessChanged();\n    this.#listeners.feed.replaceSource(this.#store);',
     replace: 'this.#access = this.#store.access;\n    this.#listeners.feed.replaceSource(this.#store);',
+    needs: ['snapshot-races', 'apply_policies'],
   },
   {
     name: 'revocations-not-in-the-snapshot',
@@ -79,5 +89,6 @@ export const accessMutations: readonly Mutation[] = [
     file: 'store/state/records/tables.ts',
     find: 'this.#add(new RevocationTable())',
     replace: 'new RevocationTable()',
+    needs: ['revoke'],
   },
 ];

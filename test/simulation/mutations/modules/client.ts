@@ -31,6 +31,7 @@ export const clientMutations: readonly Mutation[] = [
     file: 'client/engine.ts',
     find: 'const sent = this.#outbox.unansweredWrites;',
     replace: 'const sent = this.#outbox.unansweredWrites.slice(0, 0);',
+    needs: ['absent-subscribers'],
   },
   {
     name: 'write-before-its-session',
@@ -38,6 +39,7 @@ export const clientMutations: readonly Mutation[] = [
     file: 'client/session.ts',
     find: "return this.#state.kind === 'attached';",
     replace: "return this.#state.kind === 'attached' || this.#state.kind === 'opening';",
+    needs: ['lost-session-opening'],
   },
   {
     name: 'no-way-back',
@@ -45,5 +47,6 @@ export const clientMutations: readonly Mutation[] = [
     file: 'client/connection-state.ts',
     find: 'if (here === undefined || (attempt + 1)',
     replace: 'if (attempt >= 0 || here === undefined || (attempt + 1)',
+    needs: ['oneServerEach'],
   },
 ];

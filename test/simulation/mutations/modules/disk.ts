@@ -42,6 +42,7 @@ export const diskMutations: readonly Mutation[] = [
     file: 'store/disk/sealed.ts',
     find: 'return record.readUInt32BE(0) === crc32(content, crc32(name)) ? content : undefined;',
     replace: 'return content;',
+    needs: ['flip_bit'],
   },
   {
     name: 'lost-writes-not-noticed',
@@ -49,6 +50,7 @@ export const diskMutations: readonly Mutation[] = [
     file: 'store/disk/recovery.ts',
     find: 'writes.number < syncedMark',
     replace: 'writes.number < 0',
+    needs: ['lying_disk'],
   },
   {
     name: 'old-generation-kept',
@@ -64,5 +66,6 @@ export const diskMutations: readonly Mutation[] = [
     file: 'store/disk/points.ts',
     find: 'votersOutgoing: [...configuration.votersOutgoing],',
     replace: 'votersOutgoing: [],',
+    needs: ['member-changes'],
   },
 ];

@@ -16,6 +16,7 @@ export const feedMutations: readonly Mutation[] = [
     file: 'store/feed/live.ts',
     find: 'subscription.cursor = revision - 1;',
     replace: 'subscription.cursor = revision;',
+    needs: ['answerBufferedBytesMax'],
   },
   {
     name: 'served-too-early',
@@ -45,6 +46,7 @@ export const feedMutations: readonly Mutation[] = [
     file: 'store/feed/pattern-waits.ts',
     find: 'if (tally.seemsComplete) this.#enqueue(tally);\n      });',
     replace: '});',
+    needs: ['manyAwaits'],
   },
   {
     name: 'only-some-of-many-shown',
@@ -52,6 +54,7 @@ export const feedMutations: readonly Mutation[] = [
     file: 'store/feed/pattern-waits.ts',
     find: ": ({ kind: 'awaited', alternative: 0, futures } as const);",
     replace: ": ({ kind: 'awaited', alternative: 0, futures: futures.slice(0, 4) } as const);",
+    needs: ['manyAwaits'],
   },
   {
     name: 'fewer-than-asked-for',
@@ -59,5 +62,6 @@ export const feedMutations: readonly Mutation[] = [
     file: 'store/feed/wait.ts',
     find: 'if (first !== undefined && complete.length >= atLeast) {',
     replace: 'if (first !== undefined) {',
+    needs: ['manyAwaits'],
   },
 ];

@@ -8,6 +8,7 @@ export const gatewayMutations: readonly Mutation[] = [
     file: 'store/gateway/connection/outbox.ts',
     find: 'this.#owner.pushesTaken(bytes);',
     replace: '',
+    needs: ['answerBufferedBytesMax'],
   },
   {
     name: 'ended-connection-not-told',
@@ -15,6 +16,7 @@ export const gatewayMutations: readonly Mutation[] = [
     file: 'store/gateway/connection/connection.ts',
     find: "{ kind: 'closed', connection: this.id, session: this.#requests.sessionToDetach }",
     replace: "{ kind: 'closed', connection: this.id, session: undefined }",
+    needs: ['kill_agent'],
   },
   {
     name: 'answers-forgotten-too-early',
@@ -29,6 +31,7 @@ export const gatewayMutations: readonly Mutation[] = [
     file: 'store/gateway/quotas/sole-connections.ts',
     find: 'return status.session !== session && (newerThan === undefined || status.session === newerThan);',
     replace: 'return false;',
+    needs: ['copy_agent'],
   },
   {
     name: 'nobody-asked-to-go',
@@ -36,5 +39,6 @@ export const gatewayMutations: readonly Mutation[] = [
     file: 'store/gateway/balancing/connection-ages.ts',
     find: 'connection.goaway(this.#graceMs, reason, { here: true });',
     replace: '',
+    needs: ['connectionMaxAgeMs'],
   },
 ];

@@ -8,6 +8,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     file: 'orchestration/waits/wait-facts.ts',
     find: 'graph.setNeeded(wait, ended ? 0 : (atLeast ?? 1) + rejected);',
     replace: 'graph.setNeeded(wait, ended ? 0 : inputs.length);',
+    needs: ['dependents'],
   },
   {
     name: 'keys-looked-up-in-part',
@@ -18,6 +19,7 @@ export const orchestrationMutations: readonly Mutation[] = [
       'for (const named of [...namedKeys(read.record)].slice(0, 1)) driver.spawn(this.#lookUp(named));',
     quick: true,
     likelySeed: 6,
+    needs: ['dependents'],
   },
   {
     name: 'orchestrated-by-the-first-leader',
@@ -25,6 +27,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     file: 'orchestration/orchestrator/supervisor.ts',
     find: 'else if (this.#current === undefined) this.#waitForWork();',
     replace: 'else if (this.#open.next === 1) this.#waitForWork();',
+    needs: ['dependents'],
   },
   {
     name: 'orders-without-guard',
@@ -87,6 +90,7 @@ export const orchestrationMutations: readonly Mutation[] = [
     replace: 'if (previous !== undefined && isInProgress(previous) && dueMs === 0)',
     relays: true,
     quick: true,
+    needs: ['hasSchedule'],
   },
   {
     name: 'outage-is-the-nodes-fault',

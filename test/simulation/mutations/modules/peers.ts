@@ -8,6 +8,7 @@ export const peersMutations: readonly Mutation[] = [
     file: 'store/peers/raft-messages.ts',
     find: 'index: refused ? undefined : index,',
     replace: 'index,',
+    needs: ['encodesPeers', 'stale-leader'],
   },
   {
     name: 'entries-take-the-term-before',
@@ -16,6 +17,7 @@ export const peersMutations: readonly Mutation[] = [
     find: 'term: asTerm(term),\n      index',
     replace: 'term: asTerm(body.previousTerm),\n      index',
     quick: true,
+    needs: ['encodesPeers'],
   },
   {
     name: 'forwarded-commands-without-a-term',
@@ -23,5 +25,6 @@ export const peersMutations: readonly Mutation[] = [
     file: 'store/peers/peer-codec.ts',
     find: 'forward,\n  forwardTerm: asWhole(forwardTerm),',
     replace: 'forward,\n  forwardTerm: 0,',
+    needs: ['encodesPeers'],
   },
 ];

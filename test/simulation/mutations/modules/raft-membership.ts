@@ -8,6 +8,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     file: 'store/raft/quorum.ts',
     find: 'reachedByMajority(configuration.voters, valueOf),',
     replace: 'reachedByMajority([...configuration.voters, ...configuration.learners], valueOf),',
+    needs: ['member-changes'],
   },
   {
     name: 'joint-commit-by-one-half',
@@ -15,6 +16,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     file: 'store/raft/quorum.ts',
     find: 'reachedByMajority(configuration.votersOutgoing, valueOf),',
     replace: 'Infinity,',
+    needs: ['member-changes'],
   },
   {
     name: 'joint-election-by-one-half',
@@ -23,6 +25,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     find: 'const outgoing = majorityResult(configuration.votersOutgoing, voteOf);',
     replace: 'const outgoing = incoming;',
     quick: true,
+    needs: ['member-changes'],
   },
   {
     name: 'two-voters-in-one-step',
@@ -31,6 +34,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     find: 'if (changed + left <= 1) return',
     replace: 'if (changed + left <= 2) return',
     quick: true,
+    needs: ['member-changes'],
   },
   {
     name: 'change-upon-change',
@@ -38,6 +42,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     file: 'store/raft/membership.ts',
     find: 'isJoint(core.configuration) || hasUnapplied(core);',
     replace: 'isJoint(core.configuration);',
+    needs: ['member-changes'],
   },
   {
     name: 'joint-never-left',
@@ -46,6 +51,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     find: 'if (!configuration.autoLeave || hasUnapplied(core) || !isReady(core)) return;',
     replace: 'return;',
     quick: true,
+    needs: ['member-changes'],
   },
   {
     name: 'removed-leader-stays',
@@ -53,6 +59,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     file: 'store/raft/membership.ts',
     find: 'if (leadership === undefined || core.isVoter || !isChangeSettled(core)) return;',
     replace: 'if (core.id > 0) return;',
+    needs: ['member-changes'],
   },
   {
     name: 'compaction-forgets-the-configuration',
@@ -60,6 +67,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     file: 'store/raft/configuration-history.ts',
     find: 'core.baseConfiguration = configuration;',
     replace: '',
+    needs: ['member-changes'],
   },
   {
     name: 'settled-before-it-is-known',
@@ -67,6 +75,7 @@ export const raftMembershipMutations: readonly Mutation[] = [
     file: 'store/raft/settled.ts',
     find: 'return settledTo >= log.baseIndex && log.configurationsBetween(settledTo, log.applied).length === 0;',
     replace: 'return log.configurationsBetween(settledTo, settledTo).length === 0;',
+    needs: ['member-changes'],
   },
   {
     name: 'campaign-by-an-old-configuration',
@@ -74,5 +83,6 @@ export const raftMembershipMutations: readonly Mutation[] = [
     file: 'store/raft/election.ts',
     find: ' &&\n  !core.log.hasUnappliedConfiguration();',
     replace: ';',
+    needs: ['slow-apply'],
   },
 ];

@@ -32,7 +32,7 @@ export const raftMutations: readonly Mutation[] = [
     find: 'const free = core.vote === message.from || (core.vote === undefined && core.leader === undefined);',
     replace: 'const free = core.leader === undefined;',
     quick: true,
-    likelySeed: 7,
+    likelySeed: 9,
   },
   {
     name: 'vote-for-a-shorter-log',
@@ -40,6 +40,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/log.ts',
     find: 'return lastIndex >= this.last;',
     replace: 'return true;',
+    likelySeed: 8,
   },
   {
     name: 'vote-for-an-older-term',
@@ -47,6 +48,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/log.ts',
     find: 'if (lastTerm !== this.lastTerm) return lastTerm > this.lastTerm;',
     replace: 'if (lastTerm !== this.lastTerm) return lastIndex >= this.last;',
+    needs: ['stale-leader'],
   },
   {
     name: 'half-is-a-majority',
@@ -93,6 +95,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/election.ts',
     find: 'campaignTerm > core.term && !hearsLeader(core) && core.log',
     replace: 'campaignTerm > core.term && core.log',
+    likelySeed: 9,
   },
   {
     name: 'read-before-own-commit',
@@ -107,6 +110,8 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/read-index.ts',
     find: 'if (round.number > confirmed) break;',
     replace: '',
+    needs: ['stale-leader'],
+    likelySeed: 8,
   },
   {
     name: 'answers-to-an-earlier-process',
@@ -116,6 +121,7 @@ export const raftMutations: readonly Mutation[] = [
     replace: 'this.#context = Math.floor(random() * 0);',
     quick: true,
     likelySeed: 30,
+    needs: ['answers-after-restart'],
   },
   {
     name: 'handing-over-for-ever',
@@ -125,6 +131,7 @@ export const raftMutations: readonly Mutation[] = [
     replace: '',
     quick: true,
     likelySeed: 18,
+    needs: ['lost-handover'],
   },
   {
     name: 'confirm-with-an-old-round',
@@ -132,6 +139,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/heartbeat.ts',
     find: 'if (message.readRound > peer.readRound) peer.readRound = message.readRound;',
     replace: 'peer.readRound = leadership.reads.round;',
+    needs: ['stale-leader'],
   },
   {
     name: 'believe-stale-terms',
@@ -148,6 +156,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/follower.ts',
     find: 'if (log.matches(entry.index, entry.term)) continue;',
     replace: 'if (log.matches(entry.index, entry.term) && entry.index <= log.commit) continue;',
+    needs: ['snapshot-races'],
   },
   {
     name: 'append-without-match',
@@ -155,6 +164,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/follower.ts',
     find: 'if (known === 0 && !log.matches(message.previousIndex, message.previousTerm)) {',
     replace: 'if (known === 0 && message.previousIndex > log.last) {',
+    needs: ['stale-leader'],
   },
   {
     name: 'compare-what-is-compacted',
@@ -162,6 +172,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/follower.ts',
     find: 'known === 0 ? entries : entries.slice(known)',
     replace: 'entries',
+    needs: ['snapshot-races'],
   },
   {
     name: 'heartbeat-commits-beyond-match',
@@ -169,6 +180,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/heartbeat.ts',
     find: 'Math.min(peer.match, core.log.commit)',
     replace: 'core.log.commit',
+    needs: ['stale-leader'],
   },
   {
     name: 'completion-of-what-was-cut-off',
@@ -176,6 +188,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/log.ts',
     find: 'for (const write of this.#outstanding) if (write.lastIndex > kept) write.lastIndex = kept;',
     replace: '',
+    needs: ['deposed-while-writing'],
   },
   {
     name: 'leaking-window',
@@ -199,5 +212,6 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/follower.ts',
     find: 'may be acknowledged.\n  if (core.pendingSnapshot !== undefined) return;',
     replace: 'may be acknowledged.',
+    needs: ['snapshot-races'],
   },
 ];

@@ -11,6 +11,7 @@ export const relayMutations: readonly Mutation[] = [
       'async (operation) => uplink.client.batch([operation], { name: { session: uplink.session, sequence: queue.next } }) ??',
     relays: true,
     quick: true,
+    needs: ['isWatched'],
   },
   {
     name: 'window-checked-only-before-the-claim',
@@ -40,6 +41,7 @@ export const relayMutations: readonly Mutation[] = [
     relays: true,
     quick: true,
     likelySeed: 8,
+    needs: ['clocksRightFromMs'],
   },
   {
     name: 'copy-starts-what-it-has-claimed',
@@ -50,6 +52,7 @@ export const relayMutations: readonly Mutation[] = [
     relays: true,
     quick: true,
     likelySeed: 22,
+    needs: ['copy_directory'],
   },
   {
     name: 'copy-starts-what-it-has-prepared',
@@ -59,6 +62,7 @@ export const relayMutations: readonly Mutation[] = [
     replace:
       'if (!directories.isBegun(directory) && this.#relay.runners.start(directory, () => undefined)) {',
     relays: true,
+    needs: ['copy_directory'],
   },
   {
     name: 'election-restarts-back-within',
@@ -68,6 +72,7 @@ export const relayMutations: readonly Mutation[] = [
     replace: 'leaderSinceMs + order.timeoutMs',
     relays: true,
     likelySeed: 30,
+    needs: ['elect'],
   },
   {
     name: 'busy-turn-postpones-timeouts',

@@ -10,6 +10,7 @@ export const requestMutations: readonly Mutation[] = [
     replace: 'preconditions: {},',
     relays: true,
     likelySeed: 11,
+    needs: ['hasRequests'],
   },
   {
     name: 'publication-unguarded',
@@ -19,6 +20,7 @@ export const requestMutations: readonly Mutation[] = [
     replace: 'preconditions: {},',
     relays: true,
     likelySeed: 11,
+    needs: ['hasRequests'],
   },
   {
     name: 'idempotency-key-forgotten',
@@ -28,6 +30,7 @@ export const requestMutations: readonly Mutation[] = [
     replace: 'hasWaited',
     relays: true,
     likelySeed: 11,
+    needs: ['hasRequests'],
   },
   {
     name: 'published-for-all-nodes',
@@ -37,6 +40,7 @@ export const requestMutations: readonly Mutation[] = [
     replace: 'if (selectors === undefined || nodes.length > 0) return { nodes };',
     relays: true,
     likelySeed: 11,
+    needs: ['hasRequests'],
   },
   {
     name: 'replaced-version-resumed',
@@ -46,5 +50,6 @@ export const requestMutations: readonly Mutation[] = [
     replace: 'if (value.publication === undefined)',
     relays: true,
     likelySeed: 11,
+    needs: ['hasRequests'],
   },
 ];

@@ -10,6 +10,7 @@ export const rerunMutations: readonly Mutation[] = [
     replace: '',
     relays: true,
     likelySeed: 19,
+    needs: ['hasReruns'],
   },
   {
     name: 'only-the-first-difference-rerun',
@@ -19,6 +20,7 @@ export const rerunMutations: readonly Mutation[] = [
     replace: 'rerun === undefined',
     relays: true,
     likelySeed: 19,
+    needs: ['hasReruns'],
   },
   {
     name: 'changed-answer-unpublished',
@@ -28,5 +30,6 @@ export const rerunMutations: readonly Mutation[] = [
     replace: 'if (stored === undefined ||',
     relays: true,
     likelySeed: 49,
+    needs: ['hasReruns'],
   },
 ];

@@ -25,6 +25,7 @@ export const serverMutations: readonly Mutation[] = [
     find: 'Math.max(floorMs, this.#timeMs ?? this.#medianOfWallClocks())',
     replace: 'Math.max(floorMs, this.#environment.wallMs())',
     quick: true,
+    needs: ['wrong-clock-elected'],
   },
   {
     name: 'time-of-followers-ignored',
@@ -32,6 +33,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/state/cluster-clock.ts',
     find: 'else if (!this.#isFromLeader) this.#heardFromFollower(clusterTimeMs);',
     replace: '',
+    needs: ['wrong-clock-elected'],
   },
   {
     name: 'expiries-make-no-room',
@@ -62,6 +64,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/state/applied-state.ts',
     find: 'if (isOwn) this.#answer(command, result, position);',
     replace: 'if (command.origin.member === this.#options.self.id) this.#answer(command, result, position);',
+    needs: ['answers-after-restart'],
   },
   {
     name: 'older-disk-welcome',
@@ -69,6 +72,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/members/incarnations.ts',
     find: "if (starts >= startsOf(incarnation)) return 'not had';",
     replace: "return 'had';",
+    needs: ['old-disk-copies'],
   },
   {
     name: 'lineage-ignored',
@@ -76,6 +80,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/members/incarnations.ts',
     find: "if (lineage.includes(known)) return 'had';",
     replace: "if (starts > 0) return 'had';",
+    needs: ['old-disk-copies'],
   },
   {
     name: 'starts-in-the-log-ignored',
@@ -83,6 +88,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/members/membership.ts',
     find: 'this.#memory.announced(command.member, command);',
     replace: ';',
+    needs: ['old-disk-copies'],
   },
   {
     name: 'feed-keeps-the-old-state',
@@ -90,6 +96,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/state/applied-state.ts',
     find: 'this.#listeners.feed.replaceSource(this.#store);',
     replace: '',
+    needs: ['snapshot-races'],
   },
   {
     name: 'later-writes-first',
@@ -105,6 +112,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/requests/commands.ts',
     find: 'own.filter(({ number }) => number < next).concat(this.#unsent);',
     replace: 'own.concat(this.#unsent);',
+    needs: ['stale-leader'],
   },
   {
     name: 'session-never-detached',
@@ -112,6 +120,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/requests/gateways.ts',
     find: 'if (notice.session !== undefined) {',
     replace: "if (notice.session === '') {",
+    needs: ['kill_agent'],
   },
   {
     name: 'answer-to-another-request',
@@ -129,6 +138,7 @@ export const serverMutations: readonly Mutation[] = [
     find: 'join ? emptyConfiguration : initialConfiguration',
     replace: 'join && members.length === 0 ? emptyConfiguration : initialConfiguration',
     quick: true,
+    needs: ['member-changes'],
   },
   {
     name: 'copy-of-the-same-start-welcome',
@@ -136,6 +146,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/members/incarnations.ts',
     find: 'const missing = missingFrom(presence.status, before);',
     replace: 'const missing = undefined;',
+    needs: ['old-disk-copies'],
   },
   {
     name: 'peer-memory-not-kept',
@@ -143,6 +154,7 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/members/incarnations.ts',
     find: 'this.#peers = new Map(acknowledged);',
     replace: 'this.#peers = new Map();',
+    needs: ['old-disk-copies'],
   },
   {
     name: 'removed-never-told',
@@ -151,6 +163,7 @@ export const serverMutations: readonly Mutation[] = [
     find: 'const removed = !isLeaving && raft.status().changeSettled;',
     replace: 'const removed = false;',
     quick: true,
+    needs: ['member-changes'],
   },
   {
     name: 'removed-told-too-early',
@@ -158,5 +171,6 @@ export const serverMutations: readonly Mutation[] = [
     file: 'store/server/members/membership.ts',
     find: 'const removed = !isLeaving && raft.status().changeSettled;',
     replace: 'const removed = true;',
+    needs: ['member-changes'],
   },
 ];

@@ -40,6 +40,7 @@ export const stateMutations: readonly Mutation[] = [
     file: 'store/state/store.ts',
     find: 'counters.generationFloor = Math.max(counters.generationFloor, forgotten.generation);',
     replace: '',
+    needs: ['absent-subscribers'],
   },
   {
     name: 'deletions-forgotten-in-silence',
@@ -47,6 +48,7 @@ export const stateMutations: readonly Mutation[] = [
     file: 'store/state/store.ts',
     find: 'counters.forgottenUpTo = forgotten.revision;',
     replace: '',
+    needs: ['absent-subscribers'],
   },
   {
     name: 'if-revision-ignored',
@@ -110,6 +112,7 @@ export const stateMutations: readonly Mutation[] = [
     replace: 'if (after.future !== undefined) this.#charge(before, -1);',
     quick: true,
     likelySeed: 23,
+    needs: ['apply_policies'],
   },
   {
     name: 'one-key-too-many',
@@ -117,6 +120,7 @@ export const stateMutations: readonly Mutation[] = [
     file: 'store/state/records/usage.ts',
     find: 'this.#keys += keys;',
     replace: '',
+    needs: ['apply_policies'],
   },
   {
     name: 'id-given-twice',
@@ -125,6 +129,7 @@ export const stateMutations: readonly Mutation[] = [
     find: 'Math.max(least, this.#counters.lastMember + 1, replaces + 1)',
     replace: 'Math.max(least, replaces + 1, ...this.#counters.members.map((id) => id + 1))',
     quick: true,
+    needs: ['member-changes'],
   },
   {
     name: 'wish-not-in-the-snapshot',
@@ -132,5 +137,6 @@ export const stateMutations: readonly Mutation[] = [
     file: 'store/state/records/tables.ts',
     find: 'this.#add(new MemberTable(this.counters))',
     replace: 'new MemberTable(this.counters)',
+    needs: ['member-changes'],
   },
 ];

@@ -7,6 +7,7 @@ export const streamMutations: readonly Mutation[] = [
     file: 'client/streams/opened-stream.ts',
     find: 'this.#unread.clear();\n    this.#receivedOffset = this.#readOffset;',
     replace: 'this.#receivedOffset = this.#readOffset;',
+    needs: ['hasTransfers'],
   },
   {
     name: 'input-forgotten-once-sent',
@@ -15,6 +16,7 @@ export const streamMutations: readonly Mutation[] = [
     find: 'if (unacknowledged.length === 0) this.#forgetInput(attempt.sentOffset);',
     replace: 'this.#forgetInput(attempt.sentOffset);',
     quick: true,
+    needs: ['hasTransfers'],
   },
   {
     name: 'stream-outlives-its-policy',
@@ -23,6 +25,7 @@ export const streamMutations: readonly Mutation[] = [
     find: 'if (!this.ended) this.#streams?.permit(scope);',
     replace: '',
     quick: true,
+    needs: ['hasTransfers'],
   },
   {
     name: 'lost-end-of-stream-untold',
@@ -31,5 +34,6 @@ export const streamMutations: readonly Mutation[] = [
     find: 'streams.connectionClosed(gateway, connection);',
     replace: '',
     quick: true,
+    needs: ['hasTransfers'],
   },
 ];

@@ -10,6 +10,7 @@ export const turnMutations: readonly Mutation[] = [
     file: 'orchestration/waits/turns.ts',
     find: 'if (before >= atMost) break;',
     replace: 'if (before > atMost) break;',
+    needs: ['turnNodes'],
   },
   {
     name: 'turn-reclaimed-after-its-start',
@@ -18,6 +19,7 @@ export const turnMutations: readonly Mutation[] = [
     find: "return phase !== undefined && phase !== 'started' &&",
     replace: 'return phase !== undefined &&',
     quick: true,
+    needs: ['turnNodes'],
   },
   {
     name: 'turn-of-another-program-adopted',
@@ -74,6 +76,7 @@ export const turnMutations: readonly Mutation[] = [
     file: 'relay/turns/turns.ts',
     find: 'void this.#adoptForgotten();',
     replace: '',
-    likelySeed: 133,
+    needs: ['lose_directory'],
+    relays: true,
   },
 ];

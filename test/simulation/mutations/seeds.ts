@@ -1,0 +1,31 @@
+/** Chooses the seeds to try a mutation with. Generating a scenario is cheap and running it is not, so unsuitable seeds are skipped. */
+import type { Plan } from '../plan.ts';
+import { drawPlan, drawRelaysPlan } from '../scenario.ts';
+import type { Feature, Mutation } from './mutation.ts';
+
+/** Ends the search if no scenario combines the features that a mutation needs. */
+const seedsSearchedMax = 50_000;
+
+const hasFeature = (plan: Plan, feature: Feature): boolean => {
+  const options: Partial<Record<string, unknown>> = { ...plan.agents[0], ...plan.fleet, ...plan };
+  const faults = [...plan.faults, ...(plan.fleet?.faults ?? [])];
+  return plan.theme === feature || faults.some(({ kind }) => kind === feature) || Boolean(options[feature]);
+};
+
+const isSuitable = ({ relays, needs = [] }: Mutation, seed: number): boolean => {
+  const plan =
+    relays === undefined ? drawPlan(seed) : drawRelaysPlan(seed, relays === true ? undefined : relays);
+  // Nodes make a run several times slower, and rarely help to find a bug in the store.
+  if (relays === undefined && plan.fleet !== undefined) return false;
+  return needs.every((feature) => hasFeature(plan, feature));
+};
+
+/** Up to `count` suitable seeds from `first` on. Without `first`, the mutation's likely seed leads the list. */
+export const seedsFor = (mutation: Mutation, count: number, first?: number): readonly number[] => {
+  const seeds = new Set<number>();
+  if (first === undefined && mutation.likelySeed !== undefined) seeds.add(mutation.likelySeed);
+  const start = first ?? 1;
+  for (let seed = start; seeds.size < count && seed < start + seedsSearchedMax; seed += 1)
+    if (isSuitable(mutation, seed)) seeds.add(seed);
+  return [...seeds];
+};
