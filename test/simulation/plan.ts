@@ -293,6 +293,8 @@ export type StoreTheme =
   | 'absent-subscribers'
   | 'answers-after-restart'
   | 'deposed-while-writing'
+  | 'diverging-logs'
+  | 'lost-acknowledgements'
   | 'lost-handover'
   | 'lost-session-opening'
   | 'member-changes'

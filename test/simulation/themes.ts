@@ -390,6 +390,56 @@ const wrongClockElected: Theme = (plan, random) => {
   return { ...faster, faults: sorted(random.chance(0.3) ? [...plan.faults, ...faults] : faults) };
 };
 
+// ---- a deposed leader returns for an election with the longest log, which lacks the entries of the latest term ----
+
+const divergingLogs: Theme = (plan, random) => {
+  const durationMs = 14_000;
+  const base = {
+    ...plan,
+    durationMs,
+    electionTimeoutMs: 300,
+    heartbeatIntervalMs: 50,
+    servers: withServers(plan, 3, 3),
+    // A snapshot would replace the diverging entries.
+    logRetainBytes: 1_000_000,
+    agents: busy(plan).map((agent) => ({ ...agent, concurrency: 10 })),
+  };
+  // Agents reach only server 1, so its log grows while it is isolated, and the other logs do not.
+  const withoutAgents = [2, 3].map((target): Fault => ({
+    atMs: 1,
+    kind: 'cut_from_agents',
+    target,
+    forMs: durationMs,
+  }));
+  const faults = series(base, random, { least: 3300, more: 100 }, (atMs) => [
+    { atMs: atMs - 500, kind: 'transfer_leader', target: 1, anyone: false },
+    { atMs, kind: 'partition', shape: 'alone', target: 1, forMs: 1200, salt: 0 },
+    // Drops the new leader's held messages, which would repair the log of server 1.
+    { atMs: atMs + 1150, kind: 'reset_links', target: 1 },
+    { atMs: atMs + 1100, kind: 'crash', target: 'leader', downMs: 1300, silent: false, keepSome: true },
+  ]);
+  return { ...base, faults: sorted([...withoutAgents, ...faults]) };
+};
+
+// ---- a follower's acknowledgements are lost, so the leader resends entries that the follower has already compacted ----
+
+const lostAcknowledgements: Theme = (plan, random) => {
+  const follower = 3;
+  const servers = withServers(plan, 3, 3).map((server, at) => ({
+    ...server,
+    logRetainBytes: at + 1 === follower ? 500 : 1_000_000,
+  }));
+  const base = { ...plan, durationMs: 12_000, servers, raft: {}, agents: busy(plan) };
+  const faults = series(base, random, { least: 1500, more: 300 }, (atMs) => {
+    const forMs = random.whole(500, 1200);
+    return [
+      { atMs, kind: 'partition', shape: 'deaf_to', target: follower, forMs, salt: 0 },
+      { atMs: atMs + forMs - 100, kind: 'reset_links', target: follower },
+    ];
+  });
+  return { ...base, faults };
+};
+
 interface NamedTheme {
   readonly name: StoreTheme;
   readonly apply: Theme;
@@ -398,7 +448,9 @@ interface NamedTheme {
 const themes: readonly (readonly [theme: NamedTheme | undefined, weight: number])[] = [
   [{ name: 'lost-session-opening', apply: lostSessionOpening }, 5],
   // A new theme goes beside this line and takes its weight from it, so that all other seeds keep their themes.
-  [undefined, 20],
+  [undefined, 16],
+  [{ name: 'diverging-logs', apply: divergingLogs }, 2],
+  [{ name: 'lost-acknowledgements', apply: lostAcknowledgements }, 2],
   [{ name: 'wrong-clock-elected', apply: wrongClockElected }, 3],
   [{ name: 'lost-handover', apply: lostHandover }, 3],
   [{ name: 'answers-after-restart', apply: answersAfterRestart }, 3],

@@ -11,6 +11,7 @@ import { checkInvariants } from '../../../src/store/raft/index.ts';
 import type { Configuration, Entry, InvariantView, Message } from '../../../src/store/raft/index.ts';
 import type { Recovered, WriteBatch } from '../../../src/store/disk/index.ts';
 import { ConfigurationChecks } from './configuration-checks.ts';
+import { ReadRoundChecks } from './read-round-checks.ts';
 import { violated } from './violation.ts';
 
 interface Known {
@@ -98,6 +99,7 @@ export class ConsensusChecks {
   /** By leader: the configuration with which it last committed something. */
   readonly #configurations = new Map<number, string>();
   readonly #history = new ConfigurationChecks();
+  readonly #readRounds = new ReadRoundChecks();
   /**
    * Members whose disks lost data, with the last entry that each had acknowledged before. Leaders may have counted those
    * acknowledgements, but must not count anything that such a member says afterwards.
@@ -228,6 +230,7 @@ export class ConsensusChecks {
     // This also holds for a pre-vote, whose `term` is the sender's present one.
     if (message.term > log.toldTerm) log.toldTerm = message.term;
     this.#checkDurable(message, log.durable);
+    this.#readRounds.sent(message, log.previous?.configuration);
     switch (message.kind) {
       case 'pre_vote_response':
         if (!message.granted) break;

@@ -8,7 +8,7 @@ export const peersMutations: readonly Mutation[] = [
     file: 'store/peers/raft-messages.ts',
     find: 'index: refused ? undefined : index,',
     replace: 'index,',
-    needs: ['encodesPeers', 'stale-leader'],
+    needs: ['encodesPeers', 'lost-handover'],
   },
   {
     name: 'entries-take-the-term-before',

@@ -48,7 +48,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/log.ts',
     find: 'if (lastTerm !== this.lastTerm) return lastTerm > this.lastTerm;',
     replace: 'if (lastTerm !== this.lastTerm) return lastIndex >= this.last;',
-    needs: ['stale-leader'],
+    needs: ['diverging-logs'],
   },
   {
     name: 'half-is-a-majority',
@@ -139,7 +139,6 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/heartbeat.ts',
     find: 'if (message.readRound > peer.readRound) peer.readRound = message.readRound;',
     replace: 'peer.readRound = leadership.reads.round;',
-    needs: ['stale-leader'],
   },
   {
     name: 'believe-stale-terms',
@@ -164,7 +163,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/follower.ts',
     find: 'if (known === 0 && !log.matches(message.previousIndex, message.previousTerm)) {',
     replace: 'if (known === 0 && message.previousIndex > log.last) {',
-    needs: ['stale-leader'],
+    needs: ['diverging-logs'],
   },
   {
     name: 'compare-what-is-compacted',
@@ -172,7 +171,7 @@ export const raftMutations: readonly Mutation[] = [
     file: 'store/raft/follower.ts',
     find: 'known === 0 ? entries : entries.slice(known)',
     replace: 'entries',
-    needs: ['snapshot-races'],
+    needs: ['lost-acknowledgements'],
   },
   {
     name: 'heartbeat-commits-beyond-match',
