@@ -1,15 +1,11 @@
 /**
- * The public methods of the client. Each builds a request from its arguments, and passes it to the `Engine` with a function that converts
- * the answer to a result. The engine owns the connection, and retries requests.
- *
- * A `member` is a server of the cluster, or its id. A sealed value is encrypted for named readers, and to open it is to decrypt it.
- * A waiting record tells the cluster what this client waits for, so that it can detect deadlocks.
+ * The public methods of the client. Each builds a request from its arguments, and passes it to the `RequestSender` with a function that
+ * converts the answer to a result. Below the sender, the `Engine` owns the connection and retries requests.
  */
 import type { WaitingRecord } from '../protocol/waiting/index.ts';
 import { FuturestoreError, limits } from '../protocol/index.ts';
 import type {
   AccessState,
-  AnswerBody,
   ClusterStatus,
   DrainStanding,
   Future,
@@ -18,7 +14,6 @@ import type {
   OperationResult,
   Position,
   Rebalanced,
-  RequestOf,
   Revocation,
   SnapshotReadPart,
   SubscriptionStart,
@@ -43,7 +38,6 @@ import {
   toStatus,
   toWaitsPage,
   toWriteResult,
-  toOperationResult,
 } from './answers.ts';
 import {
   awaitPatternRequest,
@@ -54,7 +48,6 @@ import {
   toAwaitedFuture,
   toCompleteAlternatives,
   keySetsOf,
-  toWaitingRecordEntry,
 } from './awaits.ts';
 import type {
   Alternatives,
@@ -76,7 +69,6 @@ import {
   resolveOperation,
   touchOperation,
 } from './operations.ts';
-import { decryptAnswer, awaitReadableAnswer } from './opened-values.ts';
 import type {
   ConditionOptions,
   DeclareOptions,
@@ -85,6 +77,7 @@ import type {
   SealOptions,
   Value,
 } from './operations.ts';
+import { loadSeals, RequestSender } from './request-sender.ts';
 import type { RequestContent, RequestOptions, WriteOptions } from './requests.ts';
 import { checkOptions } from './options.ts';
 import type {
@@ -104,7 +97,7 @@ import type {
   AccessChange,
   CloseOptions,
 } from './options.ts';
-import type { Resolve, SealedResult, SealPort, Seals } from './sealed/index.ts';
+import type { Resolve, SealedResult, SealPort } from './sealed/index.ts';
 import { readSnapshotParts, toSnapshotPart } from './snapshot.ts';
 import type { Stream, StreamAcceptor, StreamRequest } from './streams/types.ts';
 import type { Subscription } from './subscription.ts';
@@ -122,13 +115,14 @@ const clientVersion = '0.2.0';
 export class Client {
   readonly #environment: ClientEnvironment;
   readonly #engine: Engine;
+  readonly #sender: RequestSender;
   readonly #timeoutMs: number | undefined;
-  /** Publishes waiting records for awaits with the option `blocking`. It watches writes, to know which futures this client still owes. */
+  /** For each await with the option `blocking`, publishes what this client waits for, so that the cluster can detect deadlocks. */
   readonly #blockingAwaits: BlockingAwaits;
   #hasReportedClosed = false;
   /**
-   * The requests for waiting records. They ignore the client's default timeout, which is meant for callers' requests. The functions are
-   * async because a closed engine throws synchronously.
+   * The store access for publishing what this client waits for. It bypasses the sender, whose default timeout is meant for callers'
+   * requests. The functions are async to turn a closed engine's synchronous exception into a rejection.
    */
   readonly #waitingRecordClient: AnnouncingClient = {
     write: async (operations) => this.#engine.request({ kind: 'write', operations }, toWriteResult, {}),
@@ -169,21 +163,24 @@ export class Client {
         this.#onStateChange(state, onStateChange, logger);
       },
     });
+    this.#sender = new RequestSender(this.#engine, environment, this.#blockingAwaits, this.#timeoutMs);
   }
 
   get state(): ClientState {
     return stateOf(this.#engine.state);
   }
 
+  // ---- reading and waiting ----
+
   /** The key's future, in any state. Undefined: there is no such key. */
   async get(key: string, options: GetOptions = {}): Promise<Future | undefined> {
-    return this.#readAndDecrypt({ kind: 'get', key, stale: options.stale ?? false }, toFuture, options);
+    return this.#sender.read({ kind: 'get', key, stale: options.stale ?? false }, toFuture, options);
   }
 
   /** One page of the futures whose keys match the pattern, in the order of their keys. */
   async list(pattern: string, options: ListOptions = {}): Promise<ListPage> {
     const { after = '', limit = limits.listPageFuturesDefault, values = false, stale = false } = options;
-    return this.#readAndDecrypt({ kind: 'list', pattern, after, limit, values, stale }, toListPage, options);
+    return this.#sender.read({ kind: 'list', pattern, after, limit, values, stale }, toListPage, options);
   }
 
   /** The futures of all pages. Each page is a request; `limit` is the size of a page. */
@@ -213,9 +210,10 @@ export class Client {
     options: AwaitOptions = {},
   ): Promise<Future | readonly Future[] | AwaitedAlternative> {
     if (typeof what === 'string')
-      return this.#await(awaitFirstRequest([[what]], options), toAwaitedFuture, options);
-    if (!('anyOf' in what)) return this.#await(awaitFirstRequest([what], options), toAwaitedFutures, options);
-    return this.#await(awaitFirstRequest(keySetsOf(what), options), toAwaitedAlternative, options);
+      return this.#sender.await(awaitFirstRequest([[what]], options), toAwaitedFuture, options);
+    if ('anyOf' in what)
+      return this.#sender.await(awaitFirstRequest(keySetsOf(what), options), toAwaitedAlternative, options);
+    return this.#sender.await(awaitFirstRequest([what], options), toAwaitedFutures, options);
   }
 
   /**
@@ -232,27 +230,28 @@ export class Client {
     options: AwaitManyOptions = {},
   ): Promise<readonly Future[] | readonly AwaitedAlternative[]> {
     if (typeof what === 'string')
-      return this.#await(awaitPatternRequest(what, options), toAwaitedFutures, options);
+      return this.#sender.await(awaitPatternRequest(what, options), toAwaitedFutures, options);
     const content = awaitSomeRequest(keySetsOf(what), options);
-    return this.#await(content, (body) => toCompleteAlternatives(content.alternatives, body), options);
+    return this.#sender.await(content, (body) => toCompleteAlternatives(content.alternatives, body), options);
   }
 
   /**
-   * Chooses one of several: the first client that claims the key wins, and the others learn who it is. The key then holds
+   * Elects one client: the first one that claims the key wins, and the others learn who it is. The key then holds
    * the winner's name, until `ttlMs` has passed or somebody deletes it. The winner may claim again, which renews the TTL.
    */
   async claim(key: string, options: ClaimOptions = {}): Promise<Claim> {
-    const remaining = this.#sharedDeadline(options);
+    const withTimeLeft = this.#sender.sharedDeadline(options);
     return claimKey(key, options, {
-      get: () => this.get(key, remaining()),
-      write: (operation) => this.#writeOne(operation, remaining()),
+      get: () => this.get(key, withTimeLeft()),
+      write: (operation) => this.#sender.writeOne(operation, withTimeLeft()),
       principal: () => principalOf(this.state),
     });
   }
 
   /**
-   * For programs with several waits at once, such as a Puppet run. Tells the cluster what they all wait for, and which futures come
-   * after which wait. A single await does this by itself (`blocking`). `id`: one segment of a key, unique among this client's records.
+   * Publishes a waiting record, from which the cluster detects deadlocks. The record lists what this client waits for, and which futures
+   * it will resolve after each wait. This is for programs with several waits at once, such as a Puppet run; for a single await, use the
+   * option `blocking`. `id` must be a valid key segment, and unique among this client's records.
    */
   async announceWait(id: string, record: WaitingRecord): Promise<AnnouncedWait> {
     const name = nameOf(this.state);
@@ -267,17 +266,22 @@ export class Client {
    */
   async waits(pattern: string, options: WaitsOptions = {}): Promise<WaitsPage> {
     const { after = '', limit = limits.listPageFuturesDefault } = options;
-    return this.#request({ kind: 'waits', pattern, after, limit }, toWaitsPage, options);
+    return this.#sender.request({ kind: 'waits', pattern, after, limit }, toWaitsPage, options);
   }
 
-  /** Gives the future its value. ALREADY_SETTLED if it has another value that is still valid, except with `supersede`. */
+  // ---- writing and sealing ----
+
+  /**
+   * Gives the future its value. Throws ALREADY_SETTLED if it has another value that is still valid, except with `supersede`.
+   * With `sealedFor`, the value is sealed: encrypted so that only the named readers can open it.
+   */
   async resolve(
     key: string,
     value: Value,
     options: ResolveOptions & SealOptions & RequestOptions = {},
   ): Promise<OperationResult & Partial<SealedResult>> {
     if (options.sealedFor === undefined)
-      return this.#writeOne(resolveOperation(key, value, options), options);
+      return this.#sender.writeOne(resolveOperation(key, value, options), options);
     const { sealedFor, ...others } = options;
     const operation = resolveOperation(key, value, others);
     return this.resolveSealed(operation, typeof sealedFor === 'string' ? [sealedFor] : sealedFor, others);
@@ -289,7 +293,8 @@ export class Client {
     sealedFor: readonly string[],
     options: SealedWriteOptions = {},
   ): Promise<SealedResult> {
-    return (await this.#loadSeals()).resolve(operation, sealedFor, this.#sealPort(options));
+    const seals = await loadSeals(this.#environment);
+    return seals.resolve(operation, sealedFor, this.#sealPort(options));
   }
 
   /** Encrypts data of any size for these nodes. Throws SEALED if one of their certificates is not valid. */
@@ -298,12 +303,14 @@ export class Client {
     nodes: readonly string[],
     options: RequestOptions = {},
   ): Promise<Uint8Array> {
-    return (await this.#loadSeals()).sealPackage(content, nodes, this.#sealPort(options));
+    const seals = await loadSeals(this.#environment);
+    return seals.sealPackage(content, nodes, this.#sealPort(options));
   }
 
   /** Decrypts the output of `sealPackage`. Undefined if it is not for this client. Throws if the content is longer than `bytesMax`. */
   async openPackage(bytes: Uint8Array, bytesMax = Infinity): Promise<Uint8Array | undefined> {
-    return (await this.#loadSeals()).openPackage(bytes, bytesMax);
+    const seals = await loadSeals(this.#environment);
+    return seals.openPackage(bytes, bytesMax);
   }
 
   /** Whether `resolveSealed` would change nothing, because the key has this value, sealed for these readers. */
@@ -312,22 +319,23 @@ export class Client {
     sealedFor: readonly string[],
     options: RequestOptions = {},
   ): Promise<boolean> {
-    return (await this.#loadSeals()).isResolved(operation, sealedFor, this.#sealPort(options));
+    const seals = await loadSeals(this.#environment);
+    return seals.isResolved(operation, sealedFor, this.#sealPort(options));
   }
 
   /** Settles the future with an error. Everybody who awaits it gets this error. */
   async reject(key: string, options: RejectOptions & RequestOptions = {}): Promise<OperationResult> {
-    return this.#writeOne(rejectOperation(key, options), options);
+    return this.#sender.writeOne(rejectOperation(key, options), options);
   }
 
   /** Announces that the value will come. If this client is lost before, the future is rejected, unless `tied` is false. */
   async declare(key: string, options: DeclareOptions & RequestOptions = {}): Promise<OperationResult> {
-    return this.#writeOne(declareOperation(key, options), options);
+    return this.#sender.writeOne(declareOperation(key, options), options);
   }
 
   /** NOT_FOUND if there is no such key. */
   async delete(key: string, options: ConditionOptions & RequestOptions = {}): Promise<OperationResult> {
-    return this.#writeOne(deleteOperation(key, options), options);
+    return this.#sender.writeOne(deleteOperation(key, options), options);
   }
 
   /** Gives a settled future a new TTL, from now on. NO_VALUE if it is pending or expired. */
@@ -336,7 +344,7 @@ export class Client {
     ttlMs: number,
     options: ConditionOptions & RequestOptions = {},
   ): Promise<OperationResult> {
-    return this.#writeOne(touchOperation(key, ttlMs, options), options);
+    return this.#sender.writeOne(touchOperation(key, ttlMs, options), options);
   }
 
   /** Applies 1 to 256 operations in order, and all or none of them. An OperationFailedError says which one failed. */
@@ -352,8 +360,10 @@ export class Client {
       if (returned instanceof Promise) await returned;
       operations = builder.operations;
     } else operations = make;
-    return this.#write([...operations], toWriteResult, options);
+    return this.#sender.write([...operations], toWriteResult, options);
   }
+
+  // ---- subscriptions and streams ----
 
   /**
    * Follows all keys that match the patterns. The reader gets each key's latest state, in the order of revisions, without
@@ -367,14 +377,14 @@ export class Client {
 
   /**
    * Opens a stream to the relay of an order's node, and resolves when the relay serves it. The stream resumes by itself after a lost
-   * connection. TIMED_OUT if the node is offline or its relay is too old, and VERSION_NOT_SUPPORTED if a server is.
+   * connection. TIMED_OUT if the node is offline or its relay is too old, and VERSION_NOT_SUPPORTED if a server is too old.
    */
   async openStream(request: StreamRequest): Promise<Stream> {
     const { timeoutMs = this.#timeoutMs, signal } = request;
-    const limits = { ...(timeoutMs !== undefined && { timeoutMs }), ...(signal && { signal }) };
-    return this.#engine.streams.open({ ...request, ...limits }, (secret, node) =>
-      this.sealPackage(secret, [node], limits),
-    );
+    const options = { ...(timeoutMs !== undefined && { timeoutMs }), ...(signal && { signal }) };
+    const sealForNode = (secret: Uint8Array, node: string): Promise<Uint8Array> =>
+      this.sealPackage(secret, [node], options);
+    return this.#engine.streams.open({ ...request, ...options }, sealForNode);
   }
 
   /** For relays: serves the streams that other clients open to this client's node. */
@@ -383,29 +393,31 @@ export class Client {
   }
 
   /**
-   * The public key that an order must carry for this client to open its private streams. It follows from the certificate's private key.
-   * With only a token, it lasts as long as this object.
+   * The public key that an order must carry so that this client can open private (end-to-end encrypted) streams to it. The key is derived
+   * from the private key of the client's certificate. A client with only a token gets a key that lasts as long as this object.
    */
   callerKey(): Promise<string> {
     return this.#engine.streams.callerKey();
   }
+
+  // ---- the cluster and its servers (members) ----
 
   /**
    * The cluster time, by which TTLs and deadlines are measured, in milliseconds since 1970. It is the time of some moment
    * between this call and its answer.
    */
   async clock(options: RequestOptions = {}): Promise<number> {
-    return this.#request({ kind: 'clock' }, toClusterTime, options);
+    return this.#sender.request({ kind: 'clock' }, toClusterTime, options);
   }
 
   /** The cluster's members as the connected server knows them. */
   async status(options: RequestOptions = {}): Promise<ClusterStatus> {
-    return this.#request({ kind: 'status' }, toStatus, options);
+    return this.#sender.request({ kind: 'status' }, toStatus, options);
   }
 
   /** The cluster's servers, their roles, and whether a membership change is in progress. */
   async members(options: RequestOptions = {}): Promise<MemberList> {
-    return this.#request({ kind: 'member_list' }, toMemberList, options);
+    return this.#sender.request({ kind: 'member_list' }, toMemberList, options);
   }
 
   /**
@@ -417,17 +429,17 @@ export class Client {
     const { name, peersAddress, agentsUrl, replaces } = member;
     const content: RequestContent = { kind: 'member_add', name, peersAddress, agentsUrl };
     const fullContent = replaces === undefined ? content : { ...content, replaces };
-    return this.#request(fullContent, toChangedMember, options);
+    return this.#sender.request(fullContent, toChangedMember, options);
   }
 
-  /** Makes a learner a voter. MEMBERSHIP_REFUSED while the learner is behind. Answered as `addMember`. */
+  /** Makes a learner a voter. MEMBERSHIP_REFUSED while the learner is behind. Returns once the request is in the log. */
   async promoteMember(member: number, options: RequestOptions = {}): Promise<void> {
-    await this.#request({ kind: 'member_promote', member }, toChangedMember, options);
+    await this.#sender.request({ kind: 'member_promote', member }, toChangedMember, options);
   }
 
-  /** Removes a server. MEMBERSHIP_REFUSED if the remaining servers could not continue. Resolves as `addMember` does. */
+  /** Removes a server. MEMBERSHIP_REFUSED if the remaining servers could not continue. Returns once the request is in the log. */
   async removeMember(member: number, options: RequestOptions = {}): Promise<void> {
-    await this.#request({ kind: 'member_remove', member }, toChangedMember, options);
+    await this.#sender.request({ kind: 'member_remove', member }, toChangedMember, options);
   }
 
   /** Hands leadership over. Returns the id of the new leader as soon as it leads. */
@@ -435,35 +447,39 @@ export class Client {
     const { to } = options;
     const content: RequestContent =
       to === undefined ? { kind: 'transfer_leader' } : { kind: 'transfer_leader', member: to };
-    return this.#request(content, toNewLeader, options);
+    return this.#sender.request(content, toNewLeader, options);
   }
 
   /**
    * Drains a server: it takes no new agents, sends the present ones to other servers within `graceMs`, and does not lead
-   * while another server can. `end`, or a restart of the server, ends the drain. DRAIN_REFUSED if no other server could take
-   * the agents.
+   * while another server can. The drain lasts until a call with the option `end`, or a restart of the server. DRAIN_REFUSED if no
+   * other server could take the agents.
    */
   async drainServer(member: number, options: DrainServerOptions = {}): Promise<DrainStanding> {
     const { graceMs, end = false } = options;
     const content: RequestContent = { kind: 'drain_server', member, end };
-    return this.#request(graceMs === undefined ? content : { ...content, graceMs }, toDrainStatus, options);
+    const fullContent = graceMs === undefined ? content : { ...content, graceMs };
+    return this.#sender.request(fullContent, toDrainStatus, options);
   }
 
   /** Asks agents to move from servers that have many to servers that have few, until the numbers are even. */
   async rebalance(options: RebalanceOptions = {}): Promise<Rebalanced> {
     const { graceMs } = options;
     const content: RequestContent = { kind: 'rebalance' };
-    return this.#request(graceMs === undefined ? content : { ...content, graceMs }, toRebalanced, options);
+    const fullContent = graceMs === undefined ? content : { ...content, graceMs };
+    return this.#sender.request(fullContent, toRebalanced, options);
   }
+
+  // ---- access control ----
 
   /** The policies and revocations of the cluster. */
   async access(options: RequestOptions = {}): Promise<AccessState> {
-    return this.#request({ kind: 'acl_get' }, toAccessState, options);
+    return this.#sender.request({ kind: 'acl_get' }, toAccessState, options);
   }
 
   /** What this client itself may do, as a policy document that has only its own rules, without limits. Every client may ask. */
   async rights(options: RequestOptions = {}): Promise<AccessState> {
-    return this.#request({ kind: 'rights' }, toAccessState, options);
+    return this.#sender.request({ kind: 'rights' }, toAccessState, options);
   }
 
   /** Like `rights`, for a principal of this client's realm whose certificate has these extensions (by OID). Needs `acl.get`. */
@@ -472,7 +488,7 @@ export class Client {
     extensions: Readonly<Record<string, string>>,
     options: RequestOptions = {},
   ): Promise<AccessState> {
-    return this.#request({ kind: 'rights_of', name, extensions }, toAccessState, options);
+    return this.#sender.request({ kind: 'rights_of', name, extensions }, toAccessState, options);
   }
 
   /**
@@ -486,7 +502,7 @@ export class Client {
     const { ifRevision, force = false } = options;
     const content: RequestContent = { kind: 'acl_apply', document, force };
     const fullContent = ifRevision === undefined ? content : { ...content, ifRevision };
-    return this.#request(fullContent, toAccessChange, options);
+    return this.#sender.request(fullContent, toAccessChange, options);
   }
 
   /**
@@ -495,13 +511,16 @@ export class Client {
   async revoke(revocation: Revocation, options: RevokeOptions = {}): Promise<AccessChange> {
     const { untilMs } = options;
     const content: RequestContent = { kind: 'acl_revoke', revocation };
-    return this.#request(untilMs === undefined ? content : { ...content, untilMs }, toAccessChange, options);
+    const fullContent = untilMs === undefined ? content : { ...content, untilMs };
+    return this.#sender.request(fullContent, toAccessChange, options);
   }
 
   /** Takes a revocation back. */
   async restore(revocation: Revocation, options: RequestOptions = {}): Promise<AccessChange> {
-    return this.#request({ kind: 'acl_restore', revocation }, toAccessChange, options);
+    return this.#sender.request({ kind: 'acl_restore', revocation }, toAccessChange, options);
   }
+
+  // ---- snapshots and closing ----
 
   /**
    * Reads the whole state of the cluster as of one revision. Each part is requested when the caller has taken the one
@@ -509,7 +528,7 @@ export class Client {
    * the read fails with UNAVAILABLE, and must be started again.
    */
   readSnapshot(options: RequestOptions = {}): AsyncGenerator<SnapshotReadPart, void, undefined> {
-    return readSnapshotParts((content) => this.#request(content, toSnapshotPart, options));
+    return readSnapshotParts((content) => this.#sender.request(content, toSnapshotPart, options));
   }
 
   /**
@@ -524,147 +543,33 @@ export class Client {
     await this.close();
   }
 
-  /** Returns a function that gives the options with the remaining time, so that several requests share one timeout. */
-  #sharedDeadline(options: RequestOptions): () => RequestOptions {
-    const { timeoutMs = this.#timeoutMs } = options;
-    const endMs = timeoutMs === undefined ? undefined : this.#environment.now() + timeoutMs;
-    return () =>
-      endMs === undefined
-        ? options
-        : { ...options, timeoutMs: Math.max(1, Math.ceil(endMs - this.#environment.now())) };
-  }
-
-  /** Loads the code and keys for sealed values on demand. */
-  async #loadSeals(): Promise<Seals> {
-    const seals = await this.#environment.seals?.();
-    if (seals !== undefined) return seals;
-    throw new FuturestoreError(
-      'CONFIGURATION_INVALID',
-      'this client has no reader certificates, so it cannot seal values',
-    );
-  }
-
   /** The store access that sealing needs. All of its requests share one timeout. */
   #sealPort(options: SealedWriteOptions): SealPort {
-    const remaining = this.#sharedDeadline(options);
+    const withTimeLeft = this.#sender.sharedDeadline(options);
     return {
-      get: (key) => this.get(key, { ...remaining(), asStored: true }),
+      get: (key) => this.get(key, { ...withTimeLeft(), asStored: true }),
       list: async (pattern) => {
         const futures: Future[] = [];
-        for await (const future of this.listAll(pattern, { ...remaining(), values: true, limit: 1000 }))
+        for await (const future of this.listAll(pattern, { ...withTimeLeft(), values: true, limit: 1000 }))
           futures.push(future);
         return futures;
       },
-      write: options.write ?? ((operation) => this.#writeOne(operation, remaining())),
+      write: options.write ?? ((operation) => this.#sender.writeOne(operation, withTimeLeft())),
     };
-  }
-
-  #readAndDecrypt<R>(
-    content: RequestContent,
-    convert: (body: AnswerBody) => R,
-    options: RequestOptions & { readonly asStored?: boolean },
-  ): Promise<R> {
-    const decryptAndConvert = (body: AnswerBody): R | Promise<R> => {
-      const opened = decryptAnswer(body, this.#environment);
-      return opened instanceof Promise ? opened.then(convert) : convert(opened);
-    };
-    return this.#request(content, options.asStored === true ? convert : decryptAndConvert, options);
-  }
-
-  #request<R>(
-    content: RequestContent,
-    convert: (body: AnswerBody) => R | Promise<R>,
-    options: WriteOptions,
-  ): Promise<R> {
-    const { timeoutMs = this.#timeoutMs, signal, name } = options;
-    return this.#engine.request(content, convert, {
-      ...(timeoutMs === undefined ? {} : { timeoutMs }),
-      ...(signal === undefined ? {} : { signal }),
-      ...(name === undefined ? {} : { name }),
-    });
-  }
-
-  #writeOne(operation: Operation, options: RequestOptions): Promise<OperationResult> {
-    return this.#write([operation], toOperationResult, options);
-  }
-
-  #write<R>(
-    operations: readonly Operation[],
-    convert: (body: AnswerBody) => R,
-    options: WriteOptions,
-  ): Promise<R> {
-    const convertWritten = (body: AnswerBody): R => {
-      const result = convert(body);
-      this.#blockingAwaits.written(operations);
-      return result;
-    };
-    return this.#request({ kind: 'write', operations }, convertWritten, options);
-  }
-
-  #await<R>(
-    content: RequestOf<'await'>,
-    convert: (body: AnswerBody) => R,
-    options: AwaitOptions,
-  ): Promise<R> {
-    const { blocking = false } = options;
-    if (blocking === false) return this.#awaitAndDecrypt(content, convert, options);
-    return this.#blockingAwaits.await(
-      toWaitingRecordEntry(content),
-      blocking === true ? {} : blocking,
-      options,
-      (signal) => this.#awaitAndDecrypt(content, convert, { ...options, signal }),
-    );
-  }
-
-  /** Sends an await, and decrypts the sealed values in its answer. */
-  #awaitAndDecrypt<R>(
-    content: RequestOf<'await'>,
-    convert: (body: AnswerBody) => R,
-    options: RequestOptions,
-  ): Promise<R> {
-    const beganAtMs = this.#environment.now();
-    const decryptAndConvert = (body: AnswerBody): R | Promise<R> => {
-      const opened = decryptAnswer(body, this.#environment);
-      return opened instanceof Promise
-        ? this.#waitUntilReadable(opened, content, options, beganAtMs).then(convert)
-        : convert(opened);
-    };
-    return this.#request(content, decryptAndConvert, options);
-  }
-
-  /** Keeps waiting if a value is sealed only for other readers. */
-  async #waitUntilReadable(
-    opened: Promise<AnswerBody>,
-    content: RequestOf<'await'>,
-    options: RequestOptions,
-    beganAtMs: number,
-  ): Promise<AnswerBody> {
-    const body = await opened;
-    // Return the answer as it is if the await has `atLeast`, which also counts unreadable values, or if this client has no private key and
-    // so would wait for ever.
-    if (content.atLeast !== undefined || !(await this.#loadSeals()).canOpen) return body;
-    const { timeoutMs = this.#timeoutMs, signal } = options;
-    const send = (request: RequestOf<'await'>, finished: AbortSignal): Promise<AnswerBody> => {
-      const passedMs = this.#environment.now() - beganAtMs;
-      return this.#request(request, (answer) => decryptAnswer(answer, this.#environment), {
-        signal: signal === undefined ? finished : AbortSignal.any([signal, finished]),
-        ...(timeoutMs !== undefined && { timeoutMs: Math.max(1, Math.ceil(timeoutMs - passedMs)) }),
-      });
-    };
-    return awaitReadableAnswer(body, content, send);
   }
 
   #onStateChange(
-    state: ConnectionState,
+    connectionState: ConnectionState,
     onStateChange: ((state: ClientState) => void) | undefined,
     logger: ClientLogger | undefined,
   ): void {
-    // For the caller, `closing` and `closed` are one state.
+    // The engine's `closing` and `closed` both become `closed`, which is reported only once.
     if (this.#hasReportedClosed) return;
-    this.#hasReportedClosed = stateOf(state).kind === 'closed';
-    if (stateOf(state).kind === 'connected') this.#blockingAwaits.connected();
+    const state = stateOf(connectionState);
+    if (state.kind === 'closed') this.#hasReportedClosed = true;
+    if (state.kind === 'connected') this.#blockingAwaits.connected();
     try {
-      onStateChange?.(stateOf(state));
+      onStateChange?.(state);
     } catch (error) {
       // An error in the caller's function must not stop the client.
       logger?.warn({ err: error }, 'the onStateChange callback threw an error');

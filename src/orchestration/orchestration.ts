@@ -105,6 +105,7 @@ export type TaskResult = { readonly step: string; readonly node: string } & Fetc
 const previewOf = (steps: readonly Step[], author: string): Preview =>
   steps.map((step) => ({ ...stepSummary(step), author }));
 
+/** Drops all other fields, which are not part of the public API. */
 const addressOf = ({ plan, run }: RunAddress): RunAddress => ({ plan, run });
 
 const listOf = (selectors: string | readonly string[]): readonly string[] =>
@@ -205,14 +206,16 @@ export class Orchestration {
   }
 
   /**
-   * Approves a step, and returns its name. `step` can be omitted if only one is waiting. `question` ties the answer to a result of
-   * `questions`.
+   * Approves a step, and returns its name. `step` can be omitted if only one is waiting. `question` is the number of an entry from
+   * `questions()`, and ensures that the approval applies to what was reviewed.
    */
   async approve(
     run: RunReference,
     { step, question }: { readonly step?: string; readonly question?: number } = {},
   ): Promise<string> {
-    return (await answerStep(this.#context, await this.#find(run, 'running'), { step, question })).step;
+    const address = await this.#find(run, 'running');
+    const answer = await answerStep(this.#context, address, { step, question });
+    return answer.step;
   }
 
   /** Refuses an approval, which fails its step. Returns the step's name. */
@@ -220,8 +223,9 @@ export class Orchestration {
     run: RunReference,
     { step, reason = '' }: { readonly step?: string; readonly reason?: string } = {},
   ): Promise<string> {
-    return (await answerStep(this.#context, await this.#find(run, 'running'), { step, refusal: reason }))
-      .step;
+    const address = await this.#find(run, 'running');
+    const answer = await answerStep(this.#context, address, { step, refusal: reason });
+    return answer.step;
   }
 
   async cancel(run: RunReference, { reason }: { readonly reason?: string } = {}): Promise<CancelledRun> {
@@ -249,7 +253,8 @@ export class Orchestration {
   async rerun(selectors: string | readonly string[], { confirm }: Confirmation = {}): Promise<RunAddress> {
     const targets = await selectTargets(this.#context, { selectors: listOf(selectors) });
     const started = await rerunNodes(this.#context, targets, {
-      confirm: (works) => confirm?.(works.flatMap(({ step, startedBy }) => previewOf([step], startedBy))),
+      confirm: (lastSteps) =>
+        confirm?.(lastSteps.flatMap(({ step, startedBy }) => previewOf([step], startedBy))),
     });
     return addressOf(started);
   }
@@ -263,8 +268,8 @@ export class Orchestration {
   }
 
   /**
-   * The results of the run's tasks. Large ones are fetched from their nodes. With `showSensitive`, `_sensitive` is fetched too, if this
-   * client started the run.
+   * The results of the run's tasks. Large ones are fetched from their nodes. With `showSensitive`, a result's `_sensitive` field is
+   * fetched too, if this client started the run.
    */
   async taskResults(
     run: RunReference,
@@ -272,21 +277,24 @@ export class Orchestration {
   ): Promise<readonly TaskResult[]> {
     const state = await loadRun(this.#context, await this.#find(run));
     const fetched = await taskResults(this.#context, state, options);
-    return state.view.steps.flatMap(({ name: step, targets }) =>
-      targets.flatMap((target) => {
-        const result =
-          fetched.get(target) ?? (target.data === undefined ? undefined : { value: target.data });
-        return result === undefined ? [] : [{ step, node: target.node, ...result }];
-      }),
-    );
+    const results: TaskResult[] = [];
+    for (const { name: step, targets } of state.view.steps)
+      for (const target of targets) {
+        // A result that did not have to be fetched is in the store, as the target's `data`.
+        const { node, data } = target;
+        const fetchedResult = fetched.get(target);
+        if (fetchedResult !== undefined) results.push({ step, node, ...fetchedResult });
+        else if (data !== undefined) results.push({ step, node, value: data });
+      }
+    return results;
   }
 
-  /** At least one node, in the order in which the selectors name them. */
+  /** The nodes that match the selectors, in the selectors' order. Throws if there are none. */
   selectNodes(selectors: string | readonly string[]): Promise<readonly string[]> {
     return selectAmongAll(this.#context, listOf(selectors));
   }
 
-  /** The servers start its runs with the caller's rights. */
+  /** Adds a schedule. The servers start its runs with the caller's rights. */
   async addSchedule(request: ScheduleRequest): Promise<ScheduleStatus> {
     const context = this.#context;
     const nowMs = await clusterTime(context);

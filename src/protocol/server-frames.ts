@@ -94,15 +94,6 @@ export function goawayToMessage(goaway: NonNullable<ServerFrame['goaway']>): Goa
   };
 }
 
-function goawayFromMessage({ graceMs, reason, endpoints, here }: GoawayMessage): Goaway {
-  return {
-    graceMs: receivedNumber(graceMs, 'goaway.grace_ms'),
-    reason: reason ?? '',
-    ...(endpoints !== undefined && endpoints !== null && endpoints.length > 0 && { endpoints }),
-    ...(here === true && { here }),
-  };
-}
-
 export function welcomeToMessage(welcome: Welcome): WelcomeMessage {
   const { clusterId, epoch, revision, serverId, serverName, principal, endpoints, level, variables } =
     welcome;
@@ -211,6 +202,8 @@ export function answerToMessage({ id, body }: Answer): AnswerMessage {
 
 // ---- from messages ----
 
+type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
+
 /** Throws PROTOCOL_ERROR for everything that a server of this version would not send. */
 export function serverFrameFromMessage(message: ServerFrameMessage): ReceivedServerFrame {
   const answers = (message.answers ?? []).map(answerFromMessage);
@@ -227,21 +220,16 @@ export function serverFrameFromMessage(message: ServerFrameMessage): ReceivedSer
     isFieldSet(authExpiring) ||
     revision !== undefined;
   if (!hasContent) throw malformed('the frame', 'is empty');
-  return {
-    answers: checkedDistinctAnswers(answers),
-    pushes,
-    ...(streams.length === 0 ? undefined : { streams }),
-    ...(!isFieldSet(welcome) ? undefined : { welcome: welcomeFromMessage(welcome) }),
-    ...(!isFieldSet(goaway) ? undefined : { goaway: goawayFromMessage(goaway) }),
-    ...(revision === undefined ? undefined : { revision }),
-    ...(!isFieldSet(authExpiring)
-      ? undefined
-      : {
-          authExpiring: {
-            remainingMs: receivedNumber(authExpiring.remainingMs, 'auth_expiring.remaining_ms'),
-          },
-        }),
-  };
+  const frame: Writable<ReceivedServerFrame> = { answers: checkedDistinctAnswers(answers), pushes };
+  if (streams.length > 0) frame.streams = streams;
+  if (isFieldSet(welcome)) frame.welcome = welcomeFromMessage(welcome);
+  if (isFieldSet(goaway)) frame.goaway = goawayFromMessage(goaway);
+  if (revision !== undefined) frame.revision = revision;
+  if (isFieldSet(authExpiring)) {
+    const remainingMs = receivedNumber(authExpiring.remainingMs, 'auth_expiring.remaining_ms');
+    frame.authExpiring = { remainingMs };
+  }
+  return frame;
 }
 
 /** Throws PROTOCOL_ERROR if the frame answers one request twice. */
@@ -251,7 +239,7 @@ export function checkedDistinctAnswers(answers: readonly Answer[]): readonly Ans
   return answers;
 }
 
-function incomingId(value: number | null | undefined, field: string): number {
+function receivedRequestId(value: number | null | undefined, field: string): number {
   const id = value ?? 0;
   if (!isRequestId(id)) throw malformed(field, `is ${id}: it must be the id of a request, 1..2^53-1`);
   return id;
@@ -277,6 +265,15 @@ function welcomeFromMessage(message: WelcomeMessage): Welcome {
   };
 }
 
+function goawayFromMessage({ graceMs, reason, endpoints, here }: GoawayMessage): Goaway {
+  return {
+    graceMs: receivedNumber(graceMs, 'goaway.grace_ms'),
+    reason: reason ?? '',
+    ...(isFieldSet(endpoints) && endpoints.length > 0 && { endpoints }),
+    ...(here === true && { here }),
+  };
+}
+
 function limitsFromMessage(message: LimitsMessage): ProtocolLimits {
   return {
     frameBytesMax: receivedNumber(message.frameBytesMax, 'welcome.limits.frame_bytes_max'),
@@ -291,9 +288,10 @@ function limitsFromMessage(message: LimitsMessage): ProtocolLimits {
 }
 
 function answerFromMessage(message: AnswerMessage): Answer {
-  return { id: incomingId(message.id, 'answer.id'), body: answerBodyFromMessage(message) };
+  return { id: receivedRequestId(message.id, 'answer.id'), body: answerBodyFromMessage(message) };
 }
 
+/** The names of the fields in the protobuf oneof `Answer.body`. */
 type BodyField = NonNullable<AnswerMessage['body']>;
 type BodyReaders = {
   readonly [Field in BodyField]: (message: NonNullable<AnswerMessage[Field]>) => AnswerBody;
@@ -400,25 +398,26 @@ export function checkedFuture(future: Future): Future {
       `has a value of ${value.length} bytes: at most ${limits.valueBytesMax} are allowed`,
     );
   }
-  if ((rejection !== undefined) !== (state === 'rejected')) {
-    throw malformed(
-      `the future ${key}`,
-      `is ${state} ${rejection === undefined ? 'without' : 'with'} a rejection`,
-    );
-  }
+  if (state === 'rejected' && rejection === undefined)
+    throw malformed(`the future ${key}`, 'is rejected without a rejection');
+  if (state !== 'rejected' && rejection !== undefined)
+    throw malformed(`the future ${key}`, `is ${state} with a rejection`);
   return future;
 }
 
-/** One push for each subscription that the message names. They share the same changes. */
+/** Returns a push for the message's `subscription`, and a copy for each further subscription that it lists in `also`. */
 function pushesFromMessage(message: PushMessage): Push[] {
   const push: Push = {
-    subscription: incomingId(message.subscription, 'push.subscription'),
+    subscription: receivedRequestId(message.subscription, 'push.subscription'),
     changes: (message.changes ?? []).map(receivedChange),
     revision: receivedNumber(message.revision, 'push.revision'),
     caughtUp: message.caughtUp ?? false,
   };
-  const first = !isFieldSet(message.ended) ? push : { ...push, ended: failureFromMessage(message.ended) };
-  const others = (message.also ?? []).map((id) => ({ ...first, subscription: incomingId(id, 'push.also') }));
+  const first = isFieldSet(message.ended) ? { ...push, ended: failureFromMessage(message.ended) } : push;
+  const others = (message.also ?? []).map((id) => ({
+    ...first,
+    subscription: receivedRequestId(id, 'push.also'),
+  }));
   return [first, ...others];
 }
 

@@ -22,18 +22,18 @@ export const hasModuleAddresses = (server: Addresses & Pick<Member, 'name'>): bo
 /** The cluster id that `futurestore::server` derives from the default cluster name. */
 const defaultClusterId = createHash('sha256').update('futurestore futurestore').digest('hex').slice(0, 32);
 
-/** Whether Puppet manages the servers, judging by a profile. Undefined if Puppet did not write the profile. */
-const hasPuppetServers = (profile: string): boolean | undefined => {
+/** How the servers were set up, judging by a profile. Only a profile that Puppet has written shows this. */
+const readServerSetup = (profile: string): 'with_puppet' | 'without_puppet' | 'unknown' => {
   const text = readFileSync(profile, 'utf8');
-  // The module writes this line if `futurestore::ca` is set in Hiera, which means that the servers were set up without Puppet.
-  const managesOnlyRelays = /^ca: servers\.pem$/m.test(text);
-  return text.startsWith('# Puppet writes this file.') ? !managesOnlyRelays : undefined;
+  if (!text.startsWith('# Puppet writes this file.')) return 'unknown';
+  // The module writes this line if `futurestore::ca` is set in Hiera, which means that Puppet manages only the relays.
+  return /^ca: servers\.pem$/m.test(text) ? 'without_puppet' : 'with_puppet';
 };
 
 /** Whether a snapshot of this cluster, restored on this machine, is likely to be a Puppet site's. */
 export const isSnapshotOfPuppetSite = (clusterId: string): boolean => {
   try {
-    return clusterId === defaultClusterId || hasPuppetServers(relayProfilePath) === true;
+    return clusterId === defaultClusterId || readServerSetup(relayProfilePath) === 'with_puppet';
   } catch {
     return false;
   }
@@ -60,14 +60,17 @@ export const isPuppetSite = async (
   }: { readonly members: readonly Member[]; readonly profile: string; readonly timeoutMs: number },
 ): Promise<boolean> => {
   if (!members.every(hasModuleAddresses)) return false;
-  return hasPuppetServers(profile) ?? (await client.status({ timeoutMs })).clusterId === defaultClusterId;
+  const setup = readServerSetup(profile);
+  if (setup !== 'unknown') return setup === 'with_puppet';
+  const { clusterId } = await client.status({ timeoutMs });
+  return clusterId === defaultClusterId;
 };
 
 /** The Hiera setting that lists these servers. */
 export const serversInHiera = (servers: readonly Pick<Member, 'id' | 'name'>[]): string =>
   `  futurestore::servers: { ${servers.map(({ id, name }) => `${name}: ${id}`).join(', ')} }`;
 
-/** What to do after `name` was added to the cluster. */
+/** What to do after `name` was added to the cluster. If it replaces a server of the same name, that server's data must be deleted. */
 export const puppetSteps = (
   servers: readonly Pick<Member, 'id' | 'name'>[],
   name: string,

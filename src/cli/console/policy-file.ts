@@ -7,21 +7,27 @@ import { readRawPolicyDocument } from '../daemons/server-files.ts';
 
 export const addConsoleToFile = (path: string, settings: ConsoleSettings): void => {
   const before = readRawPolicyDocument(path);
+  // `after` shares the policies and bindings that it keeps with `before`, so they can be compared by identity below.
   const after = withConsole(before, settings);
   if (canonicalJson(before) === canonicalJson(after)) return;
   const file = parseDocument(readFileSync(path, 'utf8'));
-  const inline = (value: object): unknown =>
+  const oneLineNode = (value: object): unknown =>
     file.createNode(value, { flow: true, aliasDuplicateObjects: false });
   file.setIn(['realms', 'console'], file.createNode(after.realms['console']));
+
   for (const name of Object.keys(before.policies))
     if (!Object.hasOwn(after.policies, name)) file.deleteIn(['policies', name]);
   for (const [name, rules] of Object.entries(after.policies))
-    if (rules !== before.policies[name]) file.setIn(['policies', name], file.createNode(rules.map(inline)));
-  const bindings = file.get('bindings', true);
+    if (rules !== before.policies[name])
+      file.setIn(['policies', name], file.createNode(rules.map(oneLineNode)));
+
+  const bindings = file.get('bindings', /* keepScalar */ true);
   if (!isSeq(bindings)) throw new Error(`the bindings of ${path} are not a plain list`);
-  // Reuse the YAML node of each unchanged binding, which has its comments. A new binding has the index -1, and gets a new node.
-  bindings.items = after.bindings.map(
-    (binding) => bindings.items[before.bindings.indexOf(binding)] ?? inline(binding),
-  );
+  // Reuse the YAML node of each unchanged binding, which has its comments.
+  const oldNodes = bindings.items;
+  bindings.items = after.bindings.map((binding) => {
+    const oldNode = oldNodes.find((_, index) => before.bindings[index] === binding);
+    return oldNode ?? oneLineNode(binding);
+  });
   writeFileSync(path, file.toString({ lineWidth: 0 }));
 };

@@ -20,43 +20,82 @@ interface QuickRequest extends ReadRequest {
   readonly profile: string | undefined;
 }
 
-/** Undefined if the command line has more than a key and the profile. */
+const plainKey = /^\w[\w./-]*$/;
+
+/** Parses `get KEY` or `await KEY`, with an optional `--profile FILE`. Undefined for any other command line. */
 const parseCommandLine = (commandLine: readonly string[]): QuickRequest | undefined => {
-  const [verb, ...rest] = commandLine;
-  const at = rest.indexOf('--profile');
-  const [option, profile] = at < 0 ? [] : rest.splice(at, 2);
-  const [key = '', ...more] = rest;
-  if ((verb !== 'get' && verb !== 'await') || more.length > 0 || !/^\w[\w./-]*$/.test(key)) return undefined;
-  return option === undefined || profile !== undefined ? { verb, key, profile } : undefined;
+  const [verb, ...words] = commandLine;
+  if (verb !== 'get' && verb !== 'await') return undefined;
+  let profile: string | undefined;
+  const optionIndex = words.indexOf('--profile');
+  if (optionIndex >= 0) {
+    profile = words[optionIndex + 1];
+    if (profile === undefined) return undefined;
+    words.splice(optionIndex, 2);
+  }
+  const [key = ''] = words;
+  return words.length === 1 && plainKey.test(key) ? { verb, key, profile } : undefined;
+};
+
+/** Such as `  - wss://server1:7421`. */
+const endpointLine = /^ {2}- (wss:\/\/[\w.:[\]-]+)$/;
+/** Such as `cert: admin.pem`. */
+const pathLine = /^(ca|cert|key|relay): ([\w./-]*[a-z])$/;
+/** A comment, the heading `endpoints:`, or an empty line. */
+const ignoredLine = /^(?:#.*|endpoints:|)$/;
+
+interface SimpleProfile {
+  readonly endpoints: readonly string[];
+  /** Absolute paths, by the name of their setting. */
+  readonly paths: ReadonlyMap<string, string>;
+  readonly hasUnknownLines: boolean;
+}
+
+/** Reads the simple profiles that `init`, `cert` and the packages write, without a YAML library. Undefined if a path is set twice. */
+const readSimpleProfile = (file: string): SimpleProfile | undefined => {
+  const endpoints: string[] = [];
+  const paths = new Map<string, string>();
+  let hasUnknownLines = false;
+  for (const line of readFileSync(file, 'utf8').split('\n')) {
+    if (ignoredLine.test(line)) continue;
+    const [, endpoint] = endpointLine.exec(line) ?? [];
+    const [, setting, path] = pathLine.exec(line) ?? [];
+    if (endpoint !== undefined) {
+      endpoints.push(endpoint);
+    } else if (setting !== undefined && path !== undefined) {
+      if (paths.has(setting)) return undefined;
+      paths.set(setting, resolve(dirname(file), path));
+    } else {
+      hasUnknownLines = true;
+    }
+  }
+  return { endpoints, paths, hasUnknownLines };
 };
 
 type Reader = (readRequest: ReadRequest) => Promise<Buffer | undefined>;
 
-/** Parses only the simple profiles that `init`, `cert` and the packages write, without a YAML library. Undefined for any other. */
-const readerForProfile = (profile: string): Reader | undefined => {
-  const endpoints: string[] = [];
-  const files = new Map<string, string>();
-  let isSupported = true;
-  for (const line of readFileSync(profile, 'utf8').split('\n')) {
-    const [, endpoint] = /^ {2}- (wss:\/\/[\w.:[\]-]+)$/.exec(line) ?? [];
-    const [, name = '', file] = /^(ca|cert|key|relay): ([\w./-]*[a-z])$/.exec(line) ?? [];
-    if (endpoint !== undefined) endpoints.push(endpoint);
-    else if (files.has(name)) return undefined;
-    else if (file !== undefined) files.set(name, resolve(dirname(profile), file));
-    else isSupported &&= /^(?:#.*|endpoints:|)$/.test(line);
-  }
-  const relay = files.get('relay');
-  if (relay !== undefined) return (readRequest) => readFromRelay(relay, readRequest);
+const tlsSettings = ['ca', 'cert', 'key'];
+
+/** A function that reads from the profile's relay, or else from one of its servers. Undefined if the profile needs the full program. */
+const readerForProfile = (file: string): Reader | undefined => {
+  const profile = readSimpleProfile(file);
+  if (profile === undefined) return undefined;
+  const { endpoints, paths, hasUnknownLines } = profile;
+  // With a relay, no other setting is needed, so unknown lines do not matter.
+  const relaySocket = paths.get('relay');
+  if (relaySocket !== undefined) return (readRequest) => readFromRelay(relaySocket, readRequest);
+
   const endpoint = endpoints[Math.floor(Math.random() * endpoints.length)];
-  if (!isSupported || endpoint === undefined || files.size < 3) return undefined;
-  const [ca, cert, key] = ['ca', 'cert', 'key'].map((name) => readFileSync(files.get(name) ?? ''));
+  const hasTlsFiles = tlsSettings.every((setting) => paths.has(setting));
+  if (hasUnknownLines || endpoint === undefined || !hasTlsFiles) return undefined;
+  const [ca, cert, key] = tlsSettings.map((setting) => readFileSync(paths.get(setting) ?? ''));
   return async (readRequest) => {
     const { readFromServer } = await import('./quick-read-server.ts');
     return readFromServer(endpoint, { ca, cert, key }, readRequest);
   };
 };
 
-const valueOf = async (
+const fetchValue = async (
   { profile, ...readRequest }: QuickRequest,
   environment: ProfileEnvironment,
 ): Promise<Buffer | undefined> => {
@@ -75,8 +114,9 @@ export const quickRead = async (
   environment: ProfileEnvironment & Pick<CommandEnvironment, 'stdout'>,
 ): Promise<boolean> => {
   const request = parseCommandLine(commandLine);
+  if (request === undefined) return false;
   // Errors are left to the full program, which repeats the request.
-  const value = request && (await valueOf(request, environment).catch(() => undefined));
+  const value = await fetchValue(request, environment).catch(() => undefined);
   if (value === undefined) return false;
   const { stdout } = environment;
   stdout.write(value);

@@ -9,8 +9,14 @@ export const pageQuery = {
 
 export const defaultLimit = 100;
 
+/** The schema of a response with one page of items. */
 export const pageOf = <Item extends v.GenericSchema>(item: Item) =>
   v.object({ items: v.array(item), next: v.optional(described(v.string(), 'Absent on the last page.')) });
+
+interface PageRequest {
+  readonly limit?: number | undefined;
+  readonly after?: string | undefined;
+}
 
 interface Page<Item> {
   readonly items: readonly Item[];
@@ -20,23 +26,20 @@ interface Page<Item> {
 /** Returns the page that follows the cursor `after`. `keyOf` must give each item a unique sort key. */
 export const page = <Item>(
   all: readonly Item[],
-  {
-    limit = defaultLimit,
-    after,
-  }: { readonly limit?: number | undefined; readonly after?: string | undefined },
+  { limit = defaultLimit, after }: PageRequest,
   keyOf: (item: Item) => string,
   order: 'ascending' | 'descending' = 'ascending',
 ): Page<Item> => {
   const precedes = (one: string, other: string): boolean =>
     order === 'ascending' ? one < other : one > other;
-  const last = after === undefined ? undefined : Buffer.from(after, 'base64url').toString();
-  const rest = all
+  const afterKey = after === undefined ? undefined : Buffer.from(after, 'base64url').toString();
+  const remaining = all
     .map((item) => ({ item, key: keyOf(item) }))
-    .filter(({ key }) => last === undefined || precedes(last, key))
+    .filter(({ key }) => afterKey === undefined || precedes(afterKey, key))
     .sort((one, other) => (precedes(one.key, other.key) ? -1 : 1));
-  const end = rest.length > limit ? rest[limit - 1] : undefined;
-  return {
-    items: rest.slice(0, limit).map(({ item }) => item),
-    next: end && Buffer.from(end.key).toString('base64url'),
-  };
+  const items = remaining.slice(0, limit).map(({ item }) => item);
+  const lastOfPage = remaining[limit - 1];
+  const isLastPage = remaining.length <= limit;
+  if (isLastPage || lastOfPage === undefined) return { items, next: undefined };
+  return { items, next: Buffer.from(lastOfPage.key).toString('base64url') };
 };

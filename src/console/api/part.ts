@@ -28,8 +28,14 @@ export const startApi: StartPart = async (host) => {
     method: 'GET',
     path: `${apiRoot}/openapi.json`,
     isPublic: true,
-    handle: async ({ response }) =>
-      sendJson(response, 200, (document ??= (await import('./openapi.ts')).openApiDocument(endpoints))),
+    handle: async ({ response }) => {
+      // The document is built on the first request for it.
+      if (document === undefined) {
+        const { openApiDocument } = await import('./openapi.ts');
+        document = openApiDocument(endpoints);
+      }
+      return sendJson(response, 200, document);
+    },
   };
   return { routes: [openApi, ...endpoints.map(({ route }) => route)] };
 };

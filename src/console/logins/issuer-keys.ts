@@ -8,11 +8,13 @@ import { messageWithCauses, type Fetch } from '../http/outgoing.ts';
 import { HttpError } from '../http/problems.ts';
 import type { Logger } from '../part.ts';
 
-/** A key that the issuer has withdrawn is accepted for at most this long. */
+/** Older keys are fetched again, so that a key that the issuer has withdrawn is no longer accepted. */
 const freshMs = 5 * 60_000;
+/** How long the cached keys stay valid if they cannot be fetched again. */
 const staleMsMax = 24 * 3_600_000;
 /** Limits fetches, because anyone can trigger one with an unknown key. */
 const fetchEveryMs = 1000;
+/** After a failed fetch, stale keys are used for this long before the next attempt to refresh them. */
 const retryMs = 60_000;
 
 export class IssuerKeys {
@@ -20,7 +22,7 @@ export class IssuerKeys {
   readonly #fetch: Fetch;
   readonly #logger: Logger;
   readonly #now: () => number;
-  #cached: { readonly keys: JWTVerifyGetKey; readonly atMs: number } | undefined;
+  #cached: { readonly findKey: JWTVerifyGetKey; readonly atMs: number } | undefined;
   #fetching: Promise<boolean> | undefined;
   #lastFetchStartedMs = -Infinity;
   #failedAtMs = -Infinity;
@@ -33,28 +35,43 @@ export class IssuerKeys {
   }
 
   readonly keyFor: JWTVerifyGetKey = async (header, token) => {
-    const ageMs = (): number => this.#now() - (this.#cached?.atMs ?? -Infinity);
-    if (ageMs() > freshMs && this.#now() - this.#failedAtMs > retryMs) await this.#refresh();
+    const isRefreshDue = this.#cacheAgeMs() > freshMs && !this.#hasFailedRecently();
+    if (isRefreshDue) await this.#refresh();
     try {
-      if (this.#cached !== undefined && ageMs() <= staleMsMax) return await this.#cached.keys(header, token);
+      if (this.#cached !== undefined && this.#cacheAgeMs() <= staleMsMax)
+        return await this.#cached.findKey(header, token);
     } catch (error) {
       if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
     }
     // The cached keys are missing, too old, or lack the token's key.
-    if (!(await this.#refresh()) || this.#cached === undefined)
+    const isRefreshed = await this.#refresh();
+    if (!isRefreshed || this.#cached === undefined)
       throw new HttpError(
         503,
         `cannot fetch the keys of ${this.#issuer}: see the console's log, and try again`,
       );
-    return this.#cached.keys(header, token);
+    return this.#cached.findKey(header, token);
   };
+
+  /** Infinity if nothing is cached. */
+  #cacheAgeMs(): number {
+    return this.#now() - (this.#cached?.atMs ?? -Infinity);
+  }
+
+  #hasFailedRecently(): boolean {
+    return this.#now() - this.#failedAtMs <= retryMs;
+  }
 
   /** Fetches the keys, or joins a fetch in progress. Returns false if it fails. */
   #refresh(): Promise<boolean> {
-    return (this.#fetching ??= this.#load().finally(() => (this.#fetching = undefined)));
+    this.#fetching ??= this.#load().finally(() => {
+      this.#fetching = undefined;
+    });
+    return this.#fetching;
   }
 
   async #load(): Promise<boolean> {
+    // The rate limit uses real time, as `sleep` does, rather than the injected clock.
     await sleep(Math.max(0, this.#lastFetchStartedMs + fetchEveryMs - performance.now()));
     this.#lastFetchStartedMs = performance.now();
     try {
@@ -62,7 +79,7 @@ export class IssuerKeys {
       const { jwks_uri: address } = (await this.#json(discovery)) as { readonly jwks_uri?: unknown };
       if (typeof address !== 'string') throw new Error(`${discovery} has no jwks_uri`);
       this.#cached = {
-        keys: createLocalJWKSet((await this.#json(address)) as JSONWebKeySet),
+        findKey: createLocalJWKSet((await this.#json(address)) as JSONWebKeySet),
         atMs: this.#now(),
       };
       return true;

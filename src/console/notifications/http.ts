@@ -19,13 +19,22 @@ const webhookBody = ({ type, atMs, title, text, data }: Notification, url: strin
 const slackEscaped = (text: string): string =>
   text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
 
-const plainWord = /^(?!.*www\d*\.)\(?[\p{L}\p{N}]+(?:[-.:'][\p{L}\p{N}]+)*[).,:;]*$/iu;
+/** Letters and digits, which single `-.:'` may join, with optional punctuation around them: `web-1`, `(12:30),` or `can't`. */
+const ordinaryWord = /^\(?[\p{L}\p{N}]+(?:[-.:'][\p{L}\p{N}]+)*[).,:;]*$/iu;
+/** A host such as `www.example.com` becomes a link even without a scheme. */
+const wwwHost = /www\d*\./iu;
 
-/** Mattermost renders Markdown, links and mentions everywhere but in code, so each word that could be one becomes code. */
+const asInlineCode = (word: string): string => `\`${word.replaceAll('`', "'")}\``;
+
+/**
+ * Mattermost accepts Slack's messages, and renders Markdown, links and mentions everywhere except in code. So each word that could be
+ * one of these is formatted as inline code.
+ */
 const withoutMarkup = (words: string): string =>
-  escapeForTerminal(words).replaceAll(/\S+/g, (word) =>
-    plainWord.test(word) ? word : `\`${word.replaceAll('`', "'")}\``,
-  );
+  escapeForTerminal(words).replaceAll(/\S+/g, (word) => {
+    const isHarmless = ordinaryWord.test(word) && !wwwHost.test(word);
+    return isHarmless ? word : asInlineCode(word);
+  });
 
 /** Slack finds no markup, links or mentions in `plain_text`. */
 const slackBody = ({ title, text }: Notification, url: string): object => {
@@ -53,11 +62,14 @@ const slackBody = ({ title, text }: Notification, url: string): object => {
   };
 };
 
-/** A TextBlock would render Markdown, and a TextRun does not. Both expand `{{DATE(…)}}`, so the braces are separated. */
+/** Turns `{{` into `{ {`, because Teams expands templates such as `{{DATE(…)}}` in any text. */
+const withoutTemplates = (text: string): string => text.replaceAll(/\{(?=\{)/g, '{ ');
+
+/** The text is in TextRun elements, because Teams would render Markdown in a TextBlock. */
 const teamsBody = ({ title, text }: Notification, url: string): object => {
   const plain = (words: string, style: object = {}): object => ({
     type: 'RichTextBlock',
-    inlines: [{ type: 'TextRun', text: escapeForTerminal(words).replaceAll(/\{(?=\{)/g, '{ '), ...style }],
+    inlines: [{ type: 'TextRun', text: withoutTemplates(escapeForTerminal(words)), ...style }],
   });
   const content = {
     $schema: 'http://adaptivecards.io/schemas/adaptive-card.json',
@@ -83,8 +95,11 @@ const signatureHeaders = (secret: string, id: string, body: string): Record<stri
   return { 'webhook-id': id, 'webhook-timestamp': timestamp, 'webhook-signature': signatures.join(' ') };
 };
 
+/** A Retry-After header has either seconds or a date. Undefined if it is absent, invalid or not in the future. */
 const retryAfterMsOf = (header: string | null): number | undefined => {
-  const ms = /^\d+$/.test(header ?? '') ? Number(header) * 1000 : Date.parse(header ?? '') - Date.now();
+  const value = header ?? '';
+  const isSeconds = /^\d+$/.test(value);
+  const ms = isSeconds ? Number(value) * 1000 : Date.parse(value) - Date.now();
   return ms > 0 ? ms : undefined;
 };
 
@@ -120,6 +135,7 @@ export const post = async (
     return {
       isDelivered: false,
       problem: `the destination answered with HTTP status ${response.status}${adviceFor(response.status)}`,
+      // 410 Gone means that the destination was removed, so a retry cannot help.
       isFinal: response.status === 410,
       retryAfterMs: retryAfterMsOf(response.headers.get('retry-after')),
     };

@@ -40,13 +40,10 @@ const curves: ReadonlyMap<string, SigningAlgorithm> = new Map([
 ]);
 
 const algorithmOf = ({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject): SigningAlgorithm => {
+  if (asymmetricKeyType === 'rsa') return { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' };
+  if (asymmetricKeyType === 'ed25519') return { name: 'Ed25519' };
   const curve = asymmetricKeyDetails?.namedCurve ?? '';
-  const algorithm =
-    asymmetricKeyType === 'rsa'
-      ? { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' }
-      : asymmetricKeyType === 'ed25519'
-        ? { name: 'Ed25519' }
-        : curves.get(curve);
+  const algorithm = curves.get(curve);
   if (algorithm !== undefined) return algorithm;
   throw new AuthorityError(
     `the CA's key type, ${asymmetricKeyType ?? 'unknown'} ${curve}, is not supported for signing: ` +

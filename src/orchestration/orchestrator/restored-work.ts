@@ -2,7 +2,7 @@
  * Halts the runs and schedules of a snapshot for the cluster that is restored from it. That cluster has no record of what
  * happened after the snapshot, so a run that continued would treat a finished order as lost, and retry it or roll it back.
  *
- * The operator can choose not to halt them. `detachTurns` and `dropRequests` apply to every restore.
+ * The operator can choose to skip `haltWork`, whereas `detachTurns` and `dropRequests` apply to every restore.
  */
 import {
   cancelledResult,
@@ -42,8 +42,13 @@ interface RestoredFutures {
   readonly write: (operation: Operation) => void;
 }
 
+interface CancelledRun {
+  readonly plan: string;
+  readonly run: string;
+}
+
 export interface HaltedWork {
-  readonly cancelledRuns: readonly { readonly plan: string; readonly run: string }[];
+  readonly cancelledRuns: readonly CancelledRun[];
   readonly pausedSchedules: readonly string[];
 }
 
@@ -52,10 +57,23 @@ const cause = 'cancelled by a restore: the nodes may have done more than is show
 const resolve = (key: string, value: Uint8Array, { supersede = false } = {}): Operation =>
   resolveTo(key, value, { contentType: recordContentType, supersede });
 
-export const haltWork = (futures: RestoredFutures): HaltedWork => ({
-  cancelledRuns: futures.list(planRunsPattern).flatMap((run) => cancelRun(futures, run)),
-  pausedSchedules: futures.list(schedulesPattern).flatMap((schedule) => pauseSchedule(futures, schedule)),
-});
+export const haltWork = (futures: RestoredFutures): HaltedWork => {
+  const cancelledRuns: CancelledRun[] = [];
+  for (const run of futures.list(planRunsPattern)) {
+    const cancelledRun = cancelIfRunning(futures, run);
+    if (cancelledRun !== undefined) cancelledRuns.push(cancelledRun);
+  }
+  const pausedSchedules: string[] = [];
+  for (const future of futures.list(schedulesPattern)) {
+    const stateKey = stateKeyOfSchedule(future.key);
+    const schedule = knownSchedule(future, futures.get(stateKey));
+    if (schedule === undefined || !willStartAgain(schedule, futures.timeMs)) continue;
+    const pausedState = { ...schedule.state, sinceMs: futures.timeMs, isPaused: true };
+    futures.write(resolve(stateKey, writeScheduleState(pausedState), { supersede: true }));
+    pausedSchedules.push(schedule.name);
+  }
+  return { cancelledRuns, pausedSchedules };
+};
 
 /**
  * Marks the programs that hold or await a turn as lost, since they may have exited after the snapshot. A turn is a permit that only a
@@ -65,9 +83,9 @@ export const detachTurns = ({ list, get, write }: RestoredFutures): void => {
   for (const { key } of list(turnKey('*', '*'))) {
     const { node = '', turn = '' } = parseTurnKey(key) ?? {};
     // The node's futures for this turn: its grant, the marker of a running program, and a plan step's request.
-    const [granted, atWork, plan] = [turnGrantedKey, turnAtWorkKey, turnPlanKey].map((keyOf) =>
-      get(keyOf(node, turn)),
-    );
+    const granted = get(turnGrantedKey(node, turn));
+    const atWork = get(turnAtWorkKey(node, turn));
+    const plan = get(turnPlanKey(node, turn));
     for (const operation of detachRestored({ node, turn, granted, atWork, plan })) write(operation);
   }
 };
@@ -79,28 +97,22 @@ export const dropRequests = ({ list, write }: RestoredFutures): void => {
 };
 
 /** Returns the run if it was cancelled. A run that can't be read is left to the servers, which fail it without issuing an order. */
-const cancelRun = (futures: RestoredFutures, run: Future): HaltedWork['cancelledRuns'] => {
+const cancelIfRunning = (futures: RestoredFutures, run: Future): CancelledRun | undefined => {
   const resultKey = resultKeyOfRun(run.key);
-  if ((futures.get(resultKey)?.state ?? 'pending') !== 'pending') return [];
-  const orders = ordersOfRunPattern(parsePlanKey(run.key)?.run ?? '');
-  const runFutures = [run, ...futures.list(`${run.key}/**`), ...futures.list(orders)];
+  const storedResult = futures.get(resultKey);
+  const hasFinished = storedResult !== undefined && storedResult.state !== 'pending';
+  if (hasFinished) return undefined;
+  const ordersPattern = ordersOfRunPattern(parsePlanKey(run.key)?.run ?? '');
+  const runFutures = [run, ...futures.list(`${run.key}/**`), ...futures.list(ordersPattern)];
   const facts = readRunFacts(new Map(runFutures.map((future) => [future.key, future])));
-  if (facts === undefined) return [];
+  if (facts === undefined) return undefined;
   const result = cancelledResult(facts, cause);
   futures.write(resolve(resultKey, writePlanResult(result)));
-  // `end` lists the run's open orders. They are cancelled here, because a node could start one before the restored servers cancel it.
-  for (const order of decide({ ...facts, result }, futures.timeMs).end)
+  // Cancel the run's open orders too, because a node could start one before the restored servers cancel it.
+  const { end: ordersToCancel } = decide({ ...facts, result }, futures.timeMs);
+  for (const order of ordersToCancel)
     futures.write(resolve(orderResultKey(order.key), writeOrderResult(order.result)));
-  return [{ plan: facts.plan, run: facts.id }];
-};
-
-const pauseSchedule = (futures: RestoredFutures, future: Future): readonly string[] => {
-  const stateKey = stateKeyOfSchedule(future.key);
-  const known = knownSchedule(future, futures.get(stateKey));
-  if (known === undefined || !willStartAgain(known, futures.timeMs)) return [];
-  const state = { ...known.state, sinceMs: futures.timeMs, isPaused: true };
-  futures.write(resolve(stateKey, writeScheduleState(state), { supersede: true }));
-  return [known.name];
+  return { plan: facts.plan, run: facts.id };
 };
 
 const willStartAgain = ({ schedule, state }: KnownSchedule, nowMs: number): boolean => {

@@ -62,8 +62,8 @@ export interface ResourceEvent {
 export const nodeFields = ['certname', 'report_timestamp'] as const;
 
 /** PuppetDB's names of the facts on a node record. */
-const inventoryFacts = defaultFacts.map((name) => [name, `facts.${name}`] as const);
-export const inventoryFields = ['certname', ...inventoryFacts.map(([, field]) => field)] as const;
+const inventoryFacts = defaultFacts.map((name) => ({ name, field: `facts.${name}` }));
+export const inventoryFields = ['certname', ...inventoryFacts.map(({ field }) => field)] as const;
 
 export const submissionFields = ['certname', 'transaction_uuid', 'producer', 'producer_timestamp'] as const;
 
@@ -117,9 +117,11 @@ class Row {
     return this.#fields.get(name) === true;
   }
 
-  /** The rows of a nested collection, such as a report's metrics. */
+  /** The rows of a nested collection, such as a report's `metrics: { data: [ROW, …] }`. */
   children(name: string): readonly Row[] {
-    return rowsOf(new Row(this.#fields.get(name) ?? {}).#fields.get('data') ?? [], (row) => row);
+    const collection = new Row(this.#fields.get(name) ?? {});
+    const data = collection.#fields.get('data') ?? [];
+    return rowsOf(data, (row) => row);
   }
 
   optionalTime(name: string): number | undefined {
@@ -144,15 +146,14 @@ export const agentOf = (row: Row): KnownAgent => ({
 });
 
 /** A node can send anything as a fact. Facts that do not fit a node record are omitted, so that one node cannot block the others. */
-export const factsOf = (row: Row): AgentFacts => ({
-  name: row.text('certname'),
-  facts: Object.fromEntries(
-    inventoryFacts.flatMap(([name, field]) => {
-      const value = row.scalar(field);
-      return value === undefined || value.length > factLengthMax ? [] : [[name, value]];
-    }),
-  ),
-});
+export const factsOf = (row: Row): AgentFacts => {
+  const facts: Record<string, string> = {};
+  for (const { name, field } of inventoryFacts) {
+    const value = row.scalar(field);
+    if (value !== undefined && value.length <= factLengthMax) facts[name] = value;
+  }
+  return { name: row.text('certname'), facts };
+};
 
 export const submissionOf = (row: Row, receivedAtMs: number): Submission => ({
   transaction: row.optionalText('transaction_uuid'),
@@ -164,12 +165,17 @@ export const submissionOf = (row: Row, receivedAtMs: number): Submission => ({
 /** The oldest version that is known to report the metric `startup_time` for every run except the daemon's. */
 const startupTimeSince = '7.23';
 
+/** The daemon's runs are recognised by having timing metrics, but no `startup_time`. */
+const isDaemonRun = (metrics: ReadonlyMap<string, number>, puppetVersion: string): boolean => {
+  const hasTimings = metrics.has('time.fact_generation');
+  if (!hasTimings || metrics.has('time.startup_time')) return false;
+  return puppetVersion.localeCompare(startupTimeSince, 'en', { numeric: true }) >= 0;
+};
+
 export const reportOf = (row: Row): Report => {
-  const metrics = new Map(
-    row
-      .children('metrics')
-      .map((metric) => [`${metric.text('category')}.${metric.text('name')}`, Number(metric.scalar('value'))]),
-  );
+  const metrics = new Map<string, number>();
+  for (const metric of row.children('metrics'))
+    metrics.set(`${metric.text('category')}.${metric.text('name')}`, Number(metric.scalar('value')));
   const timeMs = (name: string): number | undefined => {
     const seconds = metrics.get(`time.${name}`);
     return seconds === undefined ? undefined : seconds * 1_000;
@@ -186,11 +192,7 @@ export const reportOf = (row: Row): Report => {
     hasPendingChanges: row.isTrue('noop_pending'),
     environment: row.optionalText('environment'),
     cachedCatalogStatus: row.optionalText('cached_catalog_status') ?? 'not_used',
-    // Only the daemon's runs report timings without `startup_time`.
-    isFromDaemon:
-      metrics.has('time.fact_generation') &&
-      !metrics.has('time.startup_time') &&
-      version.localeCompare(startupTimeSince, 'en', { numeric: true }) >= 0,
+    isFromDaemon: isDaemonRun(metrics, version),
     resourceCount,
     skippedCount,
     isAllSkipped: resourceCount > 0 && skippedCount === resourceCount,

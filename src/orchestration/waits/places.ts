@@ -1,7 +1,8 @@
-/** The source locations (resource, file and line) in a waiting record: where a client waits, and where it publishes the keys it owes. */
+/** The source locations in a waiting record: where a client waits, and where it publishes its own keys (`owes`). */
 import { shortened } from '../../protocol/waiting/index.ts';
 import type { WaitLocation, WaitingRecord } from '../../protocol/waiting/index.ts';
 
+/** Reads a location from unvalidated JSON. `what` names the resource. */
 const placeOf = (json: unknown): WaitLocation => {
   if (typeof json !== 'object' || json === null) return {};
   const what = 'what' in json && typeof json.what === 'string' ? json.what : undefined;
@@ -21,23 +22,28 @@ const listOf = (json: unknown, field: 'waits' | 'owes'): readonly unknown[] => {
   return Array.isArray(list) ? list : [];
 };
 
+/** Encodes JSON in the shape of a stored record, with only the locations. */
+const encodeLocations = ({ waits, owes }: WaitingRecord): Uint8Array => {
+  const onlyLocation = ({ what, file, line }: WaitLocation): object => ({ what, file, line });
+  const json = JSON.stringify({ waits: waits.map(onlyLocation), owes: owes.map(onlyLocation) });
+  return new TextEncoder().encode(json);
+};
+
 /**
  * The source locations of a record's waits, followed by those of its owed keys. Only explanations need them, and as objects they
- * would use more memory than the rest of the graph. So they are parsed on demand from the bytes that the store holds anyway.
+ * would use more memory than the rest of the wait graph. So they are parsed on demand from the bytes that the store holds anyway.
  */
 export class Places {
-  readonly #text: Uint8Array;
+  readonly #jsonBytes: Uint8Array;
 
-  /** `text` is the record's stored JSON. If it is omitted, only the locations are encoded. */
-  constructor({ waits, owes }: WaitingRecord, text?: Uint8Array) {
-    const placesOf = (all: readonly WaitLocation[]) =>
-      all.map(({ what, file, line }) => ({ what, file, line }));
-    this.#text =
-      text ?? new TextEncoder().encode(JSON.stringify({ waits: placesOf(waits), owes: placesOf(owes) }));
+  /** `storedJson` is the same record as the store holds it. Without it, the record's locations are encoded here. */
+  constructor(record: WaitingRecord, storedJson?: Uint8Array) {
+    this.#jsonBytes = storedJson ?? encodeLocations(record);
   }
 
   at(index: number): WaitLocation {
-    const json: unknown = JSON.parse(new TextDecoder().decode(this.#text));
-    return placeOf([...listOf(json, 'waits'), ...listOf(json, 'owes')][index]);
+    const json: unknown = JSON.parse(new TextDecoder().decode(this.#jsonBytes));
+    const entries = [...listOf(json, 'waits'), ...listOf(json, 'owes')];
+    return placeOf(entries[index]);
   }
 }

@@ -33,18 +33,23 @@ const valueOf = (name: string, { variadic, argChoices }: Option | Argument): Out
   ...(argChoices !== undefined && { choices: argChoices }),
 });
 
+/** The name in angle or square brackets: `file` for the flags `-p, --profile <file>`. Empty if the option takes no value. */
+const valueNameOf = ({ flags }: Option): string => /[<[]([\w-]+)/.exec(flags)?.[1] ?? '';
+
 const optionOf = (option: Option): OutlinedOption => ({
-  names: [option.long, option.short].flatMap((name) => name ?? []),
+  names: [option.long, option.short].filter((name) => name !== undefined),
   description: option.description,
-  value: valueOf(/[<[]([\w-]+)/.exec(option.flags)?.[1] ?? '', option),
+  value: valueOf(valueNameOf(option), option),
+  // A custom parser is taken to collect repeated values, which is how Commander supports them.
   repeats: option.parseArg !== undefined,
 });
 
 /** A subcommand also accepts its parent's options, except those of the program itself, such as --version. */
-const optionsOf = ({ options, parent }: Command): readonly Option[] => [
-  ...options,
-  ...(parent !== null && parent.parent !== null ? parent.options : []),
-];
+const optionsOf = ({ options, parent }: Command): readonly Option[] => {
+  if (parent === null) return options;
+  const isParentTheProgram = parent.parent === null;
+  return isParentTheProgram ? options : [...options, ...parent.options];
+};
 
 export const outlineOf = (command: Command): OutlinedCommand => ({
   name: command.name(),

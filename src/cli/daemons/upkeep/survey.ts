@@ -45,43 +45,47 @@ export interface Survey {
 /** Limits the time series of each metric, because any node can invent turn names. */
 const namesMax = 100;
 
+/** Keeps the `namesMax` names with the highest values: the latest failures, or the turns that were held longest. */
 const keepHighest = (values: readonly (readonly [string, number])[]): ReadonlyMap<string, number> =>
   new Map(values.toSorted(([, one], [, other]) => other - one).slice(0, namesMax));
 
-/** Outcomes are large, so only the last one of each node is read. */
+/** Counts the nodes whose last finished Puppet run failed. The records of runs are large, so no others are read. */
 const failedNodes = async (client: StoreReader, nodes: readonly NodeState[]): Promise<number> => {
   let failed = 0;
   await inParallel(nodes, async ({ node, runs }) => {
-    const last = runs.find(({ isRunning }) => !isRunning);
-    const future = last && (await client.get(nodeRunKey(node, last.id), { timeoutMs }));
-    if (future !== undefined && toneOf(nodeRun(future, undefined).status) === 'bad') failed += 1;
+    // Finished runs are sorted newest first.
+    const lastFinished = runs.find(({ isRunning }) => !isRunning);
+    if (lastFinished === undefined) return;
+    const future = await client.get(nodeRunKey(node, lastFinished.id), { timeoutMs });
+    if (future === undefined) return;
+    const { status } = nodeRun(future, /* waiting */ undefined);
+    if (toneOf(status) === 'bad') failed += 1;
   });
   return failed;
 };
 
-/**
- * When a run failed, or undefined. A run that was cancelled, or whose window merely closed, has not failed. One with an unreadable
- * result has.
- */
+/** When a plan run failed, or undefined if it has not failed. An unreadable result counts as a failure. */
 const failedAtMs = (result: Future | undefined): number | undefined => {
   if (result === undefined || result.state === 'pending') return undefined;
   const read = readPlanResult(result.value ?? new Uint8Array());
   if (!read.ok) return result.changedAtMs;
   const { outcome, isUnfinished } = read.value;
-  return outcome === 'failed' || (outcome === 'timed_out' && isUnfinished !== true)
-    ? result.changedAtMs
-    : undefined;
+  // `isUnfinished` means that the run's time window closed before all nodes had started, which is not a failure.
+  const hasFailed = outcome === 'failed' || (outcome === 'timed_out' && isUnfinished !== true);
+  return hasFailed ? result.changedAtMs : undefined;
 };
 
 const failedPlans = async (client: StoreReader): Promise<Survey['failedPlans']> => {
-  const last = new Map<string, Future>();
-  for (const { plan, result } of await listRuns(client, '*', { timeoutMs }))
-    if (result !== undefined && result.revision > (last.get(plan)?.revision ?? 0)) last.set(plan, result);
+  const latestResults = new Map<string, Future>();
+  for (const { plan, result } of await listRuns(client, '*', { timeoutMs })) {
+    const latestRevision = latestResults.get(plan)?.revision ?? 0;
+    if (result !== undefined && result.revision > latestRevision) latestResults.set(plan, result);
+  }
   // A failed rerun counts among the failed nodes.
-  last.delete(autoRerunPlanName);
+  latestResults.delete(autoRerunPlanName);
   const failed: [string, number][] = [];
-  // Read one result at a time to save memory, because each lists all its nodes.
-  for (const [plan, { key }] of last) {
+  // Read the results' values one at a time to save memory, because each lists all nodes of its run.
+  for (const [plan, { key }] of latestResults) {
     const atMs = failedAtMs(await client.get(key, { timeoutMs }));
     if (atMs !== undefined) failed.push([plan, atMs / 1000]);
   }
@@ -91,29 +95,36 @@ const failedPlans = async (client: StoreReader): Promise<Survey['failedPlans']> 
 const failedSchedules = async (client: StoreReader, nowMs: number): Promise<Survey['failedSchedules']> => {
   const failed: [string, number][] = [];
   for (const { key, state } of await listAll(client, schedulesPattern, { timeoutMs })) {
-    const future = state === 'resolved' ? await client.get(key, { timeoutMs }) : undefined;
+    if (state !== 'resolved') continue;
+    const future = await client.get(key, { timeoutMs });
     if (future === undefined) continue;
     const schedule = knownSchedule(future, await client.get(stateKeyOfSchedule(key), { timeoutMs }));
-    if (schedule?.state.isPaused === true) continue;
-    const { run, leftOut: skippedStart } = schedule?.state ?? {};
-    const result = run && (await client.get(planResultKey(run.plan, run.id), { timeoutMs }));
-    // An unreadable schedule never starts, so it is reported as failing now. A skipped start is a failure too.
-    const atMs = schedule === undefined ? nowMs : (skippedStart?.atMs ?? failedAtMs(result));
-    if (atMs !== undefined) failed.push([parseScheduleKey(key)?.name ?? '', atMs / 1000]);
+    const name = parseScheduleKey(key)?.name ?? '';
+    if (schedule === undefined) {
+      // An unreadable schedule never starts, so it is reported as failing now.
+      failed.push([name, nowMs / 1000]);
+      continue;
+    }
+    const { isPaused, run: lastRun, leftOut: skippedStart } = schedule.state;
+    if (isPaused) continue;
+    const result = lastRun && (await client.get(planResultKey(lastRun.plan, lastRun.id), { timeoutMs }));
+    // A start that was skipped after the last run is a failure too.
+    const atMs = skippedStart?.atMs ?? failedAtMs(result);
+    if (atMs !== undefined) failed.push([name, atMs / 1000]);
   }
   return keepHighest(failed);
 };
 
 const heldTurns = async (client: StoreReader, nowMs: number): Promise<Survey['heldTurns']> => {
   const queues = turnQueuesIn(await listAll(client, turnsGrantedPattern, { timeoutMs }));
-  return keepHighest(
-    [...queues].flatMap(([turn, queue]) => {
-      const sinceMs = queue
-        .filter(hasTurn)
-        .reduce((least, { granted }) => Math.min(least, granted.changedAtMs), Infinity);
-      return sinceMs === Infinity ? [] : [[turn, Math.max(0, nowMs - sinceMs) / 1000] as const];
-    }),
-  );
+  const heldSeconds: [string, number][] = [];
+  for (const [turn, queue] of queues) {
+    const grantTimesMs = queue.filter(hasTurn).map(({ granted }) => granted.changedAtMs);
+    if (grantTimesMs.length === 0) continue;
+    const earliestMs = grantTimesMs.reduce((one, other) => Math.min(one, other));
+    heldSeconds.push([turn, Math.max(0, nowMs - earliestMs) / 1000]);
+  }
+  return keepHighest(heldSeconds);
 };
 
 /** Counts the waits for values that nothing is working on (`isStalled`). `records` are the agents' own reports of what they wait for. */
@@ -126,17 +137,21 @@ const stuckWaits = async (
   // Find the nodes that could publish the awaited keys, and read their status.
   const names = possibleProducers(awaits.flatMap(keysOfAwait), records);
   const nodes = await readProducerActivity(client, names, { timeoutMs, nowMs, records });
-  const report = await diagnoseWaits(client, { pattern: '**', awaits, records, nodes, timeoutMs });
+  const missingKeys = await diagnoseWaits(client, { pattern: '**', awaits, records, nodes, timeoutMs });
   const stuck = new Set<string>();
-  let sinceMs = nowMs;
-  for (const { isStalled, troubleSinceMs, waiters } of report)
-    for (const waiter of waiters) {
-      if (!isStalled || !waiter.isStalled) continue;
+  let earliestStuckMs = nowMs;
+  for (const missingKey of missingKeys) {
+    if (!missingKey.isStalled) continue;
+    for (const waiter of missingKey.waiters) {
+      // A waiter of a stalled key may still have an alternative key that is being worked on.
+      if (!waiter.isStalled) continue;
       // A wait is listed once for each key that it misses, so identify it by its record and its position there.
       stuck.add(`${waiter.record} ${waiter.index}`);
-      sinceMs = Math.min(sinceMs, Math.max(troubleSinceMs, waiter.sinceMs));
+      const stuckSinceMs = Math.max(missingKey.troubleSinceMs, waiter.sinceMs);
+      earliestStuckMs = Math.min(earliestStuckMs, stuckSinceMs);
     }
-  return { stuckWaits: stuck.size, longestStuckSeconds: (nowMs - sinceMs) / 1000 };
+  }
+  return { stuckWaits: stuck.size, longestStuckSeconds: (nowMs - earliestStuckMs) / 1000 };
 };
 
 /** `nowMs`: cluster time. */

@@ -21,22 +21,55 @@ export interface KeyPage {
 }
 
 const keysPerPage = 100;
+/** How many patterns are listed for one page. Each needs its own request. */
 const listsMax = 16;
 const timeoutMs = 10_000;
 
-/** Without a wildcard, a filter can be a key, a folder or a node. */
+/** The patterns to search for a filter. Without a wildcard, a filter can be a key, a folder or a node's name, so each is tried. */
 const patternsOf = (filter: string): readonly string[] => {
   if (filter === '') return [nodeValuesPattern('*'), 'shared/**'];
-  return filter.includes('*')
-    ? [filter]
-    : [filter, `${filter}/**`, ...(isSegment(filter) ? [nodeValuesPattern(filter)] : [])];
+  if (filter.includes('*')) return [filter];
+  const patterns = [filter, `${filter}/**`];
+  if (isSegment(filter)) patterns.push(nodeValuesPattern(filter));
+  return patterns;
 };
 
-/** The servers refuse a pattern that no single rule contains, so ask for each permitted part. */
-const permittedParts = (wanted: Pattern, allowed: readonly Pattern[] | undefined): readonly string[] =>
-  allowed === undefined || allowed.some((one) => contains(one, wanted))
-    ? [wanted.text]
-    : allowed.filter((one) => overlaps(one, wanted)).map((one) => patternIntersection(one, wanted));
+/** The servers list a pattern only if a single rule allows all of it. Any other pattern is split into its overlaps with the rules. */
+const permittedParts = (wanted: Pattern, allowed: readonly Pattern[] | undefined): readonly string[] => {
+  if (allowed === undefined || allowed.some((rule) => contains(rule, wanted))) return [wanted.text];
+  return allowed.filter((rule) => overlaps(rule, wanted)).map((rule) => patternIntersection(rule, wanted));
+};
+
+/** Warnings for the viewer if the permitted patterns do not cover the wanted ones, or are too many to list. */
+const coverageProblems = (wanted: readonly Pattern[], permitted: readonly string[]): string[] => {
+  const problems: string[] = [];
+  const restricted = wanted.filter(({ text }) => !permitted.includes(text));
+  // An exact key is only one guess at what the filter means, so it needs no warning if the other guesses can be listed.
+  const isWildcardRestricted = restricted.some(({ exact }) => !exact);
+  if (permitted.length === 0 || isWildcardRestricted)
+    problems.push('Only the keys that you have permission to list are shown.');
+  if (permitted.length > listsMax)
+    problems.push(
+      `Only ${listsMax} of your ${permitted.length} permitted patterns were listed: narrow the filter.`,
+    );
+  return problems;
+};
+
+type ListedPage = Awaited<ReturnType<StoreReader['list']>>;
+
+/** Merges the pages of several patterns into one, sorted by key and without duplicates. */
+const mergePages = (pages: readonly ListedPage[]): Omit<KeyPage, 'problems'> => {
+  // Each pattern's page ends at a different key. Cut the merged list at the earliest of these, because it would have gaps after that.
+  const pageEnds = pages.map((page) => page.next).filter((key) => key !== undefined);
+  const [earliestEnd] = pageEnds.toSorted();
+  const byKey = new Map<string, Future>();
+  for (const future of pages.flatMap((page) => page.futures))
+    if (earliestEnd === undefined || future.key <= earliestEnd) byKey.set(future.key, future);
+  const merged = [...byKey.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+  const futures = merged.slice(0, keysPerPage);
+  const next = merged.length > keysPerPage ? futures.at(-1)?.key : earliestEnd;
+  return next === undefined ? { futures } : { futures, next };
+};
 
 /** `allowed`: the patterns that the viewer may list, if they are known. Errors are returned as problems. */
 export const readKeyPage = async (
@@ -45,27 +78,20 @@ export const readKeyPage = async (
   allowed: readonly Pattern[] | undefined,
 ): Promise<KeyPage> => {
   const parsed = patternsOf(filter.replace(/\/$/, '')).map((text) => parsePattern(text));
-  if (parsed[0]?.ok === false)
+  // The first pattern is the filter as it was typed. The others are derived from it, and are dropped if they are invalid.
+  const [asTyped] = parsed;
+  if (asTyped?.ok === false)
     return {
       futures: [],
       problems: [
-        `"${filter}" ${parsed[0].problem}. Enter a key, a folder, or a pattern such as nodes/*/out/url.`,
+        `"${filter}" ${asTyped.problem}. Enter a key, a folder, or a pattern such as nodes/*/out/url.`,
       ],
     };
   const wanted = parsed.flatMap((one) => (one.ok ? [one.pattern] : []));
-  const patterns = [...new Set(wanted.flatMap((one) => permittedParts(one, allowed)))];
-  // A filter is also tried as an exact key. If only that guess is not permitted, no warning is needed.
-  const isFullyPermitted = wanted.every(
-    ({ text, exact }) => patterns.includes(text) || (exact && patterns.length > 0),
-  );
-  const problems = [
-    ...(isFullyPermitted ? [] : ['Only the keys that you have permission to list are shown.']),
-    ...(patterns.length > listsMax
-      ? [`Only ${listsMax} of your ${patterns.length} permitted patterns were listed: narrow the filter.`]
-      : []),
-  ];
+  const permitted = [...new Set(wanted.flatMap((one) => permittedParts(one, allowed)))];
+  const problems = coverageProblems(wanted, permitted);
   const pages = await Promise.all(
-    patterns.slice(0, listsMax).map(async (pattern) => {
+    permitted.slice(0, listsMax).map(async (pattern) => {
       try {
         const page = await ifAllowed(reader.list(pattern, { after, limit: keysPerPage, timeoutMs }));
         if (page === undefined)
@@ -77,13 +103,6 @@ export const readKeyPage = async (
       }
     }),
   );
-  // Each pattern's page ends at a different key. Cut the merged list at the earliest of these, because it would have gaps after that.
-  const [earliestEnd] = pages.flatMap((page) => page?.next ?? []).toSorted();
-  const byKey = new Map(pages.flatMap((page) => page?.futures ?? []).map((future) => [future.key, future]));
-  const merged = [...byKey.values()]
-    .filter(({ key }) => earliestEnd === undefined || key <= earliestEnd)
-    .sort((a, b) => (a.key < b.key ? -1 : 1));
-  const futures = merged.slice(0, keysPerPage);
-  const next = merged.length > keysPerPage ? futures.at(-1)?.key : earliestEnd;
-  return { futures, ...(next !== undefined && { next }), problems: problems.toSorted() };
+  const mergedPage = mergePages(pages.filter((page) => page !== undefined));
+  return { ...mergedPage, problems: problems.toSorted() };
 };

@@ -1,9 +1,8 @@
 /**
  * Symptoms for plans: failed runs, failed nodes in a run that is still in progress, and refused approvals.
  *
- * A symptom is one observed problem with a `subject`. It has a headline (`what`), advice (`next`) and a link (`more`). `because` lists the
- * subjects that could be its root cause, `broken` the failed nodes, and `blocked` the sets of waiting clients. `weight` is its severity,
- * and `moment` the word before its time. A run's `facts` are its stored records, and `view()` has the status of its steps.
+ * A symptom is one observed problem. The dashboard groups symptoms into incidents: by their `subject`, and by the subjects that they list
+ * in `because` as possible root causes.
  */
 import {
   holdersAndWaiters,
@@ -27,11 +26,12 @@ type Inputs = Pick<Snapshot, 'facts' | 'plans' | 'offers'>;
 /** Older failures are shown only in the list of plan runs. */
 const recentMs = 24 * 3600 * 1000;
 
-/** The plan names of ad hoc commands, such as `futurestore run`. Runs with these names are unrelated to each other. */
+/** The plan names of ad hoc commands, such as `futurestore run`. */
 const adHocPlans: ReadonlySet<string> = new Set(['run', 'rerun', 'restart', 'reboot', 'update']);
 
 interface UnfinishedNodes {
   readonly failed: readonly string[];
+  /** Those of the failed nodes that never reported an outcome. */
   readonly lost: readonly string[];
   /** Nodes that did not start because others failed. */
   readonly skipped: readonly string[];
@@ -44,52 +44,66 @@ const unfinishedNodesOf = ({ facts }: RunState): UnfinishedNodes => {
   for (const { leftOut: unfinishedByNode } of facts.result?.steps ?? [])
     for (const [node, { outcome }] of Object.entries(unfinishedByNode)) {
       if (outcome === 'lost') lost.add(node);
-      (outcome === 'skipped' || outcome === 'cancelled' ? skipped : failed).add(node);
+      if (outcome === 'skipped' || outcome === 'cancelled') skipped.add(node);
+      else failed.add(node);
     }
   for (const node of failed) skipped.delete(node);
   return { failed: [...failed], lost: [...lost], skipped: [...skipped] };
 };
 
-/** Recently failed runs, except those whose failed nodes were all targeted by later runs. */
+/** Adds the run's targets to the set of a plan. */
+const addTargets = (targetsByPlan: Map<string, Set<string>>, plan: string, { facts }: RunState): void => {
+  const targets = targetsByPlan.get(plan) ?? new Set<string>();
+  for (const step of facts.run.plan.steps) for (const node of step.targets) targets.add(node);
+  targetsByPlan.set(plan, targets);
+};
+
+const hasFailedRecently = ({ tone, facts: { endedAtMs = 0 } }: RunState, nowMs: number): boolean =>
+  // The tone `bad` covers every outcome except success and cancellation.
+  tone === 'bad' && endedAtMs > nowMs - recentMs;
+
+/** Whether newer runs have targeted all nodes that failed in this run. `newerTargets` is undefined if there is no newer run. */
+const isSuperseded = (run: RunState, newerTargets: ReadonlySet<string> | undefined): boolean =>
+  newerTargets !== undefined && unfinishedNodesOf(run).failed.every((node) => newerTargets.has(node));
+
+/** Recently failed runs, except those that newer runs of the same plan have superseded. */
 export const unresolvedFailedRuns = ({ runs }: PlansSnapshot, nowMs: number): readonly RunState[] => {
-  /** The targets of the runs visited so far, which are the newer ones, by family: a plan's name, or `run` for all of `adHocPlans`. */
-  const laterTargets = new Map<string, Set<string>>();
-  return runs.filter((run) => {
-    const { plan, endedAtMs = 0, run: runRecord } = run.facts;
+  const unresolved: RunState[] = [];
+  // The runs are sorted newest first, so these maps have the targets of newer runs, by plan. A real run is one without --noop.
+  const targetsOfAllRuns = new Map<string, Set<string>>();
+  const targetsOfRealRuns = new Map<string, Set<string>>();
+  for (const run of runs) {
+    const { facts } = run;
     // Failed reruns appear as failed Puppet runs, which are grouped by cause.
-    if (plan === autoRerunPlanName) return false;
-    const family = adHocPlans.has(plan) ? 'run' : plan;
-    // A --noop run fixes nothing, so it supersedes only other --noop runs.
-    const noopFamily = `${family} --noop`;
-    const targetedLater = laterTargets.get(runRecord.noop ? noopFamily : family);
-    // The tone `bad` covers every outcome except success and cancellation.
-    const hasFailedRecently = run.tone === 'bad' && endedAtMs > nowMs - recentMs;
-    const isUnresolved =
-      hasFailedRecently &&
-      (targetedLater === undefined || unfinishedNodesOf(run).failed.some((node) => !targetedLater.has(node)));
-    for (const name of runRecord.noop ? [noopFamily] : [noopFamily, family]) {
-      const targets = laterTargets.get(name) ?? new Set();
-      for (const step of runRecord.plan.steps) for (const node of step.targets) targets.add(node);
-      laterTargets.set(name, targets);
-    }
-    return isUnresolved;
-  });
+    if (facts.plan === autoRerunPlanName) continue;
+    // All ad hoc commands count as one plan.
+    const plan = adHocPlans.has(facts.plan) ? 'run' : facts.plan;
+    const isNoop = facts.run.noop;
+    // A --noop run fixes nothing, so only a real run can supersede a real run.
+    const newerTargets = isNoop ? targetsOfAllRuns.get(plan) : targetsOfRealRuns.get(plan);
+    if (hasFailedRecently(run, nowMs) && !isSuperseded(run, newerTargets)) unresolved.push(run);
+    addTargets(targetsOfAllRuns, plan, run);
+    if (!isNoop) addTargets(targetsOfRealRuns, plan, run);
+  }
+  return unresolved;
 };
 
 const runsInProgress = ({ runs }: PlansSnapshot): readonly RunState[] =>
   runs.filter(({ facts }) => facts.result === undefined);
 
 /** The nodes that the plan symptoms report as failed or skipped. */
-export const nodesFailedInPlans = (plans: PlansSnapshot, nowMs: number): ReadonlySet<string> =>
-  new Set([
-    ...unresolvedFailedRuns(plans, nowMs).flatMap((run) => {
-      const { failed, skipped } = unfinishedNodesOf(run);
-      return [...failed, ...skipped];
-    }),
-    ...runsInProgress(plans).flatMap(({ facts, view }) =>
-      view().steps.flatMap((step) => failedTargets(facts, step).map(({ node }) => node)),
-    ),
-  ]);
+export const nodesFailedInPlans = (plans: PlansSnapshot, nowMs: number): ReadonlySet<string> => {
+  const nodes = new Set<string>();
+  for (const run of unresolvedFailedRuns(plans, nowMs)) {
+    const { failed, skipped } = unfinishedNodesOf(run);
+    for (const node of [...failed, ...skipped]) nodes.add(node);
+  }
+  for (const { facts, view } of runsInProgress(plans)) {
+    const failures = view().steps.flatMap((step) => failedTargets(facts, step));
+    for (const { node } of failures) nodes.add(node);
+  }
+  return nodes;
+};
 
 const activeStatuses: ReadonlySet<string> = new Set(['ordered', 'working', 'checking', 'sleeping']);
 
@@ -98,7 +112,7 @@ export const runningPlansWithNodes = (plans: PlansSnapshot): readonly RunningPla
     plan,
     run: id,
     activeNodes: view().steps.flatMap(({ targets }) =>
-      targets.flatMap(({ node, status }) => (activeStatuses.has(status) ? [node] : [])),
+      targets.filter(({ status }) => activeStatuses.has(status)).map(({ node }) => node),
     ),
   }));
 
@@ -107,20 +121,23 @@ export const planSymptoms = ({ facts, plans, offers }: Inputs): readonly Symptom
   ...runsInProgress(plans).flatMap(symptomsOfRun),
 ];
 
-const subjectAndLink = ({ facts: { plan, id }, title }: RunState, step?: string) =>
-  ({
+/** Makes the run a symptom's subject, and links to the run's page or to one step on it. */
+const subjectAndLink = (
+  { facts: { plan, id }, title }: RunState,
+  step?: string,
+): Pick<Symptom, 'subject' | 'more'> => {
+  // A run's title is its plan's name, except that an ad hoc command's title describes the command.
+  const isNamedPlan = title === plan;
+  const text = step !== undefined && isNamedPlan ? `Step ${step} of ${plan}` : `View the run of ${title}`;
+  const firstRows = { from: 0, count: 50 };
+  return {
     subject: `run ${id}`,
     more: {
-      text: step === undefined || title !== plan ? `View the run of ${title}` : `Step ${step} of ${plan}`,
-      topic: {
-        kind: 'plan-run',
-        plan,
-        run: id,
-        ...(step !== undefined && { step }),
-        window: { from: 0, count: 50 },
-      },
+      text,
+      topic: { kind: 'plan-run', plan, run: id, ...(step !== undefined && { step }), window: firstRows },
     },
-  }) as const satisfies Partial<Symptom>;
+  };
+};
 
 const adviceAfterFailure = ({ facts: { run } }: RunState, onlyMissedWindow: boolean): string => {
   // A run without steps records that a schedule could not start its plan.
@@ -133,30 +150,36 @@ const adviceAfterFailure = ({ facts: { run } }: RunState, onlyMissedWindow: bool
     : 'Fix the cause, then resume the run. Work that succeeded is not repeated.';
 };
 
-const failedRunSymptom = (run: RunState, { offers, facts }: Pick<Inputs, 'offers' | 'facts'>): Symptom => {
+/** The symptom of a run that has finished with a failure. */
+const failedRunSymptom = (
+  run: RunState,
+  { offers, facts: siteFacts }: Pick<Inputs, 'offers' | 'facts'>,
+): Symptom => {
   const { plan, endedAtMs, result } = run.facts;
   const { failed, lost, skipped } = unfinishedNodesOf(run);
   /** The maintenance window closed before the run finished, but no node failed. */
   const onlyMissedWindow = result?.isUnfinished === true && failed.length === 0;
   const outcomeText = run.status === 'timed_out' ? 'timed out' : 'failed';
-  const isAdHoc = adHocPlans.has(plan) && failed.length > 0;
+  // The headline of an ad hoc command names the failed nodes instead of the plan.
+  const adHocNodes = adHocPlans.has(plan) && failed.length > 0 ? nameRangesText(failed) : undefined;
   return {
     ...subjectAndLink(run),
     weight: onlyMissedWindow ? 'caution' : 'bad',
     because: lost.map((node) => `node ${node}` as const),
     broken: failed,
     blocked: [new Set(skipped)],
-    what: `${isAdHoc ? nameRangesText(failed) : plan} ${outcomeText}`,
+    what: `${adHocNodes ?? plan} ${outcomeText}`,
     moment: 'at',
     ...(endedAtMs !== undefined && { sinceMs: endedAtMs }),
     effect: result?.cause ?? '',
-    forViewer: { what: `${isAdHoc ? nameRangesText(failed) : run.title} ${outcomeText}`, effect: run.cause },
+    // The page shows these texts instead. They can contain a command line, so they are never stored in the incident history.
+    forViewer: { what: `${adHocNodes ?? run.title} ${outcomeText}`, effect: run.cause },
     next: adviceAfterFailure(run, onlyMissedWindow),
-    actions: () => offers.forPlanRun(run, facts.nodes),
+    actions: () => offers.forPlanRun(run, siteFacts.nodes),
   };
 };
 
-/** A run's title can contain a command line, so it appears only in `forViewer`, which is never stored in the incident history. */
+/** The headline for the incident history, and the one for the page. */
 const failureHeadlines = (
   { facts, title }: RunState,
   nodes: readonly string[],
@@ -168,90 +191,93 @@ const failureHeadlines = (
 /** The symptoms of a run in progress. */
 export const symptomsOfRun = (run: RunState): readonly Symptom[] => {
   const { steps } = run.view();
-  const failures = steps.flatMap((view) =>
-    groupFailuresByCause(failedTargets(run.facts, view)).map((group) => ({ ...group, step: view.name })),
-  );
-  const { plan } = run.facts;
-  const next =
-    'Fix the cause. Other nodes continue where possible, and you can resume the run when it finishes.';
-  // One symptom for each step and cause.
-  const failed = failures.map(({ first: { cause }, sinceMs, all, step }): Symptom => ({
-    ...subjectAndLink(run, step),
-    weight: 'bad',
-    because: all.flatMap(({ node, isLost }) => (isLost ? [`node ${node}` as const] : [])),
-    broken: all.map(({ node }) => node),
-    blocked: [],
-    ...failureHeadlines(
-      run,
-      all.map(({ node }) => node),
-    ),
-    moment: 'at',
-    sinceMs,
-    effect: cause,
-    next,
-  }));
-  const approvals = steps.flatMap(({ name, status, targets, reason = '' }): readonly Symptom[] => {
-    // A failed step without targets is an approval.
-    if (status !== 'failed' || targets.length > 0) return [];
-    const base = {
-      ...subjectAndLink(run, name),
-      weight: 'bad',
-      because: [],
-      broken: [],
-      blocked: [],
-    } as const;
-    return [{ ...base, what: `${plan} was not approved`, moment: 'at', effect: reason, next }];
-  });
-  const turnWaits = steps.flatMap((view) => turnWaitSymptoms(run, view, failed));
-  return [...headlineSymptom(failed, run), ...failed, ...approvals, ...turnWaits];
+  const failures = steps.flatMap((step) => nodeFailureSymptoms(run, step));
+  const approvals = steps.filter(isFailedApproval).map((step) => failedApprovalSymptom(run, step));
+  const turnWaits = steps.flatMap((step) => turnWaitSymptom(run, step, failures) ?? []);
+  const symptoms = [...failures, ...approvals, ...turnWaits];
+  // An incident takes its headline from its first symptom.
+  const summary = summaryOfFailures(run, failures);
+  return summary === undefined ? symptoms : [summary, ...symptoms];
 };
 
-/** Reports targets that wait for a turn (a cluster-wide semaphore) whose holder is idle. `failed`: the failures in this run. */
-const turnWaitSymptoms = (
+const adviceWhileRunning =
+  'Fix the cause. Other nodes continue where possible, and you can resume the run when it finishes.';
+
+/** One symptom for each cause of failure among the step's targets. */
+const nodeFailureSymptoms = (run: RunState, step: StepView): readonly Symptom[] =>
+  groupFailuresByCause(failedTargets(run.facts, step)).map((group): Symptom => {
+    const nodes = group.all.map(({ node }) => node);
+    const lostTargets = group.all.filter(({ isLost }) => isLost);
+    return {
+      ...subjectAndLink(run, step.name),
+      weight: 'bad',
+      because: lostTargets.map(({ node }) => `node ${node}` as const),
+      broken: nodes,
+      blocked: [],
+      ...failureHeadlines(run, nodes),
+      moment: 'at',
+      sinceMs: group.sinceMs,
+      effect: group.first.cause,
+      next: adviceWhileRunning,
+    };
+  });
+
+/** Approvals are the only steps without targets. */
+const isFailedApproval = ({ status, targets }: StepView): boolean =>
+  status === 'failed' && targets.length === 0;
+
+const failedApprovalSymptom = (run: RunState, { name, reason = '' }: StepView): Symptom => ({
+  ...subjectAndLink(run, name),
+  weight: 'bad',
+  because: [],
+  broken: [],
+  blocked: [],
+  what: `${run.facts.plan} was not approved`,
+  moment: 'at',
+  effect: reason,
+  next: adviceWhileRunning,
+});
+
+/** Reports the step's targets that wait for a turn (a cluster-wide semaphore) whose holder is idle. */
+const turnWaitSymptom = (
   run: RunState,
   { name, targets }: StepView,
-  failed: readonly Symptom[],
-): readonly Symptom[] => {
-  const { plan, turns: turnQueues } = run.facts;
-  const turn = run.facts.run.plan.steps.find((step) => step.name === name)?.turn?.name ?? '';
-  const waiting = targets.flatMap(({ node, isHeldUp }) => (isHeldUp === true ? [node] : []));
-  const holder =
-    waiting.length === 0 ? undefined : blockingHolder(holdersAndWaiters(turnQueues?.get(turn) ?? []));
-  if (holder === undefined) return [];
+  failuresInRun: readonly Symptom[],
+): Symptom | undefined => {
+  const waitingNodes = targets.filter(({ isHeldUp }) => isHeldUp === true).map(({ node }) => node);
+  if (waitingNodes.length === 0) return undefined;
+  const { plan, turns: turnQueues, run: runRecord } = run.facts;
+  const turn = runRecord.plan.steps.find((step) => step.name === name)?.turn?.name ?? '';
+  const holder = blockingHolder(holdersAndWaiters(turnQueues?.get(turn) ?? []));
+  if (holder === undefined) return undefined;
   const { node, atWork: holderActivity, granted: grant } = holder;
-  return [
-    {
-      ...subjectAndLink(run, name),
-      weight: 'bad',
-      // If the node has failed in this run, that is the cause, whatever else has gone wrong on it.
-      because: failed.find(({ broken }) => broken.includes(node))?.because ?? [
-        `node ${node}`,
-        turnSubject(holder),
-      ],
-      broken: [node],
-      blocked: [new Set(waiting)],
-      what: `${plan} is waiting for ${node}, which still holds turn ${turn}`,
-      moment: 'since',
-      // When the holder's program last changed its state, or else when the turn was granted.
-      sinceMs: (holderActivity ?? grant).changedAtMs,
-      effect: `${nameRangesText(waiting)} cannot start. ${node}: ${holderProblem(holder) ?? ''}`,
-      next: turnAdvice(holder),
-    },
-  ];
+  const holderFailure = failuresInRun.find(({ broken }) => broken.includes(node));
+  return {
+    ...subjectAndLink(run, name),
+    weight: 'bad',
+    // If the holder has failed in this run, the wait has the same root causes as that failure.
+    because: holderFailure?.because ?? [`node ${node}`, turnSubject(holder)],
+    broken: [node],
+    blocked: [new Set(waitingNodes)],
+    what: `${plan} is waiting for ${node}, which still holds turn ${turn}`,
+    moment: 'since',
+    // When the holder's program last changed its state, or else when the turn was granted.
+    sinceMs: (holderActivity ?? grant).changedAtMs,
+    effect: `${nameRangesText(waitingNodes)} cannot start. ${node}: ${holderProblem(holder) ?? ''}`,
+    next: turnAdvice(holder),
+  };
 };
 
-/** A headline symptom for a run with several causes of failure. */
-const headlineSymptom = (failed: readonly Symptom[], run: RunState): readonly Symptom[] => {
-  const [first] = failed;
-  if (first === undefined || failed.length < 2) return [];
-  const broken = [...new Set(failed.flatMap((symptom) => symptom.broken))];
-  return [
-    {
-      ...first,
-      broken,
-      ...failureHeadlines(run, broken),
-      sinceMs: Math.min(...failed.map(({ sinceMs = Infinity }) => sinceMs)),
-      effect: `There are ${failed.length} different causes.`,
-    },
-  ];
+/** One symptom that covers all of the run's failures. Undefined unless there are several. */
+const summaryOfFailures = (run: RunState, failures: readonly Symptom[]): Symptom | undefined => {
+  const [first] = failures;
+  if (first === undefined || failures.length < 2) return undefined;
+  const broken = [...new Set(failures.flatMap((symptom) => symptom.broken))];
+  return {
+    ...first,
+    broken,
+    ...failureHeadlines(run, broken),
+    sinceMs: Math.min(...failures.map(({ sinceMs = Infinity }) => sinceMs)),
+    effect: `There are ${failures.length} different causes.`,
+  };
 };

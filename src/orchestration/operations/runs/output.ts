@@ -3,9 +3,6 @@
  *
  * Each order's output stays on its node. `readOutput` lists the run's orders, opens their outputs in batches, reads them in plan order, and
  * finally compares what arrived with the sizes in the orders' results.
- *
- * A source is one order to read: its key (`order`), its step, node and attempt (`origin`), and what the store still knows of it (`stored`).
- * `facts` are the run's parsed records.
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -52,7 +49,10 @@ export interface OutputChunk extends OutputOrigin {
 export interface OutputRequest {
   /** Selectors among the targets of the run. Default: all. */
   readonly nodes?: readonly string[];
-  /** For a running order that prints nothing more: return soon (the default), return after the request timeout, or follow the run to its end. */
+  /**
+   * What to do when a running order prints nothing new. `return` (the default) returns after a few seconds, `time_out` returns after the
+   * request timeout, and `follow` keeps reading until the run has finished.
+   */
   readonly whenQuiet?: 'return' | 'time_out' | 'follow';
   /** Gets the bytes as they arrive, one output after the other. If it returns a promise, reading waits for it. */
   readonly onChunk?: (chunk: OutputChunk) => unknown;
@@ -85,14 +85,14 @@ const nodesWithOutput = async (
   selectors: readonly string[],
 ): Promise<ReadonlySet<string>> => {
   const targets = [...new Set(steps.flatMap((step) => step.targets))];
-  const nodeRecords = new Map(
+  const nodesByName = new Map(
     (await knownNodes(context.client, context.timeoutMs)).map((node) => [node.name, node]),
   );
-  const nodes = targets.map((name) => nodeRecords.get(name) ?? { name });
+  const nodes = targets.map((name) => nodesByName.get(name) ?? { name });
   const chosen = selectors.length === 0 ? targets : await selectAmong(context, selectors, nodes);
   // Only a node without a relay has `ownSchedule`.
   const withoutRelay = new Set(
-    chosen.filter((node) => nodeRecords.get(node)?.nodeRecord?.ownSchedule !== undefined),
+    chosen.filter((node) => nodesByName.get(node)?.nodeRecord?.ownSchedule !== undefined),
   );
   if (withoutRelay.size > 0) {
     const why = `no output is available from ${nodeNamesText(withoutRelay)} without a relay: see the reports in PuppetDB`;
@@ -106,10 +106,14 @@ interface ReceivedOutput {
   readonly origin: OutputOrigin;
   text: string;
   omittedBytes: number;
+  /** The position in the output after the last byte received. */
   offset: number;
   /** The node has sent something, if only an empty output. */
   exists: boolean;
-  /** Why reading stopped. `sent`: the node sent all that it has. `offline`: it did not answer. `quiet`: the order prints nothing new. */
+  /**
+   * Why reading stopped. `sent`: the node sent all that it has. `gone`: it has nothing. `offline`: it did not answer. `quiet`: the order
+   * is still running, but prints nothing new.
+   */
   end: OutputPiece['end'];
 }
 
@@ -119,57 +123,71 @@ interface ReadState extends OutputRequest {
   readonly run: FollowedRun;
   readonly hasSiblings: boolean;
   readonly signal: AbortSignal;
-  /** By order. */
+  /** By the order's key. */
   readonly received: Map<string, ReceivedOutput>;
-  readonly offline: Set<string>;
+  /** Nodes that did not answer. Their other outputs are skipped. */
+  readonly offlineNodes: Set<string>;
 }
 
-/** Waits for the node's first answer. The returned function reads the rest. */
-const openOutput = async (
-  reading: ReadState,
-  { order, origin }: OutputSource,
-): Promise<() => Promise<ReceivedOutput>> => {
-  const { context, run, whenQuiet = 'return', onChunk, hasSiblings, signal } = reading;
-  const { client, timeoutMs } = context;
-  const quietMs = { return: Math.min(timeoutMs, quietMsMax), time_out: timeoutMs, follow: undefined }[
-    whenQuiet
-  ];
-  const isRunning = (): boolean => run.isOrderRunning(order);
-  const pieces = new OutputReader(client, timeoutMs).read({ order, isRunning, quietMs, signal });
-  const first = await pieces.next();
-  return async () => {
-    const output: ReceivedOutput = {
-      origin,
-      text: '',
-      omittedBytes: 0,
-      offset: 0,
-      exists: false,
-      end: undefined,
-    };
-    const decoder = new TextDecoder();
-    for (let next = first; next.done !== true; next = await pieces.next()) {
-      const { bytes, omittedBytes, offset, end } = next.value;
-      output.end = end;
-      // Such a piece has no bytes. It only says why reading stopped.
-      if (end !== undefined && end !== 'sent') continue;
-      if (omittedBytes > 0) {
-        const which = output.offset === 0 ? 'the first' : 'the next';
-        warn(context, `${outputTitle(origin)}: ${which} ${amountOfBytes(omittedBytes)} were discarded`);
-      }
-      if (onChunk === undefined) output.text += decoder.decode(bytes, { stream: end === undefined });
-      else if (!output.exists || bytes.length > 0)
-        await onChunk({ ...origin, bytes, isFirst: !output.exists, hasSiblings });
-      output.exists = true;
-      output.offset = offset;
-      output.omittedBytes += omittedBytes;
-    }
-    reading.received.set(order, output);
-    if (output.end === 'offline') reading.offline.add(origin.node);
-    return output;
-  };
+/** An output whose first piece has arrived. */
+interface OpenOutput {
+  readonly first: IteratorResult<OutputPiece, unknown>;
+  readonly rest: AsyncIterator<OutputPiece, unknown, undefined>;
+}
+
+/** How long a running order may print nothing before reading stops. Undefined: no limit. */
+const quietLimitMs = ({ whenQuiet = 'return', context }: ReadState): number | undefined => {
+  if (whenQuiet === 'return') return Math.min(context.timeoutMs, quietMsMax);
+  return whenQuiet === 'time_out' ? context.timeoutMs : undefined;
 };
 
-/** Reads those of the sources that have not been read yet, one after the other. */
+/** Asks the node for an order's output, and waits for its first answer. */
+const openOutput = async (reading: ReadState, { order }: OutputSource): Promise<OpenOutput> => {
+  const { context, run, signal } = reading;
+  const isRunning = (): boolean => run.isOrderRunning(order);
+  const reader = new OutputReader(context.client, context.timeoutMs);
+  const pieces = reader.read({ order, isRunning, quietMs: quietLimitMs(reading), signal });
+  return { first: await pieces.next(), rest: pieces };
+};
+
+/** Reads an open output to its end, and records it in `reading`. */
+const receiveOutput = async (
+  reading: ReadState,
+  { order, origin }: OutputSource,
+  { first, rest }: OpenOutput,
+): Promise<ReceivedOutput> => {
+  const { context, onChunk, hasSiblings } = reading;
+  const output: ReceivedOutput = {
+    origin,
+    text: '',
+    omittedBytes: 0,
+    offset: 0,
+    exists: false,
+    end: undefined,
+  };
+  const decoder = new TextDecoder();
+  for (let next = first; next.done !== true; next = await rest.next()) {
+    const { bytes, omittedBytes, offset, end } = next.value;
+    output.end = end;
+    // These final pieces have no bytes.
+    if (end === 'gone' || end === 'offline' || end === 'quiet') continue;
+    if (omittedBytes > 0) {
+      const which = output.offset === 0 ? 'the first' : 'the next';
+      warn(context, `${outputTitle(origin)}: ${which} ${amountOfBytes(omittedBytes)} were discarded`);
+    }
+    const isFirst = !output.exists;
+    if (onChunk === undefined) output.text += decoder.decode(bytes, { stream: end === undefined });
+    else if (isFirst || bytes.length > 0) await onChunk({ ...origin, bytes, isFirst, hasSiblings });
+    output.exists = true;
+    output.offset = offset;
+    output.omittedBytes += omittedBytes;
+  }
+  reading.received.set(order, output);
+  if (output.end === 'offline') reading.offlineNodes.add(origin.node);
+  return output;
+};
+
+/** Reads the outputs that have not been read yet, one after the other. Each source is one order. `facts` are the run's stored records. */
 const readAll = async (
   reading: ReadState,
   facts: RunFacts,
@@ -179,63 +197,74 @@ const readAll = async (
   for (let at = 0; at < unread.length; at += batchSize) {
     const batch = unread
       .slice(at, at + batchSize)
-      .filter(({ origin }) => !reading.offline.has(origin.node))
-      .map((source) => ({ ...source, opened: openOutput(reading, source) }));
-    // Each is awaited below, unless an earlier one throws.
-    for (const { opened } of batch) opened.catch(() => undefined);
-    for (const { origin, stored, opened } of batch) {
-      const readRest = await opened;
-      const { end } = await readRest();
-      if (stored !== undefined || end !== 'sent') continue;
-      // The store has deleted the orders, so only the node knows whether there was another attempt.
-      const retry = sourceOf(facts, { ...origin, attempt: origin.attempt + 1 });
-      await readAll(reading, facts, [{ ...retry, stored: undefined }]);
+      .filter(({ origin }) => !reading.offlineNodes.has(origin.node))
+      .map((source) => ({ source, opening: openOutput(reading, source) }));
+    // Prevent unhandled rejections while an earlier output is being read. The `await` below still throws.
+    for (const { opening } of batch) opening.catch(() => undefined);
+    for (const { source, opening } of batch) {
+      const { origin, end } = await receiveOutput(reading, source, await opening);
+      // The store eventually deletes a finished run's orders. Then only the node knows how many attempts there were, so it is asked for
+      // the next attempt until it has none.
+      const isOrderDeleted = source.stored === undefined;
+      if (isOrderDeleted && end === 'sent') {
+        const nextAttempt = sourceOf(facts, { ...origin, attempt: origin.attempt + 1 });
+        await readAll(reading, facts, [{ ...nextAttempt, stored: undefined }]);
+      }
     }
   }
 };
 
+const hasStarted = ({ stored }: OutputSource): boolean =>
+  stored?.begunAtMs !== undefined || stored?.result !== undefined;
+
 /** Reads each order once its node has started it, until the run has finished. */
 const readWhileRunning = async (reading: ReadState, nodes: ReadonlySet<string>): Promise<void> => {
   const { run, signal } = reading;
-  const runFinished = run.follow(signal).then(() => true);
-  const read = async (): Promise<void> => {
+  // `follow` keeps `run` up to date, and resolves when the run has finished.
+  const runFinished = run.follow(signal).then(() => 'finished');
+  const pollForOrders = async (): Promise<void> => {
     let lastChangeCount: number | undefined;
-    do {
-      // Look for newly started orders only if the run has changed since the last poll.
-      const facts = run.isRunning && run.changeCount !== lastChangeCount ? run.facts : undefined;
-      if (facts === undefined) continue;
-      lastChangeCount = run.changeCount;
-      const started = outputSources(facts, nodes).filter(
-        ({ stored }) => (stored?.begunAtMs ?? stored?.result) !== undefined,
-      );
-      await readAll(reading, facts, started);
-      // A node may be back for its next step.
-      reading.offline.clear();
-    } while (!(await Promise.race([runFinished, sleep(pollMs, false)])));
+    for (;;) {
+      const mayHaveNewOrders = run.isRunning && run.changeCount !== lastChangeCount;
+      const facts = mayHaveNewOrders ? run.facts : undefined;
+      if (facts !== undefined) {
+        lastChangeCount = run.changeCount;
+        await readAll(reading, facts, outputSources(facts, nodes).filter(hasStarted));
+        // An offline node may be back for its next step.
+        reading.offlineNodes.clear();
+      }
+      const wokenBy = await Promise.race([runFinished, sleep(pollMs, 'timer')]);
+      if (wokenBy === 'finished') return;
+    }
   };
-  await Promise.all([runFinished, read()]);
+  await Promise.all([runFinished, pollForOrders()]);
 };
 
 /** Compares what the nodes have sent with the orders' results, and warns about what is missing. */
-const summarise = ({ context, received }: ReadState, facts: RunFacts): RunOutput => {
+const summariseAndWarn = ({ context, received }: ReadState, facts: RunFacts): RunOutput => {
   const outputs: OrderOutput[] = [];
-  // `gone`: the node has lost a whole output. `cut`: it has lost the end of one.
-  const nodes = {
-    offline: new Set<string>(),
-    quiet: new Set<string>(),
-    gone: new Set<string>(),
-    cut: new Set<string>(),
-  };
+  const offlineNodes = new Set<string>();
+  const runningNodes = new Set<string>();
+  const nodesWithLostOutput = new Set<string>();
+  const nodesWithLostEnd = new Set<string>();
   for (const [order, { origin, text, omittedBytes, offset, exists, end }] of received) {
-    const stored = facts.orders.get(order);
-    const isInterrupted = end === 'offline' || end === 'quiet';
-    const lostBytes = isInterrupted ? 0 : bytesAfter(stored, offset);
+    if (end === 'offline' || end === 'quiet') {
+      // The rest of this output may still arrive later, so nothing counts as lost.
+      if (exists) outputs.push({ ...origin, text, omittedBytes, isComplete: false });
+      if (end === 'offline') offlineNodes.add(origin.node);
+      else runningNodes.add(origin.node);
+      continue;
+    }
+    const storedOrder = facts.orders.get(order);
+    if (!exists) {
+      if (expectsOutput(storedOrder)) nodesWithLostOutput.add(origin.node);
+      continue;
+    }
+    const lostBytes = bytesAfter(storedOrder, offset);
     const isComplete = end === 'sent' && lostBytes === 0;
-    if (exists) outputs.push({ ...origin, text, omittedBytes: omittedBytes + lostBytes, isComplete });
-    if (isInterrupted) nodes[end].add(origin.node);
-    else if (!exists && expectsOutput(stored)) nodes.gone.add(origin.node);
-    else if (exists && !isComplete) {
-      nodes.cut.add(origin.node);
+    outputs.push({ ...origin, text, omittedBytes: omittedBytes + lostBytes, isComplete });
+    if (!isComplete) {
+      nodesWithLostEnd.add(origin.node);
       const part = lostBytes > 0 ? `the last ${amountOfBytes(lostBytes)}` : 'the rest';
       warn(
         context,
@@ -243,18 +272,26 @@ const summarise = ({ context, received }: ReadState, facts: RunFacts): RunOutput
       );
     }
   }
-  if (nodes.gone.size > 0 && outputs.length > 0)
+  if (nodesWithLostOutput.size > 0 && outputs.length > 0)
     warn(
       context,
-      `output of ${nodeNamesText(nodes.gone)} is missing: it has expired or was lost on the node`,
+      `output of ${nodeNamesText(nodesWithLostOutput)} is missing: it has expired or was lost on the node`,
     );
   return {
     outputs,
-    offlineNodes: [...nodes.offline],
-    incompleteNodes: [...new Set([...nodes.gone, ...nodes.cut])],
-    runningNodes: [...nodes.quiet],
+    offlineNodes: [...offlineNodes],
+    incompleteNodes: [...new Set([...nodesWithLostOutput, ...nodesWithLostEnd])],
+    runningNodes: [...runningNodes],
     isFinished: facts.result !== undefined,
   };
+};
+
+/** Each selected target of a step has one output per phase: the step's work, and its reboot and check if it has them. */
+const expectedOutputCount = ({ steps }: Plan, nodes: ReadonlySet<string>): number => {
+  let count = 0;
+  for (const step of steps)
+    count += step.targets.filter((node) => nodes.has(node)).length * phasesOf(step).length;
+  return count;
 };
 
 export const readOutput = async (
@@ -267,28 +304,26 @@ export const readOutput = async (
   let { facts } = stateOfRun(run);
   const { plan } = facts.run;
   const nodes = await nodesWithOutput(context, plan, request.nodes ?? []);
-  const expected = plan.steps.flatMap((step) =>
-    step.targets.flatMap((node) => (nodes.has(node) ? phasesOf(step) : [])),
-  );
   const stop = new AbortController();
+  // Every open output listens to the signal, so lift the limit at which Node.js warns.
   setMaxListeners(0, stop.signal);
   const reading: ReadState = {
     ...request,
     context,
     run,
-    hasSiblings: expected.length > 1,
+    hasSiblings: expectedOutputCount(plan, nodes) > 1,
     signal: stop.signal,
     received: new Map(),
-    offline: new Set(),
+    offlineNodes: new Set(),
   };
   try {
     if (request.whenQuiet === 'follow' && run.isRunning) {
       await readWhileRunning(reading, nodes);
-      ({ facts } = stateOfRun(run));
+      facts = stateOfRun(run).facts;
     }
     await readAll(reading, facts, outputSources(facts, nodes));
   } finally {
     stop.abort();
   }
-  return summarise(reading, facts);
+  return summariseAndWarn(reading, facts);
 };

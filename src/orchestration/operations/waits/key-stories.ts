@@ -33,19 +33,22 @@ export const explainMissingValue = async (
       timeoutMs,
       nodes,
     });
-    // `reader` has the caller's permissions, so that the text reveals no hidden key. The most urgent diagnosis sorts first.
-    const [worst] = explainedKeys
-      .filter((key) => reader.canSeeKey(key))
-      .map((key) => diagnoseKey(key, context))
-      .filter(({ rootCause, delays }) => rootCause.kind !== 'resolved' || delays.length > 0)
-      .sort((a, b) => urgencyOf(a) - urgencyOf(b));
-    return worst === undefined ? undefined : diagnosisText(worst, reader);
+    // `reader` has the caller's permissions, so that the text reveals no hidden key.
+    const visibleKeys = explainedKeys.filter((key) => reader.canSeeKey(key));
+    const diagnoses = visibleKeys.map((key) => diagnoseKey(key, context));
+    const problems = diagnoses.filter(({ rootCause, delays }) => {
+      const hasValue = rootCause.kind === 'resolved' && delays.length === 0;
+      return !hasValue;
+    });
+    // A lower number is more urgent.
+    const [mostUrgent] = problems.sort((a, b) => urgencyOf(a) - urgencyOf(b));
+    return mostUrgent === undefined ? undefined : diagnosisText(mostUrgent, reader);
   } catch {
     return undefined;
   }
 };
 
-/** The keys' producers may wait for others, and so on. A longer chain ends with what its last known producer awaits. */
+/** The chain of producers is followed no further once this many are known. */
 const producersMax = 10;
 
 /** Follows the chain of producers from the keys, and returns only those nodes and their waiting records, not the whole cluster's. */
@@ -58,15 +61,16 @@ const readProducerChain = async (
   let nextKeys = keys;
   while (nextKeys.length > 0 && producerNames.size < producersMax) {
     const futures = await readFutureStates(client, nextKeys, timeoutMs);
-    const newProducers = new Set<string>();
+    const producersToFollow = new Set<string>();
     for (const [key, future] of futures) {
       // An undeclared key has no producer yet, so assume the node that the key names.
       const name = future === undefined ? nodeOfKey(key) : principalDisplayName(future.producer);
       if (name === undefined) continue;
-      if (future?.state === 'pending' && !producerNames.has(name)) newProducers.add(name);
+      // Only the producer of a pending future can be delaying it with waits of its own.
+      if (future?.state === 'pending' && !producerNames.has(name)) producersToFollow.add(name);
       producerNames.add(name);
     }
-    const patterns = [...newProducers].map((name) => waitingRecordKey(name, '*'));
+    const patterns = [...producersToFollow].map((name) => waitingRecordKey(name, '*'));
     const producerRecords = await waitingRecords(client, timeoutMs, patterns);
     records.push(...producerRecords);
     nextKeys = producerRecords.flatMap(keysOfRecord);

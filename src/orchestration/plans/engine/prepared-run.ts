@@ -1,9 +1,4 @@
-/**
- * What is constant throughout a run, and whether its plan can run at all.
- *
- * A need is a dependency on an earlier step. A step's comparisons (`only`) test earlier results to decide whether a target has work to do,
- * and its `values` use such results as parameters.
- */
+/** Checks that a run's plan can run at all, and precomputes the data about its steps that stays constant throughout the run. */
 import { orderKey, questionKey } from '../../../protocol/keys/index.ts';
 import { isSegment, keyProblem } from '../../../protocol/scopes/index.ts';
 import { bypassProblem } from '../approvals/rule.ts';
@@ -20,6 +15,7 @@ export interface PreparedRun {
 
 export interface PreparedStep {
   readonly step: Step;
+  /** The step's dependencies on earlier steps. */
   readonly needs: readonly Need[];
   /** Each target's index in `step.targets`. */
   readonly indexByNode: ReadonlyMap<string, number>;
@@ -29,7 +25,10 @@ export interface PreparedStep {
   readonly done: ReadonlySet<string>;
   /** The step has made a change in the run that is resumed, so it cannot end as `unchanged`. */
   readonly hasChanged: boolean;
-  /** Targets whose comparisons were true in the run that is resumed, and still count as true: half-done work could falsify them. */
+  /**
+   * The targets for which the step's `only` conditions were true in the run being resumed. The conditions are not tested again, because
+   * half-finished work could have made them false.
+   */
   readonly due: ReadonlySet<string>;
   /** The operator asked to skip this step. */
   readonly isSkipped: boolean;
@@ -76,6 +75,7 @@ const stepProblem = (
   earlier: ReadonlySet<string>,
 ): string | undefined => {
   if (earlier.has(step.name)) return 'another step has the same name';
+  // `only` conditions and `values` both read the results of other steps.
   const valueSources = [...(step.only ?? []), ...(step.values ?? [])].map((value) => value.step);
   const needed = [
     ...step.require,
@@ -83,8 +83,8 @@ const stepProblem = (
     ...valueSources,
     ...step.when.flatMap(({ steps }) => steps),
   ];
-  const later = needed.find((other) => !earlier.has(other));
-  if (later !== undefined) return `no earlier step is called ${later}`;
+  const missing = needed.find((other) => !earlier.has(other));
+  if (missing !== undefined) return `no earlier step is called ${missing}`;
   if (!isSegment(longestOrderName(step))) return 'its name cannot be part of a key';
   // A step called `NAME.reboot` or `NAME.check` would have the same order keys as this step's reboot or check.
   for (const part of ['reboot', 'check'] as const)
@@ -98,31 +98,34 @@ const stepProblem = (
 };
 
 /**
- * By step: the needs to add in a resumed run. If C needs B and B needs A, the compiler omits "C needs A". But a target that is already done
- * with B waits for nothing there, so C could overtake an unfinished A.
+ * The dependencies that a resumed run needs in addition to the compiled ones, by step.
+ *
+ * Example: C needs B, and B needs A, so the compiler omits the implied "C needs A". Now the run is resumed with A unfinished, and with a
+ * target that is already done with B. That target no longer waits at B, and could bypass A and start C. So "C needs A" is restored.
  */
 const restoredNeeds = (
   { steps }: Plan,
-  done: ReadonlyMap<string, readonly string[]>,
+  doneTargets: ReadonlyMap<string, readonly string[]>,
 ): ReadonlyMap<string, readonly Need[]> => {
-  const restored = new Map<string, readonly Need[]>();
-  const earlier = new Map<string, Step>();
-  const unfinished: string[] = [];
-  /** Unfinished steps that are followed by one with done targets. */
-  let bypassed = new Set<string>();
+  const needsByStep = new Map<string, readonly Need[]>();
+  const earlierSteps = new Map<string, Step>();
+  const unfinishedSteps: string[] = [];
+  let bypassableSteps = new Set<string>();
   for (const step of steps) {
-    const doneCount = done.get(step.name)?.length ?? 0;
-    if (bypassed.size > 0)
-      restored.set(
-        step.name,
-        impliedNeedsOf(step, earlier).filter((need) => bypassed.has(need.step)),
-      );
-    if (doneCount > 0) bypassed = new Set(unfinished);
-    // An approval has no targets, and always counts as unfinished.
-    if (doneCount < Math.max(step.targets.length, 1)) unfinished.push(step.name);
-    earlier.set(step.name, step);
+    // Like C, this step must wait directly for the steps that could be bypassed.
+    if (bypassableSteps.size > 0) {
+      const needs = impliedNeedsOf(step, earlierSteps).filter((need) => bypassableSteps.has(need.step));
+      needsByStep.set(step.name, needs);
+    }
+    // Like B, a step with done targets lets them bypass all unfinished steps before it.
+    const doneCount = doneTargets.get(step.name)?.length ?? 0;
+    if (doneCount > 0) bypassableSteps = new Set(unfinishedSteps);
+    // An approval has no targets that could be done, so it counts as unfinished.
+    const isFinished = doneCount > 0 && doneCount >= step.targets.length;
+    if (!isFinished) unfinishedSteps.push(step.name);
+    earlierSteps.set(step.name, step);
   }
-  return restored;
+  return needsByStep;
 };
 
 const stepsOf = (run: PlanRun, id: string): readonly PreparedStep[] => {

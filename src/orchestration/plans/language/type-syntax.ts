@@ -1,4 +1,8 @@
-/** Parses Puppet's type expressions, such as `Struct[{ name => String[1] }]`. `types.ts` gives them their meaning. */
+/**
+ * Parses Puppet's type expressions, such as `Struct[{ name => String[1] }]`. `types.ts` gives them their meaning.
+ *
+ * For example, `String[1]` becomes a `TypeSyntax` with the name `String` and the one argument `{ kind: 'number', value: 1n }`.
+ */
 
 export interface TypeSyntax {
   readonly kind: 'type';
@@ -20,44 +24,59 @@ class TypeSyntaxError extends Error {}
 
 const depthMax = 32;
 
-/** Whitespace and comments match without a capture. Group 1 has a name, a number, a string or regexp, or punctuation. */
-const token = new RegExp(
-  [
-    String.raw`\s+|#.*|/\*[^]*?\*/`,
-    String.raw`((?:::)?[A-Za-z_][\w:-]*`,
-    String.raw`-?(?:0[xX][\da-fA-F]+|\d+(?:\.\d+)?(?:[eE][-+]?\d+)?)`,
-    String.raw`'(?:[^\\']|\\[^])*'|"(?:[^\\"]|\\[^])*"|/(?:[^\\/]|\\[^])*/`,
-    String.raw`=>|[[\]{},])`,
-  ].join('|'),
-  'y',
-);
+const anyOf = (patterns: Readonly<Record<string, RegExp>>): string =>
+  Object.values(patterns)
+    .map(({ source }) => source)
+    .join('|');
+
+// In these patterns, `[^]` is any character, including a line break.
+const ignoredPattern = anyOf({ whitespace: /\s+/, lineComment: /#.*/, blockComment: /\/\*[^]*?\*\// });
+const tokenPattern = anyOf({
+  name: /(?:::)?[A-Za-z_][\w:-]*/,
+  hexNumber: /-?0[xX][\da-fA-F]+/,
+  otherNumber: /-?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?/,
+  singleQuoted: /'(?:[^\\']|\\[^])*'/,
+  doubleQuoted: /"(?:[^\\"]|\\[^])*"/,
+  regexp: /\/(?:[^\\/]|\\[^])*\//,
+  punctuation: /=>|[[\]{},]/,
+});
+/** Sticky, so that each match must start where the previous one ended. */
+const scanner = new RegExp(`${ignoredPattern}|(?<token>${tokenPattern})`, 'y');
 
 const tokensOf = (text: string): string[] => {
   const tokens: string[] = [];
-  token.lastIndex = 0;
-  while (token.lastIndex < text.length) {
-    const found = token.exec(text);
-    if (found === null) throw new TypeSyntaxError();
-    if (found[1] !== undefined) tokens.push(found[1]);
+  scanner.lastIndex = 0;
+  while (scanner.lastIndex < text.length) {
+    const match = scanner.exec(text);
+    if (match === null) throw new TypeSyntaxError();
+    const token = match.groups?.['token'];
+    if (token !== undefined) tokens.push(token);
   }
   return tokens;
 };
 
-const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', s: ' ' };
+const escapeInSingleQuotes = /\\([\\'])/g;
+const escapeInDoubleQuotes = /\\([\\"'$nrts])/g;
+const escapedWhitespace: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', s: ' ' };
 
-const unquoted = (text: string): string =>
-  text
-    .slice(1, -1)
-    .replaceAll(
-      text.startsWith('"') ? /\\([\\"'$nrts])/g : /\\([\\'])/g,
-      (_, character: string) => escapes[character] ?? character,
-    );
+const unquoted = (text: string): string => {
+  const escapePattern = text.startsWith('"') ? escapeInDoubleQuotes : escapeInSingleQuotes;
+  const content = text.slice(1, -1);
+  return content.replaceAll(
+    escapePattern,
+    (_, character: string) => escapedWhitespace[character] ?? character,
+  );
+};
 
 /** Integers become bigints. As in Puppet, a leading 0 means octal. */
 const numberOf = (text: string): number | bigint => {
-  const digits = text.replace(/^-/, '').replace(/^0(?=[0-7]+$)/, '0o');
-  if (/^\d+[.eE]/.test(digits)) return Number(text);
-  return text.startsWith('-') ? -BigInt(digits) : BigInt(digits);
+  // `BigInt` accepts no sign before `0x` or `0o`.
+  const unsigned = text.replace(/^-/, '');
+  const isFloat = /^\d+[.eE]/.test(unsigned);
+  if (isFloat) return Number(text);
+  const isOctal = /^0[0-7]+$/.test(unsigned);
+  const magnitude = BigInt(isOctal ? `0o${unsigned}` : unsigned);
+  return text.startsWith('-') ? -magnitude : magnitude;
 };
 
 class Parser {
@@ -68,24 +87,26 @@ class Parser {
     this.#tokens = tokensOf(text);
   }
 
-  whole(): TypeSyntax {
+  parse(): TypeSyntax {
     const type = this.#value(0);
     if (type.kind !== 'type' || this.#at < this.#tokens.length) throw new TypeSyntaxError();
     return type;
   }
 
+  /** Skips the next token if it is `mark`, and returns whether it was. */
   #consume(mark: string): boolean {
     const isThere = this.#tokens[this.#at] === mark;
     if (isThere) this.#at += 1;
     return isThere;
   }
 
-  /** Puppet allows a trailing comma. */
-  #list<T>(close: string, item: () => T): readonly T[] {
+  /** Parses comma-separated items up to and including the bracket `close`. Puppet allows a trailing comma. */
+  #list<T>(close: string, parseItem: () => T): readonly T[] {
     const items: T[] = [];
     while (!this.#consume(close)) {
-      items.push(item());
-      if (!this.#consume(',') && this.#tokens[this.#at] !== close) throw new TypeSyntaxError();
+      items.push(parseItem());
+      if (this.#consume(close)) break;
+      if (!this.#consume(',')) throw new TypeSyntaxError();
     }
     return items;
   }
@@ -98,17 +119,18 @@ class Parser {
     if (text.startsWith('/')) return { kind: 'regexp', text: text.slice(1, -1) };
     if (/^[-\d]/.test(text)) return { kind: 'number', value: numberOf(text) };
     if (/^[a-z_]/.test(text)) return { kind: 'word', text };
-    if (text === '{')
-      return { kind: 'hash', entries: this.#list('}', () => this.#entry(this.#value(depth + 1), depth)) };
-    if (!/^(?:::)?[A-Z]/.test(text)) throw new TypeSyntaxError();
+    if (text === '{') return { kind: 'hash', entries: this.#list('}', () => this.#hashEntry(depth)) };
+    // What remains is a type. Its name is capitalised, and may start with `::`.
     const name = text.replace(/^::/, '');
+    if (!/^[A-Z]/.test(name)) throw new TypeSyntaxError();
     if (!this.#consume('[')) return { kind: 'type', name, given: [] };
-    const given = this.#list(']', () => this.#value(depth + 1));
-    if (given.length === 0) throw new TypeSyntaxError();
-    return { kind: 'type', name, given };
+    const typeArguments = this.#list(']', () => this.#value(depth + 1));
+    if (typeArguments.length === 0) throw new TypeSyntaxError();
+    return { kind: 'type', name, given: typeArguments };
   }
 
-  #entry(key: Syntax, depth: number): readonly [Syntax, Syntax] {
+  #hashEntry(depth: number): readonly [Syntax, Syntax] {
+    const key = this.#value(depth + 1);
     if (!this.#consume('=>')) throw new TypeSyntaxError();
     return [key, this.#value(depth + 1)];
   }
@@ -117,7 +139,7 @@ class Parser {
 /** Undefined if the text is not a type expression. */
 export const typeSyntaxOf = (text: string): TypeSyntax | undefined => {
   try {
-    return new Parser(text).whole();
+    return new Parser(text).parse();
   } catch (error) {
     if (error instanceof TypeSyntaxError) return undefined;
     throw error;
@@ -129,9 +151,12 @@ const namesIn = (syntax: Syntax): readonly string[] => {
   return syntax.kind === 'type' ? [syntax.name, ...syntax.given.flatMap(namesIn)] : [];
 };
 
+/** Two or more segments, joined with `::`. */
+const qualifiedName = /^[a-z]\w*(?:::[a-z]\w*)+$/;
+
 /** The type aliases of modules that an expression refers to, in lower case: `stdlib::port`. */
 export const aliasesIn = (text: string): readonly string[] => {
   const syntax = typeSyntaxOf(text);
   const names = syntax === undefined ? [] : namesIn(syntax);
-  return names.map((name) => name.toLowerCase()).filter((name) => /^[a-z]\w*(?:::[a-z]\w*)+$/.test(name));
+  return names.map((name) => name.toLowerCase()).filter((name) => qualifiedName.test(name));
 };

@@ -6,38 +6,49 @@ import { onOneLine } from '../../../lib/text/index.ts';
 import { jsonText } from '../parameters/parameter-values.ts';
 import type { PlanProof } from './prove.ts';
 
+type ProvedStep = PlanProof['steps'][number];
+
 const nodeNamesMax = 20;
 
 const nodesText = (nodes: readonly string[]): string => {
+  if (nodes.length === 0) return 'no node';
+  const names = nodes.slice(0, nodeNamesMax).join(', ');
   const more = nodes.length - nodeNamesMax;
-  return nodes.slice(0, nodeNamesMax).join(', ') + (more > 0 ? ` and ${more} more` : '') || 'no node';
+  return more > 0 ? `${names} and ${more} more` : names;
+};
+
+const stepNamesText = (steps: readonly ProvedStep[]): string => steps.map(({ name }) => name).join(', ');
+
+const stepLines = ({ name, isApproval, work, nodes }: ProvedStep): readonly string[] => {
+  const heading = isApproval ? name : `${name} on ${nodesText(nodes)}`;
+  // `work` has one description for each alternative that the requester's parameters can select.
+  const [first = '', ...others] = work;
+  return [`  ${heading}: ${first}`, ...others.map((other) => `    or: ${other}`)];
 };
 
 const approvalLines = ({ steps }: PlanProof): readonly string[] => {
   const approvalSteps = steps.filter(({ isApproval }) => isApproval);
   if (approvalSteps.length === 0) return ['There is no approval: every request runs at once.'];
-  const work = steps.filter(({ isApproval }) => !isApproval);
-  const namesOf = (some: typeof work): string => some.map(({ name }) => name).join(', ');
-  const unguarded = work.filter(({ approvals }) => approvals.length === 0);
-  return [
-    ...approvalSteps.map(({ name }) => {
-      const guarded = work.filter(({ approvals }) => approvals.includes(name));
-      return guarded.length === 0
-        ? `The approval ${name} guards no step.`
-        : `No value or failure leads around the approval ${name} to: ${namesOf(guarded)}.`;
-    }),
-    ...approvalSteps.flatMap(({ name, requesterMayAnswer }) =>
-      requesterMayAnswer ? `The requester may answer the approval ${name}.` : [],
-    ),
-    ...(unguarded.length === 0 ? [] : [`These steps run without an approval: ${namesOf(unguarded)}.`]),
-  ];
+  const workSteps = steps.filter(({ isApproval }) => !isApproval);
+  const lines: string[] = [];
+  for (const { name } of approvalSteps) {
+    const guarded = workSteps.filter(({ approvals }) => approvals.includes(name));
+    if (guarded.length === 0) lines.push(`The approval ${name} guards no step.`);
+    else lines.push(`No value or failure leads around the approval ${name} to: ${stepNamesText(guarded)}.`);
+  }
+  for (const { name, requesterMayAnswer } of approvalSteps)
+    if (requesterMayAnswer) lines.push(`The requester may answer the approval ${name}.`);
+  const unguarded = workSteps.filter(({ approvals }) => approvals.length === 0);
+  if (unguarded.length > 0) lines.push(`These steps run without an approval: ${stepNamesText(unguarded)}.`);
+  return lines;
 };
 
 const parameterLine = (parameter: PlanProof['parameters'][number]): string => {
   const { name, what: allowedValues, default: byDefault, isRequired, keywords } = parameter;
-  const otherwise = byDefault === undefined ? 'optional' : `default ${jsonText(byDefault)}`;
+  const ifOmitted = byDefault === undefined ? 'optional' : `default ${jsonText(byDefault)}`;
   const use = keywords.length === 0 ? 'not used' : `used in ${keywords.join(', ')}`;
-  return `  ${name}: ${allowedValues} (${isRequired ? '' : `${otherwise}; `}${use})`;
+  const notes = isRequired ? use : `${ifOmitted}; ${use}`;
+  return `  ${name}: ${allowedValues} (${notes})`;
 };
 
 /** Safe for a terminal. */
@@ -46,14 +57,9 @@ export const proofLines = (proof: PlanProof): readonly string[] => {
   return [
     `Nodes, at most: ${nodesText(nodes)}`,
     'Work:',
-    // `work` has one description for each alternative that the requester's parameters can select.
-    ...steps.flatMap(({ name, isApproval, work: [first = '', ...others], nodes: stepNodes }) => [
-      `  ${name}${isApproval ? '' : ` on ${nodesText(stepNodes)}`}: ${first}`,
-      ...others.map((other) => `    or: ${other}`),
-    ]),
-    ...(parameters.length === 0
-      ? ['The requester chooses no values.']
-      : ['The requester chooses:', ...parameters.map(parameterLine)]),
+    ...steps.flatMap(stepLines),
+    parameters.length === 0 ? 'The requester chooses no values.' : 'The requester chooses:',
+    ...parameters.map(parameterLine),
     ...approvalLines(proof),
     'This assumes that:',
     ...assumptions.map((assumption) => `  ${assumption}`),

@@ -9,6 +9,7 @@ import { errorMessage } from '../../../lib/values/index.ts';
 import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
 import type { PolicyTrial } from '../../server/index.ts';
 import { parseAuthorities } from '../identity/authorities.ts';
+import type { PinnedAuthority } from '../identity/authorities.ts';
 import { checkRealms } from '../identity/identity.ts';
 import { revocationListLookup, readRevocationLists, revokedText } from '../identity/revocation-lists.ts';
 import type { RevocationLists } from '../identity/revocation-lists.ts';
@@ -21,29 +22,50 @@ interface ThisServer {
   readonly wallMs: number;
 }
 
-/**
- * Why the policies would lock out a realm or their author here; undefined if they would not. Never rejects. A realm whose authorities
- * and list stay the same is not tried, so a list that has expired does not block an urgent change of rights.
- */
+const unusableListProblem = (realm: string, why: string): string =>
+  `no certificate of the realm ${realm} would be accepted (${why}): correct realms.${realm}.tls.crl, or put a valid list at that path on every server`;
+
+/** A problem if the lists revoke the author's certificate, or a CA in its chain. */
+const revokedAuthorProblem = (
+  author: NonNullable<PolicyTrial['author']>,
+  authorities: readonly PinnedAuthority[],
+  lists: RevocationLists,
+  wallMs: number,
+): string | undefined => {
+  const chain = authorities.find(({ fingerprint }) => fingerprint === author.issuer)?.path;
+  if (chain === undefined) return undefined;
+  // Unbounded dates, because only revocation is checked here.
+  const certificate = { serial: author.serial, fromMs: -Infinity, untilMs: Infinity };
+  const problems = pathProblems(certificate, chain, wallMs, revocationListLookup(lists));
+  const revoked = problems.find((problem) => problem.kind === 'revoked');
+  if (revoked === undefined) return undefined;
+  return `your own certificate would be refused (${revokedText(revoked)}): apply the policies with another certificate, or use force`;
+};
+
+/** Why the policies would lock out a realm or their author on this server, or undefined if they would not. The promise never rejects. */
 export const policyTrialProblem = async (
   { document, author }: PolicyTrial,
   { inForce, files, wallMs }: ThisServer,
 ): Promise<string | undefined> => {
   let realms: PolicyDocument['realms'];
   try {
-    ({ realms } = JSON.parse(Buffer.from(document).toString('utf8')) as PolicyDocument);
+    const newPolicies = JSON.parse(Buffer.from(document).toString('utf8')) as PolicyDocument;
+    realms = newPolicies.realms;
     checkRealms(realms);
   } catch (error) {
     return `the realms cannot be used: ${errorMessage(error)}`;
   }
   for (const [name, { tls }] of Object.entries(realms)) {
+    if (tls?.crl === undefined) continue;
+    // Unchanged settings are not tried, so that an expired revocation list does not block an urgent change of rights.
     const currentTls = inForce.realms[name]?.tls;
-    if (tls?.crl === undefined || (tls.crl === currentTls?.crl && tls.issuer === currentTls.issuer)) continue;
-    const unusable = (why: string): string =>
-      `no certificate of the realm ${name} would be accepted (${why}): correct realms.${name}.tls.crl, or put a valid list at that path on every server`;
+    const isUnchanged = tls.crl === currentTls?.crl && tls.issuer === currentTls.issuer;
+    if (isUnchanged) continue;
+
     const isListMissing = files.version(tls.crl) === undefined;
     if (isListMissing)
-      return unusable(
+      return unusableListProblem(
+        name,
         `the revocation list ${tls.crl} does not exist, or the server cannot access its directory`,
       );
     const authorities = parseAuthorities(name, tls.issuer);
@@ -51,21 +73,17 @@ export const policyTrialProblem = async (
     try {
       lists = await readRevocationLists({ text: files.read(tls.crl), source: tls.crl, authorities, wallMs });
     } catch (error) {
-      return unusable(errorMessage(error));
+      return unusableListProblem(name, errorMessage(error));
     }
+
     const authorityWithoutList = authorities.find(({ fingerprint }) => !lists.has(fingerprint));
     if (authorityWithoutList !== undefined)
       return `the certificates of ${JSON.stringify(authorityWithoutList.certificate.subject)} would be refused, because ${tls.crl} has no list from that CA: add its list, or remove the CA from the realm ${name}`;
-    // Finally, check that the new list does not revoke the author's certificate, or a CA in its chain (`issuer.path`).
-    const issuer = authorities.find(({ fingerprint }) => fingerprint === author?.issuer);
-    if (author?.realm !== name || issuer === undefined) continue;
-    // Unbounded dates, because only revocation is checked here.
-    const authorCertificate = { serial: author.serial, fromMs: -Infinity, untilMs: Infinity };
-    const revoked = pathProblems(authorCertificate, issuer.path, wallMs, revocationListLookup(lists)).find(
-      (problem) => problem.kind === 'revoked',
-    );
-    if (revoked !== undefined)
-      return `your own certificate would be refused (${revokedText(revoked)}): apply the policies with another certificate, or use force`;
+
+    if (author?.realm === name) {
+      const problem = revokedAuthorProblem(author, authorities, lists, wallMs);
+      if (problem !== undefined) return problem;
+    }
   }
   return undefined;
 };

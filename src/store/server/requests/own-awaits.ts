@@ -37,7 +37,7 @@ interface UnnamedPage {
   /** The answers so far, by gateway. */
   readonly names: Map<number, ReadonlyMap<ConnectionId, AgentName>>;
   /** Gateways that have not answered. */
-  readonly asked: Set<number>;
+  readonly pendingGateways: Set<number>;
 }
 
 export class OwnAwaits {
@@ -56,29 +56,29 @@ export class OwnAwaits {
     return this.#searches.length > 0;
   }
 
-  /** `done` is called in a later iteration. Never, if a gateway does not answer. */
+  /** Starts to collect a page. `done` gets it in a later iteration, but is never called if a gateway does not answer. */
   ask({ pattern, after, limit }: Omit<WaitsQuestion, 'id'>, done: Done): void {
     const parsed = parsePattern(pattern);
     if (!parsed.ok) throw new Error(`a waits request with the invalid pattern ${pattern} was not refused`);
-    const place = parseCursor(after);
     const search = this.#options.feed.searchWaits({
       pattern: parsed.pattern,
-      after: place,
+      after: parseCursor(after),
       limit,
       bytesMax: limits.listPageBytesMax,
     });
     this.#searches.push({ search, done });
   }
 
-  /** Advances one search. Call it once per iteration. */
+  /** Advances one search, in round-robin order. Call it once per iteration. */
   advanceSearch(): void {
     const first = this.#searches.shift();
     if (first === undefined) return;
-    // `step` returns true when the search is complete. An incomplete one goes to the back of the queue.
-    if (first.search.step(visitsPerIteration)) this.#askForNames(first.search, first.done);
+    const isComplete = first.search.step(visitsPerIteration);
+    if (isComplete) this.#askForNames(first.search, first.done);
     else this.#searches.push(first);
   }
 
+  /** Drops the pages that have waited too long for names. */
   tick(nowMs: number): void {
     for (const [question, { untilMs }] of this.#unnamedPages)
       if (nowMs >= untilMs) this.#unnamedPages.delete(question);
@@ -88,28 +88,35 @@ export class OwnAwaits {
   receiveNames(gateway: number, question: number, agents: readonly AgentName[]): void {
     const unnamedPage = this.#unnamedPages.get(question);
     // Ignore the answer if the page has timed out, or is not waiting for this gateway.
-    if (unnamedPage?.asked.delete(gateway) !== true) return;
+    if (unnamedPage === undefined || !unnamedPage.pendingGateways.has(gateway)) return;
+    unnamedPage.pendingGateways.delete(gateway);
     unnamedPage.names.set(gateway, new Map(agents.map((agent) => [agent.connection, agent])));
-    if (unnamedPage.asked.size === 0) this.#finish(question, unnamedPage);
+    if (unnamedPage.pendingGateways.size === 0) this.#finish(question, unnamedPage);
   }
 
   #askForNames(search: WaitSearch, done: Done): void {
-    const connections = new Map<number, Set<ConnectionId>>();
+    const connectionsByGateway = new Map<number, Set<ConnectionId>>();
     for (const { gateway, connection } of search.found) {
-      const ids = connections.get(gateway);
-      if (ids === undefined) connections.set(gateway, new Set([connection]));
+      const ids = connectionsByGateway.get(gateway);
+      if (ids === undefined) connectionsByGateway.set(gateway, new Set([connection]));
       else ids.add(connection);
     }
     this.#lastQuestionId += 1;
     const question = this.#lastQuestionId;
     const untilMs = this.#options.nowMs() + namesMsMax;
-    const unnamedPage = { search, done, untilMs, names: new Map(), asked: new Set(connections.keys()) };
-    if (connections.size === 0) {
+    const unnamedPage = {
+      search,
+      done,
+      untilMs,
+      names: new Map(),
+      pendingGateways: new Set(connectionsByGateway.keys()),
+    };
+    if (connectionsByGateway.size === 0) {
       this.#finish(question, unnamedPage);
       return;
     }
     this.#unnamedPages.set(question, unnamedPage);
-    for (const [gateway, ids] of connections)
+    for (const [gateway, ids] of connectionsByGateway)
       this.#options.tell(gateway, { kind: 'names_wanted', question, connections: [...ids] });
   }
 
