@@ -16,8 +16,8 @@ type ConsoleHost = Extract<Host, { kind: 'console' }>;
 
 const publishAndCleanUp = async ({ own: { client }, settings }: ConsoleHost): Promise<void> => {
   const site = JSON.stringify({ url: settings.url, roles: Object.keys(settings.roles) });
-  const known = await client.get(siteKey, { timeoutMs });
-  if (known?.state !== 'resolved' || textOf(known) !== site)
+  const storedSite = await client.get(siteKey, { timeoutMs });
+  if (storedSite?.state !== 'resolved' || textOf(storedSite) !== site)
     await client.resolve(siteKey, site, { supersede: true, timeoutMs });
   for (const pattern of [sessionKey('*'), linkKey('*')])
     for await (const { key, state, revision } of client.listAll(pattern, { timeoutMs }))
@@ -28,19 +28,23 @@ const publishAndCleanUp = async ({ own: { client }, settings }: ConsoleHost): Pr
         });
 };
 
+const logStatus = ({ logger }: ConsoleHost, problem: string): void => {
+  if (problem === noProblem) logger.info({}, 'connected to the servers');
+  else
+    logger.warn(
+      { problem },
+      'cannot use the servers, so nobody can log in. If they refuse the console, run Puppet on them, or futurestore console apply',
+    );
+};
+
 /** Resolves when the console stops. */
 export const runUpkeep = async (host: ConsoleHost): Promise<void> => {
-  const { signal, logger } = host;
+  const { signal } = host;
   let lastLogged: string | undefined;
   while (!signal.aborted) {
     const problem = await publishAndCleanUp(host).then(() => noProblem, messageWithCauses);
     if (signal.aborted) return;
-    if (problem === noProblem && lastLogged !== noProblem) logger.info({}, 'connected to the servers');
-    else if (problem !== lastLogged)
-      logger.warn(
-        { problem },
-        'cannot use the servers, so nobody can log in. If they refuse the console, run Puppet on them, or futurestore console apply',
-      );
+    if (problem !== lastLogged) logStatus(host, problem);
     lastLogged = problem;
     await sleep(problem === noProblem ? intervalMs : retryMs, undefined, { signal }).catch(() => undefined);
   }

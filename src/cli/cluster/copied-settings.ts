@@ -61,10 +61,12 @@ export interface CopyOptions {
   readonly samePlace: boolean;
 }
 
-/** The new server's own port, on all addresses if the other server listens on all. */
+/** Keeps the target's port, but copies a wildcard host: the source `0.0.0.0:7001` turns `web5:7005` into `0.0.0.0:7005`. */
 const listenAddressFor = (source: string, target: string): string => {
-  const [, wildcardHost] = /^(0\.0\.0\.0|\[::\]):\d+$/.exec(source) ?? [];
-  return wildcardHost === undefined ? target : `${wildcardHost}${target.slice(target.lastIndexOf(':'))}`;
+  const wildcardHost = /^(0\.0\.0\.0|\[::\]):\d+$/.exec(source)?.[1];
+  if (wildcardHost === undefined) return target;
+  const colonAndPort = target.slice(target.lastIndexOf(':'));
+  return wildcardHost + colonAndPort;
 };
 
 /**
@@ -72,25 +74,29 @@ const listenAddressFor = (source: string, target: string): string => {
  * server that replaces another in place gets `data-5`, because the default directory still holds the old data.
  */
 const dataDirectoryFor = (source: unknown, { memberId, samePlace }: CopyOptions): string | undefined => {
-  const isElsewhere = typeof source === 'string' && (isAbsolute(source) || source.startsWith('..'));
-  if (isElsewhere) return `${source.replace(/-\d+$/, '')}-${memberId}`;
+  const isOutsideServerDirectory =
+    typeof source === 'string' && (isAbsolute(source) || source.startsWith('..'));
+  if (isOutsideServerDirectory) return `${source.replace(/-\d+$/, '')}-${memberId}`;
   return samePlace ? `data-${memberId}` : undefined;
 };
 
-/**
- * Copies the settings of `source` into `target`, except those that the schema `table` marks as per-server. `listen` is per-server too, but
- * it is copied if both servers have the same addresses (`samePlace`). Otherwise only a wildcard host is taken from it.
- */
+/** Copies the settings of `source` into `target`, except those that the schema `table` marks as per-server. */
 const copySettings = (table: GenericSchema, target: YAMLMap, source: YAMLMap, samePlace: boolean): void => {
   for (const { key, value } of source.items) {
     const name = isScalar(key) ? String(key.value) : '';
     const schema = settingsOf(table)?.[name];
     const targetValue = target.get(name);
-    if (schema !== undefined && isMap(value) && isMap(targetValue))
-      copySettings(schema, targetValue, value, samePlace);
-    else if (schema === undefined || !isPerServerSetting(schema) || (samePlace && name === 'listen'))
+    if (schema === undefined) {
+      // A setting that the schema does not list is copied as it is.
       target.set(name, value);
-    else if (name === 'listen') target.set(name, listenAddressFor(String(value), String(targetValue)));
+    } else if (isMap(value) && isMap(targetValue)) {
+      copySettings(schema, targetValue, value, samePlace);
+    } else if (!isPerServerSetting(schema)) {
+      target.set(name, value);
+    } else if (name === 'listen') {
+      // Although `listen` is per-server, all or part of the source's address can apply to the new server.
+      target.set(name, samePlace ? value : listenAddressFor(String(value), String(targetValue)));
+    }
   }
 };
 

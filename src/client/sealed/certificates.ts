@@ -54,7 +54,8 @@ const tryParse = <T>(read: () => T): T | undefined => {
  */
 export const namesIn = (certificate: X509Certificate): readonly string[] => {
   const dnsNames = tryParse(() => dnsNamesIn(certificateParts(certificate.raw).extensions)) ?? [];
-  return [...new Set([commonNamesOf(certificate), dnsNames].filter(({ length }) => length === 1).flat())];
+  const unambiguous = [commonNamesOf(certificate), dnsNames].filter((names) => names.length === 1);
+  return [...new Set(unambiguous.flat())];
 };
 
 /** The text of an extension; undefined if there is none, or if it is no text. */
@@ -82,28 +83,34 @@ const memoized = <K extends object, V>(compute: (key: K) => V): ((key: K) => V) 
   };
 };
 
-/** The parsed files. A role can have thousands of readers, so no signature is verified twice. */
+/** The parsed files. Both lookups verify signatures, and are memoized because a value can have thousands of readers. */
 interface TrustStore {
   readonly pathsOf: (certificate: X509Certificate) => readonly Path[];
+  /** The revocation lists that this CA has issued. */
   readonly listsOf: (authority: Authority) => readonly RevokedSerials[];
 }
+
+/** The issuer's name alone does not identify the CA, because a regenerated Puppet CA reuses its name and serial numbers. */
+const isIssuedBy = (list: RevocationList, authority: X509Certificate): boolean => {
+  if (!list.namesIssuer(authority)) return false;
+  // If the signature cannot be checked, assume that it matches: skipping a reader is better than sealing for a revoked one.
+  return list.isSignedBy(authority) ?? true;
+};
 
 const trustStoreOf = ({ authorities, lists }: Trust): TrustStore => {
   const trusted = tryParse(() => authorities.flatMap(certificatesIn)) ?? throwDamaged("its readers' CA");
   // The list's own expiry is ignored: an old local copy still shows which certificates are revoked.
-  const read = (list: RevocationList) => ({ list, serials: new Set(list.serials()), untilMs: Infinity });
+  const withSerials = (list: RevocationList) => ({
+    list,
+    serials: new Set(list.serials()),
+    untilMs: Infinity,
+  });
   const parsedLists =
-    tryParse(() => lists.flatMap(revocationListsIn).map(read)) ?? throwDamaged('a revocation list');
+    tryParse(() => lists.flatMap(revocationListsIn).map(withSerials)) ?? throwDamaged('a revocation list');
   const pathsAbove = memoized((issuer: X509Certificate) => pathsFrom(authorityOf(issuer), trusted));
   return {
     pathsOf: memoized((certificate) => issuersOf(certificate, trusted).flatMap(pathsAbove)),
-    // The files are trusted, so a signature only identifies the list's CA: a regenerated Puppet CA reuses its name and serial numbers. If
-    // the signature cannot be checked, the name decides: skipping a reader is better than sealing for a revoked one.
-    listsOf: memoized(({ certificate }) =>
-      parsedLists.filter(
-        ({ list }) => list.namesIssuer(certificate) && list.isSignedBy(certificate) !== false,
-      ),
-    ),
+    listsOf: memoized(({ certificate }) => parsedLists.filter(({ list }) => isIssuedBy(list, certificate))),
   };
 };
 
@@ -117,18 +124,20 @@ const cachedTrustStore = (trust: Trust): TrustStore => {
 };
 
 /** Describes the problem. Undefined if it is tolerated, because it may only mean that the producer's local copies are old. */
-const pathProblemText = (problem: PathProblem, [issuer]: Path): string | undefined => {
+const pathProblemText = (problem: PathProblem, path: Path): string | undefined => {
+  const directIssuer = path[0];
   switch (problem.kind) {
     case 'expired':
     case 'not_valid_yet':
       return 'has expired, or is not valid yet';
     case 'authority_expired':
     case 'authority_not_valid_yet':
-      return problem.authority === issuer
+      return problem.authority === directIssuer
         ? "was signed by a CA whose certificate has expired: update this producer's copy of the CA certificate"
         : undefined;
     case 'revoked':
-      return problem.authority === issuer ? 'is revoked' : 'was signed by a revoked CA';
+      // `authority` is the CA whose list has the revocation. A CA higher up has revoked the CA below it.
+      return problem.authority === directIssuer ? 'is revoked' : 'was signed by a revoked CA';
     case 'list_missing':
     case 'list_expired':
       return undefined;
@@ -151,21 +160,23 @@ const problemOf = (
   if (!names.includes(name))
     return `is for ${names.join(', ') || 'no name'}: a server or another client published it under the wrong name`;
   const leaf = { serial: serialOf(certificate), ...validityOf(certificate) };
-  const problemsOn = (path: Path): readonly string[] => [
-    ...pathProblems(leaf, path, nowMs, listsOf).flatMap((problem) => pathProblemText(problem, path) ?? []),
-    ...(path.every((authority) => permitsName(authority.certificate, name))
-      ? []
-      : ['is outside the name constraints of its CA: request one from a CA for that domain']),
-  ];
+  const problemsOn = (path: Path): readonly string[] => {
+    const problems = pathProblems(leaf, path, nowMs, listsOf)
+      .map((problem) => pathProblemText(problem, path))
+      .filter((text) => text !== undefined);
+    const isNamePermitted = path.every((authority) => permitsName(authority.certificate, name));
+    if (!isNamePermitted)
+      problems.push('is outside the name constraints of its CA: request one from a CA for that domain');
+    return problems;
+  };
   // One good path is enough: the files may hold an expired certificate of a CA beside the renewed one.
   const [bestPathProblems = []] = paths.map(problemsOn).sort((one, other) => one.length - other.length);
-  return (
-    bestPathProblems[0] ??
-    clientCertificateProblem(certificate, certificateParts(certificate.raw)) ??
-    (algorithmFor(certificate.publicKey) === undefined
-      ? 'has a key that can only sign: issue the node a certificate with an RSA, P-256, P-384 or P-521 key'
-      : undefined)
-  );
+  if (bestPathProblems.length > 0) return bestPathProblems[0];
+  const strengthOrUsageProblem = clientCertificateProblem(certificate, certificateParts(certificate.raw));
+  if (strengthOrUsageProblem !== undefined) return strengthOrUsageProblem;
+  if (algorithmFor(certificate.publicKey) === undefined)
+    return 'has a key that can only sign: issue the node a certificate with an RSA, P-256, P-384 or P-521 key';
+  return undefined;
 };
 
 /**

@@ -71,7 +71,7 @@ export class Streams implements OpenerOwner {
       acceptor,
       serving: new Map(),
     };
-    this.#listen();
+    this.#announceListening();
   }
 
   async callerKey(): Promise<string> {
@@ -84,7 +84,7 @@ export class Streams implements OpenerOwner {
   linked(link: ServerConnection['link'], server: Welcome): void {
     this.unlinked();
     this.#connection = { link, server, pacer: new StreamPacer(), receivers: new Map() };
-    this.#listen();
+    this.#announceListening();
     for (const stream of this.#openedStreams) stream.connect();
   }
 
@@ -144,18 +144,18 @@ export class Streams implements OpenerOwner {
     this.#openedStreams.delete(stream);
   }
 
+  // ---- internals
+
   /** Tells the server that this client accepts streams, if it does. */
-  #listen(): void {
-    if (
-      this.#acceptorContext !== undefined &&
-      this.#connection !== undefined &&
-      supportsStreams(this.#connection.server)
-    )
-      this.#connection.link.sendStreams([{ kind: 'listen' }]);
+  #announceListening(): void {
+    if (this.#acceptorContext === undefined || this.#connection === undefined) return;
+    const { server, link } = this.#connection;
+    if (supportsStreams(server)) link.sendStreams([{ kind: 'listen' }]);
   }
 
   #acceptIncoming(connection: ServerConnection, open: StreamOpen): void {
     if (this.#acceptorContext === undefined || connection.receivers.has(open.stream)) return;
+    // The wire and the stream refer to each other. The stream starts itself, and the wire passes later packets to it.
     const wire = this.#createWire(connection, open.stream, (packet) => accepted.received(packet));
     const accepted: AcceptedStream = new AcceptedStream(this.#acceptorContext, wire, open);
   }
@@ -193,16 +193,20 @@ export class Streams implements OpenerOwner {
     return { caller: await this.#callerKeys(), secret, sealed };
   }
 
-  /** The key pair for opening private streams. It is cached, so that a renewed certificate does not lock the client out of its orders. */
+  /** The key pair for opening private streams. It is cached: a renewed certificate could give other keys, which earlier orders refuse. */
   #callerKeys(): Promise<KeyPair> {
-    const make = async (): Promise<KeyPair> => {
-      const seals = await this.#environment.seals?.();
-      return new KeyPair(seals?.callerSecret ?? this.#environment.randomBytes(secretBytes));
-    };
-    return (this.#cachedCallerKeys ??= make().catch((error: unknown) => {
+    this.#cachedCallerKeys ??= this.#createCallerKeys().catch((error: unknown) => {
+      // Let the next call try again.
       this.#cachedCallerKeys = undefined;
       throw error;
-    }));
+    });
+    return this.#cachedCallerKeys;
+  }
+
+  /** A client with a certificate derives the keys from its private key. Any other client gets random ones. */
+  async #createCallerKeys(): Promise<KeyPair> {
+    const seals = await this.#environment.seals?.();
+    return new KeyPair(seals?.callerSecret ?? this.#environment.randomBytes(secretBytes));
   }
 }
 

@@ -1,9 +1,11 @@
 /**
- * Which orders are running on this machine. Neither the store nor the relay's disk can tell: a result is settled as soon as an order is
- * cancelled, timed out or lost, and a state directory can be replaced. So each runner keeps its task file open until its work has
- * finished, and /proc shows that file even after it has been deleted.
+ * Finds the orders that are running on this machine, through /proc.
  *
- * A runner is the process that executes orders for the relay. Its task file, `task.json`, describes the work.
+ * A runner is the process that executes orders for the relay. It keeps its task file, `task.json`, open until the work has finished, and
+ * /proc shows that file even after it has been deleted.
+ *
+ * No other source is reliable. In the store, an order's result is settled as soon as the order is cancelled, timed out or lost, although
+ * the work may continue. On disk, the relay's state directory can be replaced.
  */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import process from 'node:process';
@@ -28,8 +30,8 @@ export interface RunningOrder {
   readonly pid?: number;
 }
 
-/** Returns an empty list if `read` throws, because a process can exit, or close a file, at any time. */
-const ifPresent = <T>(read: () => readonly T[]): readonly T[] => {
+/** Errors are expected in /proc, because a process can exit, or close a file, at any time. */
+const emptyOnError = <T>(read: () => readonly T[]): readonly T[] => {
   try {
     return read();
   } catch {
@@ -37,37 +39,42 @@ const ifPresent = <T>(read: () => readonly T[]): readonly T[] => {
   }
 };
 
-const labelsOf = (pid: string): readonly RunnerLabel[] => {
-  const isRunner =
-    readFileSync(`/proc/${pid}/comm`, 'utf8').trim() === runnerName &&
-    // Check the owner too, because any user can give a process that name.
-    readFileSync(`/proc/${pid}/status`, 'utf8').includes(`\nUid:\t${process.getuid?.()}\t`);
-  return (isRunner ? readdirSync(`/proc/${pid}/fd`) : []).flatMap((descriptor) =>
-    ifPresent(() => {
-      const path = `/proc/${pid}/fd/${descriptor}`;
-      if (!/\/orders\/[^/]+\/task\.json( \(deleted\))?$/.test(readlinkSync(path))) return [];
-      const { label } = JSON.parse(readFileSync(path, 'utf8')) as { readonly label?: RunnerLabel };
-      return label === undefined ? [] : [label];
-    }),
-  );
+/** Checks the owner too, because any user can give a process the runner's name. */
+const isRunnerOfThisUser = (pid: string): boolean =>
+  readFileSync(`/proc/${pid}/comm`, 'utf8').trim() === runnerName &&
+  readFileSync(`/proc/${pid}/status`, 'utf8').includes(`\nUid:\t${process.getuid?.()}\t`);
+
+/** Matches `…/orders/NAME/task.json`. Linux appends ` (deleted)` to the path of an open file that has been deleted. */
+const taskFilePath = /\/orders\/[^/]+\/task\.json( \(deleted\))?$/;
+
+/** The label of the open file at `/proc/PID/fd/N`, or an empty list if that is not a task file with a label. */
+const labelsAt = (descriptorPath: string): readonly RunnerLabel[] => {
+  if (!taskFilePath.test(readlinkSync(descriptorPath))) return [];
+  const { label } = JSON.parse(readFileSync(descriptorPath, 'utf8')) as { readonly label?: RunnerLabel };
+  return label === undefined ? [] : [label];
+};
+
+const ordersOfProcess = (pid: string, directoryPrefix: string): readonly RunningOrder[] => {
+  if (!isRunnerOfThisUser(pid)) return [];
+  return readdirSync(`/proc/${pid}/fd`)
+    .flatMap((descriptor) => emptyOnError(() => labelsAt(`/proc/${pid}/fd/${descriptor}`)))
+    .filter(({ directory }) => directory.startsWith(directoryPrefix))
+    .flatMap(({ orders }) => orders.map((order) => ({ order, pid: Number(pid) })));
 };
 
 /** The orders of this user's runners whose directories start with `prefix`. */
-export const runningOrders = (prefix = ''): readonly RunningOrder[] =>
-  ifPresent(() => readdirSync('/proc'))
-    .filter((name) => /^[0-9]+$/.test(name))
-    .flatMap((pid) =>
-      ifPresent(() =>
-        labelsOf(pid)
-          .filter(({ directory }) => directory.startsWith(prefix))
-          .flatMap(({ orders }) => orders.map((order) => ({ order, pid: Number(pid) }))),
-      ),
-    );
+export const runningOrders = (prefix = ''): readonly RunningOrder[] => {
+  const pids = emptyOnError(() => readdirSync('/proc')).filter((name) => /^[0-9]+$/.test(name));
+  return pids.flatMap((pid) => emptyOnError(() => ordersOfProcess(pid, prefix)));
+};
 
-/** The running orders whose result is no longer pending. `isOwn` marks an order that is an ancestor of one of the caller's `pids`. */
+/**
+ * The orders that are still running although their result is no longer pending. `isOwn` means that the caller runs as part of that order:
+ * one of `callerPids` descends from the order's runner.
+ */
 export const leftoverOrders = async (
   running: readonly RunningOrder[],
-  pids: readonly number[],
+  callerPids: readonly number[],
   store: { get(key: string): Promise<Future | undefined> },
   table: ProcessTable,
 ): Promise<readonly LeftoverOrder[]> => {
@@ -76,6 +83,6 @@ export const leftoverOrders = async (
     .filter((_, at) => results[at]?.state !== 'pending')
     .map(({ order, pid }) => ({
       order,
-      isOwn: pid !== undefined && pids.some((callerPid) => descendsFrom(callerPid, pid, table)),
+      isOwn: pid !== undefined && callerPids.some((callerPid) => descendsFrom(callerPid, pid, table)),
     }));
 };

@@ -51,8 +51,9 @@ const allowedNodes = (
   if (selectorData.groups === undefined) return { wanted: [{ kind: 'groups' }] };
   const groups = new Map([...selectorData.groups, [allowedGroup, selectors]]);
   const selected = selectGroup(allowedGroup, nodes, { ...selectorData, groups });
-  const wanted = selected.ok ? [] : selected.wanted;
-  if (wanted.some(({ kind }) => kind === 'classes')) return { wanted };
+  // Besides groups, the servers can fetch only classes. A selector that needs other data, such as a PuppetDB query, is refused below.
+  if (!selected.ok && selected.wanted.some(({ kind }) => kind === 'classes'))
+    return { wanted: selected.wanted };
   if (!selected.ok || selected.nodes.length === 0)
     return refused(
       'invalid_plan',
@@ -70,40 +71,48 @@ const fixedParameterProblems = ({ fixed }: Publication, parameters: Parameters):
     .map((name) => `the parameter ${name} was fixed when the plan was published: omit it`);
 
 /** The problems that do not depend on any node. */
-export const parameterProblems = (publication: Publication, given: Parameters): readonly string[] => {
-  const parameters = { ...given, ...publication.fixed };
+export const parameterProblems = (
+  publication: Publication,
+  requestParameters: Parameters,
+): readonly string[] => {
+  const parameters = { ...requestParameters, ...publication.fixed };
   // `nodesWithoutCluster` compiles without an inventory.
   const compiled = compileStored(publication, planKindInMessages, { parameters, nodes: nodesWithoutCluster });
   return [
-    ...fixedParameterProblems(publication, given),
+    ...fixedParameterProblems(publication, requestParameters),
     ...('problems' in compiled ? compiled.problems : []),
   ];
 };
 
+/** The start of a problem's text, such as `deploy.yaml:12`. */
+const fileAndLine = /^[^:]*(?::\d+)?/;
+
 /**
  * Redacts problems for a requester who may not see the inventory, because the compiler's advice lists nodes, facts, classes and groups.
- * Only the file and line are kept, unless the problem is among the `harmless` ones.
+ * The `nodeIndependent` problems reveal none of these, and stay as they are.
  */
-const withoutInventory = (problems: readonly string[], harmless: readonly string[]): readonly string[] => [
-  ...new Set(
-    problems.map((problem) =>
-      harmless.includes(problem)
-        ? problem
-        : `${/^[^:]*(?::\d+)?/.exec(problem)?.[0] ?? ''}: the targets do not fit the nodes that this plan may use: check their names, or ask its publisher`,
-    ),
-  ),
-];
+const redactProblems = (
+  problems: readonly string[],
+  nodeIndependent: readonly string[],
+): readonly string[] => {
+  const redacted = problems.map((problem) => {
+    if (nodeIndependent.includes(problem)) return problem;
+    const location = fileAndLine.exec(problem)?.[0] ?? '';
+    return `${location}: the targets do not fit the nodes that this plan may use: check their names, or ask its publisher`;
+  });
+  return [...new Set(redacted)];
+};
 
 export const newPublishedRun = (
-  { publication, version, parameters: given, noop, seesInventory }: PublishedStart,
+  { publication, version, parameters: requestParameters, noop, seesInventory }: PublishedStart,
   inventory: Inventory,
 ): BuiltRun => {
-  const overridden = fixedParameterProblems(publication, given);
-  if (overridden.length > 0) return refused('invalid_plan', ...overridden);
+  const fixedProblems = fixedParameterProblems(publication, requestParameters);
+  if (fixedProblems.length > 0) return refused('invalid_plan', ...fixedProblems);
   const allowed = allowedNodes(publication, inventory);
-  if (!('nodes' in allowed)) return allowed;
+  if ('refusal' in allowed || 'wanted' in allowed) return allowed;
   const { fixed, commit, signature } = publication;
-  const parameters = { ...given, ...fixed };
+  const parameters = { ...requestParameters, ...fixed };
   const compiled = compileStored(publication, planKindInMessages, {
     ...inventory,
     nodes: allowed.nodes,
@@ -114,31 +123,33 @@ export const newPublishedRun = (
     const { problems } = compiled;
     const shown = seesInventory
       ? problems
-      : withoutInventory(problems, parameterProblems(publication, given));
+      : redactProblems(problems, parameterProblems(publication, requestParameters));
     return refused(compiled.reason ?? 'invalid_plan', ...shown);
   }
-  const origin = { version, ...(commit !== undefined && { commit }), parameters: given };
+  const origin = { version, ...(commit !== undefined && { commit }), parameters: requestParameters };
   // This makes each step require the approval above it, so that not even a resumed run can bypass one.
   const planWithApprovals = withEnforcedApprovals(compiled.plan);
   const plan =
     signature === undefined
       ? planWithApprovals
-      : withSignature(planWithApprovals, signature, given, nodeRecordsByName(allowed.nodes));
+      : withSignature(planWithApprovals, signature, requestParameters, nodeRecordsByName(allowed.nodes));
   return { run: { plan, noop, skip: [], publication: origin }, allowedNodes: allowed.nodes };
 };
 
 /** The steps and nodes are those of the earlier run, so it must be a run of this version, on nodes that are still allowed. */
 export const resumedPublishedRun = (
-  { publication, version, id, finished: { value, result, producer } }: PublishedResume,
+  { publication, version, id, finished }: PublishedResume,
   inventory: Inventory,
 ): BuiltRun => {
+  // `value` is the earlier run as it is stored, with its compiled plan.
+  const { value, result, producer } = finished;
   if (value.publication?.version !== version)
     return refused(
       'plan_replaced',
       `run ${id} is not a run of version ${version} of ${publication.plan}, which is published now: start a new run`,
     );
   const allowed = allowedNodes(publication, inventory);
-  if (!('nodes' in allowed)) return allowed;
+  if ('refusal' in allowed || 'wanted' in allowed) return allowed;
   const names = new Set(allowed.nodes.map(({ name }) => name));
   const disallowedNode = value.plan.steps.flatMap(({ targets }) => targets).find((node) => !names.has(node));
   if (disallowedNode !== undefined)

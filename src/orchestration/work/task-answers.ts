@@ -9,24 +9,36 @@ interface TaskServer {
   tasks(): Promise<readonly ListedTask[]>;
 }
 
+/** A local task replaces the server's task of the same name. */
+const mergeTasks = (
+  serverTasks: readonly ListedTask[] | undefined,
+  library: TaskLibrary,
+): readonly ListedTask[] => {
+  const byName = new Map<string, ListedTask>();
+  for (const task of serverTasks ?? []) byName.set(task.name, task);
+  for (const task of library.list) byName.set(task.name, task);
+  return [...byName.values()];
+};
+
 /** `name` is a task's name, or `allTasks` for the list. */
 export const answerAboutTask = async (
   name: string,
   library: TaskLibrary,
   server?: TaskServer,
 ): Promise<TaskAnswer> => {
-  if (name !== allTasks) {
-    const localTask = library.find(name);
-    if (typeof localTask !== 'string') return { task: localTask.description };
-    const serverTask = await server?.task(name);
-    if (serverTask !== undefined) return { task: library.withAliases(name, serverTask) };
-    // The task exists locally, but is invalid.
-    if (library.names.includes(name)) return { problem: localTask };
+  if (name === allTasks) {
+    const tasks = mergeTasks(await server?.tasks(), library);
+    return { tasks: tasks.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
   }
-  const tasksByName = new Map(
-    [...((await server?.tasks()) ?? []), ...library.list].map((task) => [task.name, task]),
-  );
-  if (name === allTasks)
-    return { tasks: [...tasksByName.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
-  return { problem: `there is no task ${name}: ${nearestName(name, [...tasksByName.keys()])}` };
+
+  const localTaskOrProblem = library.find(name);
+  if (typeof localTaskOrProblem !== 'string') return { task: localTaskOrProblem.description };
+  const serverTask = await server?.task(name);
+  if (serverTask !== undefined) return { task: library.withAliases(name, serverTask) };
+
+  const existsButIsInvalid = library.names.includes(name);
+  if (existsButIsInvalid) return { problem: localTaskOrProblem };
+  const names = mergeTasks(await server?.tasks(), library).map((task) => task.name);
+  const suggestion = nearestName(name, names);
+  return { problem: `there is no task ${name}: ${suggestion}` };
 };

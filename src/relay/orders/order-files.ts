@@ -11,7 +11,14 @@ import {
   taskValues,
   taskWorkOf,
 } from '../../orchestration/plans/index.ts';
-import type { KnownTask, Order, ScriptWork, Sent, TaskWork } from '../../orchestration/plans/index.ts';
+import type {
+  KnownTask,
+  Order,
+  ScriptWork,
+  Sent,
+  TaskAnswer,
+  TaskWork,
+} from '../../orchestration/plans/index.ts';
 import { pathsInBundledModule, checksumOf } from '../../orchestration/work/index.ts';
 import { FuturestoreError } from '../../protocol/index.ts';
 import type { NodeTasks } from './node-tasks.ts';
@@ -59,6 +66,10 @@ interface Sources {
 const sortedEntries = (sums: TaskWork['sums']): readonly (readonly [string, string])[] =>
   Object.entries(sums).toSorted(([a], [b]) => (a < b ? -1 : 1));
 
+/** What defines a version of a task, as a string that can be compared. */
+const definitionText = ({ programs, supportsNoop, sums }: TaskWork): string =>
+  jsonText([programs, supportsNoop, sortedEntries(sums)]);
+
 /**
  * Throws unless the order matches the node's own definition of the task. An order that may not bring code could otherwise run another
  * module file under the task's name, or pass parameters that the task's types forbid.
@@ -68,23 +79,57 @@ const checkMatchesLocalTask = (
   secrets: TaskWork['parameters'],
   localTask: KnownTask,
 ): void => {
-  const { facts: metadata, sums } = localTask;
-  const { programs, supportsNoop } = taskWorkOf(localTask, {});
-  const isSame =
-    jsonText([programs, supportsNoop, sortedEntries(sums)]) ===
-    jsonText([work.programs, work.supportsNoop, sortedEntries(work.sums)]);
-  if (!isSame)
+  const { facts: metadata } = localTask;
+  const localWork = taskWorkOf(localTask, {});
+  if (definitionText(work) !== definitionText(localWork))
     throw new FuturestoreError(
       'NOT_FOUND',
       `this node has a different version of the task ${work.name} than the order specifies, and its relay accepts no unsigned scripts: deploy the same version here, or publish the plan again if it is a published one`,
     );
   // Don't require parameters whose type this node cannot check: the operator's machine may know that the type is optional.
-  const uncheckedNames = [...(metadata.parameters ?? [])].flatMap(([name, parameter]) =>
-    parameter.unchecked === undefined ? [] : [name],
-  );
+  const uncheckedNames = [...(metadata.parameters ?? [])]
+    .filter(([, parameter]) => parameter.unchecked !== undefined)
+    .map(([name]) => name);
   const { problems } = taskValues(metadata, { ...work.parameters, ...secrets }, uncheckedNames);
   if (problems.length > 0) throw new FuturestoreError('INVALID_ARGUMENT', problems.join('; '));
 };
+
+/** Throws if the node has no usable task of this name. */
+const parseLocalTask = (name: string, { task, problem = '' }: TaskAnswer): KnownTask => {
+  if (task === undefined) throw new FuturestoreError('NOT_FOUND', problem);
+  const taskOrProblem = knownTaskOf(name, task);
+  if (typeof taskOrProblem === 'string') throw new FuturestoreError('NOT_FOUND', taskOrProblem);
+  return taskOrProblem;
+};
+
+const parsePackage = (text: string | undefined): Sent => {
+  if (text === undefined) return { files: {} };
+  const read = readSentPackage(text);
+  if (!read.ok) throw new FuturestoreError('DATA_DAMAGED', read.problem);
+  return read.value;
+};
+
+/** Collects the files whose content has the expected checksum. */
+class FileCollector {
+  readonly files = new Map<string, Uint8Array>();
+  readonly modes = new Map<string, number>();
+  readonly #checksums: TaskWork['sums'];
+
+  constructor(checksums: TaskWork['sums']) {
+    this.#checksums = checksums;
+  }
+
+  addFirstMatching(name: string, candidates: readonly ModuleFile[]): void {
+    const file = candidates.find(({ content }) => checksumOf(content) === this.#checksums[name]);
+    if (file === undefined) return;
+    this.files.set(name, file.content);
+    if (file.mode !== undefined) this.modes.set(name, file.mode & 0o777);
+  }
+
+  missingNames(): Set<string> {
+    return new Set(Object.keys(this.#checksums).filter((name) => !this.files.has(name)));
+  }
+}
 
 /**
  * Finds each file whose checksum the order lists: among the sent files, or else in the node's modules, or else on its Puppet server. Throws
@@ -95,64 +140,46 @@ export const filesOf = async (
   { text, takesFiles, modulepath, tasks }: Sources,
   signal: AbortSignal,
 ): Promise<OrderFiles> => {
-  const sent = text === undefined ? undefined : readSentPackage(text);
-  if (sent?.ok === false) throw new FuturestoreError('DATA_DAMAGED', sent.problem);
-  const { files: filesInPackage = {}, parameters: secrets = {} } = sent?.value ?? {};
-  const sentFiles = takesFiles ? filesInPackage : {};
-  let sums = work.kind === 'script' ? { [work.name]: work.sum } : work.sums;
-  // The built-in patch task is checked against the node's checksums, not the order's. Otherwise every upgrade of the relay would break
-  // existing schedules.
-  const usesLocalPatchTask = work.name === patchTask && Object.keys(sentFiles).length === 0;
-  if (work.kind === 'task' && (!takesFiles || usesLocalPatchTask)) {
-    const { task, problem = '' } = await tasks.answer(work.name, signal);
-    const localTask = task === undefined ? problem : knownTaskOf(work.name, task);
-    // A string says why the node has no usable task of this name.
-    if (typeof localTask === 'string') throw new FuturestoreError('NOT_FOUND', localTask);
-    if (usesLocalPatchTask) ({ sums } = localTask);
-    checkMatchesLocalTask({ ...work, sums }, secrets, localTask);
+  const sentPackage = parsePackage(text);
+  const secrets = sentPackage.parameters ?? {};
+  const sentFiles = takesFiles ? sentPackage.files : {};
+
+  let checksums = work.kind === 'script' ? { [work.name]: work.sum } : work.sums;
+  const isBuiltInPatchTask = work.name === patchTask && Object.keys(sentFiles).length === 0;
+  const mustMatchLocalTask = isBuiltInPatchTask || !takesFiles;
+  if (work.kind === 'task' && mustMatchLocalTask) {
+    const localTask = parseLocalTask(work.name, await tasks.answer(work.name, signal));
+    // The patch task changes with the relay's version. With the order's checksums, every upgrade would break existing schedules.
+    if (isBuiltInPatchTask) checksums = localTask.sums;
+    checkMatchesLocalTask({ ...work, sums: checksums }, secrets, localTask);
   }
 
   // Look among the sent files and the node's modules.
-  const files = new Map<string, Uint8Array>();
-  const modes = new Map<string, number>();
-  const addFile = (name: string, { content, mode }: ModuleFile): void => {
-    files.set(name, content);
-    if (mode !== undefined) modes.set(name, mode & 0o777);
-  };
+  const collector = new FileCollector(checksums);
   const sentModes = modesIn(sentFiles);
-  const missing = new Set<string>();
   const problems: string[] = [];
-  for (const [name, sum] of Object.entries(sums)) {
-    const paths = [...modulepath.map((directory) => join(directory, name)), ...pathsInBundledModule(name)];
-    const candidates = Object.hasOwn(sentFiles, name)
-      ? [
-          {
-            content: Buffer.from(sentFiles[name] ?? '', 'base64'),
-            mode: work.kind === 'task' ? sentModes[name] : undefined,
-          },
-        ]
-      : (await Promise.all(paths.map(readIfPossible))).flat();
-    const matching = candidates.find(({ content }) => checksumOf(content) === sum);
-    if (matching !== undefined) addFile(name, matching);
-    else {
-      missing.add(name);
-      problems.push(
-        candidates.length === 0
-          ? `${name} is not in this node's modules`
-          : `${name} does not match the checksum in the order`,
-      );
+  for (const name of Object.keys(checksums)) {
+    let candidates: readonly ModuleFile[];
+    if (Object.hasOwn(sentFiles, name)) {
+      const content = Buffer.from(sentFiles[name] ?? '', 'base64');
+      candidates = [{ content, mode: work.kind === 'task' ? sentModes[name] : undefined }];
+    } else {
+      const paths = [...modulepath.map((directory) => join(directory, name)), ...pathsInBundledModule(name)];
+      candidates = (await Promise.all(paths.map(readIfPossible))).flat();
     }
+    collector.addFirstMatching(name, candidates);
+    if (candidates.length === 0) problems.push(`${name} is not in this node's modules`);
+    else if (!collector.files.has(name)) problems.push(`${name} does not match the checksum in the order`);
   }
 
   // Ask the Puppet server for the rest.
-  if (work.kind === 'task' && missing.size > 0)
-    for (const [name, file] of await tasks.files(work.name, missing, signal))
-      if (checksumOf(file.content) === sums[name]) {
-        addFile(name, file);
-        missing.delete(name);
-      }
-  if (missing.size > 0) throw new FuturestoreError('NOT_FOUND', problems.join('; '));
-  return { files, modes, secrets };
+  const missingLocally = collector.missingNames();
+  if (work.kind === 'task' && missingLocally.size > 0) {
+    const serverFiles = await tasks.files(work.name, missingLocally, signal);
+    for (const [name, file] of serverFiles) collector.addFirstMatching(name, [file]);
+  }
+  if (collector.missingNames().size > 0) throw new FuturestoreError('NOT_FOUND', problems.join('; '));
+  return { files: collector.files, modes: collector.modes, secrets };
 };
 
 /** Tasks and scripts need files, except a script that is only a command line, which the caller sends through a stream. */

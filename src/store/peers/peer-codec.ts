@@ -49,8 +49,8 @@ export const isProtocolError = (error: unknown): error is FuturestoreError =>
   error instanceof FuturestoreError && error.code === 'PROTOCOL_ERROR';
 
 /**
- * The most incarnations in a hello. At eight bytes each they leave room for the rest of the hello, and they cover a server that is
- * restarted every second for an hour without reaching anybody.
+ * The most earlier incarnations that a hello can list. At eight bytes each, they fit in a hello. They suffice for a server that restarts
+ * every second for an hour without reaching a peer.
  */
 export const lineageMax = 4096;
 
@@ -107,6 +107,15 @@ const diskIdBytes = 16;
 const reasonLengthMax = 1000;
 const textLengthMax = 1000;
 const warningsMax = 16;
+
+// ---- encoding
+
+const statusToMessage = ({ warnings, ...status }: PeerStatus): messages.peer.PeerStatus.$Properties => ({
+  ...status,
+  ...(warnings && {
+    warnings: warnings.slice(0, warningsMax).map((warning) => warning.slice(0, textLengthMax)),
+  }),
+});
 
 const batchToMessage = ({
   raft,
@@ -193,11 +202,12 @@ const frameToMessage = (frame: PeerFrame): FrameProperties => {
   }
 };
 
-/** The frame with its length in front, ready for the stream. */
+/** The frame with its length in front, ready for the socket. */
 export const encodeFrame = (frame: PeerFrame): Buffer => {
   // `fixed32(0)` reserves room for the length, which is filled in below.
   const write = (writer: Writer): Writer =>
     messages.peer.PeerFrame.encode(frameToMessage(frame), writer.fixed32(0));
+  // A stream packet's size is known in advance, so its buffer can be sized for it.
   const bytes =
     frame.kind === 'stream'
       ? encodeSized(write, frame, packetBytes(frame.packet))
@@ -224,6 +234,31 @@ const sizeOf = (message: Message): number => {
   return size;
 };
 
+interface BatchPart {
+  readonly raft: Message[];
+  readonly forward: Uint8Array[];
+}
+
+/** Distributes a batch's messages and commands, in order, over parts of at most `splitBytes`. A larger item gets a part of its own. */
+const splitBatch = ({ raft, forward }: PeerBatch): readonly BatchPart[] => {
+  const parts: BatchPart[] = [];
+  let lastPartBytes = 0;
+  /** Returns the part in which the bytes were reserved. */
+  const reserve = (bytes: number): BatchPart => {
+    let part = parts.at(-1);
+    if (part === undefined || lastPartBytes + bytes > splitBytes) {
+      part = { raft: [], forward: [] };
+      parts.push(part);
+      lastPartBytes = 0;
+    }
+    lastPartBytes += bytes;
+    return part;
+  };
+  for (const message of raft) reserve(sizeOf(message)).raft.push(message);
+  for (const command of forward) reserve(command.length + overheadBytes).forward.push(command);
+  return parts;
+};
+
 /** The frames that carry a batch, in order. There is nearly always just one. */
 export const encodeBatch = (batch: PeerBatch): readonly Buffer[] => {
   let size = 0;
@@ -231,45 +266,20 @@ export const encodeBatch = (batch: PeerBatch): readonly Buffer[] => {
   for (const command of batch.forward) size += command.length + overheadBytes;
   if (size <= splitBytes) return [encodeFrame({ kind: 'batch', batch })];
 
-  const frames: Buffer[] = [];
-  const { forwardTerm, raft, forward, ...firstFrameFields } = batch;
-  let part: { raft: Message[]; forward: Uint8Array[] } = { raft: [], forward: [] };
-  let bytes = 0;
-  const flush = (): void => {
-    if (bytes === 0) return;
-    const extras = frames.length === 0 ? firstFrameFields : {};
-    frames.push(encodeFrame({ kind: 'batch', batch: { ...part, forwardTerm, ...extras } }));
-    part = { raft: [], forward: [] };
-    bytes = 0;
-  };
-  const reserve = (more: number): void => {
-    if (bytes + more > splitBytes) flush();
-    bytes += more;
-  };
-  for (const message of raft) {
-    reserve(sizeOf(message));
-    part.raft.push(message);
-  }
-  for (const command of forward) {
-    reserve(command.length + overheadBytes);
-    part.forward.push(command);
-  }
-  flush();
-  return frames;
+  return splitBatch(batch).map(({ raft, forward }, index) => {
+    // Only the first frame carries the batch's optional extras.
+    const otherFields = index === 0 ? batch : { forwardTerm: batch.forwardTerm };
+    return encodeFrame({ kind: 'batch', batch: { ...otherFields, raft, forward } });
+  });
 };
+
+// ---- decoding
 
 const boundedString = (what: string, value: string, lengthMax = textLengthMax): string => {
   if (value.length > lengthMax)
     throw new RangeError(`${what} has ${value.length} characters, at most ${lengthMax}`);
   return value;
 };
-
-const statusToMessage = ({ warnings, ...status }: PeerStatus): messages.peer.PeerStatus.$Properties => ({
-  ...status,
-  ...(warnings && {
-    warnings: warnings.slice(0, warningsMax).map((warning) => warning.slice(0, textLengthMax)),
-  }),
-});
 
 const statusFromMessage = (message: messages.peer.PeerStatus): PeerStatus => ({
   name: boundedString('a name', message.name),
@@ -396,6 +406,7 @@ const routedPacketFromMessage = (message: messages.agent.StreamPacket): RoutedPa
   throw new RangeError(`servers do not pass on a ${packet.kind}`);
 };
 
+/** Protobuf allows any combination of fields, but a valid frame has those of at most one kind. */
 const frameFromMessage = (message: DecodedFrame): PeerFrame => {
   const { hello, chunk, refused, helloRefused } = message;
   const candidates: PeerFrame[] = [];

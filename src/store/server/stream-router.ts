@@ -1,10 +1,13 @@
 /**
- * Passes the packets of streams between this server's connections and its peers. It keeps no packet, and nothing of it is in the log.
+ * Passes the packets of streams between this server's connections and its peers. Packets are neither buffered here nor written to the log.
+ * A stream is a flow-controlled channel between a client and a node's relay. Its window is the number of bytes that may be in transit.
  *
  * No server knows where a relay is connected. So `open` goes to the node's connections here and to all peers, and the first one to
  * accept becomes the other end. A dead connection simply never accepts.
  *
- * A stream is a flow-controlled channel between a client and a node's relay. Its window is the number of bytes that may be in transit.
+ * A stream has a separate number on each hop. Both sides of a hop can open streams, so they divide the numbers between them:
+ * - On a connection, the client opens streams with odd numbers, and the server with even ones.
+ * - Between servers, the opening server calls a stream by an odd number n, and the other server calls it n + 1.
  */
 import { countStreamedBytes } from '../../lib/garbage/index.ts';
 import { windowWithin } from '../../protocol/index.ts';
@@ -19,7 +22,7 @@ import type { ConnectionId, GatewayEvent } from './port.ts';
 const streamsMax = 4096;
 /** Windows shrink as their sum approaches this. */
 const windowBudgetBytes = 64 * 1024 * 1024;
-/** The newest connections of a node that are offered a stream. A relay that moves has two for a moment. */
+/** A stream is offered to at most this many of a node's connections, the newest ones. A relay that moves has two for a moment. */
 const listenersOfferedMax = 4;
 
 export interface StreamRouterOptions {
@@ -44,6 +47,8 @@ interface Party {
   /** The node for which the connection listens. */
   node: string | undefined;
 }
+
+const isPeer = (party: Party): boolean => party.peer !== undefined;
 
 /** One side of a stream: a party, and the stream's number on the connection or link to that party. */
 interface End {
@@ -71,17 +76,17 @@ const acceptedElsewhere: Failure = { code: 'CANCELLED', message: 'another connec
 export class StreamRouter {
   readonly #options: StreamRouterOptions;
   readonly #parties = new Map<string, Party>();
-  /** By node, the oldest first. */
+  /** The connections that accept streams for each node, oldest first. */
   readonly #listeners = new Map<string, readonly Party[]>();
-  /** The last stream number that was assigned. Always even. */
-  #lastNumber: number;
+  /** The counter from which stream numbers are assigned. */
+  #lastEvenNumber: number;
   #reservedBytes = 0;
   #streams = 0;
   #passedBytes = 0;
 
   constructor(options: StreamRouterOptions) {
     this.#options = options;
-    this.#lastNumber = 2 * Math.ceil(options.firstNumber / 2);
+    this.#lastEvenNumber = 2 * Math.ceil(options.firstNumber / 2);
   }
 
   /** The streams that pass through this server. */
@@ -98,12 +103,10 @@ export class StreamRouter {
     this.#handlePacket(this.#connectionParty(gateway, connection), packet);
   }
 
-  /**
-   * On a link, the opening server knows a stream by an odd number n, and the other server by n + 1. So both can open streams without
-   * collisions. Packets carry the sender's number, which is translated to this server's here.
-   */
+  /** A peer's packet has the peer's number for the stream, which is translated to this server's. */
   fromPeer(peer: number, packet: RoutedPacket): void {
-    const stream = packet.stream % 2 === 1 ? packet.stream + 1 : packet.stream - 1;
+    const wasOpenedByPeer = packet.stream % 2 === 1;
+    const stream = wasOpenedByPeer ? packet.stream + 1 : packet.stream - 1;
     if (Number.isSafeInteger(stream)) this.#handlePacket(this.#peerParty(peer), { ...packet, stream });
   }
 
@@ -135,19 +138,25 @@ export class StreamRouter {
     const from = isFrom(route.opener) ? route.opener : route.others.find(isFrom);
     if (from === undefined || packet.kind === 'open') return;
     if (packet.kind === 'close') return this.#closedBy(from, route, packet.failure);
-    if (packet.kind === 'accept') {
-      for (const other of route.others) if (other !== from) this.#closeEnd(other, acceptedElsewhere);
-      route.others = [from];
-      route.isAccepted = true;
-    }
+    if (packet.kind === 'accept') this.#acceptedBy(from, route);
+    if (!route.isAccepted) return;
     const to = from === route.opener ? route.others[0] : route.opener;
-    if (to === undefined || !route.isAccepted) return;
+    if (to !== undefined) this.#forward(packet, to);
+  }
+
+  #acceptedBy(acceptor: End, route: Route): void {
+    for (const other of route.others) if (other !== acceptor) this.#closeEnd(other, acceptedElsewhere);
+    route.others = [acceptor];
+    route.isAccepted = true;
+  }
+
+  #forward(packet: RoutedPacket, { party, stream }: End): void {
     if (packet.kind === 'data') {
       this.#passedBytes += packet.bytes.length;
       countStreamedBytes(packet.bytes.length);
     }
-    if (to.party.send({ ...packet, stream: to.stream })) return;
-    if (to.party.peer !== undefined) this.peerLost(to.party.peer);
+    const wasSent = party.send({ ...packet, stream });
+    if (!wasSent && party.peer !== undefined) this.peerLost(party.peer);
   }
 
   #open(opener: End, open: StreamOpen): void {
@@ -159,56 +168,65 @@ export class StreamRouter {
     const node = nodeOfKey(open.order) ?? '';
     const { peers, versionOf } = this.#options;
     // A stream that came from a peer is offered only to local connections, so it crosses at most one link.
-    const linkedPeers =
-      opener.party.peer === undefined ? peers().filter((id) => versionOf(id) !== undefined) : [];
+    const linkedPeers = isPeer(opener.party) ? [] : peers().filter((id) => versionOf(id) !== undefined);
     const capablePeers = linkedPeers.filter((id) => (versionOf(id) ?? 0) >= streamsSince);
+    const hasOlderPeer = capablePeers.length < linkedPeers.length;
     const window = windowWithin(open.window, windowBudgetBytes - this.#reservedBytes);
     const route: Route = {
       opener,
       others: [],
       isAccepted: false,
-      // A stream with a `caller` also carries data to the node, so it needs a window in each direction.
+      // A private stream, which has its `caller`'s key, also carries data to the node, so it needs a window in each direction.
       reservedBytes: window * (open.caller === undefined ? 1 : 2),
-      refusal: capablePeers.length < linkedPeers.length ? maybeAtOlderServer(node) : notConnected(node),
+      refusal: hasOlderPeer ? maybeAtOlderServer(node) : notConnected(node),
     };
     opener.party.routes.set(opener.stream, route);
     this.#streams += 1;
     this.#reservedBytes += route.reservedBytes;
     const listeners = this.#listeners.get(node)?.slice(-listenersOfferedMax) ?? [];
-    for (const party of [...listeners, ...capablePeers.map((id) => this.#peerParty(id))]) {
-      this.#lastNumber += 2;
-      // The number is odd on a link to a peer, see `fromPeer`.
-      const stream = party.peer === undefined ? this.#lastNumber : this.#lastNumber - 1;
-      if (!party.send({ ...open, stream, window })) continue;
-      party.routes.set(stream, route);
-      route.others.push({ party, stream });
-    }
-    if (route.others.length === 0) this.#closeRoute(route, /* from */ undefined, route.refusal);
+    const peerParties = capablePeers.map((id) => this.#peerParty(id));
+    for (const party of [...listeners, ...peerParties]) this.#offer(route, party, open, window);
+    this.#refuseIfNoOfferIsLeft(route);
+  }
+
+  #offer(route: Route, party: Party, open: StreamOpen, window: number): void {
+    this.#lastEvenNumber += 2;
+    // This server opens streams with odd numbers towards peers, and with even numbers towards connections.
+    const stream = isPeer(party) ? this.#lastEvenNumber - 1 : this.#lastEvenNumber;
+    const wasSent = party.send({ ...open, stream, window });
+    if (!wasSent) return;
+    party.routes.set(stream, route);
+    route.others.push({ party, stream });
+  }
+
+  #refuseIfNoOfferIsLeft(route: Route): void {
+    if (route.others.length === 0) this.#closeRoute(route, route.refusal);
   }
 
   #closedBy(from: End, route: Route, failure: Failure): void {
-    // Any close ends the stream, except UNAVAILABLE from an end that was only offered it: another end may still accept.
-    if (from === route.opener || route.isAccepted || failure.code !== 'UNAVAILABLE')
-      return this.#closeRoute(route, from, failure);
+    const declinesOffer = from !== route.opener && !route.isAccepted && failure.code === 'UNAVAILABLE';
+    if (!declinesOffer) return this.#closeRoute(route, failure, from);
+    // Drop only this end, because another one may still accept.
     from.party.routes.delete(from.stream);
     route.others = route.others.filter((other) => other !== from);
     // Keep a local connection's failure for the opener, in case no other end accepts.
-    if (from.party.peer === undefined) route.refusal = failure;
-    if (route.others.length === 0) this.#closeRoute(route, /* from */ undefined, route.refusal);
+    if (!isPeer(from.party)) route.refusal = failure;
+    this.#refuseIfNoOfferIsLeft(route);
   }
 
-  /** Closes the route, and notifies all ends except `from`. */
-  #closeRoute(route: Route, from: End | undefined, failure: Failure): void {
+  /** Closes the route, and notifies all ends except the one that closed it. */
+  #closeRoute(route: Route, failure: Failure, closedBy?: End): void {
     this.#streams -= 1;
     this.#reservedBytes -= route.reservedBytes;
-    from?.party.routes.delete(from.stream);
-    for (const end of [route.opener, ...route.others]) if (end !== from) this.#closeEnd(end, failure);
+    closedBy?.party.routes.delete(closedBy.stream);
+    for (const end of [route.opener, ...route.others]) if (end !== closedBy) this.#closeEnd(end, failure);
   }
 
-  /** If a peer cannot be told, its link has failed, and it ends the stream by itself. */
+  /** A failed send is ignored: the link to that peer is down, so the peer ends the stream by itself. */
   #closeEnd({ party, stream }: End, failure: Failure): void {
     party.routes.delete(stream);
-    if (this.#parties.get(party.name) === party) party.send({ kind: 'close', stream, failure });
+    const isStillConnected = this.#parties.get(party.name) === party;
+    if (isStillConnected) party.send({ kind: 'close', stream, failure });
   }
 
   #removeParty(name: string): void {

@@ -1,6 +1,6 @@
 /**
- * A net as PNML, by the grammar of place/transition nets in ISO/IEC 15909-2: what ePNK, ProM, WoPeD and others open. Nodes keep
- * their ids, so that an exported net can be compared with a later one.
+ * Writes a Petri net as PNML, the XML format of ISO/IEC 15909-2 that ePNK, ProM, WoPeD and other tools open. The net's nodes (places and
+ * transitions) keep their ids, so that an exported net can be compared with a later one.
  */
 import { NetError } from '../net.ts';
 import type { Net, Position } from '../net.ts';
@@ -13,13 +13,19 @@ const xmlName = (id: string): string => {
   return /^[\p{L}_]/u.test(name) ? name : `_${name}`;
 };
 
-/** Ids of a net as ids in the file: the same wherever the grammar allows it. */
+const freeName = (preferred: string, used: ReadonlySet<string>): string => {
+  let name = preferred;
+  for (let count = 2; used.has(name); count += 1) name = `${preferred}-${count}`;
+  return name;
+};
+
+/** Maps each id to a unique XML name. Valid ids stay as they are: `a b` and `a_b` become `a_b-2` and `a_b`. */
 const xmlNamesOf = (ids: readonly string[]): ReadonlyMap<string, string> => {
+  const isValid = (id: string): boolean => xmlName(id) === id;
   const names = new Map<string, string>();
-  const used = new Set(ids.filter((id) => xmlName(id) === id));
+  const used = new Set(ids.filter(isValid));
   for (const id of ids) {
-    let name = xmlName(id);
-    for (let count = 2; name !== id && used.has(name); count += 1) name = `${xmlName(id)}-${count}`;
+    const name = isValid(id) ? id : freeName(xmlName(id), used);
     used.add(name);
     names.set(id, name);
   }
@@ -28,12 +34,6 @@ const xmlNamesOf = (ids: readonly string[]): ReadonlyMap<string, string> => {
 
 const pnmlNamespace = 'http://www.pnml.org/version-2009/grammar/pnml';
 const netType = 'http://www.pnml.org/version-2009/grammar/ptnet';
-
-const freeName = (preferred: string, used: ReadonlySet<string>): string => {
-  let name = preferred;
-  for (let count = 2; used.has(name); count += 1) name = `${preferred}-${count}`;
-  return name;
-};
 
 const label = (element: string, text: string | number): string =>
   `<${element}><text>${xmlText(String(text))}</text></${element}>`;
@@ -46,58 +46,64 @@ const graphics = (position: Position | undefined): string =>
 /** The vertical distance between an earlier drawing and the new nodes below it. */
 const gap = 90;
 
-/** Keeps the positions of the nodes in the earlier file. New nodes go below them, and keep their relative positions. */
+/** The positions that the net's nodes already have, by id. */
+const storedPositions = ({ places, transitions }: Net): ReadonlyMap<string, Position> => {
+  const positions = new Map<string, Position>();
+  for (const { id, position } of [...places, ...transitions])
+    if (position !== undefined) positions.set(id, position);
+  return positions;
+};
+
+/** Keeps the positions of the nodes in the earlier file. New nodes go below them, arranged as in `defaultPositions`. */
 const placedLike = (
   earlier: Net,
-  positions: ReadonlyMap<string, Position>,
-  names: ReadonlyMap<string, string>,
+  defaultPositions: ReadonlyMap<string, Position>,
+  xmlNames: ReadonlyMap<string, string>,
 ): ReadonlyMap<string, Position> => {
-  const before = new Map<string, Position>();
-  let bottom = 0;
-  for (const { id, position } of [...earlier.places, ...earlier.transitions]) {
-    if (position === undefined) continue;
-    before.set(id, position);
-    bottom = Math.max(bottom, position.y);
+  const earlierPositions = storedPositions(earlier);
+  const positions = new Map<string, Position>();
+  const newNodes: (Position & { readonly id: string })[] = [];
+  for (const [id, { x, y }] of defaultPositions) {
+    // The earlier net was read from a file, so its ids are XML names.
+    const earlierPosition = earlierPositions.get(xmlNames.get(id) ?? id);
+    if (earlierPosition === undefined) newNodes.push({ id, x, y });
+    else positions.set(id, earlierPosition);
   }
-  const kept = (id: string): Position | undefined => before.get(names.get(id) ?? id);
-  const added = [...positions].filter(([id]) => kept(id) === undefined);
-  if (added.length === positions.size)
+  if (positions.size === 0)
     throw new NetError(
       'the earlier file has no positions for the nodes of this net: their ids must be the same',
     );
-  const top = added.reduce((least, [, { y }]) => Math.min(least, y), Infinity);
-  return new Map([...positions].map(([id, { x, y }]) => [id, kept(id) ?? { x, y: bottom + gap + y - top }]));
+  const earlierBottom = [...earlierPositions.values()].reduce((max, { y }) => Math.max(max, y), 0);
+  const newNodesTop = newNodes.reduce((min, { y }) => Math.min(min, y), Infinity);
+  for (const { id, x, y } of newNodes) positions.set(id, { x, y: earlierBottom + gap + y - newNodesTop });
+  return positions;
 };
 
-/** Lays the net out. If it is too large for that, uses only the positions that its nodes already have. */
+/** Lays the net out, unless it is too large for that. */
 const positionsOf = (net: Net): ReadonlyMap<string, Position> =>
   net.places.length + net.transitions.length <= drawnNodesMax
     ? drawingOf(net).positions
-    : new Map(
-        [...net.places, ...net.transitions].flatMap(({ id, position }) =>
-          position === undefined ? [] : [[id, position]],
-        ),
-      );
+    : storedPositions(net);
 
 /** `earlier`: a previous export of the net, whose node positions are kept. */
 export const writePnml = (net: Net, earlier?: Net): string => {
   const nodes = [...net.places, ...net.transitions];
   const names = xmlNamesOf([...nodes.map(({ id }) => id), ...net.arcs.map(({ id }) => id)]);
   const used = new Set(names.values());
-  const nameOf = (id: string): string => xmlText(names.get(id) ?? id);
+  const xmlId = (id: string): string => xmlText(names.get(id) ?? id);
   const defaultPositions = positionsOf(net);
   const positions = earlier === undefined ? defaultPositions : placedLike(earlier, defaultPositions, names);
   const places = net.places.map(({ id, name, tokens }) => {
     const marking = tokens === 0 ? '' : label('initialMarking', tokens);
-    return `      <place id="${nameOf(id)}">${label('name', name)}${graphics(positions.get(id))}${marking}</place>`;
+    return `      <place id="${xmlId(id)}">${label('name', name)}${graphics(positions.get(id))}${marking}</place>`;
   });
   const transitions = net.transitions.map(
     ({ id, name }) =>
-      `      <transition id="${nameOf(id)}">${label('name', name)}${graphics(positions.get(id))}</transition>`,
+      `      <transition id="${xmlId(id)}">${label('name', name)}${graphics(positions.get(id))}</transition>`,
   );
   const arcs = net.arcs.map(({ id, source, target, weight }) => {
     const inscription = weight === 1 ? '' : label('inscription', weight);
-    return `      <arc id="${nameOf(id)}" source="${nameOf(source)}" target="${nameOf(target)}">${inscription}</arc>`;
+    return `      <arc id="${xmlId(id)}" source="${xmlId(source)}" target="${xmlId(target)}">${inscription}</arc>`;
   });
   return `<?xml version="1.0" encoding="UTF-8"?>
 <pnml xmlns="${pnmlNamespace}">

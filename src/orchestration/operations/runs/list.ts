@@ -9,6 +9,7 @@ import {
   runTitle,
   shownCause,
 } from '../../plans/index.ts';
+import type { Plan } from '../../plans/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
@@ -39,7 +40,7 @@ const listedRun = ({ plan, run, future, result }: KnownRun): ListedRun => {
   };
   if (result === undefined) return started;
   const read = readPlanResult(result.value ?? new Uint8Array());
-  // Rejecting the result also cancels a run.
+  // A client can also cancel a run by rejecting its result. The result then has no value to read.
   const { outcome, cause } = read.ok
     ? read.value
     : { outcome: 'cancelled', cause: result.rejection?.message };
@@ -55,51 +56,59 @@ const listedRun = ({ plan, run, future, result }: KnownRun): ListedRun => {
 export const listPlanRuns = async (context: OperationContext, plan = '*'): Promise<readonly ListedRun[]> =>
   (await visibleRuns(context, plan, withValues)).map(listedRun);
 
+interface RunWithPlan {
+  readonly summary: ListedRun;
+  /** Undefined if the caller may not read the run, or its value is invalid. */
+  readonly compiledPlan: Plan | undefined;
+}
+
+/** One line of the list: a single run, or a run that represents all runs of its Bolt process. */
+interface Line {
+  readonly run: RunWithPlan;
+  /** Set if the line represents several runs. */
+  readonly title?: string | undefined;
+}
+
+const withCompiledPlan = (run: KnownRun): RunWithPlan => {
+  const read = run.future.value && readPlanRun(run.future.value);
+  return { summary: listedRun(run), compiledPlan: read?.ok === true ? read.value.plan : undefined };
+};
+
+/** An ad hoc run, such as a single command or a run of Bolt, shows a title in place of its plan's name. */
+const forDisplay = ({ run, title }: Line): ListedRun => {
+  const { summary, compiledPlan } = run;
+  if (compiledPlan === undefined || !isAdHoc(compiledPlan)) return summary;
+  const titled = { ...summary, plan: title ?? runTitle(compiledPlan) };
+  if (summary.cause === undefined) return titled;
+  return { ...titled, cause: shownCause(compiledPlan, summary.cause) };
+};
+
 const frequentRunsShown = 20;
 const frequentPlans = { [boltPlanName]: 'runs of Bolt', [autoRerunPlanName]: 'automatic reruns' };
 
 /** Bolt and automatic reruns make hundreds of runs, which would bury all others. */
-const limitFrequentRuns = <Run extends { readonly plan: string }>(
-  context: OperationContext,
-  runs: readonly Run[],
-): readonly Run[] => {
-  const omitted = new Set<Run>();
+const limitFrequentRuns = (context: OperationContext, lines: readonly Line[]): readonly Line[] => {
+  const omitted = new Set<Line>();
   for (const [name, what] of Object.entries(frequentPlans)) {
-    const older = runs.filter(({ plan }) => plan === name).slice(frequentRunsShown);
-    for (const run of older) omitted.add(run);
+    const older = lines.filter(({ run }) => run.summary.plan === name).slice(frequentRunsShown);
+    for (const line of older) omitted.add(line);
     if (older.length > 0)
       warn(
         context,
         `only the latest ${frequentRunsShown} ${what} are shown: futurestore plan list ${name} shows all`,
       );
   }
-  return runs.filter((run) => !omitted.has(run));
+  return lines.filter((line) => !omitted.has(line));
 };
 
-/**
- * Like `listPlanRuns`, but for display: an ad hoc run has its title in place of a plan name, if the caller may read the run. When all plans
- * are listed, the runs of each Bolt process share one line.
- */
+/** Like `listPlanRuns`, but for display. When all plans are listed, the runs of each Bolt process share one line. */
 export const listShownRuns = async (context: OperationContext, name = '*'): Promise<readonly ListedRun[]> => {
-  const runs = (await visibleRuns(context, name, withValues)).map((known) => {
-    const read = known.future.value && readPlanRun(known.future.value);
-    return { listed: listedRun(known), plan: read?.ok === true ? read.value.plan : undefined };
-  });
-  const shown = ({ listed, plan }: (typeof runs)[number], title?: string): ListedRun => {
-    if (plan === undefined || !isAdHoc(plan)) return listed;
-    const { cause } = listed;
-    return {
-      ...listed,
-      plan: title ?? runTitle(plan),
-      ...(cause !== undefined && { cause: shownCause(plan, cause) }),
-    };
-  };
-  if (name !== '*') return runs.map((run) => shown(run));
-  const groups = groupBoltRuns(runs, ({ plan, listed }) => ({
-    plan,
-    startedBy: listed.by,
-    outcome: listed.outcome,
+  const runs = (await visibleRuns(context, name, withValues)).map(withCompiledPlan);
+  if (name !== '*') return runs.map((run) => forDisplay({ run }));
+  const lines = groupBoltRuns(runs, ({ summary, compiledPlan }) => ({
+    plan: compiledPlan,
+    startedBy: summary.by,
+    outcome: summary.outcome,
   }));
-  const lines = groups.map(({ run, title }) => ({ plan: run.listed.plan, line: shown(run, title) }));
-  return limitFrequentRuns(context, lines).map(({ line }) => line);
+  return limitFrequentRuns(context, lines).map(forDisplay);
 };

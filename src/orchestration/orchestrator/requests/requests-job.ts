@@ -2,7 +2,7 @@
  * Answers the requests for published plans, one at a time, and deletes old answers.
  *
  * A user writes a request to `plans/PLAN/requests/REALM/NAME/ID`; `part` is that key, parsed. The request is open until this job overwrites
- * it with the answer. "The limit" is `requestsMax`: how many such keys one requester may have for one plan.
+ * it with the answer. A requester who has more than `requestsMax` such keys for one plan is over the limit, and is refused.
  *
  * The ID can come from the requester's idempotency key. If such a request is accepted, its answer is kept for a day, so that repeating the
  * request starts no second run.
@@ -39,9 +39,8 @@ const retryMs = 200;
 /** Each decision is followed by a pause this many times as long, to leave the thread to the plan runs. */
 const pauseFactor = 4;
 
-/** Only an open request keeps its value in memory. */
 interface Entry extends StoredRequest {
-  /** The request is answered, or cannot be: answers are written with the rights of the requester or the publisher, which may lack them. */
+  /** The job is done with the request: it is answered, or neither its requester nor the publisher has permission to write the answer. */
   isHandled: boolean;
 }
 
@@ -50,6 +49,9 @@ type Inbox = Map<string, Entry>;
 
 const oldestFirst = (entries: Iterable<Entry>): readonly Entry[] =>
   [...entries].sort((one, other) => one.future.revision - other.future.revision);
+
+const isAcceptedWithIdempotencyKey = ({ future, part }: Entry): boolean =>
+  future.contentType === acceptedContentType && part.id.startsWith(idempotentRequestPrefix);
 
 export class RequestsJob implements Job {
   readonly patterns = [requestsPattern];
@@ -70,7 +72,7 @@ export class RequestsJob implements Job {
     this.#isCaughtUp ||= caughtUp;
     if (this.#isCaughtUp) driver.spawnUnlessRunning('answer', this.#answerAll());
     driver.spawnUnlessRunning('clean', this.#cleanPeriodically());
-    if (this.#isOverLimit()) this.#limitExceeded.notify();
+    if (this.#isAnyInboxOverLimit()) this.#limitExceeded.notify();
   }
 
   #apply(change: Change): void {
@@ -84,19 +86,20 @@ export class RequestsJob implements Job {
       inbox.set(change.key, { future: change.future, part, isHandled: false });
       this.#inboxesToServe.add(inbox);
     } else {
-      const { value: _, ...future } = change.future;
-      inbox.set(change.key, { future, part, isHandled: true });
+      // The value is the answer, which need not stay in memory.
+      const { value: _, ...withoutValue } = change.future;
+      inbox.set(change.key, { future: withoutValue, part, isHandled: true });
     }
     if (inbox.size === 0) this.#inboxes.delete(name);
   }
 
   *#answerAll(): Coroutine {
-    // The loop also visits inboxes that are added while it runs.
+    // The set serves as a queue, because the loop also visits inboxes that are added while it runs.
     for (const inbox of this.#inboxesToServe) {
-      // Deleting the inbox and adding it again moves it to the back of the set.
       this.#inboxesToServe.delete(inbox);
       const [entry] = oldestFirst([...inbox.values()].filter(({ isHandled }) => !isHandled));
       if (entry === undefined) continue;
+      // The inbox may have more open requests, so it returns to the back of the queue.
       this.#inboxesToServe.add(inbox);
       yield* this.#answer(entry, inbox);
     }
@@ -108,7 +111,8 @@ export class RequestsJob implements Job {
     const startMs = monotonicMs();
     const decision = yield* this.#decide(entry, inbox, nowMs);
     const pauseMs = pauseFactor * (monotonicMs() - startMs);
-    entry.isHandled = (yield* writeAnswer(this.#context, entry, decision)) === 'handled';
+    const outcome = yield* writeAnswer(this.#context, entry, decision);
+    entry.isHandled = outcome === 'handled';
     yield* sleep(entry.isHandled ? pauseMs : Math.max(pauseMs, retryMs));
   }
 
@@ -117,8 +121,8 @@ export class RequestsJob implements Job {
     if (!read.ok) return refused('invalid_request', read.problem);
     const request = read.value;
     // A request can state when it was made. That time applies only if it is earlier than the write.
-    const claimedAtMs = request.kind === 'cancel' ? undefined : request.atMs;
-    const atMs = Math.min(future.changedAtMs, claimedAtMs ?? Infinity);
+    const statedAtMs = request.kind === 'cancel' ? undefined : request.atMs;
+    const atMs = Math.min(future.changedAtMs, statedAtMs ?? Infinity);
     if (nowMs - atMs > requestValidMs)
       return refused('unanswered', 'no server answered the request in time, so nothing was done: try again');
     const { requestsMax } = this.#context.limits;
@@ -131,38 +135,50 @@ export class RequestsJob implements Job {
     return yield* decideRequest(this.#context, { part, actor: actorOf(future), request, atMs });
   }
 
-  #isOverLimit(): boolean {
+  #isAnyInboxOverLimit(): boolean {
     return [...this.#inboxes.values()].some(({ size }) => size > this.#context.limits.requestsMax);
   }
 
   /** What one round fails to delete, the next round tries again. */
   *#cleanPeriodically(): Coroutine {
     while (this.#inboxes.size > 0) {
-      // Wait for the long interval, but switch to the short one as soon as a requester exceeds the limit.
-      if (!this.#isOverLimit()) yield* this.#limitExceeded.wait(cleanEachMs);
-      if (this.#isOverLimit()) yield* sleep(cleanSoonMs);
+      yield* this.#waitForNextCleanup();
       const nowMs = yield* this.#context.store.clusterTimeMs();
       for (const inbox of this.#inboxes.values()) yield* this.#delete(this.#obsoleteIn(inbox, nowMs));
     }
   }
 
-  #obsoleteIn(inbox: Inbox, nowMs: number): readonly Entry[] {
-    const { requestsMax } = this.#context.limits;
-    const keptMs = inbox.size > requestsMax ? keptOverLimitMs : answerKeptMs;
-    return oldestFirst(inbox.values()).filter(({ future, part, isHandled }, index) => {
-      // Entries this far beyond the limit are deleted at once, even if open. They started no run, so no idempotency key is forgotten.
-      if (index >= 2 * requestsMax) return true;
-      const hasIdempotencyKey =
-        future.contentType === acceptedContentType && part.id.startsWith(idempotentRequestPrefix);
-      return isHandled && nowMs - future.changedAtMs >= (hasIdempotencyKey ? idempotencyKeyKeptMs : keptMs);
-    });
+  *#waitForNextCleanup(): Coroutine {
+    if (!this.#isAnyInboxOverLimit()) yield* this.#limitExceeded.wait(cleanEachMs);
+    // Check again, because the wait above ends early when a requester exceeds the limit.
+    if (this.#isAnyInboxOverLimit()) yield* sleep(cleanSoonMs);
   }
 
-  /** Deletes entries of one inbox, newest first, because those may still be open. It uses the same rights as an answer to `newest`. */
+  /** The entries to delete, oldest first. */
+  #obsoleteIn(inbox: Inbox, nowMs: number): readonly Entry[] {
+    const { requestsMax } = this.#context.limits;
+    const ordinaryKeptMs = inbox.size > requestsMax ? keptOverLimitMs : answerKeptMs;
+    const hasExpired = (entry: Entry): boolean => {
+      const keptMs = isAcceptedWithIdempotencyKey(entry) ? idempotencyKeyKeptMs : ordinaryKeptMs;
+      return entry.isHandled && nowMs - entry.future.changedAtMs >= keptMs;
+    };
+    const entries = oldestFirst(inbox.values());
+    const capacity = 2 * requestsMax;
+    const expired = entries.slice(0, capacity).filter(hasExpired);
+    // The overflow is deleted at once, even if unanswered. Requests over the limit start no run, so repeating them is harmless.
+    const overflow = entries.slice(capacity);
+    return [...expired, ...overflow];
+  }
+
+  /** `entries` are from one inbox, oldest first. */
   *#delete(entries: readonly Entry[]): Coroutine {
     const newest = entries.at(-1);
     if (newest === undefined) return;
-    for (const operations of inBatches(entries.map(({ future }) => deleteIfUnchanged(future))).toReversed())
-      yield* writeRequestKeys(this.#context, newest, operations);
+    const batches = inBatches(entries.map(({ future }) => deleteIfUnchanged(future)));
+    // Start with the newest entries, which may still be open and then need no answer.
+    for (const deletions of batches.toReversed()) {
+      // `newest` only determines whose permissions the write uses. All entries have the same requester and plan.
+      yield* writeRequestKeys(this.#context, newest, deletions);
+    }
   }
 }

@@ -8,7 +8,7 @@ import { incidenceOfNet, playOut, type Net } from '../../nets/index.ts';
 import { isOk, isOutcome } from '../orders/order.ts';
 import type { Plan } from '../plan.ts';
 import type { PlanView, StepView, TargetView } from '../runs/view.ts';
-import type { Event } from './events.ts';
+import type { Event, TargetEvent } from './events.ts';
 import { planNet } from './plan-net.ts';
 import { approvalPlaceholderTarget } from './step-report.ts';
 
@@ -17,23 +17,30 @@ type TargetProgress = Pick<TargetView, 'status' | 'attempt'>;
 /** A target that had nothing to do is `unchanged` without an attempt. In the net, it still has to start before it can finish. */
 const hasStarted = (target: TargetProgress): boolean => target.attempt > 0 || target.status === 'unchanged';
 
-/** Whether the event has occurred in the run. True for events that the status cannot show, so that they fire once they are enabled. */
-const hasHappened = (event: Event, steps: ReadonlyMap<string, StepView>): boolean => {
-  if (event.kind === 'step') {
-    const { targets = [], status } = steps.get(event.step) ?? {};
-    // A step's other events, such as being skipped, follow from the net's structure.
-    if (event.what !== 'begins') return true;
-    // A step without targets, such as an approval, starts as soon as it can.
-    return targets.length === 0 || targets.some(hasStarted) || status === 'unchanged';
-  }
-  if (event.kind !== 'target') return true;
-  const step = steps.get(event.step);
-  // The net gives an approval one dummy target, which has the status of the step.
-  const target: TargetProgress | undefined =
-    event.node === approvalPlaceholderTarget && step !== undefined
-      ? { status: step.status, attempt: 1 }
-      : step?.targets.find(({ node }) => node === event.node);
-  // While the run is in progress, a step whose condition is false (`left out`) lists no targets.
+const hasStepStarted = (step: StepView | undefined): boolean => {
+  // A step without targets, such as an approval, starts as soon as it can.
+  if (step === undefined || step.targets.length === 0) return true;
+  return step.targets.some(hasStarted) || step.status === 'unchanged';
+};
+
+const progressOf = (step: StepView | undefined, node: string): TargetProgress | undefined => {
+  if (step === undefined) return undefined;
+  // The net gives an approval one dummy target, which counts as started and has the status of the step.
+  if (node === approvalPlaceholderTarget) return { status: step.status, attempt: 1 };
+  return step.targets.find((target) => target.node === node);
+};
+
+/** Whether the run's status allows the event's transition to fire, once the net enables it. */
+const mayFire = (event: Event, steps: ReadonlyMap<string, StepView>): boolean => {
+  if (event.kind === 'target') return mayFireForTarget(event, steps.get(event.step));
+  if (event.kind === 'step' && event.what === 'begins') return hasStepStarted(steps.get(event.step));
+  // All other events, such as the skipping of a step, follow from the net's structure alone.
+  return true;
+};
+
+const mayFireForTarget = (event: TargetEvent, step: StepView | undefined): boolean => {
+  const target = progressOf(step, event.node);
+  // `left out` means that the step's condition is false. While the run is in progress, such a step lists no targets.
   if (target === undefined) return event.what === 'left out';
   const outcome = isOutcome(target.status) ? target.status : undefined;
   switch (event.what) {
@@ -49,6 +56,7 @@ const hasHappened = (event: Event, steps: ReadonlyMap<string, StepView>): boolea
     case 'skipped':
       return outcome === 'skipped';
     default:
+      // Only `left out` remains, and the net's structure decides that.
       return true;
   }
 };
@@ -57,9 +65,10 @@ const hasHappened = (event: Event, steps: ReadonlyMap<string, StepView>): boolea
 export const netOfRun = (plan: Plan, view: PlanView): Net => {
   const { net, events } = planNet(plan);
   const steps = new Map(view.steps.map((step) => [step.name, step]));
-  const happened = events.map((event) => hasHappened(event, steps));
+  const mayFireByTransition = events.map((event) => mayFire(event, steps));
+  // The callback chooses the next transition to fire, or returns undefined to stop.
   const { marking } = playOut(incidenceOfNet(net), (enabled) => {
-    for (const transition of enabled) if (happened[transition] === true) return transition;
+    for (const transition of enabled) if (mayFireByTransition[transition] === true) return transition;
     return undefined;
   });
   return { ...net, places: net.places.map((place, index) => ({ ...place, tokens: marking[index] ?? 0 })) };

@@ -8,18 +8,20 @@
  * in the step's concurrency limit.
  * - A rolling step takes its targets (members) down a few at a time. It sends extra orders (probes) to check that the others are healthy.
  */
-import assert from 'node:assert/strict';
 import { interruptsRelay, withdrawnResult, type Order, type OrderResult } from '../orders/order.ts';
 import type { PlanResult, Step } from '../plan.ts';
-import type { Work } from '../orders/work.ts';
-import type { OrderFacts, RunFacts } from './facts.ts';
+import type { RunFacts } from './facts.ts';
 import { reconnectMs } from '../runs/default-limits.ts';
+import { OrderBuilder, type NewOrder } from './order-builder.ts';
 import { preparedRun } from './prepared-run.ts';
 import { resultOf } from './result.ts';
-import { failsPlan, isBlockedByWindow } from './rules.ts';
+import type { UnclaimedOrder } from './rolling.ts';
+import { failsPlan } from './rules.ts';
 import { isInProgress, runStateAt, runStateOf, type RunState, type StepState } from './run-state.ts';
-import { turnMoves, turnStartOf, type TurnStart, type TurnMove } from './turns.ts';
+import { turnMoves, type TurnMove } from './turns.ts';
 import * as words from './words.ts';
+
+export type { NewOrder };
 
 export interface Decision {
   /** To be written if they are absent. */
@@ -35,19 +37,21 @@ export interface Decision {
   readonly wakeAtMs?: number;
 }
 
-export interface NewOrder {
-  readonly key: string;
-  readonly order: Order;
-  readonly turn?: TurnStart;
-  /** The node must not start the work from this cluster time on, even if it has claimed the order in time. */
-  readonly windowEndMs?: number;
-}
-
 export interface EndedOrder {
   readonly key: string;
   readonly result: OrderResult;
   /** End the order only if the node still has not started it when the write is applied. */
   readonly unlessBegun: boolean;
+}
+
+interface DecisionTimes {
+  readonly nowMs: number;
+  readonly leaderSinceMs: number;
+}
+
+/** When the run stops waiting for an order, and how the order is then ended. */
+interface Deadline extends Omit<EndedOrder, 'key'> {
+  readonly atMs: number;
 }
 
 /** A node enforces an order's timeout itself. The orchestrator waits this much longer for the node's report. */
@@ -67,33 +71,26 @@ const memberReviewMs = 5000;
  */
 export const decide = (facts: RunFacts, nowMs: number, leaderSinceMs = 0): Decision => {
   const { result, run, startedAtMs } = facts;
-  // A finished run only needs cleaning up.
-  if (result !== undefined)
-    return {
-      orders: [],
-      end: cancelOpenOrders(facts, result),
-      turns: run.plan.steps.some(({ turn }) => turn) ? turnMoves(facts, runStateOf(facts).steps) : [],
-    };
+  if (result !== undefined) return cleanUpFinishedRun(facts, result);
   const state = runStateAt(facts, nowMs);
-  const finishRun = (outcome: PlanResult['outcome'], cause?: string): Decision => ({
-    orders: [],
-    end: [],
-    turns: [],
-    result: resultOf(state, outcome, cause),
-  });
-  if (state.problem !== undefined) return finishRun('failed', state.problem);
+  if (state.problem !== undefined) return finishWith(resultOf(state, 'failed', state.problem));
+
   const isWindowClosed = nowMs >= (run.untilMs ?? Infinity);
+  const isCutShortByWindow = isWindowClosed && state.steps.some(hasTargetsBlockedByWindow);
   const areAllStepsFinished = state.steps.every(({ outcome }) => outcome !== undefined);
-  if (areAllStepsFinished && !(isWindowClosed && state.steps.some(hasTargetsBlockedByWindow))) {
+  if (areAllStepsFinished && !isCutShortByWindow) {
     const failure = failureOf(state);
-    return failure === undefined ? finishRun('ok') : finishRun('failed', failure);
+    return finishWith(resultOf(state, failure === undefined ? 'ok' : 'failed', failure));
   }
-  if (isWindowClosed && !state.steps.some(isInProgress))
-    return { orders: [], end: [], turns: [], result: resultAfterWindow(facts) };
+  if (isWindowClosed && !state.steps.some(isInProgress)) return finishWith(resultAfterWindow(facts));
+
   const { timeoutMs } = run.plan;
-  if (nowMs >= startedAtMs + timeoutMs) return finishRun('timed_out', words.planTimedOut(timeoutMs));
+  if (nowMs >= startedAtMs + timeoutMs)
+    return finishWith(resultOf(state, 'timed_out', words.planTimedOut(timeoutMs)));
   return advanceRun(facts, state, { nowMs, leaderSinceMs });
 };
+
+const finishWith = (result: PlanResult): Decision => ({ orders: [], end: [], turns: [], result });
 
 const hasTargetsBlockedByWindow = ({ targets }: StepState): boolean =>
   targets.list.some(({ attempt, reason }) => attempt === 0 && reason === words.windowClosed);
@@ -101,27 +98,38 @@ const hasTargetsBlockedByWindow = ({ targets }: StepState): boolean =>
 /** The result of a run whose window closed before all targets had started. Unless a step failed, the run counts as timed out. */
 const resultAfterWindow = (facts: RunFacts): PlanResult => {
   const state = runStateOf({ ...facts, window: 'closed' });
-  const hasFailed = state.steps.some(
-    ({ step, outcome = 'skipped', isExcluded }) =>
-      outcome !== 'skipped' && failsPlan(step, { outcome, isExcluded }),
-  );
+  const hasFailed = stepsThatFailPlan(state).some(({ outcome }) => outcome !== 'skipped');
   const result = hasFailed
     ? resultOf(state, 'failed', failureOf(state))
     : resultOf(state, 'timed_out', words.windowClosedTooEarly);
   return { ...result, isUnfinished: true };
 };
 
-/** The cause of the run's failure, or undefined if no step fails the plan. */
-const failureOf = ({ steps }: RunState): string | undefined => {
-  const failed = steps.filter(
+/** Includes steps that were skipped because of another step's failure, or because the window closed. */
+const stepsThatFailPlan = ({ steps }: RunState): readonly StepState[] =>
+  steps.filter(
     ({ step, outcome, isExcluded }) => outcome !== undefined && failsPlan(step, { outcome, isExcluded }),
   );
+
+/** The cause of the run's failure, or undefined if no step fails the plan. */
+const failureOf = (state: RunState): string | undefined => {
+  const failed = stepsThatFailPlan(state);
   // A skipped step is only a consequence, so prefer the step that actually failed.
   const first = failed.find(({ outcome }) => outcome !== 'skipped') ?? failed[0];
   if (first?.outcome === undefined) return undefined;
   return words.stepFailed(first.step, first.outcome, first.reason ?? '');
 };
 
+const cleanUpFinishedRun = (facts: RunFacts, result: PlanResult): Decision => {
+  const usesTurns = facts.run.plan.steps.some(({ turn }) => turn);
+  return {
+    orders: [],
+    end: cancelOpenOrders(facts, result),
+    turns: usesTurns ? turnMoves(facts, runStateOf(facts).steps) : [],
+  };
+};
+
+/** Also cancels the orders of lost nodes: these already have a result, but their nodes may still be executing them. */
 const cancelOpenOrders = ({ orders }: RunFacts, planResult: PlanResult): readonly EndedOrder[] => {
   const result = cancellationOf(planResult);
   const end: EndedOrder[] = [];
@@ -141,19 +149,19 @@ const cancellationOf = ({ outcome, cause }: PlanResult): OrderResult => ({
 });
 
 /** Issues the orders that are due, ends those that have passed their deadline, and finds the time of the next decision. */
-const advanceRun = (
-  facts: RunFacts,
-  { steps }: RunState,
-  { nowMs, leaderSinceMs }: { readonly nowMs: number; readonly leaderSinceMs: number },
-): Decision => {
-  const { run, startedAtMs } = facts;
-  const { untilMs = -Infinity } = run;
-  const runDeadlineMs = Math.min(startedAtMs + run.plan.timeoutMs, untilMs > nowMs ? untilMs : Infinity);
-  const { orders, wakeAtMs: nextOrderMs } = ordersToIssue(facts, steps, nowMs);
-  const { end, wakeAtMs: nextDeadlineMs } = ordersToEnd(facts, steps, { nowMs, leaderSinceMs, untilMs });
-  const wakeAtMs = Math.min(runDeadlineMs, nextOrderMs, nextDeadlineMs);
-  const asking = steps.flatMap(({ step, asks }) => (asks === undefined ? [] : step));
+const advanceRun = (facts: RunFacts, { steps }: RunState, times: DecisionTimes): Decision => {
+  const { orders, wakeAtMs: nextOrderMs } = ordersToIssue(facts, steps, times.nowMs);
+  const { end, wakeAtMs: nextOrderDeadlineMs } = ordersToEnd(facts, steps, times);
+  const wakeAtMs = Math.min(nextRunDeadlineMs(facts, times.nowMs), nextOrderMs, nextOrderDeadlineMs);
+  const asking = steps.filter(({ asks }) => asks !== undefined).map(({ step }) => step);
   return { orders, end, turns: turnMoves(facts, steps), wakeAtMs, ...(asking.length > 0 && { asking }) };
+};
+
+/** When the plan times out or its window closes, whichever comes next. */
+const nextRunDeadlineMs = ({ run, startedAtMs }: RunFacts, nowMs: number): number => {
+  const timeoutAtMs = startedAtMs + run.plan.timeoutMs;
+  if (run.untilMs === undefined || run.untilMs <= nowMs) return timeoutAtMs;
+  return Math.min(timeoutAtMs, run.untilMs);
 };
 
 /** The orders that are due now, and when the next one is. */
@@ -167,36 +175,16 @@ const ordersToIssue = (
   // Orders are written sequentially. Later steps come first, so that a node that is ahead need not wait until all others have
   // started.
   for (const { step, targets, probes = [] } of steps.toReversed()) {
-    for (const { key, work, noop, atMs } of probes) {
-      if (atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, atMs);
-      else orders.push({ key, order: { ...orderOf(facts, step, work, nowMs, /* isFirst */ false), noop } });
+    const builder = new OrderBuilder(facts, step, nowMs);
+    for (const probe of probes) {
+      if (probe.atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, probe.atMs);
+      else orders.push(builder.probeOrder(probe));
     }
-    /** Targets share Order objects, so that each is serialised once. One cache is for first orders, the other for follow-up orders. */
-    const orderCaches = [new Map<Work, Order>(), new Map<Work, Order>()] as const;
     for (const [index, { next: nextOrder, attempt }] of targets.list.entries()) {
       if (nextOrder === undefined) continue;
       if (nextOrder.atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, nextOrder.atMs);
-      else {
-        const isFirst = attempt === 0;
-        const cache = orderCaches[isFirst ? 0 : 1];
-        const sharedOrder = cache.get(nextOrder.work) ?? orderOf(facts, step, nextOrder.work, nowMs, isFirst);
-        cache.set(nextOrder.work, sharedOrder);
-        // An extension replaces an order whose start deadline passed just after an election. It only gets the time to reconnect.
-        const order =
-          nextOrder.isExtension === true
-            ? { ...sharedOrder, beginByMs: Math.min(sharedOrder.beginByMs, nowMs + reconnectMs) }
-            : sharedOrder;
-        const turn = isFirst ? turnStartOf(facts, step, step.targets[index] ?? '') : undefined;
-        const windowEndMs = windowEndFor(facts, step, isFirst);
-        assert(!facts.orders.has(nextOrder.key), 'an order would be given twice');
-        assert(nowMs < (windowEndMs ?? Infinity), 'a node would start after the window');
-        orders.push({
-          key: nextOrder.key,
-          order,
-          ...(windowEndMs !== undefined && { windowEndMs }),
-          ...(turn !== undefined && { turn }),
-        });
-      }
+      else if (attempt === 0) orders.push(builder.firstOrder(nextOrder, step.targets[index] ?? ''));
+      else orders.push(builder.followUpOrder(nextOrder));
     }
   }
   return { orders, wakeAtMs };
@@ -206,36 +194,43 @@ const ordersToIssue = (
 const ordersToEnd = (
   facts: RunFacts,
   steps: readonly StepState[],
-  {
-    nowMs,
-    leaderSinceMs,
-    untilMs,
-  }: { readonly nowMs: number; readonly leaderSinceMs: number; readonly untilMs: number },
+  { nowMs, leaderSinceMs }: DecisionTimes,
 ): { readonly end: readonly EndedOrder[]; readonly wakeAtMs: number } => {
   let wakeAtMs = Infinity;
-  // Unclaimed orders are withdrawn early if they block queued targets, or are unsafe because other members have gone down.
+  const unclaimed = unclaimedRollingOrders(facts, steps);
+  if (unclaimed.length > 0) wakeAtMs = nowMs + memberReviewMs;
+
+  // An unclaimed order is withdrawn early if it is unsafe because other members have gone down, or if it blocks queued targets.
+  const unsafeOrders = new Set(unclaimed.filter(({ isUnsafe }) => isUnsafe).map(({ key }) => key));
   const blockingOrders = ordersBlockingQueues(facts, steps);
-  // Only rolling steps list their unclaimed orders. They can be judged only if it is known which nodes are offline.
-  const unclaimed = facts.offline === undefined ? [] : steps.flatMap((step) => step.unclaimed ?? []);
-  if (unclaimed.length > 0) wakeAtMs = Math.min(wakeAtMs, nowMs + memberReviewMs);
-  const unsafeOrders = new Set(unclaimed.flatMap(({ key, isUnsafe }) => (isUnsafe ? key : [])));
+  const withdrawAfterMsOf = (key: string): number => {
+    if (unsafeOrders.has(key)) return memberReviewMs;
+    return blockingOrders.has(key) ? slotReservedMs : Infinity;
+  };
+
+  const windowEndMs = facts.run.untilMs;
   const end: EndedOrder[] = [];
-  for (const [key, order] of facts.orders) {
-    const withdrawAfterMs = unsafeOrders.has(key)
-      ? memberReviewMs
-      : blockingOrders.has(key)
-        ? slotReservedMs
-        : Infinity;
-    const deadline = deadlineOf(order, { untilMs, leaderSinceMs, withdrawAfterMs });
-    if (deadline === undefined) continue;
-    const { atMs, ...ended } = deadline;
+  for (const [key, { order, orderedAtMs, begunAtMs, result }] of facts.orders) {
+    // Skip orders that have finished or were deleted.
+    if (result !== undefined || order === undefined) continue;
+    const withdrawAtMs = orderedAtMs + withdrawAfterMsOf(key);
+    const { atMs, ...ended } =
+      begunAtMs === undefined
+        ? deadlineToStart(order, { orderedAtMs, withdrawAtMs, windowEndMs, leaderSinceMs })
+        : deadlineToFinish(order, begunAtMs, leaderSinceMs);
     if (atMs > nowMs) wakeAtMs = Math.min(wakeAtMs, atMs);
     else end.push({ key, ...ended });
   }
   return { end, wakeAtMs };
 };
 
-/** The keys of the first orders in steps with queued targets. Only a first order is withdrawn to free its slot. */
+/** Empty while it is unknown which nodes are offline, because the orders' safety cannot be judged then. */
+const unclaimedRollingOrders = (
+  { offline }: RunFacts,
+  steps: readonly StepState[],
+): readonly UnclaimedOrder[] => (offline === undefined ? [] : steps.flatMap((step) => step.unclaimed ?? []));
+
+/** The keys of each target's first order, in the steps with queued targets. Follow-up orders are never withdrawn to free a slot. */
 const ordersBlockingQueues = ({ run, id }: RunFacts, steps: readonly StepState[]): ReadonlySet<string> => {
   const prepared = preparedRun(run, id).steps;
   return new Set(
@@ -243,30 +238,36 @@ const ordersBlockingQueues = ({ run, id }: RunFacts, steps: readonly StepState[]
   );
 };
 
-/** When the run stops waiting for the order, and the result that the order then gets. Undefined if it has already finished. */
-const deadlineOf = (
-  { order, orderedAtMs, begunAtMs, result }: OrderFacts,
-  {
-    untilMs,
-    leaderSinceMs,
-    withdrawAfterMs,
-  }: { readonly untilMs: number; readonly leaderSinceMs: number; readonly withdrawAfterMs: number },
-): (Omit<EndedOrder, 'key'> & { readonly atMs: number }) | undefined => {
-  if (result !== undefined || order === undefined) return undefined;
-  const timedOut = (cause: string): OrderResult => ({ outcome: 'timed_out', cause, runs: [] });
-  if (begunAtMs === undefined) {
-    const atMs = order.beginByMs + 1;
-    if (orderedAtMs + withdrawAfterMs < atMs)
-      return { atMs: orderedAtMs + withdrawAfterMs, result: withdrawnResult, unlessBegun: true };
-    const couldReachLeader = leaderSinceMs <= Math.max(orderedAtMs, atMs - reconnectMs);
-    const wasCutShortByWindow = atMs === untilMs;
-    // The order times out only if its node is at fault.
-    const ended =
-      couldReachLeader && !wasCutShortByWindow
-        ? timedOut(words.didNotStartInTime(order.beginByMs - orderedAtMs))
-        : withdrawnResult;
-    return { atMs, result: ended, unlessBegun: true };
-  }
+const timedOut = (cause: string): OrderResult => ({ outcome: 'timed_out', cause, runs: [] });
+
+interface UnclaimedOrderTimes {
+  readonly orderedAtMs: number;
+  /** `Infinity` if there is no reason to withdraw the order early. */
+  readonly withdrawAtMs: number;
+  readonly windowEndMs: number | undefined;
+  readonly leaderSinceMs: number;
+}
+
+/** The deadline of an unclaimed order. It times out only if its node is at fault, and is withdrawn otherwise. */
+const deadlineToStart = (
+  { beginByMs }: Order,
+  { orderedAtMs, withdrawAtMs, windowEndMs, leaderSinceMs }: UnclaimedOrderTimes,
+): Deadline => {
+  const tooLateAtMs = beginByMs + 1;
+  if (withdrawAtMs < tooLateAtMs) return { atMs: withdrawAtMs, result: withdrawnResult, unlessBegun: true };
+  const hasLeaderChanged = leaderSinceMs > orderedAtMs;
+  const hadNoTimeToReconnect = hasLeaderChanged && leaderSinceMs > tooLateAtMs - reconnectMs;
+  // An order that is issued near the end of the window gets only the time until then.
+  const wasCutShortByWindow = tooLateAtMs === windowEndMs;
+  const result =
+    hadNoTimeToReconnect || wasCutShortByWindow
+      ? withdrawnResult
+      : timedOut(words.didNotStartInTime(beginByMs - orderedAtMs));
+  return { atMs: tooLateAtMs, result, unlessBegun: true };
+};
+
+/** The deadline of a running order. After an election, it is extended so that the node can report to the new leader. */
+const deadlineToFinish = (order: Order, begunAtMs: number, leaderSinceMs: number): Deadline => {
   // During a reboot or a relay restart, the node cannot enforce the timeout itself, so there is no grace period for its report.
   if (interruptsRelay(order)) {
     const atMs = Math.max(
@@ -277,21 +278,4 @@ const deadlineOf = (
   }
   const atMs = Math.max(begunAtMs + order.timeoutMs, leaderSinceMs) + resultGraceMs;
   return { atMs, result: timedOut(words.reportedNoResult(resultGraceMs)), unlessBegun: false };
-};
-
-/** The window limits only a target's first order in a step. Retries, the reboot, the check and recovery steps may start after it. */
-const windowEndFor = ({ run }: RunFacts, step: Step, isFirst: boolean): number | undefined =>
-  isFirst && isBlockedByWindow(step, 'closing') ? run.untilMs : undefined;
-
-const orderOf = (facts: RunFacts, step: Step, work: Work, nowMs: number, isFirst: boolean): Order => {
-  const { run } = facts;
-  const lastStartMs = (windowEndFor(facts, step, isFirst) ?? Infinity) - 1;
-  return {
-    work,
-    noop: run.noop || step.noop,
-    beginByMs: Math.min(nowMs + step.beginWithinMs, lastStartMs, Number.MAX_SAFE_INTEGER),
-    timeoutMs: Math.max(1, Math.min(step.timeoutMs, work.kind === 'reboot' ? work.backWithinMs : Infinity)),
-    purpose: `${run.plan.name}, step ${step.name}`,
-    ...(step.signedPlan !== undefined && { signedPlan: step.signedPlan }),
-  };
 };

@@ -6,7 +6,7 @@
 import { defaultBackWithinMs } from '../runs/default-limits.ts';
 import { isClassName, isClassParameter, isEnvironment, isServiceName, isTag } from '../orders/names.ts';
 import type { ValueBinding } from '../plan.ts';
-import { jsonText, WholeFloat } from '../parameters/parameter-values.ts';
+import { jsonText, WholeFloat, type ParameterValue } from '../parameters/parameter-values.ts';
 import { taskValues, type TaskValues } from '../tasks/task-values.ts';
 import { patchTask, taskWorkOf, type KnownTask } from '../tasks/tasks.ts';
 import type { ClassSection, ProgramSettings, RebootWork, ScriptWork, Work } from '../orders/work.ts';
@@ -15,8 +15,19 @@ import type { YamlPart } from './parts.ts';
 import { forMessage } from './problems.ts';
 import { shellLine } from './shell-line.ts';
 
-/** Returns the parameters whose values are known now. Those that refer to an earlier step's result go to `keepValue` instead. */
-const literalParameters = (
+/** The compiler's callbacks: lookups of scripts and tasks, which return a string for an error, and collectors of special parameters. */
+export interface Programs {
+  /** The script's name and checksum. `file` is relative to the plan. */
+  readonly scriptOf: (file: string) => Pick<ScriptWork, 'name' | 'sum'> | string;
+  readonly taskOf: (name: string) => KnownTask | string;
+  /** Receives a task's sensitive parameters, which must not be stored in the plan. */
+  readonly keepSecret: (work: Work, parameters: TaskValues['secrets']) => void;
+  /** Receives each parameter whose value comes from an earlier step's result. */
+  readonly keepValue: (value: ValueBinding) => void;
+}
+
+/** Passes each parameter that refers to an earlier step's result to `keepValue`, and returns the remaining, literal parameters. */
+const extractResultReferences = (
   parameters: YamlPart | undefined,
   keepValue: Programs['keepValue'],
 ): YamlPart | undefined => {
@@ -28,7 +39,7 @@ const literalParameters = (
   return parameters.copyWith({ value: literals });
 };
 
-/** One class, or several that are applied one after the other: names, or maps of one name and its parameters. */
+/** `apply: ntp`, or a list of classes that are applied in order, such as `apply: [ntp, { nginx: { port: 80 } }]`. */
 export const applyWork = (
   apply: YamlPart,
   parameters: YamlPart | undefined,
@@ -40,7 +51,7 @@ export const applyWork = (
     parameters.reportProblem(
       "applies only to a single class: write each class's parameters after its name, as - NAME: { … }",
     );
-  const literals = keepValue === undefined ? parameters : literalParameters(parameters, keepValue);
+  const literals = keepValue === undefined ? parameters : extractResultReferences(parameters, keepValue);
   const sections = items.flatMap((item) => readClassItem(item, literals) ?? []);
   return { kind: 'apply', sections };
 };
@@ -97,23 +108,25 @@ export const agentWork = (agent: YamlPart): Work | undefined => {
 /** A line for the shell. */
 export const commandWork = (command: YamlPart, settings: ProgramSettings): Work | undefined => {
   const text = command.text();
-  const line =
-    text !== undefined && command.raw instanceof Interpolated ? shellLine(command.raw, command) : text;
+  if (text === undefined) return undefined;
+  // If plan parameters are interpolated into the command, `shellLine` inserts their values safely, or reports a problem.
+  const line = command.raw instanceof Interpolated ? shellLine(command.raw, command) : text;
   return line === undefined ? undefined : { kind: 'command', command: line, ...settings };
 };
 
-/** The compiler's callbacks: lookups of scripts and tasks, which return a string for an error, and collectors of special parameters. */
-export interface Programs {
-  /** The script's name and checksum. `file` is relative to the plan. */
-  readonly scriptOf: (file: string) => Pick<ScriptWork, 'name' | 'sum'> | string;
-  readonly taskOf: (name: string) => KnownTask | string;
-  /** Receives a task's sensitive parameters, which must not be stored in the plan. */
-  readonly keepSecret: (work: Work, parameters: TaskValues['secrets']) => void;
-  /** Receives each parameter whose value comes from an earlier step's result. */
-  readonly keepValue: (value: ValueBinding) => void;
-}
+/** A `WholeFloat` is an object, but stands for a number such as 4.0. */
+const isNullOrCollection = (value: ParameterValue | undefined): boolean =>
+  value === null || (typeof value === 'object' && !(value instanceof WholeFloat));
 
 /** Numbers and Booleans are given to the script as they are written. */
+const readScriptArguments = (items: readonly YamlPart[]): string[] => {
+  // All arguments become strings, so an unquoted `yes` is not ambiguous here.
+  const parsed = items.map((item) => ({ item, value: item.parameterValue(/* isTyped */ true) }));
+  for (const { item, value } of parsed)
+    if (isNullOrCollection(value)) item.reportProblem('each script argument must be a string or a number');
+  return parsed.map(({ value }) => (typeof value === 'string' ? value : jsonText(value)));
+};
+
 export const scriptWork = (
   script: YamlPart,
   scriptArguments: YamlPart | undefined,
@@ -124,15 +137,25 @@ export const scriptWork = (
   if (file === undefined) return undefined;
   const found = scriptOf(file);
   if (typeof found === 'string') return script.reportProblem(found);
-  const values = (scriptArguments?.items() ?? []).map((item) => ({
-    item,
-    value: item.parameterValue(/* isTyped */ true),
-  }));
-  for (const { item, value } of values)
-    if (value === null || (typeof value === 'object' && !(value instanceof WholeFloat)))
-      item.reportProblem('each script argument must be a string or a number');
-  const texts = values.map(({ value }) => (typeof value === 'string' ? value : jsonText(value)));
+  const texts = readScriptArguments(scriptArguments?.items() ?? []);
   return { kind: 'script', ...found, arguments: texts, ...settings };
+};
+
+/** Undefined if a value is invalid. All invalid values are reported. */
+const readTaskParameters = (
+  taskName: string,
+  parameters: YamlPart | undefined,
+): Record<string, ParameterValue> | undefined => {
+  const entries: [string, ParameterValue][] = [];
+  let areAllValid = true;
+  for (const [parameter, field] of parameters?.fields() ?? []) {
+    const value = field.parameterValue();
+    // Omit unset parameters of the built-in patch task: its older versions refuse unknown parameters, even without a value.
+    if (taskName === patchTask && value === null) continue;
+    if (value === undefined) areAllValid = false;
+    else entries.push([parameter, value]);
+  }
+  return areAllValid ? Object.fromEntries(entries) : undefined;
 };
 
 export const taskWork = (
@@ -145,37 +168,33 @@ export const taskWork = (
   if (name === undefined) return undefined;
   const knownTask = taskOf(name);
   if (typeof knownTask === 'string') return task.reportProblem(knownTask);
+  const metadata = knownTask.facts;
+
   /** The parameters that get their values from an earlier step's result, when the plan runs. */
-  const deferred: string[] = [];
-  const parameters = literalParameters(allParameters, (value) => {
-    deferred.push(value.parameter);
-    keepValue(value);
+  const deferredNames: string[] = [];
+  const literals = extractResultReferences(allParameters, (reference) => {
+    deferredNames.push(reference.parameter);
+    keepValue(reference);
   });
-  const given = (parameters?.fields() ?? [])
-    .map(([parameter, field]) => [parameter, field.parameterValue()] as const)
-    // Omit unset parameters of the built-in patch task: its older versions refuse unknown parameters, even without a value.
-    .filter(([, value]) => name !== patchTask || value !== null);
-  // The invalid value has already been reported.
-  if (given.some(([, value]) => value === undefined)) return undefined;
-  // Check the parameters against the task's metadata (`facts`), and separate the sensitive ones (`secrets`).
-  const values = taskValues(
-    knownTask.facts,
-    Object.fromEntries(given.map(([parameter, value]) => [parameter, value ?? null])),
-    deferred,
-  );
-  for (const problem of values.problems) (parameters ?? task).reportProblem(problem);
-  for (const warning of values.warnings) (parameters ?? task).reportWarning(warning);
-  const exposed = deferred.find((parameter) => knownTask.facts.parameters?.get(parameter)?.isSensitive);
-  if (exposed !== undefined)
+  const literalValues = readTaskParameters(name, literals);
+  if (literalValues === undefined) return undefined;
+
+  // Check the parameters against the metadata, and separate the sensitive ones.
+  const { parameters, secrets, problems, warnings } = taskValues(metadata, literalValues, deferredNames);
+  for (const problem of problems) (literals ?? task).reportProblem(problem);
+  for (const warning of warnings) (literals ?? task).reportWarning(warning);
+  const exposedSecret = deferredNames.find((parameter) => metadata.parameters?.get(parameter)?.isSensitive);
+  if (exposedSecret !== undefined)
     allParameters?.reportProblem(
-      `${exposed} is sensitive, but a step's result is visible to everyone who can read the run`,
+      `${exposedSecret} is sensitive, but a step's result is visible to everyone who can read the run`,
     );
+
   const work = {
-    ...taskWorkOf(knownTask, values.parameters),
+    ...taskWorkOf(knownTask, parameters),
     ...(runAs !== undefined && { runAs }),
     ...(parallel && { parallel }),
   };
-  if (Object.keys(values.secrets).length > 0) keepSecret(work, values.secrets);
+  if (Object.keys(secrets).length > 0) keepSecret(work, secrets);
   return work;
 };
 

@@ -6,7 +6,7 @@
  */
 import { escapeForTerminal } from '../../../lib/text/index.ts';
 import type { KnownNode } from '../language/nodes.ts';
-import { knowsKind, type NodeRecords } from './node-record.ts';
+import { knowsKind, type NodeRecord, type NodeRecords } from './node-record.ts';
 import type { Step } from '../plan.ts';
 import {
   hasOwnSignature,
@@ -46,18 +46,23 @@ const neededKinds = (steps: readonly Step[]): ReadonlyMap<WorkKind, ReadonlySet<
 export const unfitNodesProblem = (steps: readonly Step[], records: NodeRecords): string | undefined =>
   unsignedProblem(steps, records) ?? settingsProblem(steps, records) ?? kindsProblem(steps, records);
 
+const nodesWhere = (
+  nodes: Iterable<string>,
+  records: NodeRecords,
+  matches: (record: NodeRecord | undefined) => boolean,
+): ReadonlySet<string> => new Set([...nodes].filter((node) => matches(records.get(node))));
+
+/** Finds targets that do not accept a kind of work, and reports the most specific reason. */
 const kindsProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
   for (const [kind, targets] of neededKinds(steps)) {
-    const unknown = new Set([...targets].filter((node) => records.get(node) === undefined));
+    const unknown = nodesWhere(targets, records, (record) => record === undefined);
     if (unknown.size > 0)
       return `no relay that accepts orders is known on ${nodeNamesText(unknown)}: check that you have permission to see the node, and that it runs a relay with "orders: { take: [${kind}] }" in its profile`;
-    const refusing = new Set([...targets].filter((node) => records.get(node)?.takes.includes(kind) !== true));
-    const withoutRelay = new Set(
-      [...refusing].filter((node) => records.get(node)?.ownSchedule !== undefined),
-    );
+    const refusing = nodesWhere(targets, records, (record) => record?.takes.includes(kind) !== true);
+    const withoutRelay = nodesWhere(refusing, records, (record) => record?.ownSchedule !== undefined);
     if (withoutRelay.size > 0)
       return `${nodeNamesText(withoutRelay)} ${withoutRelay.size === 1 ? 'has' : 'have'} no relay, and can only run the Puppet agent: start a relay with "orders: { take: [${kind}] }" in its profile`;
-    const outdated = new Set([...refusing].filter((node) => !knowsKind(records.get(node), kind)));
+    const outdated = nodesWhere(refusing, records, (record) => !knowsKind(record, kind));
     if (outdated.size > 0)
       return `the relay on ${nodeNamesText(outdated)} is too old for ${kind} orders: update it, and add ${kind} to "orders: { take: […] }" in its profile`;
     if (refusing.size > 0)
@@ -66,35 +71,47 @@ const kindsProblem = (steps: readonly Step[], records: NodeRecords): string | un
   return undefined;
 };
 
+/** Finds targets whose relay is too old for a setting of the work, such as `run_as`. */
 const settingsProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
-  for (const { work, check, targets } of steps)
-    for (const setting of [work, check?.work ?? work].flatMap(settingsUsedBy)) {
-      const outdated = new Set(
-        targets.filter((node) => records.get(node)?.knows?.includes(setting) === false),
-      );
+  for (const { work, check, targets } of steps) {
+    const works = check === undefined ? [work] : [work, check.work];
+    for (const setting of works.flatMap(settingsUsedBy)) {
+      // A node without a record, or too old to list its features, is left to `kindsProblem`.
+      const outdated = nodesWhere(targets, records, (record) => record?.knows?.includes(setting) === false);
       if (outdated.size > 0)
         return `the relay on ${nodeNamesText(outdated)} is too old for ${setting}: update it`;
     }
+  }
   return undefined;
 };
 
+/** Finds targets that require a signature which neither the work itself nor a signed plan provides. */
 const unsignedProblem = (steps: readonly Step[], records: NodeRecords): string | undefined => {
-  for (const step of steps)
-    for (const work of worksOf(step).filter((one) => !hasOwnSignature(one))) {
-      const { name, targets, signedPlan, values } = step;
-      const requiringSignature = new Set(
-        targets.filter((node) => records.get(node)?.signed?.includes(work.kind)),
+  for (const step of steps) {
+    const { name, targets, signedPlan } = step;
+    const usesEarlierResults = step.values !== undefined;
+    for (const work of worksOf(step)) {
+      if (hasOwnSignature(work)) continue;
+      const requiringSignature = nodesWhere(
+        targets,
+        records,
+        (record) => record?.signed?.includes(work.kind) === true,
       );
       if (requiringSignature.size === 0) continue;
-      const demand = `${nodeNamesText(requiringSignature)} ${requiringSignature.size === 1 ? 'accepts' : 'accept'} ${kindText(work.kind)} only with an operator's signature`;
+      const verb = requiringSignature.size === 1 ? 'accepts' : 'accept';
+      const demand = `${nodeNamesText(requiringSignature)} ${verb} ${kindText(work.kind)} only with an operator's signature`;
       if (signedPlan === undefined) return `${demand}: ${signingAdvice(work)}`;
-      if (values !== undefined)
+      if (usesEarlierResults)
         return `${demand}, which cannot cover the result of another step that step ${name} uses: pass it as a parameter of the plan`;
-      const outdated = new Set(
-        targets.filter((node) => records.get(node)?.knows?.includes(signedPlansFeature) !== true),
+      // The orders of all targets refer to the signed plan, even those for nodes that require no signature.
+      const outdated = nodesWhere(
+        targets,
+        records,
+        (record) => record?.knows?.includes(signedPlansFeature) !== true,
       );
       if (outdated.size > 0)
         return `the relay on ${nodeNamesText(outdated)} is too old for signed plans: update it`;
     }
+  }
   return undefined;
 };

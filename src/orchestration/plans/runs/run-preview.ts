@@ -21,36 +21,47 @@ export interface RunPreview {
 
 /** Keeps the whole answer within the size limit of a request. */
 const bytesMax = 15 * 1024;
-/** Limits on nodes, characters per work description, and steps. They are tried in order; the last always fits. */
-const detailLevels = [
-  [Infinity, Infinity, Infinity],
-  [100, 1000, Infinity],
-  [10, 200, Infinity],
-  [3, 80, 40],
-  [1, 80, 10],
-] as const;
 
+interface DetailLevel {
+  readonly nodesMax: number;
+  /** The most characters in the description of a step's work. */
+  readonly workLengthMax: number;
+  readonly stepsMax: number;
+}
+
+const fullDetail: DetailLevel = { nodesMax: Infinity, workLengthMax: Infinity, stepsMax: Infinity };
+const detailLevels: readonly DetailLevel[] = [
+  fullDetail,
+  { nodesMax: 100, workLengthMax: 1000, stepsMax: Infinity },
+  { nodesMax: 10, workLengthMax: 200, stepsMax: Infinity },
+  { nodesMax: 3, workLengthMax: 80, stepsMax: 40 },
+  { nodesMax: 1, workLengthMax: 80, stepsMax: 10 },
+];
+const countsOnly: DetailLevel = { nodesMax: 0, workLengthMax: 0, stepsMax: 0 };
+
+/** If the cut splits a surrogate pair, the remaining half is removed. */
+const truncate = (text: string, lengthMax: number): string =>
+  text.slice(0, lengthMax).replaceAll(/\p{Surrogate}/gu, '');
+
+/** The most detailed preview that fits in `bytesMax`. */
 export const runPreview = ({ steps }: Plan, version: number): RunPreview => {
   const nodes = [...new Set(steps.flatMap(({ targets }) => targets))];
-  const previewOf = (level: number): RunPreview => {
-    const [nodesMax, lengthMax, stepsMax] = detailLevels[level] ?? [0, 0, 0];
-    const preview = {
-      version,
-      nodes: nodes.slice(0, nodesMax),
-      nodeCount: nodes.length,
-      steps: steps.slice(0, stepsMax).map((step) => ({
-        name: step.name,
-        work: stepText(step)
-          .slice(0, lengthMax)
-          .replaceAll(/\p{Surrogate}/gu, ''),
-        targets: step.targets.slice(0, nodesMax),
-        targetCount: step.targets.length,
-      })),
-      stepCount: steps.length,
-      isShortened: level > 0,
-    };
-    const fits = new TextEncoder().encode(JSON.stringify(preview)).length <= bytesMax;
-    return fits ? preview : previewOf(level + 1);
-  };
-  return previewOf(0);
+  const previewAt = (level: DetailLevel): RunPreview => ({
+    version,
+    nodes: nodes.slice(0, level.nodesMax),
+    nodeCount: nodes.length,
+    steps: steps.slice(0, level.stepsMax).map((step) => ({
+      name: step.name,
+      work: truncate(stepText(step), level.workLengthMax),
+      targets: step.targets.slice(0, level.nodesMax),
+      targetCount: step.targets.length,
+    })),
+    stepCount: steps.length,
+    isShortened: level !== fullDetail,
+  });
+  for (const level of detailLevels) {
+    const preview = previewAt(level);
+    if (new TextEncoder().encode(JSON.stringify(preview)).length <= bytesMax) return preview;
+  }
+  return previewAt(countsOnly);
 };

@@ -2,7 +2,7 @@
  * Reads the metadata of Puppet tasks. Implements revision 6 of https://github.com/puppetlabs/puppet-specifications (folder tasks),
  * except `remote`, since each node runs its own tasks.
  */
-import type { RecordReadResult } from '../../../protocol/schemas/index.ts';
+import type { RecordReadResult, Schema } from '../../../protocol/schemas/index.ts';
 import { aliasesIn } from '../language/type-syntax.ts';
 import { typeInScope, type ParameterType, type TypeScope } from '../language/types.ts';
 import { jsonText, type ParameterValue } from '../parameters/parameter-values.ts';
@@ -42,6 +42,7 @@ export const aliasesFor = (
 ): TypeScope['aliases'] => {
   const found = new Map<string, string>();
   const names = new Set(types.flatMap(aliasesIn));
+  // The loop also visits the names that it adds.
   for (const name of names) {
     const definition = definitionOf(name);
     if (definition === undefined) continue;
@@ -63,13 +64,19 @@ const parameterOf = (
   aliases: TypeScope['aliases'],
 ): TaskParameter => {
   let unchecked: string | undefined;
-  const type = typeInScope(typeName, { aliases, onUnchecked: (problem) => (unchecked ??= problem) });
-  const definitions = [typeName, ...Object.values(aliasesFor([typeName], (name) => aliases[name]))];
+  const keepFirstProblem = (problem: string): void => {
+    unchecked ??= problem;
+  };
+  const type = typeInScope(typeName, { aliases, onUnchecked: keepFirstProblem });
+  const usedAliases = aliasesFor([typeName], (name) => aliases[name]);
+  const hasSensitiveType = [typeName, ...Object.values(usedAliases)].some((text) =>
+    /\bSensitive\b/.test(text),
+  );
   return {
     type,
     typeName,
     ...(description !== undefined && { description }),
-    isSensitive: sensitive === true || definitions.some((one) => /\bSensitive\b/.test(one)),
+    isSensitive: sensitive === true || hasSensitiveType,
     ...(byDefault !== undefined && {
       byDefault: typeof byDefault === 'string' ? type.ofText(byDefault) : byDefault,
     }),
@@ -80,8 +87,8 @@ const parameterOf = (
 const metadataBytesMax = 1024 * 1024;
 
 /**
- * Tolerates an empty file and duplicate keys, which Puppet accepts and popular modules contain. Other errors are left to the
- * parser.
+ * Repairs an empty file and duplicate keys, which Puppet accepts and popular modules contain. Text with other errors is returned unchanged,
+ * so that `readJson` reports them.
  */
 const asStandardJson = (text: string): string => {
   const value = text === '' ? {} : readTaskJson(text);
@@ -103,74 +110,87 @@ export const splitTaskName = (name: string): { readonly module: string; readonly
   return { module, task };
 };
 
+/** A task's name with at most one extension, such as `init` or `init.sh`. Files that end in `.md` or `.conf` define no task. */
+const taskFileName = /^(?<task>[a-z][a-z0-9_]*)(?:\.(?!md$|conf$)[^.]+)?$/;
+
 /** The names of the tasks that these files define. */
 export const taskNamesInFiles = (module: string, files: readonly string[]): readonly string[] => {
-  const names = files.flatMap((file) => /^([a-z][a-z0-9_]*)(?:\.(?!md$|conf$)[^.]+)?$/.exec(file)?.[1] ?? []);
+  const names = files.flatMap((file) => taskFileName.exec(file)?.groups?.['task'] ?? []);
   return [...new Set(names)].toSorted().map((name) => (name === 'init' ? module : `${module}::${name}`));
 };
 
 /** The candidate executables of a task. A backup such as `init.sh.bak` is ignored if `init.sh` exists. */
 const executablesOf = (task: string, files: readonly string[]): readonly string[] => {
-  const named = files.filter((file) => file.split('.')[0] === task && !/\.(?:json|md|conf)$/.test(file));
-  const plain = named.filter((file) => file.split('.').length <= 2);
-  return plain.length > 0 ? plain : named;
+  const candidates = files.filter((file) => file.split('.')[0] === task && !/\.(?:json|md|conf)$/.test(file));
+  const withoutBackups = candidates.filter((file) => file.split('.').length <= 2);
+  return withoutBackups.length > 0 ? withoutBackups : candidates;
 };
 
-export const readTask = (
+/** The content of a task's JSON file. */
+type TaskMetadata = typeof taskMetadata extends Schema<infer Value> ? Value : never;
+type Implementation = NonNullable<TaskMetadata['implementations']>[number];
+
+/** The implementations that can run on nodes. If the metadata lists none, the task must have exactly one executable. */
+const implementationsOf = (
   name: string,
-  { files, metadata, aliases = {} }: TaskSource,
-): RecordReadResult<TaskFacts> => {
-  const { module, task } = splitTaskName(name);
-  const read = readJson(
-    asStandardJson(metadata ?? ''),
-    `the metadata of ${name}`,
-    taskMetadata,
-    metadataBytesMax,
-  );
-  if (!read.ok) return read;
-  const declared = read.value;
-  const executables = executablesOf(task, files);
-  const listed: typeof declared.implementations =
-    declared.implementations ?? executables.map((file) => ({ name: file }));
-  const implementations = listed.filter(({ remote = declared.remote }) => remote !== true);
+  metadata: TaskMetadata,
+  files: readonly string[],
+): RecordReadResult<readonly Implementation[]> => {
+  const executables = executablesOf(splitTaskName(name).task, files);
+  const candidates: readonly Implementation[] =
+    metadata.implementations ?? executables.map((file) => ({ name: file }));
+  const implementations = candidates.filter(({ remote }) => (remote ?? metadata.remote) !== true);
   const missing = implementations.find((entry) => !files.includes(entry.name));
   if (missing !== undefined)
     return { ok: false, problem: `${name} refers to the file ${missing.name}, which does not exist` };
-  if (implementations.length === 0)
-    return {
-      ok: false,
-      problem:
-        declared.remote === true
-          ? `${name} is a remote task for devices, and cannot run on nodes`
-          : `${name} has no executable`,
-    };
-  if (declared.implementations === undefined && executables.length > 1)
+  if (implementations.length === 0 && metadata.remote === true)
+    return { ok: false, problem: `${name} is a remote task for devices, and cannot run on nodes` };
+  if (implementations.length === 0) return { ok: false, problem: `${name} has no executable` };
+  if (metadata.implementations === undefined && executables.length > 1)
     return {
       ok: false,
       problem: `${name} could be any of ${executables.join(', ')}: its metadata must name implementations`,
     };
+  return { ok: true, value: implementations };
+};
+
+const programOf = (module: string, implementation: Implementation, metadata: TaskMetadata): TaskProgram => {
+  // `both` passes the parameters on standard input and in the environment.
+  const defaultInput = implementation.name.endsWith('.ps1') ? 'powershell' : 'both';
+  return {
+    file: `${module}/tasks/${implementation.name}`,
+    needs: implementation.requirements ?? [],
+    input: implementation.input_method ?? metadata.input_method ?? defaultInput,
+    files: [...(metadata.files ?? []), ...(implementation.files ?? [])],
+  };
+};
+
+const parametersOf = (
+  parameters: Readonly<Record<string, ParameterMetadata>>,
+  aliases: TypeScope['aliases'],
+): ReadonlyMap<string, TaskParameter> =>
+  new Map(Object.entries(parameters).map(([name, metadata]) => [name, parameterOf(metadata, aliases)]));
+
+export const readTask = (
+  name: string,
+  { files, metadata: text = '', aliases = {} }: TaskSource,
+): RecordReadResult<TaskFacts> => {
+  const read = readJson(asStandardJson(text), `the metadata of ${name}`, taskMetadata, metadataBytesMax);
+  if (!read.ok) return read;
+  const metadata = read.value;
+  const implementations = implementationsOf(name, metadata, files);
+  if (!implementations.ok) return implementations;
+  const { module } = splitTaskName(name);
+  const { description, parameters } = metadata;
   return {
     ok: true,
     value: {
       name,
-      ...(declared.description !== undefined && { description: declared.description }),
-      ...(declared.parameters !== undefined && {
-        parameters: new Map(
-          Object.entries(declared.parameters).map(([entry, given]) => [entry, parameterOf(given, aliases)]),
-        ),
-      }),
-      programs: implementations.map((entry) => ({
-        file: `${module}/tasks/${entry.name}`,
-        needs: entry.requirements ?? [],
-        // By default, parameters are passed both on standard input and in the environment.
-        input:
-          entry.input_method ??
-          declared.input_method ??
-          (entry.name.endsWith('.ps1') ? 'powershell' : 'both'),
-        files: [...(declared.files ?? []), ...(entry.files ?? [])],
-      })),
-      supportsNoop: declared.supports_noop === true,
-      isPrivate: declared.private === true,
+      ...(description !== undefined && { description }),
+      ...(parameters !== undefined && { parameters: parametersOf(parameters, aliases) }),
+      programs: implementations.value.map((implementation) => programOf(module, implementation, metadata)),
+      supportsNoop: metadata.supports_noop === true,
+      isPrivate: metadata.private === true,
     },
   };
 };
@@ -222,10 +242,12 @@ export const knownTaskOf = (
 ): KnownTask | string => {
   const read = readTask(name, { files, metadata, aliases });
   if (!read.ok) return read.problem;
-  const filesAt = (file: string): readonly string[] =>
-    Object.hasOwn(sums, file)
-      ? [file]
-      : Object.keys(sums).filter((one) => one.startsWith(file.endsWith('/') ? file : `${file}/`));
+  const filesAt = (path: string): readonly string[] => {
+    const isFile = Object.hasOwn(sums, path);
+    if (isFile) return [path];
+    const directory = path.endsWith('/') ? path : `${path}/`;
+    return Object.keys(sums).filter((file) => file.startsWith(directory));
+  };
   const programs = read.value.programs.map((program) => ({
     ...program,
     files: program.files.flatMap(filesAt),

@@ -21,10 +21,10 @@ import type { PeerStatuses } from '../members/peer-statuses.ts';
 import { ProgressLog } from '../progress-log.ts';
 
 /**
- * After a transfer of leadership that has failed, the next one waits for this many election timeouts: writes wait during a
- * transfer, for up to one election timeout.
+ * Writes wait during a transfer of leadership, for up to one election timeout. So after the deadline of a failed transfer, this many
+ * election timeouts pass before the next attempt.
  */
-const cooldownElections = 5;
+const transferCooldownElections = 4;
 
 /**
  * The default grace grows with the number of agents. They leave within its first half, and each TLS handshake costs the receiving server
@@ -42,20 +42,20 @@ const noGateway: AgentAdmission = {
   sendAway: () => Promise.resolve(0),
 };
 
-const noOtherServerRefusal =
-  'it cannot reach any other server that accepts agents, so its agents would have nowhere to go: start a server or end a drain first';
-
 /**
  * Two servers may be drained at the same moment, each unaware of the other. Drains count as concurrent within this fraction of an election
  * timeout.
  */
 const concurrentDrainFraction = 0.5;
 
-/** An order is answered after this fraction of an election timeout. By then the other servers have reported their own drains. */
+/** The answer to a drain order waits this fraction of an election timeout, so that other servers can report concurrent drains first. */
 const answerDelayFraction = 0.25;
 
 /** If no server accepts agents for this long, a drained one does. A server that was only restarted is back by then. */
 const noAcceptingServerMsMax = 30_000;
+
+const noOtherServerRefusal =
+  'it cannot reach any other server that accepts agents, so its agents would have nowhere to go: start a server or end a drain first';
 
 const newerDrainRefusal = 'another drain started while this one was being ended, and stays in effect';
 
@@ -98,12 +98,13 @@ interface PendingDrain {
 export class Drain {
   readonly #options: DrainOptions;
   readonly #admission: AgentAdmission;
-  /** undefined if the server is not drained. */
+  /** The grace of the current drain. Undefined if the server is not drained. */
   #graceMs: number | undefined;
   #progressLog: ProgressLog | undefined;
   /** Counts the drains, so that ending one cannot end a later one. */
   #drainCount = 0;
-  #startedAtMs = -Infinity;
+  /** Until this time, a drain of another server counts as concurrent with this one. */
+  #concurrentUntilMs = -Infinity;
   /** The other servers that were drained already when this drain began. */
   #drainedBefore: readonly number[] = [];
   /** The process is stopping, so this drain cannot be ended. */
@@ -130,43 +131,43 @@ export class Drain {
     return this.#unansweredOrders.length === 0;
   }
 
-  /**
-   * Carries out an order, and calls `done` once, now or later. A repeated order changes at most the grace, and not even that
-   * while the process is stopping.
-   */
+  /** Carries out an order, and calls `done` once, now or later. */
   carryOut(order: AgentsOrder, done: Done): void {
     switch (order.kind) {
-      case 'drain': {
-        const refusal = this.isDraining || this.#hasOtherAcceptingServer() ? undefined : noOtherServerRefusal;
-        if (refusal !== undefined) return done(this.#outcome(refusal));
-        const { environment, electionTimeoutMs } = this.#options;
-        const agents = this.#options.agents();
-        const nowMs = environment.monotonicMs();
-        if (!this.isDraining) {
-          this.#startedAtMs = nowMs;
-          this.#drainedBefore = this.#drainedOthers();
-        }
-        // While the process is stopping, keep the stop's grace period: with a longer one, the process would be ended as hung.
-        if (!this.#isStopping)
-          this.#startDrain(order.graceMs ?? departureGraceMs(agents)).catch((error: unknown) => {
-            this.#options.logger.error({ err: error }, 'failed to move agents to other servers');
-          });
-        const earliestMs = nowMs + answerDelayFraction * electionTimeoutMs;
-        this.#unansweredOrders.push({ done, agents, earliestMs, latestMs: nowMs + electionTimeoutMs });
+      case 'drain':
+        if (this.isDraining || this.#hasOtherAcceptingServer()) this.#acceptDrainOrder(order.graceMs, done);
+        else done(this.#refusal(noOtherServerRefusal));
         return;
-      }
       case 'admit':
-        if (this.#isStopping) return done(this.#outcome(stoppingRefusal));
+        if (this.#isStopping) return done(this.#refusal(stoppingRefusal));
         this.#endDrain(done);
         return;
       case 'move':
         if (this.isDraining)
-          return done(this.#outcome('it is drained, so all of its agents are already leaving'));
+          return done(this.#refusal('it is drained, so all of its agents are already leaving'));
         this.#sendAway(order, done);
         return;
       default:
         order satisfies never;
     }
+  }
+
+  /** If the server is already drained, the order sets a new grace. `#answerPending` calls `done` later. */
+  #acceptDrainOrder(graceMs: number | undefined, done: Done): void {
+    const { environment, electionTimeoutMs, logger } = this.#options;
+    const agents = this.#options.agents();
+    const nowMs = environment.monotonicMs();
+    if (!this.isDraining) {
+      this.#concurrentUntilMs = nowMs + concurrentDrainFraction * electionTimeoutMs;
+      this.#drainedBefore = this.#drainedOthers();
+    }
+    // While the process is stopping, keep the stop's grace period: with a longer one, the process would be ended as hung.
+    if (!this.#isStopping)
+      this.#startDrain(graceMs ?? departureGraceMs(agents)).catch((error: unknown) => {
+        logger.error({ err: error }, 'failed to move agents to other servers');
+      });
+    const earliestMs = nowMs + answerDelayFraction * electionTimeoutMs;
+    this.#unansweredOrders.push({ done, agents, earliestMs, latestMs: nowMs + electionTimeoutMs });
   }
 
   /** Drains the server because its process is stopping. Resolves when no agent is left. */
@@ -186,10 +187,10 @@ export class Drain {
     announce();
     logger.info({ agents: this.#options.agents(), graceMs }, 'this server no longer accepts agents');
     this.#progressLog = new ProgressLog(this.#options, 'agents are still leaving');
-    // The next admission call does not wait for this one: a drain may be ended before all agents have left.
     return new Promise((resolve, reject) => {
       this.#enqueue(() => {
         this.#admission.drain(graceMs).then(resolve, reject);
+        // Release the queue at once, so that the drain can be ended before all agents have left.
         return Promise.resolve();
       });
     });
@@ -199,7 +200,7 @@ export class Drain {
     if (!this.isDraining) return;
     const agents = this.#options.agents();
     if (agents > 0) this.#progressLog?.report(() => ({ agents }));
-    this.#endDrainIfLast(nowMs);
+    this.#endDrainIfNoServerAccepts(nowMs);
     this.#tryTransferLeadership(nowMs);
     this.#answerPending(nowMs);
   }
@@ -211,51 +212,49 @@ export class Drain {
   #hasOtherAcceptingServer(): boolean {
     const { membership, statuses, environment } = this.#options;
     const nowMs = environment.monotonicMs();
+    const hasReportedRecently = (id: number): boolean => statuses.agentsOf(id, nowMs) !== undefined;
     return membership.otherMemberIds.some(
-      (id) =>
-        membership.isReachable(id) && statuses.agentsOf(id, nowMs) !== undefined && !statuses.isDraining(id),
+      (id) => membership.isReachable(id) && hasReportedRecently(id) && !statuses.isDraining(id),
     );
   }
 
-  /**
-   * Ends the drain if no other server accepts agents. There are two cases:
-   * - The last servers were drained concurrently. The one with the lowest id ends its drain at once.
-   * - The last accepting server was lost. The drained servers end their drains in the order of their ids, `noAcceptingServerMsMax` apart,
-   *   until one accepts agents.
-   *
-   * A server that knows no leader could not serve agents, and stays drained.
-   */
-  #endDrainIfLast(nowMs: number): void {
-    const { self, soft, logger, electionTimeoutMs } = this.#options;
-    if (this.#isStopping || soft().leader === undefined || this.#hasOtherAcceptingServer()) {
+  /** If no server accepts agents, one of the drained servers must end its drain. Ends this one when it is this server's turn. */
+  #endDrainIfNoServerAccepts(nowMs: number): void {
+    const { soft, logger } = this.#options;
+    const couldServeAgents = !this.#isStopping && soft().leader !== undefined;
+    if (!couldServeAgents || this.#hasOtherAcceptingServer()) {
       this.#noAcceptingServerSinceMs = undefined;
       return;
     }
     this.#noAcceptingServerSinceMs ??= nowMs;
     const drained = this.#drainedOthers();
-    const newlyDrained = drained.filter((id) => !this.#drainedBefore.includes(id));
-    const isRecent = nowMs < this.#startedAtMs + concurrentDrainFraction * electionTimeoutMs;
-    const yieldsToConcurrentDrain =
-      isRecent && newlyDrained.length > 0 && newlyDrained.every((id) => id > self.id);
-    const drainedWithLowerId = drained.filter((id) => id < self.id).length;
-    if (
-      !yieldsToConcurrentDrain &&
-      nowMs - this.#noAcceptingServerSinceMs < (1 + drainedWithLowerId) * noAcceptingServerMsMax
-    )
-      return;
-    // Ending the drain is asynchronous and may fail. Reset both times, so that the next tick does not end it again.
+    const waitedMs = nowMs - this.#noAcceptingServerSinceMs;
+    if (waitedMs < this.#waitBeforeEndingDrainMs(drained, nowMs)) return;
+    // Ending the drain is asynchronous and may fail. Restart the wait, so that the next tick does not end it again.
     this.#noAcceptingServerSinceMs = nowMs;
-    this.#startedAtMs = -Infinity;
+    this.#concurrentUntilMs = -Infinity;
     logger.warn({ drained }, 'no other server accepts agents: ending the drain of this server');
     this.#refusePending(noOtherServerRefusal);
     this.#endDrain(() => {});
+  }
+
+  /** How long this server stays drained while no server accepts agents. */
+  #waitBeforeEndingDrainMs(drainedOthers: readonly number[], nowMs: number): number {
+    const { self } = this.#options;
+    // If the last accepting servers were drained concurrently, the one with the lowest id ends its drain at once.
+    const newlyDrained = drainedOthers.filter((id) => !this.#drainedBefore.includes(id));
+    const hasConcurrentDrain = nowMs < this.#concurrentUntilMs && newlyDrained.length > 0;
+    if (hasConcurrentDrain && newlyDrained.every((id) => id > self.id)) return 0;
+    // Otherwise the servers end their drains in the order of their ids, until one accepts agents.
+    const serversAhead = drainedOthers.filter((id) => id < self.id).length;
+    return (1 + serversAhead) * noAcceptingServerMsMax;
   }
 
   /** Refuses all orders that have not been answered yet. */
   #refusePending(refusal: string): void {
     const pending = this.#unansweredOrders;
     this.#unansweredOrders = [];
-    for (const { done } of pending) done(this.#outcome(refusal));
+    for (const { done } of pending) done(this.#refusal(refusal));
   }
 
   #drainedOthers(): readonly number[] {
@@ -265,8 +264,7 @@ export class Drain {
 
   #tryTransferLeadership(nowMs: number): void {
     const { leadership, electionTimeoutMs } = this.#options;
-    // The cooldown counts from the start of the last transfer, which is one election timeout before its deadline.
-    if (nowMs < this.#transferDeadlineMs + (cooldownElections - 1) * electionTimeoutMs) return;
+    if (nowMs < this.#transferDeadlineMs + transferCooldownElections * electionTimeoutMs) return;
     if (leadership.transferForDrain()) this.#transferDeadlineMs = nowMs + electionTimeoutMs;
   }
 
@@ -276,15 +274,17 @@ export class Drain {
     const { role, leader } = this.#options.soft();
     const isHandingOver = role === 'leader' && nowMs < this.#transferDeadlineMs;
     const isLeaderSettled = role === 'leader' ? !isHandingOver : leader !== undefined;
-    this.#unansweredOrders = this.#unansweredOrders.filter(({ done, agents, earliestMs, latestMs }) => {
-      if (nowMs < earliestMs || (!isLeaderSettled && nowMs < latestMs)) return true;
-      done({ ...this.#outcome(undefined), agents });
-      return false;
-    });
+    const stillUnanswered: PendingDrain[] = [];
+    for (const order of this.#unansweredOrders) {
+      const answerAtMs = isLeaderSettled ? order.earliestMs : order.latestMs;
+      if (nowMs < answerAtMs) stillUnanswered.push(order);
+      else order.done({ ...this.#success(), agents: order.agents });
+    }
+    this.#unansweredOrders = stillUnanswered;
   }
 
   #endDrain(done: Done): void {
-    if (!this.isDraining) return done(this.#outcome(undefined));
+    if (!this.isDraining) return done(this.#success());
     const { logger, guard } = this.#options;
     const drainCount = this.#drainCount;
     this.#enqueue(async () => {
@@ -294,10 +294,10 @@ export class Drain {
         logger.error({ err: error }, 'failed to accept agents again');
         const reason = errorMessage(error);
         const refusal = `it cannot listen for agents again, and stays drained: ${reason}`;
-        return guard(() => done(this.#outcome(refusal)));
+        return guard(() => done(this.#refusal(refusal)));
       }
-      // If another drain was begun meanwhile, its admission call comes next.
-      if (this.#drainCount !== drainCount) guard(() => done(this.#outcome(newerDrainRefusal)));
+      // A drain that started meanwhile stays in effect: its queued call makes the gateways refuse agents again.
+      if (this.#drainCount !== drainCount) guard(() => done(this.#refusal(newerDrainRefusal)));
       else guard(() => this.#drainEnded(done));
     });
   }
@@ -310,7 +310,7 @@ export class Drain {
     logger.info({}, 'this server accepts agents again');
     // Open orders must be answered here, since `tick` does nothing any more.
     this.#refusePending(drainEndedRefusal);
-    done(this.#outcome(undefined));
+    done(this.#success());
   }
 
   #sendAway({ moves, graceMs }: Extract<AgentsOrder, { kind: 'move' }>, done: Done): void {
@@ -321,10 +321,10 @@ export class Drain {
         agents = await this.#admission.sendAway(moves, graceMs);
       } catch (error) {
         logger.error({ err: error }, 'failed to move agents to other servers');
-        return guard(() => done(this.#outcome(`it cannot move its agents: ${errorMessage(error)}`)));
+        return guard(() => done(this.#refusal(`it cannot move its agents: ${errorMessage(error)}`)));
       }
       logger.info({ agents, graceMs }, 'moving agents to servers that have fewer');
-      guard(() => done({ ...this.#outcome(undefined), agents, graceMs }));
+      guard(() => done({ ...this.#success(), agents, graceMs }));
     });
   }
 
@@ -334,9 +334,12 @@ export class Drain {
     });
   }
 
-  /** The reply to an order. Without a `refusal`, it reports success. */
-  #outcome(refusal: string | undefined): AgentsOutcome {
+  #success(): AgentsOutcome {
     const { agents, soft } = this.#options;
-    return { refusal, agents: agents(), graceMs: this.#graceMs ?? 0, leader: soft().leader };
+    return { refusal: undefined, agents: agents(), graceMs: this.#graceMs ?? 0, leader: soft().leader };
+  }
+
+  #refusal(refusal: string): AgentsOutcome {
+    return { ...this.#success(), refusal };
   }
 }

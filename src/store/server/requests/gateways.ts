@@ -15,7 +15,7 @@ import assert from 'node:assert/strict';
 import { isAhead, type Feed } from '../../feed/index.ts';
 import { Counts } from '../../../lib/collections/index.ts';
 import { FuturestoreError, limits } from '../../../protocol/index.ts';
-import type { AnswerBody, ClusterStatus, RequestOf, RequestWith } from '../../../protocol/index.ts';
+import type { AnswerBody, ClusterStatus, Failure, RequestOf, RequestWith } from '../../../protocol/index.ts';
 import type { LogIndex } from '../../raft/index.ts';
 import { parsePattern } from '../../../protocol/scopes/index.ts';
 import type { Command, CommandBody, CommandResult, Store, Subject, TicketKeys } from '../../state/index.ts';
@@ -23,7 +23,7 @@ import type { AccessChangeRequest, AccessRequests } from './access-requests.ts';
 import type { AgentsRequests } from '../agents/agents-requests.ts';
 import type { Commands } from './commands.ts';
 import { DueReads } from './due-reads.ts';
-import type { Environment, ServerMetrics, Timer } from '../environment.ts';
+import type { Environment, ServerMetrics } from '../environment.ts';
 import type { Leadership } from '../members/leadership.ts';
 import { protectionFailure } from './protection.ts';
 import type { MemberRequests } from './member-requests.ts';
@@ -46,13 +46,22 @@ import type { StreamRouter } from '../stream-router.ts';
 import type { OwnAwaits } from './own-awaits.ts';
 import type { WaitsRequests } from './waits-requests.ts';
 import { GatewayStatus } from './gateway-status.ts';
-import { timedOut } from './timed-out.ts';
+import { RequestTimeouts } from './request-timeouts.ts';
 
-/** The most gateways of a server. `connectionNumber` uses it to combine a gateway and a connection into one number for the log. */
+/** The most gateways of a server. */
 const gatewaysMax = 64;
 
-/** The longest delay that a timer accepts. For a later deadline it is set again. */
-const timerMsMax = 0x7fff_ffff;
+/** A `ConnectionId` is unique only within its gateway. The log combines both into one number, which is unique within the server. */
+const connectionNumber = (gateway: number, connection: ConnectionId): number =>
+  connection * gatewaysMax + gateway;
+const gatewayOf = (numberInLog: number): number => numberInLog % gatewaysMax;
+const connectionIdOf = (numberInLog: number): ConnectionId => Math.floor(numberInLog / gatewaysMax);
+
+type GatewayRequestOf<Kind extends GatewayRequest['kind']> = Extract<GatewayRequest, { readonly kind: Kind }>;
+type WriteCommand = Extract<CommandBody, { readonly kind: 'write' }>;
+
+/** The requests that `#read` must handle: all reads except `waits`, which has its own component. */
+type LocalRead = Exclude<RequestWith<'read'>, RequestOf<'waits'>>;
 
 export interface GatewaysOptions {
   readonly self: number;
@@ -81,6 +90,7 @@ export interface GatewaysOptions {
   readonly streams: StreamRouter;
   /** Since when no leader is known, by the monotonic clock. undefined if there is one. */
   readonly leaderlessSinceMs: () => number | undefined;
+  /** Returns undefined unless this server is the leader. */
   readonly leading: () => LocalStatus['leading'];
   /** Whether a majority of the voters was heard since then. */
   readonly hasHeardMajoritySince: (sinceMs: number) => boolean;
@@ -98,8 +108,8 @@ interface GatewayState {
   ticketKeys: TicketKeys | undefined;
   /** The connections for which the gateway wants to know up to which revision their subscriptions are complete. */
   progressWanted: ConnectionId[];
-  /** The last `sessions_opened` event. Openings that directly follow each other share one event. */
-  opened: { readonly event: GatewayEvent; readonly sessions: OpenedSession[] } | undefined;
+  /** The last `sessions_opened` event in `events`. More sessions are appended to it until another event follows. */
+  lastOpenedEvent: { readonly kind: 'sessions_opened'; readonly sessions: OpenedSession[] } | undefined;
 }
 
 export class Gateways {
@@ -108,7 +118,7 @@ export class Gateways {
   /** The gateways, by their numbers. */
   readonly #attached: GatewayState[] = [];
   readonly #statuses: GatewayStatus;
-  #deadlineTimer: { readonly timer: Timer; readonly atMs: number } | undefined;
+  readonly #timeouts: RequestTimeouts;
   readonly #dueReads: DueReads;
   #deferredAnswers: { readonly inFlight: InFlight; readonly body: AnswerBody }[] = [];
 
@@ -116,6 +126,9 @@ export class Gateways {
     this.#options = options;
     this.#statuses = new GatewayStatus(options);
     this.#dueReads = new DueReads(options.environment);
+    this.#timeouts = new RequestTimeouts(options, this.#requests, (inFlight, failure) =>
+      this.#failLater(inFlight, failure),
+    );
   }
 
   attach(gateway: Gateway): GatewayPort {
@@ -128,7 +141,7 @@ export class Gateways {
       events: accessEvent === undefined ? [] : [accessEvent],
       ticketKeys: undefined,
       progressWanted: [],
-      opened: undefined,
+      lastOpenedEvent: undefined,
     });
     schedule();
     return {
@@ -142,44 +155,310 @@ export class Gateways {
     return this.#attached.reduce((sum, { gateway }) => sum + gateway.connections, 0);
   }
 
-  /** Answers a request whose command has been applied. */
-  answerCommand(waiter: InFlight, command: Command, result: CommandResult): void {
-    switch (result.kind) {
-      case 'written':
-        this.#answer(waiter, { kind: 'written', result: result.result });
+  stop(): void {
+    this.#timeouts.stop();
+  }
+
+  // ---- requests from the gateways
+
+  #submit(gateway: number, requests: readonly GatewayRequest[]): void {
+    const nowMs = this.#options.environment.monotonicMs();
+    const counts = new Counts<string>();
+    for (const request of requests) {
+      counts.add(request.kind);
+      this.#dispatch(this.#requests.add(gateway, request, nowMs));
+    }
+    for (const [kind, count] of counts) this.#options.metrics.requests(kind, count);
+    this.#options.schedule();
+  }
+
+  #dispatch(inFlight: InFlight): void {
+    const { request } = inFlight;
+    const { reads } = this.#options;
+    switch (request.kind) {
+      case 'session_open':
+        this.#openSession(inFlight, request);
         return;
-      case 'failed':
-        this.#answer(waiter, { kind: 'failed', failure: result.failure });
+      case 'session_close':
+        this.#closeSession(inFlight, request);
         return;
-      case 'member':
-        this.#answer(waiter, { kind: 'member_changed', member: result.member });
+      case 'write':
+        this.#write(inFlight, request);
         return;
-      case 'access':
-        this.#answer(waiter, {
-          kind: 'access_changed',
-          revision: result.revision,
-          unchanged: result.unchanged,
+      case 'get':
+      case 'list':
+        if (request.stale) this.#readLater(inFlight);
+        else reads.add(inFlight);
+        return;
+      case 'await':
+      case 'subscribe':
+      // The clock is confirmed like any read, because a server that is cut off may have a wrong estimate of cluster time.
+      case 'clock':
+      case 'acl_get':
+        reads.add(inFlight);
+        return;
+      case 'acl_apply': {
+        const { document, author } = request;
+        this.#options.policyChecks.start(inFlight, { document, ...(author && { author }) }, (failure) => {
+          if (failure === undefined) this.#changeAccess(inFlight, request);
+          else this.#failLater(inFlight, failure);
         });
         return;
-      case 'done':
-        this.#answer(waiter, {
-          kind: command.kind === 'session_close' ? 'session_closed' : 'session_opened',
-        });
+      }
+      case 'acl_revoke':
+      case 'acl_restore':
+        this.#changeAccess(inFlight, request);
         return;
+      case 'status':
+      case 'member_list':
+        this.#readLater(inFlight);
+        return;
+      case 'member_add':
+      case 'member_promote':
+      case 'member_remove': {
+        const checked = this.#options.members.check(request);
+        if ('failure' in checked) this.#failLater(inFlight, checked.failure);
+        else this.#submitCommand(checked.command, inFlight);
+        return;
+      }
+      case 'transfer_leader':
+        this.#options.leadership.request(inFlight, request.member);
+        return;
+      case 'waits':
+        this.#options.waits.request(inFlight, request);
+        return;
+      case 'drain_server':
+      case 'rebalance':
+        this.#options.agents.request(inFlight, request);
+        return;
+      case 'snapshot_read': {
+        // `views` serves the parts of an open snapshot itself. A new one must include all acknowledged writes, so it waits like a read.
+        const isNewSnapshot = this.#options.views.read(inFlight, request);
+        if (isNewSnapshot) reads.add(inFlight);
+        return;
+      }
       default:
-        result satisfies never;
+        request satisfies never;
     }
   }
 
-  /** Queues an event, which the gateway gets at the end of the iteration. */
-  queueEvent(gateway: number, event: GatewayEvent): void {
-    this.#emit(gateway, event);
+  #write(inFlight: InFlight, request: GatewayRequestOf<'write'>): void {
+    const { session, principal, sequence, answeredBelow, operations, author } = request;
+    const { store, commands, clusterMs, access } = this.#options;
+    // Refuse to replace a sealed or sensitive value by a less protected one.
+    const failure = protectionFailure(request, store(), commands, clusterMs);
+    if (failure !== undefined) return this.#failLater(inFlight, failure);
+    let command: WriteCommand = { kind: 'write', session, principal, sequence, answeredBelow, operations };
+    // A few keys, such as runs and schedules, are stored with their author.
+    const authorship = author === undefined ? undefined : access.authorship(author, operations);
+    if (authorship !== undefined) command = { ...command, authorship };
+    const auditEvents = access.writeEvents(principal, operations);
+    if (auditEvents !== undefined) command = { ...command, events: auditEvents };
+    this.#submitCommand(command, inFlight);
   }
 
-  /** Answers at the end of this iteration or of the next one. */
-  answerLater(inFlight: InFlight, body: AnswerBody): void {
-    this.#deferredAnswers.push({ inFlight, body });
+  #changeAccess(inFlight: InFlight, request: AccessChangeRequest): void {
+    const checked = this.#options.access.check(request);
+    if ('failure' in checked) this.#failLater(inFlight, checked.failure);
+    else this.#submitCommand(checked.command, inFlight);
+  }
+
+  /** A command that cannot be encoded is a bug. It fails only its own request. */
+  #submitCommand(command: CommandBody, waiter?: InFlight): void {
+    try {
+      this.#options.commands.submit(command, waiter);
+    } catch (error) {
+      if (!(error instanceof FuturestoreError)) throw error;
+      const { code, message } = error;
+      if (waiter !== undefined) this.#failLater(waiter, { code, message });
+    }
+  }
+
+  // ---- reads
+
+  /** Queues the request for `#read`, which runs at the end of an iteration. */
+  #readLater(inFlight: InFlight): void {
+    this.#dueReads.add(connectionNumber(inFlight.gateway, inFlight.request.connection), inFlight);
+  }
+
+  /** Answers from the present state. */
+  #read(inFlight: InFlight, clusterMs: number): void {
+    const { request, gateway } = inFlight;
+    const store = this.#options.store();
+    const { feed } = this.#options;
+    switch (request.kind) {
+      case 'get': {
+        const future = store.get(request.key);
+        // Hide a value whose TTL has passed, even if its expiry is not in the log yet.
+        const fresh = future && store.fresh(future, clusterMs);
+        this.#answer(inFlight, {
+          kind: 'got',
+          revision: store.revision,
+          future: fresh && store.withProducerLossTimes(fresh),
+        });
+        return;
+      }
+      case 'list':
+        this.#list(inFlight, request, clusterMs);
+        return;
+      case 'await': {
+        const waiting = feed.await({ ...request, gateway }, clusterMs);
+        // The feed sends the answer, at once if `waiting` is undefined. Otherwise this class still watches the await's deadline.
+        if (waiting === undefined) this.#requests.finish(inFlight);
+        else this.#requests.handToFeed(inFlight, waiting);
+        return;
+      }
+      case 'subscribe': {
+        const { connection, request: requestId, patterns, within, start } = request;
+        // This server's state is confirmed to be current, so no client should have seen a later revision.
+        if (start.kind === 'after' && isAhead(start.position, store))
+          this.#options.onClientAhead?.(start.position.revision, store.revision);
+        feed.subscribe({ gateway, connection, request: requestId, patterns, within, start });
+        this.#requests.finish(inFlight);
+        return;
+      }
+      case 'clock':
+        this.#answer(inFlight, { kind: 'clock', clusterTimeMs: clusterMs });
+        return;
+      case 'status':
+        this.#answer(inFlight, { kind: 'status', status: this.#options.clusterStatus() });
+        return;
+      case 'member_list': {
+        const { members } = this.#options;
+        const failure = members.problemWithList;
+        if (failure === undefined) this.#answer(inFlight, { kind: 'members', list: members.list() });
+        else this.#answer(inFlight, { kind: 'failed', failure });
+        return;
+      }
+      case 'acl_get':
+        this.#answer(inFlight, { kind: 'access', access: this.#options.access.state() });
+        return;
+      case 'snapshot_read':
+        this.#options.views.startQueued(inFlight);
+        return;
+      default:
+        request satisfies Exclude<GatewayRequest, LocalRead>;
+        throw new Error(`a ${request.kind} is not a read`);
+    }
+  }
+
+  #list(inFlight: InFlight, request: GatewayRequestOf<'list'>, clusterMs: number): void {
+    const store = this.#options.store();
+    const { pattern: patternText, within, after, limit, values } = request;
+    const parsed = parsePattern(patternText);
+    assert(parsed.ok, `a gateway let the pattern ${patternText} pass`);
+    const bytesMax = limits.listPageBytesMax;
+    const parsedWithin = within === undefined ? undefined : parsePattern(within);
+    const { resumeAfter, futures, next } = store.list({
+      pattern: parsed.pattern,
+      within: parsedWithin?.ok === true ? parsedWithin.pattern : undefined,
+      after: inFlight.resumeAfter ?? after,
+      limit,
+      values,
+      bytesMax,
+      nowMs: clusterMs,
+    });
+    // `resumeAfter` is set if the search reached its work limit without a match. It then continues after other reads.
+    inFlight.resumeAfter = resumeAfter;
+    if (resumeAfter !== undefined) return this.#readLater(inFlight);
+    const withLossTimes = futures.map((future) => store.withProducerLossTimes(future));
+    this.#answer(inFlight, { kind: 'listed', revision: store.revision, futures: withLossTimes, next });
+  }
+
+  // ---- notices from the gateways
+
+  #notify(gateway: number, notices: readonly GatewayNotice[]): void {
+    const { feed, commands, streams } = this.#options;
+    for (const notice of notices) {
+      if (notice.kind === 'progress_wanted') {
+        this.#attached[gateway]?.progressWanted.push(...notice.connections);
+        continue;
+      }
+      // The gateway's reply when `ownAwaits` has asked who is behind some connections.
+      if (notice.kind === 'named') {
+        this.#options.ownAwaits.receiveNames(gateway, notice.question, notice.agents);
+        continue;
+      }
+      const { connection } = notice;
+      switch (notice.kind) {
+        case 'cancel': {
+          const inFlight = this.#requests.find(gateway, connection, notice.request);
+          if (inFlight) this.#abandon(inFlight);
+          feed.cancel(gateway, connection, notice.request);
+          break;
+        }
+        case 'delivered':
+          feed.delivered(gateway, connection, notice.bytes);
+          break;
+        case 'identified':
+          this.#credentialRenewed(gateway, connection, notice.subject);
+          break;
+        // The connection is a node's relay, and accepts streams.
+        case 'listening':
+          streams.listening(gateway, connection, notice.node);
+          break;
+        case 'stream':
+          streams.fromConnection(gateway, connection, notice.packet);
+          break;
+        case 'closed':
+          streams.connectionClosed(gateway, connection);
+          for (const inFlight of this.#requests.close(gateway, connection)) this.#abandon(inFlight);
+          feed.closed(gateway, connection);
+          if (notice.session !== undefined) {
+            const number = connectionNumber(gateway, connection);
+            commands.submit({ kind: 'session_detach', session: notice.session, connection: number });
+          }
+          break;
+        default:
+          notice satisfies never;
+      }
+    }
     this.#options.schedule();
+  }
+
+  /** Gives up a request that nobody waits for. Its command may still take effect if it has been sent, but is not repeated. */
+  #abandon(inFlight: InFlight): void {
+    this.#requests.finish(inFlight);
+    if (inFlight.commandNumber !== undefined) this.#options.commands.take(inFlight.commandNumber);
+  }
+
+  // ---- sessions
+
+  #openSession(inFlight: InFlight, request: GatewayRequestOf<'session_open'>): void {
+    const { gateway } = inFlight;
+    const { session, principal, graceMs, resume, subject } = request;
+    this.#requests.setSession(gateway, request.connection, { id: session, principal, graceMs, subject });
+    const connection = connectionNumber(gateway, request.connection);
+    const subjectField = this.#subjectField(subject);
+    const askedAtMs = Math.max(0, Math.floor(this.#options.clusterMs()));
+    this.#submitCommand(
+      { kind: 'session_open', session, principal, graceMs, resume, connection, askedAtMs, ...subjectField },
+      inFlight,
+    );
+  }
+
+  #closeSession(inFlight: InFlight, request: GatewayRequestOf<'session_close'>): void {
+    const { connection, session, principal } = request;
+    this.#requests.setSession(inFlight.gateway, connection, undefined);
+    this.#submitCommand({ kind: 'session_close', session, principal }, inFlight);
+  }
+
+  /** Records a client's new credential in its session, and in the log if that needs it. */
+  #credentialRenewed(gateway: number, connection: ConnectionId, subject: Subject): void {
+    const current = this.#requests.session(gateway, connection);
+    if (current === undefined) return;
+    const session = { ...current, subject };
+    this.#requests.setSession(gateway, connection, session);
+    if (this.#logNeedsSubjects()) this.#reattachSession(session, connectionNumber(gateway, connection));
+  }
+
+  /** Only policies and revocations use a session's subject, so the log omits it while the replicated state has neither. */
+  #logNeedsSubjects(): boolean {
+    return this.#options.store().access !== undefined;
+  }
+
+  #subjectField(subject: Subject): { readonly subject?: Subject } {
+    return this.#logNeedsSubjects() ? { subject } : {};
   }
 
   /**
@@ -208,29 +487,6 @@ export class Gateways {
     });
   }
 
-  /** A command that cannot be encoded is a bug. It fails only its own request. */
-  #submitCommand(command: CommandBody, waiter?: InFlight): void {
-    try {
-      this.#options.commands.submit(command, waiter);
-    } catch (error) {
-      if (!(error instanceof FuturestoreError)) throw error;
-      const { code, message } = error;
-      if (waiter !== undefined) this.answerLater(waiter, { kind: 'failed', failure: { code, message } });
-    }
-  }
-
-  /** The session's subject goes into the log only if policies or revocations are applied there, since only they need it. */
-  #subjectField(subject: Subject): { readonly subject?: Subject } {
-    return this.#options.store().access === undefined ? {} : { subject };
-  }
-
-  /** Tells the gateways that policies or revocations have changed. Call it before the results of the same log entry. */
-  accessChanged(): void {
-    const event = this.#options.access.gatewayEvent();
-    if (event !== undefined) for (const { events } of this.#attached) events.push(event);
-    this.#options.schedule();
-  }
-
   /**
    * Tells the gateways that a session was opened at another server. Call it in the order of the log, before the results that
    * follow there.
@@ -238,39 +494,33 @@ export class Gateways {
   sessionOpened(opened: OpenedSession): void {
     // Notify even gateways that seem to have no connections: a gateway thread's count can be a second old.
     for (const attached of this.#attached) {
-      const { events } = attached;
-      if (attached.opened !== undefined && events.at(-1) === attached.opened.event) {
-        attached.opened.sessions.push(opened);
-        continue;
+      const { events, lastOpenedEvent } = attached;
+      if (lastOpenedEvent !== undefined && events.at(-1) === lastOpenedEvent) {
+        lastOpenedEvent.sessions.push(opened);
+      } else {
+        attached.lastOpenedEvent = { kind: 'sessions_opened', sessions: [opened] };
+        events.push(attached.lastOpenedEvent);
       }
-      const sessions = [opened];
-      const event: GatewayEvent = { kind: 'sessions_opened', sessions };
-      attached.opened = { event, sessions };
-      events.push(event);
     }
     this.#options.schedule();
   }
 
-  /** Tells a gateway that one of its sessions is older than one that its principal has at another server. */
-  sessionReplaced(gateway: number, replaced: OpenedSession): void {
-    this.#emit(gateway, { kind: 'sessions_opened', sessions: [replaced] });
+  /** Tells a gateway that a principal has a newer session at another server, so that the gateway can close the older one. */
+  sessionReplaced(gateway: number, newer: OpenedSession): void {
+    this.#emit(gateway, { kind: 'sessions_opened', sessions: [newer] });
     this.#options.schedule();
   }
 
-  /** Notifies a gateway that the log has detached a connection's session. `connection` is a `connectionNumber`. */
-  sessionDetached(gateway: number, connection: number, session: string): void {
-    this.#emit(gateway, {
-      kind: 'session_detached',
-      connection: Math.floor(connection / gatewaysMax),
-      session,
-    });
+  /** Notifies a gateway that the log has detached a connection's session. */
+  sessionDetached(gateway: number, numberInLog: number, session: string): void {
+    this.#emit(gateway, { kind: 'session_detached', connection: connectionIdOf(numberInLog), session });
     this.#options.schedule();
   }
 
-  /** Detaches a session that was opened for a connection that is gone. */
+  /** Takes an applied `session_open` command, and detaches its session if the connection has closed meanwhile. */
   detachIfGone({ session, connection }: { readonly session: string; readonly connection: number }): void {
-    const [gateway, id] = [connection % gatewaysMax, Math.floor(connection / gatewaysMax)];
-    if (this.#requests.session(gateway, id)?.id === session) return;
+    const currentSession = this.#requests.session(gatewayOf(connection), connectionIdOf(connection));
+    if (currentSession?.id === session) return;
     // The session may have moved to another connection of this server.
     for (const other of this.#requests.sessions()) if (other.session.id === session) return;
     this.#submitCommand({ kind: 'session_detach', session, connection });
@@ -290,25 +540,69 @@ export class Gateways {
     }
   }
 
-  /** Ends an iteration: answers the reads that are ready, and delivers all events. */
-  endIteration(appliedIndex: LogIndex, clusterMs: number): void {
-    for (const { inFlight, body } of this.#deferredAnswers) this.#answer(inFlight, body);
-    this.#deferredAnswers = [];
-    for (const inFlight of this.#options.reads.release(appliedIndex)) this.#readLater(inFlight);
-    this.#dueReads.run((inFlight) => this.#read(inFlight, clusterMs));
-    this.#options.ownAwaits.advanceSearch();
-    // The feed's events are passed on without copies, which would cost 3 % of the processor time for a delivery.
-    for (const event of this.#options.feed.take(clusterMs)) this.#emit(event.gateway, event);
-    this.#emitProgress();
-    this.#emitTicketKeys();
-    for (const attached of this.#attached) {
-      if (attached.events.length === 0) continue;
-      const events = attached.events;
-      attached.events = [];
-      attached.opened = undefined;
-      attached.gateway.deliver(events);
+  // ---- answers and events for the gateways
+
+  /** Answers a request whose command has been applied. */
+  answerCommand(waiter: InFlight, command: Command, result: CommandResult): void {
+    switch (result.kind) {
+      case 'written':
+        this.#answer(waiter, { kind: 'written', result: result.result });
+        return;
+      case 'failed':
+        this.#answer(waiter, { kind: 'failed', failure: result.failure });
+        return;
+      case 'member':
+        this.#answer(waiter, { kind: 'member_changed', member: result.member });
+        return;
+      case 'access':
+        this.#answer(waiter, {
+          kind: 'access_changed',
+          revision: result.revision,
+          unchanged: result.unchanged,
+        });
+        return;
+      case 'done':
+        // Of the commands that come from requests, only those for sessions have this result.
+        this.#answer(waiter, {
+          kind: command.kind === 'session_close' ? 'session_closed' : 'session_opened',
+        });
+        return;
+      default:
+        result satisfies never;
     }
-    this.#armDeadlineTimer();
+  }
+
+  /** Answers at the end of this iteration or of the next one. */
+  answerLater(inFlight: InFlight, body: AnswerBody): void {
+    this.#deferredAnswers.push({ inFlight, body });
+    this.#options.schedule();
+  }
+
+  #failLater(inFlight: InFlight, failure: Failure): void {
+    this.answerLater(inFlight, { kind: 'failed', failure });
+  }
+
+  #answer(inFlight: InFlight, body: AnswerBody): void {
+    if (inFlight.isFinished) return;
+    this.#requests.finish(inFlight);
+    const { connection, request } = inFlight.request;
+    this.#emit(inFlight.gateway, { kind: 'answer', connection, request, body });
+  }
+
+  /** Queues an event, which the gateway gets at the end of the iteration. */
+  queueEvent(gateway: number, event: GatewayEvent): void {
+    this.#emit(gateway, event);
+  }
+
+  #emit(gateway: number, event: GatewayEvent): void {
+    this.#attached[gateway]?.events.push(event);
+  }
+
+  /** Tells the gateways that policies or revocations have changed. Call it before the results of the same log entry. */
+  accessChanged(): void {
+    const event = this.#options.access.gatewayEvent();
+    if (event !== undefined) for (const { events } of this.#attached) events.push(event);
+    this.#options.schedule();
   }
 
   /** Called at each tick of the server. */
@@ -317,6 +611,29 @@ export class Gateways {
     if (status === undefined) return;
     for (const { events } of this.#attached) events.push({ kind: 'status', status });
     this.#options.schedule();
+  }
+
+  // ---- the end of an iteration
+
+  /** Ends an iteration: answers the reads that are ready, and delivers all events. */
+  endIteration(appliedIndex: LogIndex, clusterMs: number): void {
+    for (const { inFlight, body } of this.#deferredAnswers) this.#answer(inFlight, body);
+    this.#deferredAnswers = [];
+    for (const inFlight of this.#options.reads.release(appliedIndex)) this.#readLater(inFlight);
+    this.#dueReads.run((inFlight) => this.#read(inFlight, clusterMs));
+    this.#options.ownAwaits.advanceSearch();
+    // The feed's events keep their extra `gateway` field: copying them without it would make a delivery 3 % more expensive.
+    for (const event of this.#options.feed.take(clusterMs)) this.#emit(event.gateway, event);
+    this.#emitProgress();
+    this.#emitTicketKeys();
+    for (const attached of this.#attached) {
+      if (attached.events.length === 0) continue;
+      const events = attached.events;
+      attached.events = [];
+      attached.lastOpenedEvent = undefined;
+      attached.gateway.deliver(events);
+    }
+    this.#timeouts.armTimer();
   }
 
   /** Reports the revision up to which subscriptions are complete. It must follow the pushes that it covers. */
@@ -352,328 +669,4 @@ export class Gateways {
   get hasWorkLeft(): boolean {
     return this.#dueReads.hasReads || this.#options.ownAwaits.hasWorkLeft;
   }
-
-  #readLater(inFlight: InFlight): void {
-    this.#dueReads.add(connectionNumber(inFlight.gateway, inFlight.request.connection), inFlight);
-  }
-
-  stop(): void {
-    this.#deadlineTimer?.timer.cancel();
-    this.#deadlineTimer = undefined;
-  }
-
-  #submit(gateway: number, requests: readonly GatewayRequest[]): void {
-    const nowMs = this.#options.environment.monotonicMs();
-    const counts = new Counts<string>();
-    for (const request of requests) {
-      counts.add(request.kind);
-      this.#dispatch(this.#requests.add(gateway, request, nowMs));
-    }
-    for (const [kind, count] of counts) this.#options.metrics.requests(kind, count);
-    this.#options.schedule();
-  }
-
-  #dispatch(inFlight: InFlight): void {
-    const { request, gateway } = inFlight;
-    const { reads } = this.#options;
-    switch (request.kind) {
-      case 'session_open': {
-        const { session, principal, graceMs, resume, subject } = request;
-        const attached = { id: session, principal, graceMs, subject };
-        this.#requests.setSession(gateway, request.connection, attached);
-        const connection = connectionNumber(gateway, request.connection);
-        const subjectField = this.#subjectField(subject);
-        const askedAtMs = Math.max(0, Math.floor(this.#options.clusterMs()));
-        this.#submitCommand(
-          {
-            kind: 'session_open',
-            session,
-            principal,
-            graceMs,
-            resume,
-            connection,
-            askedAtMs,
-            ...subjectField,
-          },
-          inFlight,
-        );
-        return;
-      }
-      case 'session_close': {
-        this.#requests.setSession(gateway, request.connection, undefined);
-        const { session, principal } = request;
-        this.#submitCommand({ kind: 'session_close', session, principal }, inFlight);
-        return;
-      }
-      case 'write': {
-        const { session, principal, sequence, answeredBelow, operations, author } = request;
-        const { store, commands, clusterMs } = this.#options;
-        // Refuse to replace a sealed or sensitive value by a less protected one.
-        const failure = protectionFailure(request, store(), commands, clusterMs);
-        if (failure !== undefined) {
-          this.answerLater(inFlight, { kind: 'failed', failure });
-          return;
-        }
-        const write = { kind: 'write', session, principal, sequence, answeredBelow, operations } as const;
-        // Add the author to store with a run or schedule, and the write's audit events. Most writes have neither.
-        const authorship =
-          author === undefined ? undefined : this.#options.access.authorship(author, operations);
-        const authored = authorship === undefined ? write : { ...write, authorship };
-        const events = this.#options.access.writeEvents(principal, operations);
-        this.#submitCommand(events === undefined ? authored : { ...authored, events }, inFlight);
-        return;
-      }
-      case 'get':
-      case 'list':
-        if (request.stale) this.#readLater(inFlight);
-        else reads.add(inFlight);
-        return;
-      case 'await':
-      case 'subscribe':
-      // The clock is confirmed like any read, because a server that is cut off may have a wrong estimate of cluster time.
-      case 'clock':
-      case 'acl_get':
-        reads.add(inFlight);
-        return;
-      case 'acl_apply': {
-        const { document, author } = request;
-        this.#options.policyChecks.start(inFlight, { document, ...(author && { author }) }, (failure) => {
-          if (failure === undefined) this.#changeAccess(inFlight, request);
-          else this.answerLater(inFlight, { kind: 'failed', failure });
-        });
-        return;
-      }
-      case 'acl_revoke':
-      case 'acl_restore':
-        this.#changeAccess(inFlight, request);
-        return;
-      case 'status':
-      case 'member_list':
-        this.#readLater(inFlight);
-        return;
-      case 'member_add':
-      case 'member_promote':
-      case 'member_remove': {
-        const checked = this.#options.members.check(request);
-        if ('failure' in checked) this.answerLater(inFlight, { kind: 'failed', failure: checked.failure });
-        else this.#submitCommand(checked.command, inFlight);
-        return;
-      }
-      case 'transfer_leader':
-        this.#options.leadership.request(inFlight, request.member);
-        return;
-      case 'waits':
-        this.#options.waits.request(inFlight, request);
-        return;
-      case 'drain_server':
-      case 'rebalance':
-        this.#options.agents.request(inFlight, request);
-        return;
-      case 'snapshot_read':
-        // `read` returns true for a new snapshot. That must include all acknowledged writes, so it is confirmed like a read.
-        if (this.#options.views.read(inFlight, request)) reads.add(inFlight);
-        return;
-      default:
-        request satisfies never;
-    }
-  }
-
-  #changeAccess(inFlight: InFlight, request: AccessChangeRequest): void {
-    const checked = this.#options.access.check(request);
-    if ('failure' in checked) this.answerLater(inFlight, { kind: 'failed', failure: checked.failure });
-    else this.#submitCommand(checked.command, inFlight);
-  }
-
-  /** Answers from the present state. */
-  #read(inFlight: InFlight, clusterMs: number): void {
-    const { request, gateway } = inFlight;
-    const store = this.#options.store();
-    const { feed } = this.#options;
-    switch (request.kind) {
-      case 'get': {
-        const future = store.get(request.key);
-        // Hide a value whose TTL has passed, even if its expiry is not in the log yet.
-        const fresh = future && store.fresh(future, clusterMs);
-        this.#answer(inFlight, {
-          kind: 'got',
-          revision: store.revision,
-          future: fresh && store.withProducerLossTimes(fresh),
-        });
-        return;
-      }
-      case 'list': {
-        const { pattern: patternText, within, after, limit, values } = request;
-        const parsed = parsePattern(patternText);
-        assert(parsed.ok, `a gateway let the pattern ${patternText} pass`);
-        const bytesMax = limits.listPageBytesMax;
-        const parsedWithin = within === undefined ? undefined : parsePattern(within);
-        const { resumeAfter, futures, next } = store.list({
-          pattern: parsed.pattern,
-          within: parsedWithin?.ok === true ? parsedWithin.pattern : undefined,
-          after: inFlight.resumeAfter ?? after,
-          limit,
-          values,
-          bytesMax,
-          nowMs: clusterMs,
-        });
-        // If the search reached its work limit without a match, continue it after other reads.
-        inFlight.resumeAfter = resumeAfter;
-        if (resumeAfter !== undefined) this.#readLater(inFlight);
-        else {
-          const withProducers = futures.map((future) => store.withProducerLossTimes(future));
-          this.#answer(inFlight, { kind: 'listed', revision: store.revision, futures: withProducers, next });
-        }
-        return;
-      }
-      case 'await': {
-        const waiting = feed.await({ ...request, gateway }, clusterMs);
-        // The feed sends the answer in both cases. If it has registered the await, the deadline is still watched here.
-        if (waiting === undefined) this.#requests.finish(inFlight);
-        else this.#requests.handToFeed(inFlight, waiting);
-        return;
-      }
-      case 'subscribe': {
-        const { connection, request: number, patterns, within, start } = request;
-        // The read is confirmed, so this server has every revision that any other can have sent. Report a client that is ahead
-        // nevertheless.
-        if (start.kind === 'after' && isAhead(start.position, store))
-          this.#options.onClientAhead?.(start.position.revision, store.revision);
-        feed.subscribe({ gateway, connection, request: number, patterns, within, start });
-        this.#requests.finish(inFlight);
-        return;
-      }
-      case 'clock':
-        this.#answer(inFlight, { kind: 'clock', clusterTimeMs: clusterMs });
-        return;
-      case 'status':
-        this.#answer(inFlight, { kind: 'status', status: this.#options.clusterStatus() });
-        return;
-      case 'member_list': {
-        const { members } = this.#options;
-        const failure = members.problemWithList;
-        if (failure === undefined) this.#answer(inFlight, { kind: 'members', list: members.list() });
-        else this.#answer(inFlight, { kind: 'failed', failure });
-        return;
-      }
-      case 'acl_get':
-        this.#answer(inFlight, { kind: 'access', access: this.#options.access.state() });
-        return;
-      case 'snapshot_read':
-        this.#options.views.startQueued(inFlight);
-        return;
-      default:
-        // A compile-time check that every read is handled above, except `waits`, which has its own component.
-        request satisfies Exclude<GatewayRequest, Exclude<RequestWith<'read'>, RequestOf<'waits'>>>;
-        throw new Error(`a ${request.kind} is not a read`);
-    }
-  }
-
-  #notify(gateway: number, notices: readonly GatewayNotice[]): void {
-    const { feed, commands, streams } = this.#options;
-    for (const notice of notices) {
-      if (notice.kind === 'progress_wanted') {
-        this.#attached[gateway]?.progressWanted.push(...notice.connections);
-        continue;
-      }
-      // The gateway's reply when `ownAwaits` has asked who is behind some connections.
-      if (notice.kind === 'named') {
-        this.#options.ownAwaits.receiveNames(gateway, notice.question, notice.agents);
-        continue;
-      }
-      const { connection } = notice;
-      switch (notice.kind) {
-        case 'cancel': {
-          const inFlight = this.#requests.find(gateway, connection, notice.request);
-          if (inFlight) this.#abandon(inFlight);
-          feed.cancel(gateway, connection, notice.request);
-          break;
-        }
-        case 'delivered':
-          feed.delivered(gateway, connection, notice.bytes);
-          break;
-        // The client has presented a new credential. If the log has policies or revocations, record it there too.
-        case 'identified': {
-          const current = this.#requests.session(gateway, connection);
-          if (current === undefined) break;
-          const session = { ...current, subject: notice.subject };
-          this.#requests.setSession(gateway, connection, session);
-          const access = this.#options.store().access;
-          if (access !== undefined) this.#reattachSession(session, connectionNumber(gateway, connection));
-          break;
-        }
-        // The connection is a node's relay, and accepts streams.
-        case 'listening':
-          streams.listening(gateway, connection, notice.node);
-          break;
-        case 'stream':
-          streams.fromConnection(gateway, connection, notice.packet);
-          break;
-        case 'closed':
-          streams.connectionClosed(gateway, connection);
-          for (const inFlight of this.#requests.close(gateway, connection)) this.#abandon(inFlight);
-          feed.closed(gateway, connection);
-          if (notice.session !== undefined) {
-            const number = connectionNumber(gateway, connection);
-            commands.submit({ kind: 'session_detach', session: notice.session, connection: number });
-          }
-          break;
-        default:
-          notice satisfies never;
-      }
-    }
-    this.#options.schedule();
-  }
-
-  /** Gives up a request that nobody waits for. Its command may still take effect if it has been sent, but is not repeated. */
-  #abandon(inFlight: InFlight): void {
-    this.#requests.finish(inFlight);
-    if (inFlight.commandNumber !== undefined) this.#options.commands.take(inFlight.commandNumber);
-  }
-
-  #failTimedOutRequests(): void {
-    this.#deadlineTimer = undefined;
-    const nowMs = this.#options.environment.monotonicMs();
-    for (const inFlight of this.#requests.timedOut(nowMs)) {
-      if (inFlight.commandNumber !== undefined) this.#options.commands.take(inFlight.commandNumber);
-      this.answerLater(inFlight, { kind: 'failed', failure: timedOut(inFlight.request) });
-    }
-    for (const { connection, request } of this.#requests.waitsTimedOut(nowMs)) {
-      const { gateway, id } = connection;
-      this.#options.feed.cancel(gateway, id, request);
-      // The feed had taken this await over. Put a placeholder back into the table, so that it can be cancelled until its answer is
-      // delivered.
-      const placeholder = { kind: 'await', connection: id, request, alternatives: [] } as const;
-      const inFlight = this.#requests.add(gateway, placeholder, nowMs);
-      this.answerLater(inFlight, { kind: 'failed', failure: timedOut(placeholder) });
-    }
-    this.#options.schedule();
-  }
-
-  #armDeadlineTimer(): void {
-    const { environment, guard, feed } = this.#options;
-    this.#requests.dropFinishedDeadlines(feed.counts.waits);
-    const atMs = this.#requests.nextDeadlineMs();
-    if (atMs === Infinity || (this.#deadlineTimer && this.#deadlineTimer.atMs <= atMs)) return;
-    this.#deadlineTimer?.timer.cancel();
-    const delayMs = Math.min(timerMsMax, Math.max(0, Math.ceil(atMs - environment.monotonicMs())));
-    this.#deadlineTimer = {
-      timer: environment.setTimer(delayMs, () => guard(() => this.#failTimedOutRequests())),
-      atMs,
-    };
-  }
-
-  #answer(inFlight: InFlight, body: AnswerBody): void {
-    if (inFlight.isFinished) return;
-    this.#requests.finish(inFlight);
-    const { connection, request } = inFlight.request;
-    this.#emit(inFlight.gateway, { kind: 'answer', connection, request, body });
-  }
-
-  #emit(gateway: number, event: GatewayEvent): void {
-    this.#attached[gateway]?.events.push(event);
-  }
 }
-
-/** A connection's number in the log, unique across this server's gateways. */
-const connectionNumber = (gateway: number, connection: ConnectionId): number =>
-  connection * gatewaysMax + gateway;

@@ -5,15 +5,16 @@ import type { AskedBy, Subject } from '../../state/index.ts';
 export const principalText = ({ principal }: Subject): string => `${principal.realm}:${principal.name}`;
 
 /**
- * What a command about members says about its requester. If policies or revocations are applied (`isDecidedInLog`), the
- * command is checked against them again when it is applied, because the requester may have been revoked meanwhile. Otherwise
- * only the name is needed, for the audit.
+ * The fields that identify the requester in a log command that changes the members.
+ *
+ * If the cluster stores policies or revocations, the permission is checked again when the command is applied, because the requester may
+ * have been revoked meanwhile. That check needs the whole subject (`by`). Otherwise the name is enough (`askedBy`), for the audit log.
  */
-export const requesterFields = (by: Subject | undefined, isDecidedInLog: boolean): AskedBy => {
+export const requesterFields = (by: Subject | undefined, clusterHasAccessRules: boolean): AskedBy => {
   if (by === undefined) return {};
-  return isDecidedInLog ? { by } : { askedBy: principalText(by) };
+  return clusterHasAccessRules ? { by } : { askedBy: principalText(by) };
 };
 
 /** The requester's name, 'realm:name'. */
-export const requesterName = ({ by, askedBy: name }: AskedBy): string | undefined =>
-  by === undefined ? name : principalText(by);
+export const requesterName = ({ by, askedBy }: AskedBy): string | undefined =>
+  by === undefined ? askedBy : principalText(by);

@@ -1,0 +1,88 @@
+/** Builds the orders that one decision issues for one step of a run. */
+import assert from 'node:assert/strict';
+import type { Order } from '../orders/order.ts';
+import type { Work } from '../orders/work.ts';
+import type { Step } from '../plan.ts';
+import { reconnectMs } from '../runs/default-limits.ts';
+import type { RunFacts } from './facts.ts';
+import type { Probe } from './rolling.ts';
+import { isBlockedByWindow } from './rules.ts';
+import type { TargetState } from './target-state.ts';
+import { turnStartOf, type TurnStart } from './turns.ts';
+
+export interface NewOrder {
+  readonly key: string;
+  readonly order: Order;
+  /** Set if the step uses a turn: a permit that only a limited number of nodes can hold at once. */
+  readonly turn?: TurnStart;
+  /** The node must not start the work from this cluster time on, even if it has claimed the order in time. */
+  readonly windowEndMs?: number;
+}
+
+/** The key and the work of the order that a target needs next. */
+type NextOrder = NonNullable<TargetState['next']>;
+
+export class OrderBuilder {
+  readonly #facts: RunFacts;
+  readonly #step: Step;
+  readonly #nowMs: number;
+  // Targets with the same work share one Order object, so that it is serialised only once.
+  readonly #sharedFirstOrders = new Map<Work, Order>();
+  readonly #sharedFollowUpOrders = new Map<Work, Order>();
+
+  constructor(facts: RunFacts, step: Step, nowMs: number) {
+    this.#facts = facts;
+    this.#step = step;
+    this.#nowMs = nowMs;
+  }
+
+  /** A target's first order in the step. Only this one is limited by the run's maintenance window, which ends at `run.untilMs`. */
+  firstOrder(next: NextOrder, node: string): NewOrder {
+    // Recovery steps may start while the window is `closing`: it has passed, but running targets are still finishing.
+    const mustStartWithinWindow = isBlockedByWindow(this.#step, 'closing');
+    const windowEndMs = mustStartWithinWindow ? this.#facts.run.untilMs : undefined;
+    const order = this.#orderForTarget(next, this.#sharedFirstOrders, windowEndMs);
+    const turn = turnStartOf(this.#facts, this.#step, node);
+    assert(this.#nowMs < (windowEndMs ?? Infinity), 'a node would start after the window');
+    return {
+      key: next.key,
+      order,
+      ...(windowEndMs !== undefined && { windowEndMs }),
+      ...(turn !== undefined && { turn }),
+    };
+  }
+
+  /** A retry, the reboot or the check of a target that has already started. */
+  followUpOrder(next: NextOrder): NewOrder {
+    return { key: next.key, order: this.#orderForTarget(next, this.#sharedFollowUpOrders) };
+  }
+
+  /** A health check of one node, which the step needs before it takes another node down. */
+  probeOrder({ key, work, noop }: Probe): NewOrder {
+    return { key, order: { ...this.#createOrder(work), noop } };
+  }
+
+  #orderForTarget(next: NextOrder, sharedOrders: Map<Work, Order>, windowEndMs?: number): Order {
+    assert(!this.#facts.orders.has(next.key), 'an order would be given twice');
+    const order = sharedOrders.get(next.work) ?? this.#createOrder(next.work, windowEndMs);
+    sharedOrders.set(next.work, order);
+    if (next.isExtension !== true) return order;
+    // An extension replaces an order whose start deadline passed just after an election. It only gives the node time to reconnect.
+    return { ...order, beginByMs: Math.min(order.beginByMs, this.#nowMs + reconnectMs) };
+  }
+
+  #createOrder(work: Work, windowEndMs = Infinity): Order {
+    const { run } = this.#facts;
+    const step = this.#step;
+    const lastStartInWindowMs = windowEndMs - 1;
+    const timeoutMs = work.kind === 'reboot' ? Math.min(step.timeoutMs, work.backWithinMs) : step.timeoutMs;
+    return {
+      work,
+      noop: run.noop || step.noop,
+      beginByMs: Math.min(this.#nowMs + step.beginWithinMs, lastStartInWindowMs, Number.MAX_SAFE_INTEGER),
+      timeoutMs: Math.max(1, timeoutMs),
+      purpose: `${run.plan.name}, step ${step.name}`,
+      ...(step.signedPlan !== undefined && { signedPlan: step.signedPlan }),
+    };
+  }
+}
