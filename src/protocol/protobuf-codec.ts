@@ -2,7 +2,7 @@
  * The subprotocol futurestore.v1.protobuf: one protobuf message per WebSocket message.
  *
  * Frequent messages take a hand-written fast path (the plain-*.ts files). Its functions return false or undefined for any other message,
- * which the generated code (`agent.*`) then handles. In the writer, `fork` starts a nested message and `ldelim` ends it.
+ * which the generated code (`agent.*`) then handles.
  */
 import { errorMessage } from '../lib/values/index.ts';
 import {
@@ -83,6 +83,35 @@ const serverFrameFields = {
 } as const;
 const pushFields = { subscription: 1, changes: 2, revision: 3, caughtUp: 4, ended: 5, also: 6 } as const;
 
+/** Starts a length-delimited field. Everything that is written until `endNested` is its content. */
+function startNested(writer: WriterType, field: number): void {
+  writer.uint32(delimitedTag(field)).fork();
+}
+
+function endNested(writer: WriterType): void {
+  writer.ldelim();
+}
+
+/** Writes a nested message with its generated encoder. */
+function writeNested<Message>(
+  writer: WriterType,
+  field: number,
+  type: { encode(message: Message, writer?: WriterType): WriterType },
+  message: Message,
+): void {
+  startNested(writer, field);
+  type.encode(message, writer);
+  endNested(writer);
+}
+
+/** The generated decoders skip fields that they do not know. A `StrictReader` remembers the first such field. */
+function refuseUnknownField(reader: StrictReader, where: string): void {
+  if (reader.unknownField !== undefined) throw malformed(where, describeUnknown(reader.unknownField));
+}
+
+const describeUnknown = (field: number): string =>
+  `has a field that this version does not know, or a field of the wrong type (number ${field}, possibly in a nested message)`;
+
 /** Decodes the result of `encodeChange`. Throws PROTOCOL_ERROR for anything else. */
 export function decodeChange(bytes: Uint8Array): Change {
   return decodeWith(readChange, bytes, Number.POSITIVE_INFINITY);
@@ -90,7 +119,7 @@ export function decodeChange(bytes: Uint8Array): Change {
 
 function readChange(reader: StrictReader): Change {
   const message = agent.Change.decode(reader.reader);
-  refuseUnknown(reader, 'the change');
+  refuseUnknownField(reader, 'the change');
   return changeFromMessage(message);
 }
 
@@ -105,14 +134,17 @@ export function encodeChange(change: Change): Uint8Array {
 }
 
 function writeClientFrame(writer: PlainWriter, frame: ClientFrame): void {
-  if (frame.hello !== undefined || frame.streams !== undefined || frame.requests.length === 0) {
+  const hasOnlyRequests =
+    frame.requests.length > 0 && frame.hello === undefined && frame.streams === undefined;
+  if (!hasOnlyRequests) {
     agent.ClientFrame.encode(clientFrameToMessage(frame), writer);
     return;
   }
   for (const request of checkedForSending(frame.requests)) {
-    writer.uint32(delimitedTag(clientFrameFields.requests)).fork();
-    if (!writePlainRequest(writer, request)) agent.Request.encode(requestToMessage(request), writer);
-    writer.ldelim();
+    startNested(writer, clientFrameFields.requests);
+    const tookFastPath = writePlainRequest(writer, request);
+    if (!tookFastPath) agent.Request.encode(requestToMessage(request), writer);
+    endNested(writer);
   }
 }
 
@@ -120,42 +152,30 @@ function writeServerFrame(writer: PlainWriter, frame: ServerFrame): void {
   assertNotEmpty(frame);
   const { welcome, answers, pushes, goaway, revision, authExpiring } = frame;
   if (welcome !== undefined)
-    agent.Welcome.encode(
-      welcomeToMessage(welcome),
-      writer.uint32(delimitedTag(serverFrameFields.welcome)).fork(),
-    ).ldelim();
+    writeNested(writer, serverFrameFields.welcome, agent.Welcome, welcomeToMessage(welcome));
   for (const answer of answers) {
-    writer.uint32(delimitedTag(serverFrameFields.answers)).fork();
+    startNested(writer, serverFrameFields.answers);
     // Try the two fast paths: for the answer to a write, and for the answer to a read.
-    if (!writeAnswer(writer, answer) && !writeReadAnswer(writer, answer))
-      agent.Answer.encode(answerToMessage(answer), writer);
-    writer.ldelim();
+    const tookFastPath = writeAnswer(writer, answer) || writeReadAnswer(writer, answer);
+    if (!tookFastPath) agent.Answer.encode(answerToMessage(answer), writer);
+    endNested(writer);
   }
   for (const push of pushes) {
-    writer.uint32(delimitedTag(serverFrameFields.pushes)).fork();
+    startNested(writer, serverFrameFields.pushes);
     writePush(writer, push);
-    writer.ldelim();
+    endNested(writer);
   }
   if (goaway !== undefined)
-    agent.Goaway.encode(
-      goawayToMessage(goaway),
-      writer.uint32(delimitedTag(serverFrameFields.goaway)).fork(),
-    ).ldelim();
+    writeNested(writer, serverFrameFields.goaway, agent.Goaway, goawayToMessage(goaway));
   if (revision !== undefined)
     writer.uint32(varintTag(serverFrameFields.revision)).uint64(numberToSend(revision));
   if (authExpiring !== undefined) {
     const message = { remainingMs: numberToSend(authExpiring.remainingMs) };
-    agent.AuthExpiring.encode(
-      message,
-      writer.uint32(delimitedTag(serverFrameFields.authExpiring)).fork(),
-    ).ldelim();
+    writeNested(writer, serverFrameFields.authExpiring, agent.AuthExpiring, message);
   }
   if (frame.streams === undefined) return;
   for (const packet of frame.streams)
-    agent.StreamPacket.encode(
-      streamPacketToMessage(packet),
-      writer.uint32(delimitedTag(serverFrameFields.streams)).fork(),
-    ).ldelim();
+    writeNested(writer, serverFrameFields.streams, agent.StreamPacket, streamPacketToMessage(packet));
 }
 
 /** A frame with stream records is large, so it is written straight into a buffer of its size. */
@@ -178,15 +198,12 @@ function writePush(writer: WriterType, push: SharedPush): void {
   writer.uint32(varintTag(pushFields.revision)).uint64(numberToSend(push.revision));
   if (push.caughtUp) writer.uint32(varintTag(pushFields.caughtUp)).bool(true);
   if (push.ended !== undefined)
-    agent.Error.encode(
-      failureToMessage(push.ended),
-      writer.uint32(delimitedTag(pushFields.ended)).fork(),
-    ).ldelim();
+    writeNested(writer, pushFields.ended, agent.Error, failureToMessage(push.ended));
   // `also` lists other subscriptions that get the same push.
   if (push.also === undefined) return;
-  writer.uint32(delimitedTag(pushFields.also)).fork();
+  startNested(writer, pushFields.also);
   for (const subscription of push.also) writer.uint64(requestIdToSend(subscription));
-  writer.ldelim();
+  endNested(writer);
 }
 
 /** Turns everything that a decoder throws into a PROTOCOL_ERROR. `partsMax` limits the nested messages and strings. */
@@ -221,25 +238,21 @@ function readClientFrame(reader: StrictReader): ReceivedClientFrame {
     } else if (tag === delimitedTag(clientFrameFields.hello)) {
       if (hello !== undefined) throw malformed('the frame', 'has two hellos');
       hello = helloFromMessage(agent.Hello.decode(reader.reader, reader.size()));
-      refuseUnknown(reader, 'the hello');
+      refuseUnknownField(reader, 'the hello');
     } else if (tag === delimitedTag(clientFrameFields.streams)) {
       const message = agent.StreamPacket.decode(reader.reader, reader.size());
-      refuseUnknown(reader, 'a stream packet');
-      checkPacketCount((streams ??= []).push(streamPacketFromMessage(message)));
+      refuseUnknownField(reader, 'a stream packet');
+      streams ??= [];
+      streams.push(streamPacketFromMessage(message));
+      checkPacketCount(streams.length);
     } else throw malformed('the frame', `has a field that this version does not know (tag ${tag})`);
   }
-  if (streams !== undefined) return { ...(hello && { hello }), requests, streams };
+  if (streams !== undefined)
+    return hello === undefined ? { requests, streams } : { hello, requests, streams };
   if (hello !== undefined) return { hello, requests };
   if (requests.length === 0) throw malformed('the frame', 'is empty');
   return { requests };
 }
-
-function refuseUnknown(reader: StrictReader, where: string): void {
-  if (reader.unknownField !== undefined) throw malformed(where, describeUnknown(reader.unknownField));
-}
-
-const describeUnknown = (field: number): string =>
-  `has a field that this version does not know, or a field of the wrong type (number ${field}, possibly in a nested message)`;
 
 function readRequest(reader: StrictReader, ids: RequestIds): Request | RefusedRequest {
   const length = reader.size();
@@ -263,7 +276,7 @@ function readServerFrame(reader: StrictReader): ReceivedServerFrame {
   if (fromFastPath !== undefined)
     return { ...fromFastPath, answers: checkedDistinctAnswers(fromFastPath.answers) };
   const message = agent.ServerFrame.decode(reader.reader);
-  refuseUnknown(reader, 'the frame');
+  refuseUnknownField(reader, 'the frame');
   return serverFrameFromMessage(message);
 }
 

@@ -59,6 +59,7 @@ const reportRemoved = (
 /**
  * Leaves out replaced servers: those whose address belongs to a server with a higher id. The cluster gives a member's
  * address to a new member only when the old one leaves. If both were started, only one of them could listen.
+ * `servers` is sorted by id.
  */
 const withoutReplaced = (
   environment: CommandEnvironment,
@@ -66,9 +67,9 @@ const withoutReplaced = (
 ): ServerConfiguration[] =>
   servers.filter((server) => {
     const address = formatHostAndPort(server.self.peers);
-    const successor = servers.findLast(({ self }) => formatHostAndPort(self.peers) === address);
-    if (successor === undefined || successor === server) return true;
-    reportRemoved(environment, server, `, server ${successor.self.id} has its address`);
+    const newestAtAddress = servers.findLast(({ self }) => formatHostAndPort(self.peers) === address);
+    if (newestAtAddress === undefined || newestAtAddress === server) return true;
+    reportRemoved(environment, server, `, server ${newestAtAddress.self.id} has its address`);
     return false;
   });
 
@@ -120,8 +121,43 @@ const refuseIfPortsInUse = async (
   );
 };
 
+const launchServer = (
+  { variables }: CommandEnvironment,
+  machine: Machine,
+  configuration: ServerConfiguration,
+): RunningServer => {
+  const logFile = join(dirname(configuration.file), 'server.log');
+  const args = ['server', '--config', configuration.file];
+  const process = machine.launch(args, { ...serverMallocVariables, ...variables }, logFile);
+  return { configuration, logFile, process };
+};
+
+/** Calls `onFailure` with a description of each server that exits, unless it exits because it was removed from the cluster. */
+const watchForFailures = (
+  machine: Machine,
+  running: readonly RunningServer[],
+  onFailure: (description: string) => void,
+): void => {
+  for (const { configuration, process, logFile } of running) {
+    void process.ended.then((exitStatus) => {
+      const lastLine = machine.lastLine(logFile);
+      if (isRemovalLine(lastLine)) return;
+      const detail = lastLine === undefined ? '' : `: ${oneLine(lastLine)}`;
+      onFailure(`${configuration.self.name} exited with ${exitStatus}${detail} (full log: ${logFile})`);
+    });
+  }
+};
+
+const hasLeader = (status: ClusterStatus | undefined): boolean =>
+  status !== undefined && leaderOf(status) !== undefined;
+
+/** A member's role is empty until it has reported one. */
+const areAllReachable = (status: ClusterStatus | undefined): boolean =>
+  status !== undefined && status.members.every(({ role }) => role !== '' && role !== 'unreachable');
+
 /**
- * Waits until a leader is known and all servers are reachable. After `readyTimeoutMs`, a leader alone is enough.
+ * Waits until a leader is known and all servers are reachable. After `readyTimeoutMs`, a leader alone is enough. If it is interrupted, it
+ * returns the last status that it got, if any.
  */
 const whenReady = async (
   environment: CommandEnvironment,
@@ -130,29 +166,19 @@ const whenReady = async (
   profile: string,
   interruption: AbortSignal,
 ): Promise<ClusterStatus | undefined> => {
-  const exits: string[] = [];
-  for (const { configuration, process, logFile } of running) {
-    void process.ended.then((exitStatus) => {
-      const last = machine.lastLine(logFile);
-      // A server that was removed from the cluster logs that and exits. This is not a failed start.
-      if (isRemovalLine(last)) return;
-      exits.push(
-        `${configuration.self.name} exited with ${exitStatus}${last === undefined ? '' : `: ${oneLine(last)}`} (full log: ${logFile})`,
-      );
-    });
-  }
+  const failures: string[] = [];
+  watchForFailures(machine, running, (description) => failures.push(description));
   const untilMs = environment.now() + readyTimeoutMs;
   let status: ClusterStatus | undefined;
   while (!interruption.aborted) {
-    const [firstExit] = exits;
-    if (firstExit !== undefined) throw new Error(`the cluster did not start: ${firstExit}`);
+    const [firstFailure] = failures;
+    if (firstFailure !== undefined) throw new Error(`the cluster did not start: ${firstFailure}`);
     status = (await fetchStatus(environment, profile)) ?? status;
-    const allReachable = status?.members.every(({ role }) => role !== '' && role !== 'unreachable') === true;
-    if (status !== undefined && leaderOf(status) !== undefined && allReachable) return status;
+    if (hasLeader(status) && areAllReachable(status)) return status;
     if (environment.now() > untilMs) break;
     await machine.pause(pollIntervalMs, interruption);
   }
-  if (interruption.aborted || (status !== undefined && leaderOf(status) !== undefined)) return status;
+  if (interruption.aborted || hasLeader(status)) return status;
   throw new Error(
     `the cluster has no leader after ${readyTimeoutMs / 1000} s: see the log files ${running.map(({ logFile }) => logFile).join(', ')}`,
   );
@@ -273,7 +299,7 @@ export interface DevOptions {
 export const runDevelopmentCluster = async (
   environment: CommandEnvironment,
   layout: InitOptions,
-  { countChosen, nodes: count, console: hasConsole }: DevOptions,
+  { countChosen, nodes: nodeCount, console: hasConsole }: DevOptions,
   machine: Machine = thisMachine,
 ): Promise<void> => {
   const { directory } = layout;
@@ -289,28 +315,25 @@ export const runDevelopmentCluster = async (
     );
   }
   await refuseIfPortsInUse(environment, machine, directory, servers);
-  const sockets = mkdtempSync(join(tmpdir(), 'futurestore-dev-'));
+  const socketDirectory = mkdtempSync(join(tmpdir(), 'futurestore-dev-'));
   let running: readonly RunningServer[] = [];
   let nodes: readonly RunningNode[] = [];
   let dashboard: OpenedDashboard | undefined;
   let devConsole: DevConsole | undefined;
   try {
     if (hasConsole === true) devConsole = new DevConsole(directory);
-    const { variables } = environment;
-    const searchPath = variables['PATH'] ?? '/usr/bin:/bin';
-    const demo =
-      count === undefined
-        ? undefined
-        : await prepareDemo({ directory, count, sockets, searchPath, nowMs: environment.now() });
-    running = servers.map((configuration): RunningServer => {
-      const logFile = join(dirname(configuration.file), 'server.log');
-      const args = ['server', '--config', configuration.file];
-      return {
-        configuration,
-        logFile,
-        process: machine.launch(args, { ...serverMallocVariables, ...variables }, logFile),
-      };
-    });
+    let demo: Demo | undefined;
+    if (nodeCount !== undefined) {
+      const searchPath = environment.variables['PATH'] ?? '/usr/bin:/bin';
+      demo = await prepareDemo({
+        directory,
+        count: nodeCount,
+        sockets: socketDirectory,
+        searchPath,
+        nowMs: environment.now(),
+      });
+    }
+    running = servers.map((configuration) => launchServer(environment, machine, configuration));
     const profile = adminProfileOf(directory);
     const status = await whenReady(environment, machine, running, profile, interruption);
     if (demo !== undefined && !interruption.aborted) {
@@ -319,10 +342,9 @@ export const runDevelopmentCluster = async (
     }
     if (status !== undefined && !interruption.aborted) {
       dashboard = await openDashboard(environment, machine, directory);
-      const links =
-        (dashboard === undefined ? '' : `\nDashboard:\n  ${dashboard.newLink()}\n`) +
-        ((await devConsole?.start(environment, demo?.publishedPlan, interruption)) ?? '');
-      printSummary(environment, directory, running, status, links, demo);
+      const dashboardLink = dashboard === undefined ? '' : `\nDashboard:\n  ${dashboard.newLink()}\n`;
+      const consoleLinks = await devConsole?.start(environment, demo?.publishedPlan, interruption);
+      printSummary(environment, directory, running, status, dashboardLink + (consoleLinks ?? ''), demo);
     }
     await whileRunning(environment, machine, running, interruption);
   } finally {
@@ -330,6 +352,6 @@ export const runDevelopmentCluster = async (
     await dashboard?.close();
     await stopAll(environment, machine, nodes);
     await stopAll(environment, machine, running);
-    rmSync(sockets, { recursive: true, force: true });
+    rmSync(socketDirectory, { recursive: true, force: true });
   }
 };

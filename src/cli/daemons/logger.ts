@@ -34,12 +34,15 @@ const standardOutput = 1;
 /** How long to wait for a reader that is slower than the log. */
 const busyMs = 10;
 
+const isBusy = (error: unknown): boolean =>
+  error instanceof Error && 'code' in error && (error.code === 'EAGAIN' || error.code === 'EBUSY');
+
 /**
  * Each line is written at once and whole, so that threads can share the process's output. A line that cannot be written is
  * lost: a full disk for logs, or a reader that has ended, must not end a server.
  */
 export const fileOutput = (descriptor: number): DestinationStream => {
-  /** Only a part of the last line was written. */
+  /** Only a part of the last line was written, so the next one must start with a newline. */
   let isLineIncomplete = false;
   return {
     write: (line) => {
@@ -54,7 +57,7 @@ export const fileOutput = (descriptor: number): DestinationStream => {
           Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, busyMs);
         }
       }
-      isLineIncomplete = written > 0 ? written < bytes.length : isLineIncomplete;
+      if (written > 0) isLineIncomplete = written < bytes.length;
     },
   };
 };
@@ -71,9 +74,6 @@ export const countingErrors = (
     logger.error(fields, message);
   },
 });
-
-const isBusy = (error: unknown): boolean =>
-  error instanceof Error && 'code' in error && (error.code === 'EAGAIN' || error.code === 'EBUSY');
 
 const describeError = (error: Error): unknown => {
   const described: unknown = pino.stdSerializers.err(error);

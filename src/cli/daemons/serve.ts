@@ -39,12 +39,14 @@ const startError = (error: unknown, { file, agents, peers, adminListen }: Server
   if (!(error instanceof Error) || !('code' in error) || !('syscall' in error) || error.syscall !== 'listen')
     return error;
   const port = 'port' in error ? error.port : undefined;
-  const listens = { agents: agents.listen, peers: peers.listen, admin: adminListen };
-  const [name, address] = Object.entries(listens).find(([, listen]) => listen.port === port) ?? [
-    '',
-    undefined,
+  const listeners = [
+    { setting: 'agents.listen', address: agents.listen },
+    { setting: 'peers.listen', address: peers.listen },
+    { setting: 'admin.listen', address: adminListen },
   ];
-  const where = address === undefined ? 'an address' : `${formatHostAndPort(address)} (${name}.listen)`;
+  const failed = listeners.find(({ address }) => address.port === port);
+  const where =
+    failed === undefined ? 'an address' : `${formatHostAndPort(failed.address)} (${failed.setting})`;
   const why = error.code === 'EADDRINUSE' ? 'the address is in use' : String(error.code);
   return new Error(`cannot listen on ${where}: ${why}; stop the process that uses it, or change ${file}`, {
     cause: error,
@@ -96,112 +98,48 @@ const whenAborted = (signal: AbortSignal): Promise<void> =>
     signal.addEventListener('abort', () => resolve());
   });
 
-/**
- * Runs the server of this configuration file until it is interrupted or removed from its cluster, then stops it
- * cleanly.
- *
- * Rejects if the server cannot start: CONFIGURATION_INVALID, DATA_DAMAGED, DATA_FOREIGN, DATA_OUTDATED, DATA_IN_USE, or
- * an address that is in use. Also rejects with DATA_OUTDATED if the cluster finds out later that the data is outdated.
- * Any other fatal error of a running server ends the process with code 1.
- */
-export const serve = async (
-  file: string,
-  interruption: AbortSignal,
-  { join = false, dataIn, onHangup, notifySocket }: ServeOptions = {},
-): Promise<void> => {
-  // Tune V8's garbage collection before any data is loaded.
+/** Must be called before any data is loaded. */
+const tuneMemoryManagement = (): void => {
   letHeapGrow();
   disablePretenuring();
   lowerV8HelperPriority();
   storeValuesInSharedBuffers();
-  const configuration = readServerConfiguration(file, dataIn);
-  const files = readServerFiles(configuration, Date.now());
-  const logger = createLogger(logOptionsOf(configuration));
-  // Only a warning, because the first release accepted such a file.
-  for (const { place, problem } of bindingNameProblems(files.policies.document))
-    logger.warn({ place }, `${configuration.policyFile}: ${place}: ${problem}`);
-  const dataFoundOutdated = new AbortController();
-  let outdatedDataError: FuturestoreError | undefined;
-  const onFatal = (error: unknown): void => {
+};
+
+/** A fatal error ends the process at once. The exception is DATA_OUTDATED (the disk is an old copy), which asks for a clean stop. */
+class FatalErrorHandler {
+  readonly #logger: Logger;
+  readonly dataFoundOutdated = new AbortController();
+  outdatedDataError: FuturestoreError | undefined;
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  readonly handle = (error: unknown): void => {
     if (error instanceof FuturestoreError && error.code === 'DATA_OUTDATED') {
-      logger.error({ code: error.code }, error.message);
-      outdatedDataError = error;
-      return dataFoundOutdated.abort();
+      this.#logger.error({ code: error.code }, error.message);
+      this.outdatedDataError = error;
+      this.dataFoundOutdated.abort();
+      return;
     }
-    logger.fatal({ err: error }, 'fatal error: the server is exiting, because its state may be inconsistent');
+    this.#logger.fatal(
+      { err: error },
+      'fatal error: the server is exiting, because its state may be inconsistent',
+    );
     process.exit(1);
   };
-  process.on('uncaughtException', onFatal);
-  process.on('unhandledRejection', onFatal);
-  // These four supply the warnings in the server's status, so they are created before the store starts.
-  const warnings = new ServerWarnings(configuration, logger);
-  const policyKeeper = new PolicyFileKeeper(configuration, logger);
-  const backups = configuration.backup && new Backups(configuration.backup, configuration, logger);
-  const dataLoss = new DataLossDetector(configuration, logger);
-  const removedFromCluster = new AbortController();
-  let member: RunningMember | undefined;
-  let orchestrator: Supervisor | undefined;
-  let jobs: JobThreads | undefined;
-  let stopReloading: (() => void) | undefined;
-  /** Stops what has been started. */
-  const stopAll = async (graceMs: number): Promise<void> => {
-    stopReloading?.();
-    orchestrator?.stop();
-    jobs?.stop();
-    await member?.stop(graceMs);
-    warnings.close();
-  };
-  try {
-    // Refuse an empty data directory if a marker file or a backup shows that this server once had data.
-    refuseIfDataIsMissing(configuration);
-    await dataLoss.refuseIfBackedUp();
-    await backups?.load();
-    const running = await startMember({
-      settings: configuration,
-      files,
-      version: packageVersion(),
-      join: join || configuration.join,
-      logger,
-      warnings: () => [
-        ...dataLoss.warnings,
-        ...policyKeeper.warnings,
-        ...(backups?.warnings ?? []),
-        ...warnings.texts,
-      ],
-      backupAtMs: () => backups?.newestAtMs,
-      adminActions: recoveryActions(configuration, policyKeeper),
-      credentials: () => warnings.credentials,
-      startGatewayThread: (gateway) => startGatewayThread({ gateway, log: logOptionsOf(configuration) }),
-      onData: () => writeHasDataMarkers(configuration),
-      onClientAhead: (seenRevision, revision) => dataLoss.clientIsAhead(seenRevision, revision),
-      onLoaded: collectGarbageOfLoading,
-      onRemoved: () => removedFromCluster.abort(),
-      onFatal,
-    });
-    // The store is running. Start what depends on it: monitoring, periodic jobs, the orchestrator and certificate reloading.
-    member = running;
-    warnings.watch(running);
-    policyKeeper.watch(running);
-    running.addGauge({
-      name: 'policy_drift',
-      help: "Whether this server's managed policy file differs from the active policies",
-      read: () => Number(policyKeeper.warnings.length > 0),
-    });
-    jobs = new JobThreads(running);
-    backups?.start(running, jobs);
-    addSurveyMetrics(running, jobs, logger);
-    orchestrator = orchestrateInThreads({
-      member: running,
-      policies: files.policies.document,
-      logger,
-      log: logOptionsOf(configuration),
-    });
-    stopReloading = startReloading(running, configuration, logger, onHangup);
-  } catch (error) {
-    // The first error is the one to report. Further ones only follow from it.
-    await stopAll(0).catch(() => undefined);
-    throw startError(error, configuration);
-  }
+}
+
+const addPolicyDriftGauge = (member: RunningMember, policyKeeper: PolicyFileKeeper): void => {
+  member.addGauge({
+    name: 'policy_drift',
+    help: "Whether this server's managed policy file differs from the active policies",
+    read: () => Number(policyKeeper.warnings.length > 0),
+  });
+};
+
+const logListening = (configuration: ServerConfiguration, logger: Logger): void => {
   const { self, agents, peers, adminListen } = configuration;
   logger.info(
     {
@@ -215,15 +153,114 @@ export const serve = async (
     },
     'listening',
   );
+};
+
+/**
+ * Runs the server of this configuration file until it is interrupted or removed from its cluster, then stops it
+ * cleanly.
+ *
+ * Rejects if the server cannot start: CONFIGURATION_INVALID, DATA_DAMAGED, DATA_FOREIGN, DATA_OUTDATED, DATA_IN_USE, or
+ * an address that is in use. Also rejects with DATA_OUTDATED if the cluster finds out later that the data is outdated.
+ * Any other fatal error of a running server ends the process with code 1.
+ */
+export const serve = async (
+  file: string,
+  interruption: AbortSignal,
+  { join = false, dataIn, onHangup, notifySocket }: ServeOptions = {},
+): Promise<void> => {
+  tuneMemoryManagement();
+  const configuration = readServerConfiguration(file, dataIn);
+  const files = readServerFiles(configuration, Date.now());
+  const logger = createLogger(logOptionsOf(configuration));
+  // Invalid names in the policy file's bindings cause only a warning, because the first release accepted them.
+  for (const { place, problem } of bindingNameProblems(files.policies.document))
+    logger.warn({ place }, `${configuration.policyFile}: ${place}: ${problem}`);
+  const fatalErrors = new FatalErrorHandler(logger);
+  process.on('uncaughtException', fatalErrors.handle);
+  process.on('unhandledRejection', fatalErrors.handle);
+
+  // These four supply the warnings in the server's status, so they are created before the store starts.
+  const serverWarnings = new ServerWarnings(configuration, logger);
+  const policyKeeper = new PolicyFileKeeper(configuration, logger);
+  const backups = configuration.backup && new Backups(configuration.backup, configuration, logger);
+  const dataLoss = new DataLossDetector(configuration, logger);
+  const removedFromCluster = new AbortController();
+
+  let member: RunningMember | undefined;
+  let orchestrator: Supervisor | undefined;
+  let jobs: JobThreads | undefined;
+  let stopReloading: (() => void) | undefined;
+  /** Stops what has been started. */
+  const stopAll = async (graceMs: number): Promise<void> => {
+    stopReloading?.();
+    orchestrator?.stop();
+    jobs?.stop();
+    await member?.stop(graceMs);
+    serverWarnings.close();
+  };
+
+  try {
+    // Refuse an empty data directory if a marker file or a backup shows that this server once had data.
+    refuseIfDataIsMissing(configuration);
+    await dataLoss.refuseIfBackedUp();
+    await backups?.load();
+    member = await startMember({
+      settings: configuration,
+      files,
+      version: packageVersion(),
+      join: join || configuration.join,
+      logger,
+      warnings: () => [
+        ...dataLoss.warnings,
+        ...policyKeeper.warnings,
+        ...(backups?.warnings ?? []),
+        ...serverWarnings.texts,
+      ],
+      backupAtMs: () => backups?.newestAtMs,
+      adminActions: recoveryActions(configuration, policyKeeper),
+      credentials: () => serverWarnings.credentials,
+      startGatewayThread: (gateway) => startGatewayThread({ gateway, log: logOptionsOf(configuration) }),
+      onData: () => writeHasDataMarkers(configuration),
+      onClientAhead: (seenRevision, revision) => dataLoss.clientIsAhead(seenRevision, revision),
+      onLoaded: collectGarbageOfLoading,
+      onRemoved: () => removedFromCluster.abort(),
+      onFatal: fatalErrors.handle,
+    });
+    // The store is running. Start what depends on it: monitoring, periodic jobs, the orchestrator and certificate reloading.
+    serverWarnings.watch(member);
+    policyKeeper.watch(member);
+    addPolicyDriftGauge(member, policyKeeper);
+    jobs = new JobThreads(member);
+    backups?.start(member, jobs);
+    addSurveyMetrics(member, jobs, logger);
+    orchestrator = orchestrateInThreads({
+      member,
+      policies: files.policies.document,
+      logger,
+      log: logOptionsOf(configuration),
+    });
+    stopReloading = startReloading(member, configuration, logger, onHangup);
+  } catch (error) {
+    // The first error is the one to report. Further ones only follow from it.
+    await stopAll(0).catch(() => undefined);
+    throw startError(error, configuration);
+  }
+  logListening(configuration, logger);
   notifySystemd('--ready', notifySocket, logger);
-  await whenAborted(AbortSignal.any([interruption, removedFromCluster.signal, dataFoundOutdated.signal]));
+  await whenAborted(
+    AbortSignal.any([interruption, removedFromCluster.signal, fatalErrors.dataFoundOutdated.signal]),
+  );
+
   // With outdated data the server cannot serve its agents, so they need no time to leave.
-  const graceMs = outdatedDataError === undefined ? configuration.stopGraceMs : 0;
+  const graceMs = fatalErrors.outdatedDataError === undefined ? configuration.stopGraceMs : 0;
   logger.info({ graceMs }, 'stopping');
   notifySystemd('STOPPING=1', notifySocket, logger);
-  const stopTimer = setTimeout(() => onFatal(new Error('shutdown timed out')), graceMs + stopTimeoutMs);
+  const stopTimer = setTimeout(
+    () => fatalErrors.handle(new Error('shutdown timed out')),
+    graceMs + stopTimeoutMs,
+  );
   await stopAll(graceMs);
   clearTimeout(stopTimer);
-  if (outdatedDataError !== undefined) throw outdatedDataError;
+  if (fatalErrors.outdatedDataError !== undefined) throw fatalErrors.outdatedDataError;
   logger.info(removedFromCluster.signal.aborted ? removedText : 'stopped');
 };

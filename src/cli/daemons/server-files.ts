@@ -72,27 +72,28 @@ const expiredText = (cert: string, nowMs: number): string => {
   return (facts && validityProblem(facts, nowMs)) ?? 'has expired: have it renewed';
 };
 
-/** Reads a certificate and its key. Errors are found here and not at the first handshake. */
+const keyMatchesCertificate = (key: string, leaf: X509Certificate, files: KeyPair): boolean => {
+  try {
+    return leaf.checkPrivateKey(createPrivateKey(key));
+  } catch (error) {
+    throw invalid(
+      `${files.key} is not a usable private key in PEM format: use the key that belongs to ${files.cert}`,
+      error,
+    );
+  }
+};
+
+/** Reads a certificate and its key from the paths in `files`. Errors are found here and not at the first handshake. */
 const readKeyPair = (
-  place: string,
+  section: 'agents' | 'peers',
   files: KeyPair,
   nowMs: number,
 ): KeyPair & { readonly leaf: X509Certificate } => {
-  const cert = readPemFile(files.cert, `the certificate of ${place}`, 'certificate');
-  const key = readPemFile(files.key, `the private key of ${place}`, 'private key');
+  const cert = readPemFile(files.cert, `the certificate of ${section}`, 'certificate');
+  const key = readPemFile(files.key, `the private key of ${section}`, 'private key');
   const leaf = parseCertificate(cert, files.cert);
   if (Date.parse(leaf.validTo) <= nowMs) throw invalid(`${files.cert} ${expiredText(cert, nowMs)}`);
-  const keyMatchesCertificate = ((): boolean => {
-    try {
-      return leaf.checkPrivateKey(createPrivateKey(key));
-    } catch (error) {
-      throw invalid(
-        `${files.key} is not a usable private key in PEM format: use the key that belongs to ${files.cert}`,
-        error,
-      );
-    }
-  })();
-  if (!keyMatchesCertificate)
+  if (!keyMatchesCertificate(key, leaf, files))
     throw invalid(`${files.key} is not the private key of ${files.cert}: use a matching pair`);
   return { cert, key, leaf };
 };
@@ -103,12 +104,19 @@ export interface ServerFiles {
   readonly policies: Policies;
 }
 
+// A realm in the policy file says how clients authenticate. Its `tls.issuer` and `jwt.keys` hold either a path or the content itself.
+const isInlinePem = (text: string): boolean => text.includes('-----BEGIN ');
+const isInlineJson = (text: string): boolean => text.trimStart().startsWith('{');
+
 /** The paths of the files with certificates and keys of realms, which are watched for changes. */
-export const realmFiles = ({ policyFile }: ServerConfiguration): readonly string[] =>
-  Object.values(readRawPolicyDocument(policyFile).realms).flatMap(({ tls, jwt }) => [
-    ...(tls === undefined || isPem(tls.issuer) ? [] : [resolve(dirname(policyFile), tls.issuer)]),
-    ...(jwt === undefined || isJson(jwt.keys) ? [] : [resolve(dirname(policyFile), jwt.keys)]),
-  ]);
+export const realmFiles = ({ policyFile }: ServerConfiguration): readonly string[] => {
+  const paths: string[] = [];
+  for (const { tls, jwt } of Object.values(readRawPolicyDocument(policyFile).realms)) {
+    if (tls !== undefined && !isInlinePem(tls.issuer)) paths.push(tls.issuer);
+    if (jwt !== undefined && !isInlineJson(jwt.keys)) paths.push(jwt.keys);
+  }
+  return paths.map((path) => resolve(dirname(policyFile), path));
+};
 
 /** The document of a policy file, with the content of the files that it names. Throws CONFIGURATION_INVALID. */
 export const readPolicyDocument = (file: string): PolicyDocument => {
@@ -130,32 +138,23 @@ export const readRawPolicyDocument = (file: string): PolicyDocument => {
   return lastParsed.document;
 };
 
-const isPem = (text: string): boolean => text.includes('-----BEGIN ');
-const isJson = (text: string): boolean => text.trimStart().startsWith('{');
-
 const withFileContents = (name: string, realm: RealmDocument, directory: string): RealmDocument => {
-  const { tls, jwt } = realm;
-  return {
-    ...realm,
-    ...(tls && {
-      tls: {
-        ...tls,
-        issuer: isPem(tls.issuer)
-          ? tls.issuer
-          : readPemFile(resolve(directory, tls.issuer), `the issuer of realm ${name}`, 'certificate'),
-        // Only the path, because this file is reloaded while the server runs.
-        ...(tls.crl !== undefined && { crl: resolve(directory, tls.crl) }),
-      },
-    }),
-    ...(jwt && {
-      jwt: {
-        ...jwt,
-        keys: isJson(jwt.keys)
-          ? jwt.keys
-          : readText(resolve(directory, jwt.keys), `the keys of realm ${name}`),
-      },
-    }),
-  };
+  const result = { ...realm };
+  if (realm.tls) {
+    const tls = { ...realm.tls };
+    if (!isInlinePem(tls.issuer))
+      tls.issuer = readPemFile(resolve(directory, tls.issuer), `the issuer of realm ${name}`, 'certificate');
+    // The revocation list stays a path, because that file is reloaded while the server runs.
+    if (tls.crl !== undefined) tls.crl = resolve(directory, tls.crl);
+    result.tls = tls;
+  }
+  if (realm.jwt) {
+    const jwt = { ...realm.jwt };
+    if (!isInlineJson(jwt.keys))
+      jwt.keys = readText(resolve(directory, jwt.keys), `the keys of realm ${name}`);
+    result.jwt = jwt;
+  }
+  return result;
 };
 
 /** Throws CONFIGURATION_INVALID. */
@@ -168,7 +167,7 @@ export const readCompiledPolicies = (file: string): Policies => {
   }
 };
 
-/** The problems of a policy file whose form is right, each with its line. */
+/** The error for a policy file that parses, but has invalid policies. It lists each problem with its line. */
 export const policyFileError = (error: PolicyError, file: string): FuturestoreError => {
   const { located } = parseYaml(readText(file, 'the policy'));
   const problems = error.problems.map(({ place, problem }) => `${located(place)}: ${problem}`);

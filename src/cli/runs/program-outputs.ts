@@ -5,52 +5,6 @@ import type { PlanView, TargetView } from '../../orchestration/plans/index.ts';
 import { amountOfBytes, escapeForTerminal } from '../command/output.ts';
 import { statusText } from './lanes.ts';
 
-interface OutputGroup {
-  /** Undefined for an ad hoc run, whose step is not named in the output. */
-  readonly step: string | undefined;
-  readonly targets: TargetView[];
-  readonly isOk: boolean;
-  readonly lines: readonly string[];
-}
-
-/** More names than this are only counted. */
-const namesMax = { ok: 3, failed: 12 } as const;
-
-const failureSuffix = ({ status, exitCode, reason = '', output }: TargetView, isPlan: boolean): string => {
-  // A task can fail with exit code 0. A plan prints the reason itself, which can also be a check after the program.
-  if (exitCode === 0) return isPlan ? '' : ` ${statusText(status)} (${escapeForTerminal(reason)})`;
-  if (status === 'failed' && exitCode !== undefined) return ` failed with exit code ${exitCode}`;
-  const why =
-    reason === '' || (output !== undefined && output.text !== '') ? '' : `: ${escapeForTerminal(reason)}`;
-  return ` ${statusText(status)}${why}`;
-};
-
-const titleOf = ({ step, targets, isOk: areOk }: OutputGroup): string => {
-  const namesShown = areOk ? namesMax.ok : namesMax.failed;
-  const names = targets.slice(0, namesShown).map(({ node }) => escapeForTerminal(node));
-  const more = targets.length - names.length;
-  const nodesLabel =
-    more > 0 && areOk
-      ? `${targets.length} nodes`
-      : `${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
-  const [first] = targets;
-  const stepPrefix = step === undefined ? '' : `${escapeForTerminal(step)}: `;
-  return areOk || first === undefined
-    ? stepPrefix + nodesLabel
-    : stepPrefix + nodesLabel + failureSuffix(first, step !== undefined);
-};
-
-/** If the result has only the tail of the output: a line that says how to get all of it. */
-const truncationNote = ({ targets }: OutputGroup, commandLineReference: string): readonly string[] => {
-  const [first] = targets;
-  const { text = '', bytes = 0 } = first?.output ?? {};
-  const includedBytes = Buffer.byteLength(text);
-  if (first === undefined || bytes <= includedBytes) return [];
-  return [
-    `(last part of ${amountOfBytes(bytes)}; full output: futurestore output ${escapeForTerminal(commandLineReference)} ${escapeForTerminal(first.node)})`,
-  ];
-};
-
 interface OutputOptions {
   readonly run: string;
   /** How suggested commands refer to the run. */
@@ -61,50 +15,119 @@ interface OutputOptions {
   readonly shown?: ReadonlySet<string> | undefined;
 }
 
-/** Lists each distinct output once, under the nodes that produced it. Failures come last, where they are seen. */
-export const outputLines = (
+/** Targets with identical output. The first one represents them all. */
+interface OutputGroup {
+  readonly step: string;
+  readonly targets: [TargetView, ...TargetView[]];
+  readonly succeeded: boolean;
+  readonly lines: readonly string[];
+}
+
+/** More names than this are only counted. */
+const namesMax = { ok: 3, failed: 12 } as const;
+
+const hasSucceeded = ({ status }: TargetView): boolean => status === 'changed' || status === 'unchanged';
+
+const outputText = ({ output }: TargetView): string => output?.text ?? '';
+
+const shouldList = (
+  target: TargetView,
+  { isPlan, wasShown }: { readonly isPlan: boolean; readonly wasShown: boolean },
+): boolean => {
+  const isFinished = isOutcome(target.status);
+  if (!isFinished) return false;
+  // A plan's summary covers the targets without output.
+  if (isPlan && outputText(target) === '') return false;
+  // A failure is listed even if its output was shown already.
+  if (!hasSucceeded(target)) return true;
+  if (wasShown) return false;
+  return target.output !== undefined || target.reason !== undefined;
+};
+
+const groupByOutput = (
   { steps }: PlanView,
-  { run, commandLineReference, isPlan, shown = new Set() }: OutputOptions,
-): readonly string[] => {
+  { run, isPlan, shown = new Set() }: OutputOptions,
+): readonly OutputGroup[] => {
   const groups = new Map<string, OutputGroup>();
-  for (const { name: step, targets } of steps)
+  for (const { name: step, targets } of steps) {
     for (const target of targets) {
       const { node, status, attempt, output, exitCode, reason } = target;
-      // Skip unfinished targets. In a plan, also skip those without output, which its summary covers.
-      if (!isOutcome(status) || (isPlan && (output?.text ?? '') === '')) continue;
-      const hasSucceeded = status === 'changed' || status === 'unchanged';
       const wasShown = shown.has(orderKey(node, run, `${step}.${attempt}`));
-      if (hasSucceeded && (wasShown || (output === undefined && reason === undefined))) continue;
-      const text = wasShown ? '' : (output?.text ?? '');
-      // Group by output and its full size. The step matters only in a plan, the status and exit code only after a failure, and the reason
-      // only if there is no output.
-      const groupKey = JSON.stringify([
-        isPlan && step,
-        hasSucceeded || [status, exitCode],
-        text,
-        output?.bytes,
-        text === '' && reason,
-      ]);
-      const shownText = hasSucceeded ? text || (reason ?? '(no output)') : text;
-      const group = groups.get(groupKey) ?? {
+      if (!shouldList(target, { isPlan, wasShown })) continue;
+      const succeeded = hasSucceeded(target);
+      const newOutput = wasShown ? '' : outputText(target);
+      // Targets share a group if they agree in everything that is printed about them.
+      const groupKey = JSON.stringify({
+        newOutput,
+        fullBytes: output?.bytes,
         step: isPlan ? step : undefined,
-        targets: [],
-        isOk: hasSucceeded,
-        lines: printedLines(shownText),
-      };
-      groups.set(groupKey, group);
-      group.targets.push(target);
+        failure: succeeded ? undefined : [status, exitCode],
+        reason: newOutput === '' ? reason : undefined,
+      });
+      const group = groups.get(groupKey);
+      if (group === undefined) {
+        const isSilentSuccess = succeeded && newOutput === '';
+        const lines = printedLines(isSilentSuccess ? (reason ?? '(no output)') : newOutput);
+        groups.set(groupKey, { step, targets: [target], succeeded, lines });
+      } else {
+        group.targets.push(target);
+      }
     }
-  return [...groups.values()]
-    .toSorted((a, b) => Number(b.isOk) - Number(a.isOk) || b.targets.length - a.targets.length)
-    .flatMap((group) => {
-      const lines = [...truncationNote(group, commandLineReference), ...group.lines];
-      const [line = '', ...more] = lines;
-      if (lines.length === 0) return [titleOf(group)];
-      return more.length === 0
-        ? [`${titleOf(group)}: ${line}`]
-        : [`${titleOf(group)}:`, ...lines.map((one) => `  ${one}`)];
-    });
+  }
+  return [...groups.values()];
+};
+
+/** 'web1, web2'. For a large group: '37 nodes' if it succeeded, and 'web1, …, web12 and 25 more' if it failed. */
+const nodesLabel = ({ targets, succeeded }: OutputGroup): string => {
+  const max = succeeded ? namesMax.ok : namesMax.failed;
+  const names = targets.slice(0, max).map(({ node }) => escapeForTerminal(node));
+  if (targets.length <= max) return names.join(', ');
+  if (succeeded) return `${targets.length} nodes`;
+  return `${names.join(', ')} and ${targets.length - max} more`;
+};
+
+const failureSuffix = (target: TargetView, isPlan: boolean): string => {
+  const { status, exitCode, reason = '' } = target;
+  // Despite exit code 0, a task can report an error, and a check after the program can fail. A plan's summary prints that reason.
+  if (exitCode === 0) return isPlan ? '' : ` ${statusText(status)} (${escapeForTerminal(reason)})`;
+  if (status === 'failed' && exitCode !== undefined) return ` failed with exit code ${exitCode}`;
+  const hasOnlyReason = reason !== '' && outputText(target) === '';
+  if (hasOnlyReason) return ` ${statusText(status)}: ${escapeForTerminal(reason)}`;
+  return ` ${statusText(status)}`;
+};
+
+/** Such as 'restart: web1, web2 failed with exit code 1'. */
+const titleOf = (group: OutputGroup, isPlan: boolean): string => {
+  const prefix = isPlan ? `${escapeForTerminal(group.step)}: ` : '';
+  const suffix = group.succeeded ? '' : failureSuffix(group.targets[0], isPlan);
+  return prefix + nodesLabel(group) + suffix;
+};
+
+/** If the result has only the tail of the output: a line that says how to get all of it. */
+const truncationNote = (target: TargetView, commandLineReference: string): readonly string[] => {
+  const fullBytes = target.output?.bytes ?? 0;
+  if (fullBytes <= Buffer.byteLength(outputText(target))) return [];
+  const command = `futurestore output ${escapeForTerminal(commandLineReference)} ${escapeForTerminal(target.node)}`;
+  return [`(last part of ${amountOfBytes(fullBytes)}; full output: ${command})`];
+};
+
+const renderGroup = (
+  group: OutputGroup,
+  { isPlan, commandLineReference }: OutputOptions,
+): readonly string[] => {
+  const title = titleOf(group, isPlan);
+  const lines = [...truncationNote(group.targets[0], commandLineReference), ...group.lines];
+  if (lines.length === 0) return [title];
+  if (lines.length === 1) return [`${title}: ${lines[0]}`];
+  return [`${title}:`, ...lines.map((line) => `  ${line}`)];
+};
+
+/** Lists each distinct output once, under the nodes that produced it. Failures come last, where they are seen. */
+export const outputLines = (view: PlanView, options: OutputOptions): readonly string[] => {
+  const largestFirst = groupByOutput(view, options).toSorted((a, b) => b.targets.length - a.targets.length);
+  const successes = largestFirst.filter((group) => group.succeeded);
+  const failures = largestFirst.filter((group) => !group.succeeded);
+  return [...successes, ...failures].flatMap((group) => renderGroup(group, options));
 };
 
 /** '37 of 38 nodes' */

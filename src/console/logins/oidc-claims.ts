@@ -15,10 +15,12 @@ interface SentClaims {
 const isClaims = (value: unknown): value is Claims => typeof value === 'object' && value !== null;
 
 /** A name with dots is a claim of that name, or else a path, such as Keycloak's `realm_access.roles`. */
-export const claimOf = (claims: Claims | undefined, name: string): unknown =>
-  claims !== undefined && Object.hasOwn(claims, name)
-    ? claims[name]
-    : name.split('.').reduce<unknown>((value, step) => (isClaims(value) ? value[step] : undefined), claims);
+export const claimOf = (claims: Claims | undefined, name: string): unknown => {
+  if (claims !== undefined && Object.hasOwn(claims, name)) return claims[name];
+  let value: unknown = claims;
+  for (const step of name.split('.')) value = isClaims(value) ? value[step] : undefined;
+  return value;
+};
 
 /** Keycloak puts roles only into the access token. Undefined unless that is a JWT about the ID token's account. */
 export const accessClaims = (accessToken: string, idToken: Claims | undefined): Claims | undefined => {
@@ -32,12 +34,15 @@ export const accessClaims = (accessToken: string, idToken: Claims | undefined): 
   }
 };
 
-/** Whether userinfo only repeats the access token's claims, and so cannot confirm the account. Dex does that even for a deleted one. */
+/**
+ * Whether the userinfo endpoint only repeats the access token's claims, as their equal timestamps show. Such an answer does not prove that
+ * the account still exists: the provider Dex gives it even for a deleted account.
+ */
 export const echoesToken = ({ userinfo, accessToken }: SentClaims): boolean =>
   accessToken?.['exp'] !== undefined &&
   ['iat', 'exp'].every((name) => userinfo?.[name] === accessToken[name]);
 
-const namesText = (...sent: readonly (Claims | undefined)[]): string =>
+const claimNamesText = (...sent: readonly (Claims | undefined)[]): string =>
   [...new Set(sent.flatMap((claims) => Object.keys(claims ?? {})))].toSorted().join(', ');
 
 export const nameIn = ({ userinfo, idToken }: SentClaims, settings: OidcSettings): string => {
@@ -49,10 +54,11 @@ export const nameIn = ({ userinfo, idToken }: SentClaims, settings: OidcSettings
       'OIDC name',
       `the identity provider sent no ${claim}: set oidc.name_claim or oidc.scopes`,
       {
-        problem: `the provider sent no ${claim}, only ${namesText(userinfo, idToken)}`,
+        problem: `the provider sent no ${claim}, only ${claimNamesText(userinfo, idToken)}`,
       },
     );
-  const isVerified = [true, 'true'].some((yes) => yes === source?.['email_verified']);
+  const emailVerified = source?.['email_verified'];
+  const isVerified = emailVerified === true || emailVerified === 'true';
   if (claim === 'email' && settings.require_verified_email && !isVerified)
     throw new LoginError('OIDC email', 'the identity provider has not verified your email address');
   return name;
@@ -63,6 +69,15 @@ const listOf = (value: unknown): readonly string[] =>
   isObject(value)
     ? Object.keys(value).filter((key) => value[key] === true || isObject(value[key]))
     : [value].flat().filter((one) => typeof one === 'string');
+
+/** Such as https://login.example.com/realms/staff */
+const keycloakIssuer = /\/realms\/[^/]+\/?$/;
+
+/** Keycloak sends the top-level group `ops` as `/ops`, so it gets both names. With other providers, these could be different groups. */
+const namesOfKeycloakGroup = (group: string): readonly string[] => {
+  const isTopLevel = /^\/[^/]+$/.test(group);
+  return isTopLevel ? [group, group.slice(1)] : [group];
+};
 
 export const groupsIn = (
   { userinfo, idToken, accessToken }: SentClaims,
@@ -77,9 +92,6 @@ export const groupsIn = (
       'OIDC groups',
       'the identity provider omitted your groups, because there are too many: have it send only the groups of this application, or use its roles',
     );
-  // Keycloak sends the top-level group ops as /ops. Elsewhere, those could be two groups.
-  const isKeycloak = /\/realms\/[^/]+\/?$/.test(issuer);
-  return listOf(value).flatMap((group) =>
-    isKeycloak && /^\/[^/]+$/.test(group) ? [group, group.slice(1)] : group,
-  );
+  const groups = listOf(value);
+  return keycloakIssuer.test(issuer) ? groups.flatMap(namesOfKeycloakGroup) : groups;
 };

@@ -44,7 +44,10 @@ const orderName = `${autoRerunPlanName}.1`;
 export const rerunOrderResultKey = (node: string, run: string): string =>
   orderResultKey(orderKey(node, run, orderName));
 
-/** To load a `RerunSite`, apply the futures that match these patterns. Then list the inputs that they name (`inputs.awaitingListing`). */
+/**
+ * To load a `RerunSite`, pass the futures that match these patterns to `apply`. The nodes' inputs can be any other keys, so the site
+ * collects those in `inputs.awaitingListing`, for the caller to read next.
+ */
 export const rerunSitePatterns: readonly string[] = [
   rerunKeysPattern,
   puppetRunsPattern,
@@ -67,7 +70,7 @@ export interface StoredDraft extends Stored {
   readonly content: Draft | undefined;
 }
 
-/** The inputs stay unparsed in `value`, which saves most of their memory. */
+/** The report of a Puppet run. Its list of inputs stays unparsed in `value`, to save memory. */
 export type StoredRun = Stored & RunReport & Pick<Future, 'producer' | 'author' | 'value'>;
 
 export interface SiteNode {
@@ -91,7 +94,8 @@ export interface SiteNode {
   outdatedSinceMs?: number | undefined;
 }
 
-const parsed = <T>(
+/** The record in a future's value. Undefined if there is no value, or if it is invalid. */
+const recordIn = <T>(
   future: Future | undefined,
   read: (value: Uint8Array) => RecordReadResult<T>,
 ): T | undefined => {
@@ -100,6 +104,20 @@ const parsed = <T>(
 };
 
 const storedAt = ({ revision, changedAtMs }: Future): Stored => ({ revision, atMs: changedAtMs });
+
+/** A pause key is resolved while the pause lasts. Returns who wrote it, or undefined if there is no pause. */
+const whoPaused = (pause: Future | undefined): string | undefined =>
+  pause?.state === 'resolved' ? pause.producer : undefined;
+
+const relayOf = (nodeRecord: Future | undefined): SiteNode['relay'] => {
+  const record = recordIn(nodeRecord, readNodeRecord);
+  // The PuppetDB service writes node records with `ownSchedule` for nodes that have no relay.
+  if (record === undefined || record.ownSchedule !== undefined) return undefined;
+  return {
+    acceptsAgent: record.takes.includes('agent'),
+    knowsReruns: record.knows?.includes(rerunsFeature) === true,
+  };
+};
 
 const noServiceProblem = 'the PuppetDB service is not running with --reruns-secret';
 
@@ -118,78 +136,84 @@ export class RerunSite {
     { readonly revision: number; readonly content: Question | undefined }
   >();
   readonly answers = new Map<string, PresentAnswer>();
-  /** The plan runs of reruns, their results and those of their orders, by key. */
+  /** A rerun is carried out as a plan run. This has those runs, their results and their orders' results, by key. */
   readonly planRecords = new Map<string, Future>();
 
   /** Returns whether the change can affect a decision. `nowMs` stands in for the time of a deletion. */
   apply(change: Change, nowMs: number): boolean {
     const future = change.kind === 'future' ? change.future : undefined;
     const isInput = this.inputs.applyChange(change, future, future?.changedAtMs ?? nowMs);
-    return this.#applyRecord(change.key, future) || isInput;
+    const isRecord = this.#applyRecord(change.key, future);
+    return isInput || isRecord;
   }
 
+  /** Returns whether the key is of a known kind. Here and below, `future` is undefined if the key was deleted. */
   #applyRecord(key: string, future: Future | undefined): boolean {
     const rerunKey = parseRerunKey(key);
     if (rerunKey !== undefined) this.#applyRerunKey(rerunKey, future);
     const nodeKey = parseNodeKey(key);
     if (nodeKey !== undefined) this.#applyNodeKey(nodeKey, future);
-    const turn = parseTurnKey(key);
-    if (turn?.kind === 'plan') {
-      const node = this.#node(turn.node);
-      const others = node.planTurns.filter((name) => name !== turn.turn);
-      node.planTurns = future?.state === 'resolved' ? [...others, turn.turn] : others;
-    }
+    const turnKey = parseTurnKey(key);
+    if (turnKey?.kind === 'plan') this.#applyPlanTurn(this.#ensureNode(turnKey.node), turnKey.turn, future);
     // `includes` is a cheap test that skips the parsing of most keys.
-    const run = key.includes(autoRerunPlanName) ? parsePlanOrOrderKey(key) : undefined;
-    if (run !== undefined && run.kind !== 'order') {
-      if (future === undefined || future.state === 'pending') this.planRecords.delete(key);
-      else this.planRecords.set(key, future);
-    }
-    return (rerunKey ?? nodeKey ?? turn ?? run) !== undefined;
+    const planKey = key.includes(autoRerunPlanName) ? parsePlanOrOrderKey(key) : undefined;
+    if (planKey !== undefined && planKey.kind !== 'order') this.#applyPlanRecord(key, future);
+    return rerunKey !== undefined || nodeKey !== undefined || turnKey !== undefined || planKey !== undefined;
   }
 
-  #node(name: string): SiteNode {
+  #applyPlanTurn(node: SiteNode, turn: string, future: Future | undefined): void {
+    const others = node.planTurns.filter((name) => name !== turn);
+    node.planTurns = future?.state === 'resolved' ? [...others, turn] : others;
+  }
+
+  #applyPlanRecord(key: string, future: Future | undefined): void {
+    if (future === undefined || future.state === 'pending') this.planRecords.delete(key);
+    else this.planRecords.set(key, future);
+  }
+
+  #ensureNode(name: string): SiteNode {
     const node = this.nodes.get(name) ?? { name, drafts: [], runs: [], planTurns: [] };
     this.nodes.set(name, node);
     return node;
   }
 
   #applyRerunKey(parsedKey: ParsedRerunKey, future: Future | undefined): void {
-    const writer = future?.state === 'resolved' ? future.producer : undefined;
     switch (parsedKey.kind) {
       case 'settings':
-        this.settings = parsed(future, readRerunSettings) ?? defaultSettings;
+        this.settings = recordIn(future, readRerunSettings) ?? defaultSettings;
         return;
       case 'fence':
         this.fenceRevision = future?.revision;
         return;
-      case 'puppetdb':
-        this.puppetDbProblem = (parsed(future, readServiceHealth) ?? { problem: noServiceProblem }).problem;
+      case 'puppetdb': {
+        const health = recordIn(future, readServiceHealth);
+        this.puppetDbProblem = health === undefined ? noServiceProblem : health.problem;
         return;
+      }
       case 'site_pause':
-        this.pausedBy = writer;
+        this.pausedBy = whoPaused(future);
         return;
       case 'pause':
-        this.#node(parsedKey.node).pausedBy = writer;
+        this.#ensureNode(parsedKey.node).pausedBy = whoPaused(future);
         return;
       case 'question':
         if (future === undefined) this.questions.delete(parsedKey.id);
         else
           this.questions.set(parsedKey.id, {
             revision: future.revision,
-            content: parsed(future, readQuestion),
+            content: recordIn(future, readQuestion),
           });
         return;
       case 'answer': {
-        const answer = parsed(future, readAnswer);
+        const answer = recordIn(future, readAnswer);
         if (future === undefined || answer === undefined) this.answers.delete(parsedKey.id);
         else this.answers.set(parsedKey.id, presentAnswer(answer, future.revision));
         return;
       }
       case 'draft':
-        return this.#applyDraft(this.#node(parsedKey.node), parsedKey.catalog, future);
+        return this.#applyDraft(this.#ensureNode(parsedKey.node), parsedKey.catalog, future);
       case 'node':
-        return this.#applyState(this.#node(parsedKey.node), future);
+        return this.#applyState(this.#ensureNode(parsedKey.node), future);
       default:
         return parsedKey satisfies never;
     }
@@ -198,45 +222,49 @@ export class RerunSite {
   #applyDraft(node: SiteNode, catalog: string, future: Future | undefined): void {
     const drafts = node.drafts.filter((draft) => draft.catalog !== catalog);
     if (future !== undefined)
-      drafts.push({ catalog, ...storedAt(future), content: parsed(future, readDraft) });
+      drafts.push({ catalog, ...storedAt(future), content: recordIn(future, readDraft) });
     node.drafts = drafts.sort((one, other) => other.revision - one.revision);
   }
 
   #applyState(node: SiteNode, future: Future | undefined): void {
-    const [before, state] = [node.state, parsed(future, readNodeState)];
-    this.#countConsumer(node, -1);
-    node.state = state && { ...state, inputs: state.inputs.map((input) => this.inputs.retain(input)) };
-    for (const input of before?.inputs ?? []) this.inputs.release(input);
-    this.#countConsumer(node, 1);
+    const oldState = node.state;
+    const newState = recordIn(future, readNodeState);
+    this.#updateNode(node, () => {
+      // Inputs are shared between nodes, and reference-counted. Retaining before releasing keeps those that are in both states.
+      node.state = newState && {
+        ...newState,
+        inputs: newState.inputs.map((input) => this.inputs.retain(input)),
+      };
+      for (const input of oldState?.inputs ?? []) this.inputs.release(input);
+    });
     node.stateRevision = future?.revision;
-    if (state?.run.revision !== before?.run.revision) node.outdatedSinceMs = undefined;
+    const isAboutAnotherRun = newState?.run.revision !== oldState?.run.revision;
+    if (isAboutAnotherRun) node.outdatedSinceMs = undefined;
   }
 
   #applyNodeKey(parsedKey: ParsedNodeKey, future: Future | undefined): void {
-    const node = this.#node(parsedKey.node);
-    this.#countConsumer(node, -1);
-    // A relay keeps its connection future pending for as long as it is connected.
-    if (parsedKey.kind === 'connection') node.isOffline = future !== undefined && future.state !== 'pending';
-    else if (parsedKey.kind === 'nodeRecord') {
-      const record = parsed(future, readNodeRecord);
-      // The PuppetDB service writes node records with `ownSchedule` for nodes that have no relay.
-      const hasRelay = record !== undefined && record.ownSchedule === undefined;
-      node.relay = hasRelay
-        ? {
-            acceptsAgent: record.takes.includes('agent'),
-            knowsReruns: record.knows?.includes(rerunsFeature) === true,
-          }
-        : undefined;
-    } else if (parsedKey.kind === 'run') this.#applyRun(node, parsedKey.run, future);
-    this.#countConsumer(node, 1);
+    const node = this.#ensureNode(parsedKey.node);
+    this.#updateNode(node, () => {
+      // A relay keeps its connection future pending for as long as it is connected.
+      if (parsedKey.kind === 'connection')
+        node.isOffline = future !== undefined && future.state !== 'pending';
+      else if (parsedKey.kind === 'nodeRecord') node.relay = relayOf(future);
+      else if (parsedKey.kind === 'run') this.#applyRun(node, parsedKey.run, future);
+    });
   }
 
-  /**
-   * Adjusts the consumer count of the node's inputs. Call it with -1 before changing the node, and with 1 afterwards. Offline and excluded
-   * nodes keep their state for days, but are not counted.
-   */
-  #countConsumer({ state, relay, isOffline = false }: SiteNode, step: 1 | -1): void {
-    if (state === undefined || state.hold !== undefined || relay === undefined || isOffline) return;
+  /** Changes a node, and keeps each input's count of consumers correct. */
+  #updateNode(node: SiteNode, update: () => void): void {
+    this.#addToConsumerCounts(node, -1);
+    update();
+    this.#addToConsumerCounts(node, 1);
+  }
+
+  /** Only nodes that can be rerun count as consumers. The others keep their state for days. */
+  #addToConsumerCounts({ state, relay, isOffline = false }: SiteNode, step: 1 | -1): void {
+    if (state === undefined) return;
+    const canRerun = state.hold === undefined && relay !== undefined && !isOffline;
+    if (!canRerun) return;
     for (const input of state.inputs) {
       const present = this.inputs.get(input);
       if (present !== undefined) present.consumers += step;
@@ -251,14 +279,11 @@ export class RerunSite {
     }
     const { state, revision, producer, author, value } = future;
     node.runs = node.runs.concat({ id, ...storedAt(future), isRunning: state === 'pending' });
-    const report = revision > (node.lastRun?.revision ?? 0) ? parsed(future, readRunReport) : undefined;
-    if (report !== undefined && value !== undefined)
-      node.lastRun = {
-        ...report,
-        ...storedAt(future),
-        value,
-        producer,
-        ...(author !== undefined && { author }),
-      };
+    if (revision <= (node.lastRun?.revision ?? 0)) return;
+    // `readRunReport` accepts only full agent runs.
+    const report = recordIn(future, readRunReport);
+    if (report === undefined || value === undefined) return;
+    const lastRun = { ...report, ...storedAt(future), value, producer };
+    node.lastRun = author === undefined ? lastRun : { ...lastRun, author };
   }
 }

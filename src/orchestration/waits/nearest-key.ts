@@ -1,7 +1,7 @@
 /** Suggests a key for one that may be misspelt. */
 import { editDistance } from '../../lib/text/index.ts';
 
-/** The cost of replacing, adding or removing a whole segment. It is also the maximum distance of a suggestion. */
+/** The cost of replacing, adding or removing a whole segment, where one character costs 1. No suggestion is further away than this. */
 const segmentCost = 3;
 const slash = 0x2f;
 
@@ -16,63 +16,79 @@ export function nearestKey(unknownKey: string, keys: Iterable<string>): string |
   for (const key of keys) {
     if (key === unknownKey) continue;
     const distance = keyDistance(inSlashes, `/${key}/`, bestDistance);
+    if (distance > bestDistance) continue;
     // Of equally near keys, the alphabetically first wins.
-    if (distance > bestDistance || (distance === bestDistance && nearest !== undefined && nearest <= key))
-      continue;
+    const losesTie = distance === bestDistance && nearest !== undefined && nearest <= key;
+    if (losesTie) continue;
     nearest = key;
     bestDistance = distance;
   }
   return nearest;
 }
 
-/** Both keys must start and end with a slash. Any result above `limit` only means "too far". */
+/**
+ * Strips the segments that both keys start and end with, and compares the rest. For `/nodes/web1/url/` and `/nodes/web2/url/`, the prefix
+ * is `/nodes/`, the suffix is `/url/`, and `web1` is compared with `web2`.
+ *
+ * Both keys must start and end with a slash. Any result above `limit` only means "too far".
+ */
 function keyDistance(a: string, b: string, limit: number): number {
-  const start = commonStart(a, b);
-  const end = commonEnd(a, b, start);
-  const left = a.slice(start, Math.max(start, a.length - end));
-  const right = b.slice(start, Math.max(start, b.length - end));
-  // Only the two outer slashes match. Replacing a whole segment is then not allowed, or any two keys of one segment would be near.
-  const sharesNoSegment = start + end === 2;
-  // One key only has additional segments. A single one is near enough.
-  if (left === '' || right === '') return left.includes('/') || right.includes('/') ? Infinity : segmentCost;
-  const segments = left.split('/');
-  const others = right.split('/');
-  if (segments.length !== others.length) return Infinity;
+  const prefixLength = commonPrefixLength(a, b);
+  const suffixLength = commonSuffixLength(a, b, prefixLength);
+  const restOfA = a.slice(prefixLength, a.length - suffixLength);
+  const restOfB = b.slice(prefixLength, b.length - suffixLength);
+  if (restOfA === '') return insertionCost(restOfB);
+  if (restOfB === '') return insertionCost(restOfA);
+
+  const segmentsOfA = restOfA.split('/');
+  const segmentsOfB = restOfB.split('/');
+  if (segmentsOfA.length !== segmentsOfB.length) return Infinity;
+  // Without this condition for replacing a whole segment, any two keys of one segment would be near.
+  const sharesOuterSegment = prefixLength > '/'.length || suffixLength > '/'.length;
+  const replacementCost = sharesOuterSegment ? segmentCost : Infinity;
   let distance = 0;
-  for (const [index, segment] of segments.entries()) {
-    distance += segmentDistance(segment, others[index] ?? '', sharesNoSegment);
+  for (const [index, segment] of segmentsOfA.entries()) {
+    distance += typoDistance(segment, segmentsOfB[index] ?? '') ?? replacementCost;
     if (distance > limit) break;
   }
   return distance;
 }
 
-/** The length of the common prefix, in whole segments with their slashes. */
-function commonStart(a: string, b: string): number {
-  const length = Math.min(a.length, b.length);
-  let start = 0;
-  for (let at = 0; at < length && a.charCodeAt(at) === b.charCodeAt(at); at += 1) {
-    if (a.charCodeAt(at) === slash) start = at + 1;
-  }
-  return start;
+/** The cost of segments that only one of the keys has. More than one is too far. */
+function insertionCost(extraSegments: string): number {
+  return extraSegments.includes('/') ? Infinity : segmentCost;
 }
 
-/** The length of the common suffix. It can share one slash with the prefix. */
-function commonEnd(a: string, b: string, start: number): number {
-  const length = Math.min(a.length, b.length) - start + 1;
-  let end = 0;
-  for (let count = 1; count <= length; count += 1) {
-    const code = a.charCodeAt(a.length - count);
-    if (code !== b.charCodeAt(b.length - count)) break;
-    if (code === slash) end = count;
+/** The length of the longest common prefix that ends with a slash. */
+function commonPrefixLength(a: string, b: string): number {
+  const lengthMax = Math.min(a.length, b.length);
+  let prefixLength = 0;
+  for (let at = 0; at < lengthMax && a.charCodeAt(at) === b.charCodeAt(at); at += 1) {
+    if (a.charCodeAt(at) === slash) prefixLength = at + 1;
   }
-  return end;
+  return prefixLength;
 }
 
-function segmentDistance(a: string, b: string, mustBeAlike: boolean): number {
+/** The length of the longest common suffix that starts with a slash. */
+function commonSuffixLength(a: string, b: string, prefixLength: number): number {
+  // The suffix may overlap the prefix by one slash: `/x/z/` and `/x/y/z/` have the prefix `/x/` and the suffix `/z/`.
+  const lengthMax = Math.min(a.length, b.length) - prefixLength + 1;
+  let suffixLength = 0;
+  for (let length = 1; length <= lengthMax; length += 1) {
+    const code = a.charCodeAt(a.length - length);
+    if (code !== b.charCodeAt(b.length - length)) break;
+    if (code === slash) suffixLength = length;
+  }
+  return suffixLength;
+}
+
+/** The edit distance between two segments. Undefined if they differ by more than a typo. */
+function typoDistance(a: string, b: string): number | undefined {
   if (a === b) return 0;
-  // Short segments tolerate fewer edits, which would turn them into different words.
-  const limit = Math.min(segmentCost - 1, Math.max(1, Math.floor(Math.max(a.length, b.length) / 3)));
-  const distance = Math.abs(a.length - b.length) > limit ? Infinity : editDistance(a, b);
-  if (distance <= limit) return distance;
-  return mustBeAlike ? Infinity : segmentCost;
+  // Two edits would turn a short segment into a different word.
+  const isShort = Math.max(a.length, b.length) < 6;
+  const editsMax = isShort ? 1 : 2;
+  if (Math.abs(a.length - b.length) > editsMax) return undefined;
+  const edits = editDistance(a, b);
+  return edits <= editsMax ? edits : undefined;
 }

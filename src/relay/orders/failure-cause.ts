@@ -1,32 +1,42 @@
 /** Picks the part of a failed program's output that explains the failure. */
 
-/** The lines of a backtrace, as Ruby, Python, Node.js and Java print them. Python's are followed by their source. */
-const backtraceLine =
-  /^(?:[ \t]+(?:from .*:\d+|at .*:\d+|\.\.\. \d+ ).*|[ \t]+File ".*", line \d+.*(?:\n {4}.*)*)$/gm;
+/** What follows the indentation in a line of a backtrace. */
+const backtraceFormats = [
+  // Ruby: from app.rb:12:in 'run'
+  /from .*:\d+.*/,
+  // Node.js and Java: at run (app.js:12:5)
+  /at .*:\d+.*/,
+  // Omitted frames: ... 7 more
+  /\.\.\. \d+ .*/,
+  // Python, with the indented source lines that follow: File "app.py", line 12, in run
+  /File ".*", line \d+.*(?:\n {4}.*)*/,
+];
+const anyBacktraceFormat = backtraceFormats.map(({ source }) => source).join('|');
+const backtraceLine = new RegExp(`^[ \\t]+(?:${anyBacktraceFormat})$`, 'gm');
 
 const lastLine = (text: string): string => text.trim().split('\n').at(-1) ?? '';
 
 interface Printed {
-  /** The tail of the output in which the program would explain an ordinary failure. */
+  /** Where a program explains an ordinary failure: a task's stdout, or another program's last line on either stream. */
   readonly text: string;
   readonly stderr: string;
   /** The order's directory, which is stripped from paths to shorten them. */
   readonly directory: string;
 }
 
-/**
- * The last line, unless the program has crashed or `text` is empty. Then it is stderr without the backtrace, since Ruby prints the
- * exception first and Python prints it last.
- */
+/** Normally the last line of `text`. If the program has crashed, or `text` is empty, it is stderr without the backtrace. */
 export const causeIn = ({ text, stderr, directory }: Printed, lengthMax: number): string => {
   const withoutBacktrace = stderr.replaceAll(backtraceLine, '');
-  if (withoutBacktrace === stderr && text.trim() !== '') return lastLine(text).slice(0, lengthMax);
+  const hasCrashed = withoutBacktrace !== stderr;
+  if (!hasCrashed && text.trim() !== '') return lastLine(text).slice(0, lengthMax);
   const cause = withoutBacktrace
     .replaceAll(`${directory}/`, '')
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '')
     .join('; ');
+  if (cause.length <= lengthMax) return cause;
+  // Keep both ends, because Ruby prints the exception first and Python prints it last.
   const half = lengthMax / 2;
-  return cause.length <= lengthMax ? cause : `${cause.slice(0, half)} … ${cause.slice(-half)}`;
+  return `${cause.slice(0, half)} … ${cause.slice(-half)}`;
 };

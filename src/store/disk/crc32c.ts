@@ -2,34 +2,32 @@
  * CRC-32C (Castagnoli), which LevelDB uses in its files. zlib has only the other polynomial. It takes eight bytes a step
  * ("slicing by 8"), so 200 MB of tables are checked in well under a second.
  */
-const tables: readonly Uint32Array[] = (() => {
-  const slices = Array.from({ length: 8 }, () => new Uint32Array(256));
-  const [first] = slices;
-  if (first === undefined) return slices;
-  for (let byte = 0; byte < 256; byte += 1) {
-    let crc = byte;
-    for (let bit = 0; bit < 8; bit += 1) crc = crc & 1 ? (crc >>> 1) ^ 0x82f63b78 : crc >>> 1;
-    first[byte] = crc >>> 0;
-  }
-  for (let byte = 0; byte < 256; byte += 1) {
-    let crc = first[byte] ?? 0;
-    for (let slice = 1; slice < 8; slice += 1) {
-      crc = ((first[crc & 255] ?? 0) ^ (crc >>> 8)) >>> 0;
-      const table = slices[slice];
-      if (table !== undefined) table[byte] = crc;
-    }
-  }
-  return slices;
-})();
-const empty = new Uint32Array(256);
-const [t0 = empty, t1 = empty, t2 = empty, t3 = empty, t4 = empty, t5 = empty, t6 = empty, t7 = empty] =
-  tables;
+const reversedPolynomial = 0x82f63b78;
+
+const crcOfByte = (byte: number): number => {
+  let crc = byte;
+  for (let bit = 0; bit < 8; bit += 1) crc = crc & 1 ? (crc >>> 1) ^ reversedPolynomial : crc >>> 1;
+  return crc;
+};
+
+const appendZeroByte = (crc: number): number => crcOfByte(crc & 255) ^ (crc >>> 8);
+
+// The lookup tables: tN[byte] is the CRC of that byte followed by N zero bytes.
+const t0 = Uint32Array.from({ length: 256 }, (_, byte) => crcOfByte(byte));
+const t1 = t0.map(appendZeroByte);
+const t2 = t1.map(appendZeroByte);
+const t3 = t2.map(appendZeroByte);
+const t4 = t3.map(appendZeroByte);
+const t5 = t4.map(appendZeroByte);
+const t6 = t5.map(appendZeroByte);
+const t7 = t6.map(appendZeroByte);
 
 // The casts are safe: the indices are bytes, and the tables have 256 entries.
 const crc32c = (bytes: Uint8Array, start = 0, end = bytes.length): number => {
   let crc = -1;
   let at = start;
   for (; at + 8 <= end; at += 8) {
+    // Mix the first four bytes into the CRC. Then look up each of the eight in the table for the number of bytes that follow it.
     crc ^=
       (bytes[at] as number) |
       ((bytes[at + 1] as number) << 8) |
@@ -49,7 +47,7 @@ const crc32c = (bytes: Uint8Array, start = 0, end = bytes.length): number => {
   return ~crc >>> 0;
 };
 
-/** LevelDB stores checksums "masked", because a checksum of data that contains checksums is weak. */
+/** LevelDB stores checksums "masked" (rotated, plus a constant), because a checksum of data that contains checksums is weak. */
 export const maskedCrc32c = (bytes: Uint8Array, start: number, end: number): number => {
   const crc = crc32c(bytes, start, end);
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;

@@ -19,7 +19,7 @@ export class ViewSnapshotReader implements SnapshotReader {
   readonly #view: View;
   readonly #pages: AsyncGenerator<PackedRecords, void, undefined>;
   /** The records of the next part, read ahead to know which part is the last. `undefined` before the first one, and after the last one. */
-  #next: Buffer | undefined;
+  #readAhead: Buffer | undefined;
   #nextPartNumber = 0;
   #recordsTotal = 0;
   #ended = false;
@@ -30,7 +30,7 @@ export class ViewSnapshotReader implements SnapshotReader {
     this.#pages = pages;
   }
 
-  async #read(): Promise<Buffer | undefined> {
+  async #readPage(): Promise<Buffer | undefined> {
     const { value: page } = await this.#pages.next();
     if (page === undefined) return undefined;
     this.#recordsTotal += page.length;
@@ -40,9 +40,10 @@ export class ViewSnapshotReader implements SnapshotReader {
 
   async next(): Promise<SnapshotPart | undefined> {
     if (this.#ended) return undefined;
-    const records = this.#next ?? (await this.#read()) ?? Buffer.alloc(0);
-    this.#next = await this.#read();
-    this.#ended = this.#next === undefined;
+    // The first call has nothing read ahead. A snapshot without records still has one, empty, part.
+    const records = this.#readAhead ?? (await this.#readPage()) ?? Buffer.alloc(0);
+    this.#readAhead = await this.#readPage();
+    this.#ended = this.#readAhead === undefined;
     const number = this.#nextPartNumber;
     this.#nextPartNumber += 1;
     return {
@@ -61,16 +62,29 @@ export class ViewSnapshotReader implements SnapshotReader {
   }
 }
 
+/** Whether key A sorts before key B. Both are ranges of `bytes`, because creating a million strings would double the time of the check. */
+const sortsBefore = (bytes: Buffer, startA: number, endA: number, startB: number, endB: number): boolean => {
+  const lengthA = endA - startA;
+  const lengthB = endB - startB;
+  const commonLength = Math.min(lengthA, lengthB);
+  for (let offset = 0; offset < commonLength; offset += 1) {
+    const byteA = bytes[startA + offset] ?? 0;
+    const byteB = bytes[startB + offset] ?? 0;
+    if (byteA !== byteB) return byteA < byteB;
+  }
+  return lengthA < lengthB;
+};
+
 /** Checks that each part of a snapshot follows the one before. */
 export class PartChecker {
   readonly #damage: Damage;
   readonly #snapshotIndex: LogIndex;
-  #next = 0;
+  #nextPartNumber = 0;
   #recordsTotal = 0;
   #lastKey = '';
   #complete = false;
 
-  /** `damage` makes the error, with the place where the part came from. */
+  /** `damage` turns a message into the error to throw, and adds where the parts came from. */
   constructor(damage: Damage, snapshotIndex: LogIndex) {
     this.#damage = damage;
     this.#snapshotIndex = snapshotIndex;
@@ -85,30 +99,22 @@ export class PartChecker {
     return this.#recordsTotal;
   }
 
-  /**
-   * Checks that the keys ascend. Each lies in `bytes` from `keyFrom` to `recordFrom`. They are compared in place, because creating a
-   * million strings would double the time.
-   */
-  #checkOrder(record: PackedCursor, refuse: (what: string) => never): void {
-    const { bytes } = record;
-    if (!record.next()) return;
-    if (record.key() <= this.#lastKey) refuse(`has "${record.key()}" after "${this.#lastKey}"`);
-    let { keyFrom: lastFrom, recordFrom: lastTo } = record;
-    while (record.next()) {
-      const { keyFrom, recordFrom } = record;
-      const length = Math.min(lastTo - lastFrom, recordFrom - keyFrom);
-      let commonBytes = 0;
-      while (commonBytes < length && bytes[lastFrom + commonBytes] === bytes[keyFrom + commonBytes])
-        commonBytes += 1;
-      const isAfter =
-        commonBytes === length
-          ? recordFrom - keyFrom > length
-          : (bytes[lastFrom + commonBytes] ?? 0) < (bytes[keyFrom + commonBytes] ?? 0);
-      if (!isAfter) refuse(`has "${record.key()}" after "${bytes.toString('latin1', lastFrom, lastTo)}"`);
-      lastFrom = keyFrom;
-      lastTo = recordFrom;
+  /** Checks that the keys ascend, both from the previous part to this one and within this one. */
+  #checkOrder(cursor: PackedCursor, refuse: (what: string) => never): void {
+    const { bytes } = cursor;
+    if (!cursor.next()) return;
+    if (cursor.key() <= this.#lastKey) refuse(`has "${cursor.key()}" after "${this.#lastKey}"`);
+    // A key ends where its record starts.
+    let previousStart = cursor.keyFrom;
+    let previousEnd = cursor.recordFrom;
+    while (cursor.next()) {
+      const { keyFrom: start, recordFrom: end } = cursor;
+      if (!sortsBefore(bytes, previousStart, previousEnd, start, end))
+        refuse(`has "${cursor.key()}" after "${bytes.toString('latin1', previousStart, previousEnd)}"`);
+      previousStart = start;
+      previousEnd = end;
     }
-    this.#lastKey = bytes.toString('latin1', lastFrom, lastTo);
+    this.#lastKey = bytes.toString('latin1', previousStart, previousEnd);
   }
 
   /** Returns the part's records. Throws if any is damaged, or if the part is not the next one. */
@@ -118,7 +124,7 @@ export class PartChecker {
       throw this.#damage(`${name} ${what}`);
     };
     if (this.#complete) refuse('comes after the last one');
-    if (part.number !== this.#next) refuse(`comes where part ${this.#next} was expected`);
+    if (part.number !== this.#nextPartNumber) refuse(`comes where part ${this.#nextPartNumber} was expected`);
     if (crc32(part.records) !== part.checksum) refuse('has a wrong checksum');
     const { buffer, byteOffset, byteLength } = part.records;
     const records = checkedRecords(Buffer.from(buffer, byteOffset, byteLength), refuse);
@@ -127,7 +133,7 @@ export class PartChecker {
     if (part.last && part.recordsTotal !== this.#recordsTotal) {
       refuse(`ends after ${this.#recordsTotal} records instead of ${part.recordsTotal}`);
     }
-    this.#next += 1;
+    this.#nextPartNumber += 1;
     this.#complete = part.last;
     return records;
   }

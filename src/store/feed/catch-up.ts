@@ -1,9 +1,7 @@
 /**
- * A lagging subscription reads the changes after its cursor (a revision) from the source, the replicated state. Whole revisions are
- * admitted, that is, added to the next push, while they fit into the connection's limit on unsent (`outstanding`) bytes. A subscription
- * that reaches the source's revision becomes live, and gets changes as they happen.
- *
- * `work` collects the pushes of one loop iteration, and has its remaining budget. A connection's `flow` is its flow control state.
+ * Brings lagging subscriptions up to date. Each reads the changes after its cursor from the replicated state (the `source`), and pushes
+ * them to its client. A push has only whole revisions, and only as many as fit into the connection's limit on unsent bytes. A subscription
+ * that reaches the state's revision becomes live, and gets changes as they happen.
  */
 import assert from 'node:assert/strict';
 import type { SharedChange } from '../../protocol/index.ts';
@@ -29,38 +27,41 @@ export class CatchUp {
   }
 
   /**
-   * Reads the next changes, admits those that fit, moves the cursor and makes the push. Afterwards the subscription is
-   * live, has more to read, or waits for room on its connection.
+   * Reads one page of changes, and adds a push with those that fit to `work`, which holds this iteration's events and budget. Afterwards the
+   * subscription is live, has more to read, or waits for room on its connection.
    */
   advance(subscription: Subscription, work: Work, source: FeedSource): void {
     const { reading: progress, connection } = subscription;
+    // The subscription must be lagging, and the changes that were queued while it was live must have been sent.
     assert(
       progress !== undefined && subscription.pending === undefined,
       'what was admitted goes before what is read',
     );
-    const flow = this.#schedule.flowOf(connection);
-    const admitted: SharedChange[] = [];
-    const outstandingBefore = flow.outstanding;
+    const flowControl = this.#schedule.flowOf(connection);
+    const unsentBytesBefore = flowControl.outstanding;
+    const toSend: SharedChange[] = [];
     if (subscription.cursor < source.revision) {
       const page = this.#readPage(subscription, progress, work, source);
-      this.#admitPage(subscription, progress, page, admitted, work, source);
+      this.#collectWhatFits(subscription, progress, page, toSend, work, source);
     }
-    // The client is notified once, when the cursor reaches the revision at which it subscribed (`target`).
-    const caughtUp = !progress.caughtUp && subscription.cursor >= progress.target;
-    if (caughtUp) progress.caughtUp = true;
-    if (subscription.cursor >= source.revision)
-      this.#live.add(progress.patterns ?? patternsOf(subscription.texts), subscription);
-    const bytes = flow.outstanding - outstandingBefore;
-    work.spend(1 + admitted.length, bytes);
-    if (admitted.length === 0 && !caughtUp) return;
+    // The client is notified once that it has the initial state: everything up to `target`, the revision at which it subscribed.
+    const completesInitialState = !progress.caughtUp && subscription.cursor >= progress.target;
+    if (completesInitialState) progress.caughtUp = true;
+    const isUpToDate = subscription.cursor >= source.revision;
+    if (isUpToDate) this.#live.add(progress.patterns ?? patternsOf(subscription.texts), subscription);
+
+    const bytes = flowControl.outstanding - unsentBytesBefore;
+    // The budget is charged one unit for this call, and one for each change.
+    work.spend(1 + toSend.length, bytes);
+    if (toSend.length === 0 && !completesInitialState) return;
     work.events.push({
       kind: 'push',
       gateway: connection.gateway,
       connection: connection.id,
       subscription: subscription.request,
-      changes: admitted,
+      changes: toSend,
       revision: subscription.cursor,
-      caughtUp,
+      caughtUp: completesInitialState,
       bytes,
     });
   }
@@ -72,70 +73,75 @@ export class CatchUp {
     work: Work,
     source: FeedSource,
   ): ChangesPage {
-    const patterns = (progress.patterns ??= patternsOf(subscription.texts));
-    // Restricts the search to keys that the client may see.
-    const within = (progress.within ??= parseWithin(subscription.within));
-    // A hint for the state's search, which is passed from each page to the next.
-    const { manyKeys } = progress;
+    progress.patterns ??= patternsOf(subscription.texts);
+    // `within` restricts the search to keys that the client may see.
+    progress.within ??= parseWithin(subscription.within);
+    // `manyKeys` is a hint from the previous page's search: too many keys match to collect and sort them.
+    const { patterns, within, manyKeys } = progress;
     const page = readChanges(source, { revision: subscription.cursor, patterns, within, manyKeys }, work);
     progress.manyKeys = page.manyKeys;
     return page;
   }
 
-  /** Admits as much of the page as fits. The cursor then stands right before the first change that does not. */
-  #admitPage(
+  /**
+   * Appends the page's changes to `toSend`, and moves the cursor past them. Each revision is appended first, and measured when it is
+   * complete. The first one that does not fit is removed again, and ends the page.
+   */
+  #collectWhatFits(
     subscription: Subscription,
     progress: CatchUpProgress,
     page: ChangesPage,
-    admitted: SharedChange[],
+    toSend: SharedChange[],
     work: Work,
     source: FeedSource,
   ): void {
     let revision = subscription.cursor;
-    /** The place in `admitted` where the present revision begins. */
-    let revisionStart = 0;
-    let bytes = 0;
+    let revisionStartIndex = 0;
+    let revisionBytes = 0;
     for (const change of page.changes) {
       if (change.revision > page.upTo) break;
       if (change.revision < revision) {
         assert.fail(`the source gave revision ${change.revision} after ${revision}`);
       }
-      if (change.revision > revision) {
-        if (!this.#admitRevision(subscription, revision, bytes, admitted, revisionStart)) return;
+      const startsNextRevision = change.revision > revision;
+      if (startsNextRevision) {
+        if (!this.#tryReserveRoom(subscription, revisionBytes)) {
+          toSend.length = revisionStartIndex;
+          return this.#pauseBefore(subscription, revision, revisionBytes);
+        }
         revision = change.revision;
-        revisionStart = admitted.length;
-        bytes = 0;
+        revisionStartIndex = toSend.length;
+        revisionBytes = 0;
       }
       // A client that started without data at revision `base` never saw the keys that were deleted before that.
       if (change.kind === 'deleted' && change.revision <= progress.base) continue;
       // The future as a reader may see it now: without its value if the TTL has passed.
       const freshFuture = change.kind === 'future' ? source.fresh(change.future, work.nowMs) : undefined;
       const shared = this.#encodings.of(change, freshFuture);
-      admitted.push(shared);
-      bytes += shared.encoded.length;
+      toSend.push(shared);
+      revisionBytes += shared.encoded.length;
     }
-    if (!this.#admitRevision(subscription, revision, bytes, admitted, revisionStart)) return;
-    // `needed` is not 0 while the connection waits for room.
-    assert(subscription.connection.flow?.needed === 0, 'a connection without room was given a slice');
+    // The page's last revision is now complete too.
+    if (!this.#tryReserveRoom(subscription, revisionBytes)) {
+      toSend.length = revisionStartIndex;
+      return this.#pauseBefore(subscription, revision, revisionBytes);
+    }
+    const isWaitingForRoom = subscription.connection.flow?.needed !== 0;
+    assert(!isWaitingForRoom, 'a connection without room was given a slice');
     subscription.cursor = page.upTo;
   }
 
-  /** Called when the revision is complete. Admits it if it fits, otherwise takes it back. */
-  #admitRevision(
-    subscription: Subscription,
-    revision: number,
-    bytes: number,
-    admitted: SharedChange[],
-    revisionStart: number,
-  ): boolean {
-    const flow = this.#schedule.flowOf(subscription.connection);
-    if (bytes === 0 || this.#schedule.fits(flow, bytes)) {
-      flow.outstanding += bytes;
-      return true;
-    }
-    admitted.length = revisionStart;
+  /** Adds to the connection's unsent bytes. Returns false if that would exceed its limit. */
+  #tryReserveRoom({ connection }: Subscription, bytes: number): boolean {
+    const flowControl = this.#schedule.flowOf(connection);
+    const fits = bytes === 0 || this.#schedule.fits(flowControl, bytes);
+    if (fits) flowControl.outstanding += bytes;
+    return fits;
+  }
+
+  /** The subscription will read this revision again when its connection has room for it. */
+  #pauseBefore(subscription: Subscription, revision: number, revisionBytes: number): void {
     subscription.cursor = revision - 1;
-    this.#schedule.waitForRoom(flow, bytes);
-    return false;
+    this.#schedule.waitForRoom(this.#schedule.flowOf(subscription.connection), revisionBytes);
   }
 }

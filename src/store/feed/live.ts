@@ -1,9 +1,8 @@
 /**
- * Queues new changes for live subscriptions: those that are up to date. One that has fallen behind reads its changes from the state
- * instead, and has `reading` set.
+ * Queues new changes for live subscriptions: those that are up to date. One that has fallen behind reads its changes from the state instead.
  *
  * A change goes into the subscription's `pending` queue, and its size is added to the unsent bytes of the connection (`flow.outstanding`).
- * The queued changes of the current revision are a group, from the index `groupStart` on. When the revision ends, the group is kept if the
+ * The changes of the current revision form an open group at the end of the queue. When the revision ends, the group is kept if the
  * connection has room for it, and rolled back otherwise.
  */
 import assert from 'node:assert/strict';
@@ -11,10 +10,25 @@ import type { Change, SharedChange } from '../../protocol/index.ts';
 import { SegmentTrie, type Pattern } from '../../protocol/scopes/index.ts';
 import type { Encodings } from './encodings.ts';
 import type { SendScheduler } from './schedule.ts';
-import { nothingPending, patternsOf, type Subscription } from './subscription.ts';
+import {
+  nothingPending,
+  patternsOf,
+  type Flow,
+  type PendingChanges,
+  type Subscription,
+} from './subscription.ts';
 
 /** The `groupStart` of a queue without changes of the current revision. */
 const noGroup = -1;
+
+const hasOpenGroup = ({ groupStart }: PendingChanges): boolean => groupStart !== noGroup;
+
+const closeGroup = (pending: PendingChanges): void => {
+  pending.groupStart = noGroup;
+  pending.groupBytes = 0;
+};
+
+const isLive = (subscription: Subscription): boolean => subscription.reading === undefined;
 
 const failOutOfOrder = (revision: number, before: number): never =>
   assert.fail(`revision ${revision} came after ${before}: changes must be passed in once and in order`);
@@ -25,7 +39,7 @@ const failOutOfOrder = (revision: number, before: number): never =>
  * A subscription gets a revision as a whole or not at all, because its position is a revision. If a revision does not
  * fit, the subscription falls behind, with its cursor before that revision. The same happens when an iteration has no budget
  * left: thousands of changes for thousands of subscriptions are millions of deliveries. Subscriptions that are behind
- * read on in slices, and skip changes that were overwritten meanwhile.
+ * catch up in slices, and skip changes that were overwritten meanwhile.
  */
 export class LiveSubscriptions {
   readonly #encodings: Encodings;
@@ -37,25 +51,27 @@ export class LiveSubscriptions {
   #revision: number;
   /** How many more times a change may be queued in this iteration. This budget keeps an iteration short. */
   #deliveriesLeft: number;
-  /** The present change: its number, the change, and its encoding as soon as a subscription needs it. */
-  #changeNumber = 0;
+  /** The change that is being routed. It is a field so that the trie's callback needs no closure per change. */
   #change: Change | undefined;
+  /** The serial number of `#change`. */
+  #changeNumber = 0;
+  /** `#change`, encoded when the first subscription needs it. */
   #encodedChange: SharedChange | undefined;
   /** The subscriptions that match a change of the present revision. */
   readonly #matchedInRevision: Subscription[] = [];
-  /** The subscriptions that match the present change and for which no budget is left. */
+  /** The subscriptions that match `#change` when no budget is left. They are rolled back once the trie has been searched. */
   readonly #overBudget: Subscription[] = [];
   /** The trie's callback, allocated once for all changes. */
   readonly #visit = (subscription: Subscription): void => this.#queueChangeFor(subscription);
 
   constructor(
     encodings: Encodings,
-    schedule: SendScheduler,
+    scheduler: SendScheduler,
     revision: number,
     deliveriesPerIteration: number,
   ) {
     this.#encodings = encodings;
-    this.#scheduler = schedule;
+    this.#scheduler = scheduler;
     this.#revision = revision;
     this.#deliveriesPerIteration = deliveriesPerIteration;
     this.#deliveriesLeft = deliveriesPerIteration;
@@ -78,11 +94,11 @@ export class LiveSubscriptions {
 
   /** Stops passing changes to the subscription. */
   remove(subscription: Subscription): void {
-    if (subscription.reading !== undefined) return;
+    if (!isLive(subscription)) return;
     for (const pattern of patternsOf(subscription.texts)) this.#trie.remove(pattern, subscription);
   }
 
-  /** Makes a live subscription read on from its cursor. */
+  /** Makes a live subscription catch up from its cursor instead. */
   fallBehind(subscription: Subscription): void {
     this.remove(subscription);
     subscription.fallBehind();
@@ -106,15 +122,19 @@ export class LiveSubscriptions {
         this.#closeRevision(revision);
         revision = change.revision;
       }
-      this.#changeNumber += 1;
-      this.#change = change;
-      this.#trie.match(change.key, this.#visit);
-      this.#encodedChange = undefined;
-      if (this.#overBudget.length > 0) this.#rollBackOverBudget(revision);
+      this.#routeChange(change);
     }
     this.#closeRevision(revision);
     this.#change = undefined;
     this.#revision = revision;
+  }
+
+  #routeChange(change: Change): void {
+    this.#changeNumber += 1;
+    this.#change = change;
+    this.#trie.match(change.key, this.#visit);
+    this.#encodedChange = undefined;
+    if (this.#overBudget.length > 0) this.#rollBackOverBudget(change.revision);
   }
 
   #queueChangeFor(subscription: Subscription): void {
@@ -132,7 +152,7 @@ export class LiveSubscriptions {
     const pending = (subscription.pending ??= nothingPending());
     pending.lastChangeNumber = this.#changeNumber;
     this.#encodedChange ??= this.#encodings.of(change, change.kind === 'future' ? change.future : undefined);
-    if (pending.groupStart < 0) {
+    if (!hasOpenGroup(pending)) {
       pending.groupStart = pending.changes.length;
       this.#matchedInRevision.push(subscription);
     }
@@ -145,7 +165,7 @@ export class LiveSubscriptions {
   #rollBackOverBudget(revision: number): void {
     for (const subscription of this.#overBudget) {
       // A subscription is listed once for each matching pattern, so skip it if it has already fallen behind.
-      if (subscription.reading === undefined) this.#rollBack(subscription, revision);
+      if (isLive(subscription)) this.#rollBack(subscription, revision);
     }
     this.#overBudget.length = 0;
   }
@@ -154,32 +174,36 @@ export class LiveSubscriptions {
   #closeRevision(revision: number): void {
     for (const subscription of this.#matchedInRevision) {
       const { pending } = subscription;
-      // The subscription has fallen behind meanwhile.
-      if (pending === undefined || pending.groupStart < 0) continue;
-      const { groupBytes } = pending;
+      // Skip a subscription that was already rolled back, because the budget ran out.
+      if (pending === undefined || !hasOpenGroup(pending)) continue;
       const flow = this.#scheduler.flowOf(subscription.connection);
-      // The group's bytes are already counted. Subtract them for a moment, to ask whether they fit on top of the rest.
-      flow.outstanding -= groupBytes;
-      const fits = this.#scheduler.fits(flow, groupBytes);
-      if (!fits) this.#scheduler.waitForRoom(flow, groupBytes);
-      flow.outstanding += groupBytes;
-      if (fits) {
-        pending.groupStart = noGroup;
-        pending.groupBytes = 0;
+      if (this.#checkRoomOrWait(flow, pending.groupBytes) === 'fits') {
+        closeGroup(pending);
         this.#scheduler.scheduleFlush(subscription);
-      } else this.#rollBack(subscription, revision);
+      } else {
+        this.#rollBack(subscription, revision);
+      }
     }
     this.#matchedInRevision.length = 0;
+  }
+
+  /** Checks that the connection has room for a queued group. If not, its lagging subscriptions are paused until it has. */
+  #checkRoomOrWait(flow: Flow, groupBytes: number): 'fits' | 'waiting' {
+    // The scheduler expects bytes that are not in `outstanding` yet, so the group is taken out for these two calls.
+    flow.outstanding -= groupBytes;
+    const fits = this.#scheduler.fits(flow, groupBytes);
+    if (!fits) this.#scheduler.waitForRoom(flow, groupBytes);
+    flow.outstanding += groupBytes;
+    return fits ? 'fits' : 'waiting';
   }
 
   /** Unqueues the revision's changes, and makes the subscription read them from the state instead. */
   #rollBack(subscription: Subscription, revision: number): void {
     const { pending, connection } = subscription;
-    if (pending !== undefined && pending.groupStart >= 0) {
+    if (pending !== undefined && hasOpenGroup(pending)) {
       this.#scheduler.flowOf(connection).outstanding -= pending.groupBytes;
       pending.changes.length = pending.groupStart;
-      pending.groupStart = noGroup;
-      pending.groupBytes = 0;
+      closeGroup(pending);
       if (pending.changes.length === 0) subscription.pending = undefined;
     }
     subscription.cursor = revision - 1;

@@ -14,13 +14,14 @@ import type {
   PeerTransport,
   SnapshotStreamPart,
 } from '../peers/index.ts';
-import type { MemberId, Message, Raft, Ready, SoftState } from '../raft/index.ts';
+import type { MemberId, Raft, Ready, SoftState } from '../raft/index.ts';
 import type { Storage } from '../disk/index.ts';
 import type { Store } from '../state/index.ts';
 import { Components, type Loop } from './components.ts';
 import type { Written } from './state/disk-writer.ts';
 import { CatchUpLog } from './progress-log.ts';
 import type { ServerOptions, ServerParts, ServerStatus } from './options.ts';
+import { bringsWork, dispatchOperatorMessages, isFromLeader } from './peer-batches.ts';
 import type { Gateway, GatewayPort } from './port.ts';
 import { Ticks, type Pace } from './ticks.ts';
 
@@ -33,12 +34,19 @@ const statusIntervalMs = 1000;
 /** How often an idle leader does its periodic work. Its other ticks only send heartbeats. */
 const idleFullTickMs = 450;
 
-/** Messages that keep followers from campaigning. */
-const isFromLeader = ({ kind }: Message): boolean =>
-  kind === 'heartbeat_request' || kind === 'append_request';
+/** A follower considers a heartbeat missed after this many heartbeat intervals without one. */
+const silentIntervalsMax = 1.5;
 
-const isHeartbeat = ({ kind }: Message): boolean =>
-  kind === 'heartbeat_request' || kind === 'heartbeat_response';
+const areAllIdle = (components: Components): boolean =>
+  components.writer.isIdle &&
+  components.commands.isIdle &&
+  components.reads.isIdle &&
+  components.agentsRequests.isIdle &&
+  components.drain.isIdle &&
+  components.leadership.isIdle &&
+  components.waitsRequests.isIdle &&
+  components.snapshotViews.isIdle &&
+  components.policyChecks.isIdle;
 
 /**
  * The loop of one server. Messages, requests and finished writes are taken in as they come, and processed in iterations. In one
@@ -67,7 +75,7 @@ export class Server {
   #statusSentMs = -Infinity;
   /** When a leader was last known. Valid only while there is none. */
   #leaderKnownAtMs: number;
-  /** What raft has asked for, but no iteration has done yet. */
+  /** Output that was taken from Raft between iterations. The next iteration processes it. */
   #pendingReady: Ready | undefined;
   /** `onData` has been called, which reports once that the store is no longer empty. */
   #hasReportedData = false;
@@ -104,7 +112,7 @@ export class Server {
         this.#stepRaft({ kind: 'message', message });
       },
       written: (written) => this.#onDiskWritten(written),
-      schedule: () => this.#scheduleWork(),
+      schedule: () => this.#wakeAndScheduleIteration(),
       guard: (work) => this.#guard(work),
       halt: () => this.#halt(),
       fatal: (error) => this.#fatal(error),
@@ -125,7 +133,7 @@ export class Server {
     // A single server need not wait for an election timeout.
     if (membership.isAlone) this.#raft.step({ kind: 'campaign' });
     this.#ticks.start();
-    this.#scheduleWork();
+    this.#wakeAndScheduleIteration();
   }
 
   attachGateway(gateway: Gateway): GatewayPort {
@@ -185,7 +193,7 @@ export class Server {
    * Resolves when no agent is left, at the latest after the grace.
    */
   async drain(graceMs: number): Promise<void> {
-    this.#scheduleWork();
+    this.#wakeAndScheduleIteration();
     if (this.#lifecycle === 'running') await this.#parts.drain.drainBeforeStop(graceMs);
     else await this.#options.agentAdmission?.drain(graceMs);
   }
@@ -212,19 +220,19 @@ export class Server {
     }
   }
 
-  // ---- input ----
+  // ---- scheduling ----
 
   #stepRaft(input: Parameters<Raft['step']>[0]): void {
     this.#guard(() => {
       if (this.#lifecycle === 'stopped') return;
-      this.#tickRaft(this.#ticks.takeElapsed());
+      this.#deliverElapsedTicks();
       this.#raft.step(input);
-      this.#scheduleWork();
+      this.#wakeAndScheduleIteration();
     });
   }
 
   /** Schedules an iteration, and makes an idle server tick at full pace again. */
-  #scheduleWork(): void {
+  #wakeAndScheduleIteration(): void {
     this.#hasWorkedSinceTick = true;
     this.#ticks.wake();
     this.#scheduleIteration();
@@ -236,120 +244,131 @@ export class Server {
     this.#options.environment.defer(this.#iterate);
   }
 
+  // ---- ticks ----
+
   /**
    * Chooses how often the tick timer fires. With 'busy' it fires for each Raft tick. With 'leading' and 'following' it fires less often,
    * and passes Raft several ticks at once. That requires an idle server that has handled only heartbeats since the last tick. A follower
    * that misses heartbeats becomes 'busy', so that its election starts on time.
    */
   #chooseTickPace(): Pace {
-    const {
-      writer,
-      commands,
-      reads,
-      agentsRequests,
-      drain,
-      leadership,
-      waitsRequests,
-      snapshotViews,
-      policyChecks,
-    } = this.#parts;
-    const isIdle = [
-      writer,
-      commands,
-      reads,
-      agentsRequests,
-      drain,
-      leadership,
-      waitsRequests,
-      snapshotViews,
-      policyChecks,
-    ].every((component) => component.isIdle);
+    const isIdle = areAllIdle(this.#parts);
     const hasWorked = this.#hasWorkedSinceTick;
     this.#hasWorkedSinceTick = false;
     if (!isIdle || hasWorked) return 'busy';
     if (this.#raftState.role === 'leader') return 'leading';
     const silentMs = this.#options.environment.monotonicMs() - this.#heardLeaderMs;
     const hasLiveLeader =
-      this.#raftState.leader !== undefined && silentMs < 1.5 * this.#options.heartbeatIntervalMs;
+      this.#raftState.leader !== undefined &&
+      silentMs < silentIntervalsMax * this.#options.heartbeatIntervalMs;
     if (!hasLiveLeader) return 'busy';
-    // A drained follower ticks as often as a leader, to notice a concurrent drain within a fraction of an election timeout.
-    return drain.isDraining ? 'leading' : 'following';
+    // A draining follower uses the leader's faster pace, to notice soon if another server is being drained at the same time.
+    return this.#parts.drain.isDraining ? 'leading' : 'following';
   }
 
   #tickRaft(ticks: number): void {
     for (let tick = 0; tick < ticks; tick += 1) this.#raft.step({ kind: 'tick' });
   }
 
+  /** An idle follower sleeps through ticks. Raft must get them before any other input. */
+  #deliverElapsedTicks(): void {
+    this.#tickRaft(this.#ticks.takeElapsed());
+  }
+
   /** The periodic work. `ticks`: how many Raft ticks this call stands for. `dueMs`: when the timer should have fired. */
   #tick(ticks: number, dueMs: number): void {
-    const {
-      state,
-      writer,
-      reads,
-      commands,
-      leadership,
-      drain,
-      rivals: supersededConnections,
-      agentsRequests,
-      waitsRequests,
-      snapshotViews,
-      membership,
-      housekeeping,
-      outgoing,
-      description,
-      gateways,
-    } = this.#parts;
+    const { drain, membership } = this.#parts;
     // The storage may have failed while it staged a snapshot. Without this check, the leader would send that snapshot for ever.
     if (this.#storage.failure !== undefined) throw this.#storage.failure;
     const nowMs = this.#options.environment.monotonicMs();
     const lateMs = Math.max(0, nowMs - dueMs);
     this.#options.metrics.ticked(lateMs / 1000);
-    // To save CPU time, most ticks of an idle leader skip the periodic work below.
+    // To save CPU time, most ticks of an idle leader only let Raft send heartbeats.
     const isHeartbeatOnly =
       this.#ticks.pace === 'leading' &&
       !drain.isDraining &&
       lateMs < this.#options.heartbeatIntervalMs &&
       nowMs - this.#lastFullTickMs < idleFullTickMs;
-    // Advance membership changes first, because some ticks make raft forget which members have answered.
+    // A membership change depends on which members have answered recently. It comes before Raft's ticks, which can reset that record.
     if (this.#raftState.role === 'leader' && !isHeartbeatOnly) membership.proposeNextChange();
     this.#tickRaft(ticks);
-    if (isHeartbeatOnly) return this.#scheduleIteration();
-    this.#lastFullTickMs = nowMs;
-    // Save what the peers have acknowledged, to detect one that returns with an older disk.
-    writer.addPeerWrites(membership.takePeerWrites());
-    // Records of expired futures remain to be rewritten, so ask for a write although 0 bytes were applied.
-    if (state.store.hasDeferredWrites) writer.stateChanged(0);
-    if (!this.#hasReportedData && state.store.revision > 0) {
-      this.#hasReportedData = true;
-      this.#options.onData?.();
-    }
-    // Advance each component's timers. `unpause` retries the reads and commands that Raft or a link did not accept.
-    writer.tick();
-    reads.unpause();
-    commands.unpause();
-    leadership.tick(nowMs, { lateMs, diskBusyMs: writer.busyMs(nowMs) });
-    drain.tick(nowMs);
-    agentsRequests.tick(nowMs);
-    waitsRequests.tick(nowMs);
-    this.#parts.policyChecks.tick();
-    snapshotViews.tick(nowMs, this.#raftState.leader !== undefined);
-    membership.tick(nowMs);
-    if (this.#raftState.role === 'leader') {
-      if (this.#parts.clock.isGuess) this.#correctClock(nowMs);
-      housekeeping.reportLostServers(state.store, nowMs);
-      housekeeping.renewTicketKeys(state.store.ticketKeys, this.#parts.clusterMs());
-    }
-    if (state.takeResendDue(nowMs)) commands.sendAgain();
-    gateways.tick();
-    supersededConnections.tick(nowMs);
-    if (nowMs - this.#statusSentMs >= statusIntervalMs) {
-      const { commit, applied } = this.#raft.status();
-      this.#statusSentMs = nowMs;
-      this.#catchUpLog.tick(Math.max(this.#parts.peerStatuses.commitMax, commit) - applied);
-      outgoing.sendStatus(membership.otherMemberIds, description.statusForPeers());
-    }
+    if (!isHeartbeatOnly) this.#fullTick(nowMs, lateMs);
     this.#scheduleIteration();
   }
+
+  /** Runs each component's periodic work. */
+  #fullTick(nowMs: number, lateMs: number): void {
+    const parts = this.#parts;
+    this.#lastFullTickMs = nowMs;
+    this.#queuePeriodicWrites();
+    this.#reportFirstData();
+    parts.writer.tick();
+    // Retry the reads and commands that Raft or a link did not accept.
+    parts.reads.unpause();
+    parts.commands.unpause();
+    parts.leadership.tick(nowMs, { lateMs, diskBusyMs: parts.writer.busyMs(nowMs) });
+    parts.drain.tick(nowMs);
+    parts.agentsRequests.tick(nowMs);
+    parts.waitsRequests.tick(nowMs);
+    parts.policyChecks.tick();
+    const hasLeader = this.#raftState.leader !== undefined;
+    parts.snapshotViews.tick(nowMs, hasLeader);
+    parts.membership.tick(nowMs);
+    if (this.#raftState.role === 'leader') this.#tickAsLeader(nowMs);
+    const areCommandsOverdue = parts.state.takeResendDue(nowMs);
+    if (areCommandsOverdue) parts.commands.sendAgain();
+    parts.gateways.tick();
+    parts.rivals.tick(nowMs);
+    if (nowMs - this.#statusSentMs >= statusIntervalMs) this.#reportStatus(nowMs);
+  }
+
+  #queuePeriodicWrites(): void {
+    const { writer, membership, state } = this.#parts;
+    // Save what the peers have acknowledged, to detect one that returns with an older disk.
+    writer.addPeerWrites(membership.takePeerWrites());
+    // The records of expired futures are rewritten over several disk writes. These must continue even if no entries are applied.
+    const appliedBytes = 0;
+    if (state.store.hasDeferredWrites) writer.stateChanged(appliedBytes);
+  }
+
+  #reportFirstData(): void {
+    if (this.#hasReportedData || this.#parts.state.store.revision === 0) return;
+    this.#hasReportedData = true;
+    this.#options.onData?.();
+  }
+
+  #tickAsLeader(nowMs: number): void {
+    const { housekeeping, state } = this.#parts;
+    if (this.#parts.clock.isGuess) this.#correctClock(nowMs);
+    housekeeping.reportLostServers(state.store, nowMs);
+    housekeeping.renewTicketKeys(state.store.ticketKeys, this.#parts.clusterMs());
+  }
+
+  /** After a restart of all servers, cluster time may be a guess from clocks that disagreed. Moves it forward if most clocks are ahead. */
+  #correctClock(nowMs: number): void {
+    const { clock, peerStatuses, membership, commands } = this.#parts;
+    const memberCount = membership.otherMemberIds.length + 1;
+    const byMs = Math.round(clock.correctGuess(peerStatuses.clocksAheadMs(nowMs), memberCount));
+    if (byMs === 0) return;
+    // Every log entry carries cluster time, so an empty expiry serves to replicate the correction.
+    commands.submit({ kind: 'expire', futures: [], sessions: [] });
+    this.#options.logger.warn(
+      { byMs },
+      'moving cluster time forward: a clock was wrong when the cluster started',
+    );
+  }
+
+  /** Logs this server's progress if it is catching up, and sends its status to the peers. */
+  #reportStatus(nowMs: number): void {
+    const { peerStatuses, outgoing, membership, description } = this.#parts;
+    const { commit, applied } = this.#raft.status();
+    this.#statusSentMs = nowMs;
+    const entriesBehind = Math.max(peerStatuses.commitMax, commit) - applied;
+    this.#catchUpLog.tick(entriesBehind);
+    outgoing.sendStatus(membership.otherMemberIds, description.statusForPeers());
+  }
+
+  // ---- input from peers ----
 
   #peerEvents(): PeerEvents {
     const { membership, commands, snapshots, outgoing, description, streams } = this.#parts;
@@ -362,7 +381,7 @@ export class Server {
           outgoing.sendStatus([peer], description.statusForPeers());
           if (peer === this.#raftState.leader) {
             commands.sendAgain();
-            this.#scheduleWork();
+            this.#wakeAndScheduleIteration();
           }
         }),
       refused: (_peer, refusal) => this.#guard(() => membership.refused(refusal)),
@@ -381,19 +400,10 @@ export class Server {
   }
 
   #onPeerBatch(from: MemberId, incarnation: number, batch: PeerBatch): void {
-    const {
-      housekeeping,
-      membership,
-      peerStatuses,
-      clock,
-      commands,
-      leadership,
-      agentsRequests,
-      waitsRequests,
-    } = this.#parts;
+    const { housekeeping, membership, peerStatuses, clock, commands } = this.#parts;
     if (this.#lifecycle === 'stopped') return;
     const nowMs = this.#options.environment.monotonicMs();
-    this.#tickRaft(this.#ticks.takeElapsed());
+    this.#deliverElapsedTicks();
     housekeeping.heard(from, nowMs);
     membership.heard(from, incarnation, batch);
     if (batch.status) {
@@ -404,44 +414,33 @@ export class Server {
     clock.heard(from, batch, from === this.#raftState.leader);
     for (const message of batch.raft)
       if (membership.mayPassToRaft(message)) this.#raft.step({ kind: 'message', message });
-    // Commands for a leader of another term are ignored: their server sends them again to the leader of this term.
-    if (
-      batch.forward.length > 0 &&
-      this.#raftState.role === 'leader' &&
-      batch.forwardTerm === this.#raftState.term
-    ) {
-      commands.addForwarded(from, batch.forward);
-    }
-    if (batch.transferTo !== undefined) leadership.requestedByPeer(batch.transferTo);
-    if (batch.agentsOrder !== undefined) agentsRequests.receiveOrder(from, incarnation, batch.agentsOrder);
-    if (batch.agentsOutcome !== undefined) agentsRequests.receiveOutcome(from, batch.agentsOutcome);
-    if (batch.waitsQuestion !== undefined) waitsRequests.receiveQuestion(from, batch.waitsQuestion);
-    if (batch.waitsAnswer !== undefined) waitsRequests.receiveAnswer(from, batch.waitsAnswer);
-    if (batch.policyQuestion !== undefined)
-      this.#parts.policyChecks.receiveQuestion(from, batch.policyQuestion);
-    if (batch.policyAnswer !== undefined) this.#parts.policyChecks.receiveAnswer(from, batch.policyAnswer);
+    // Commands that were forwarded in another term are ignored. Their server sends them again to the current leader.
+    const isLeaderOfForwardTerm =
+      this.#raftState.role === 'leader' && batch.forwardTerm === this.#raftState.term;
+    if (batch.forward.length > 0 && isLeaderOfForwardTerm) commands.addForwarded(from, batch.forward);
+    dispatchOperatorMessages(this.#parts, from, incarnation, batch);
+    this.#scheduleAfterBatch(from, batch, nowMs);
+  }
+
+  /** Schedules what a batch has made necessary. An idle server that got only heartbeats stays idle. */
+  #scheduleAfterBatch(from: MemberId, batch: PeerBatch, nowMs: number): void {
     if (from === this.#raftState.leader && batch.raft.some(isFromLeader)) this.#heardLeaderMs = nowMs;
-    // Work ends the batching of ticks. That includes a peer's acknowledgements, which the next tick writes to disk.
-    const isWork =
-      batch.forward.length > 0 ||
-      batch.transferTo !== undefined ||
-      batch.agentsOrder !== undefined ||
-      batch.agentsOutcome !== undefined ||
-      batch.waitsQuestion !== undefined ||
-      batch.waitsAnswer !== undefined ||
-      batch.policyAnswer !== undefined ||
-      membership.hasPeerWrites ||
-      !batch.raft.every(isHeartbeat);
-    if (isWork) this.#scheduleWork();
-    else if (this.#pollRaft()) this.#scheduleIteration();
-    // True if the leader was heard in this batch.
-    if (this.#heardLeaderMs === nowMs) this.#ticks.heardHeartbeat();
+    const mustSavePeerProgress = this.#parts.membership.hasPeerWrites;
+    if (bringsWork(batch) || mustSavePeerProgress) {
+      this.#wakeAndScheduleIteration();
+    } else {
+      // An iteration is needed only if Raft has output, such as the response to a heartbeat.
+      this.#pendingReady ??= this.#raft.ready();
+      if (this.#pendingReady !== undefined) this.#scheduleIteration();
+    }
+    const hasJustHeardLeader = this.#heardLeaderMs === nowMs;
+    if (hasJustHeardLeader) this.#ticks.heardHeartbeat();
   }
 
   // ---- the iteration ----
 
   /**
-   * Whether commands may be proposed now. While this disk is busy and entries are under way, a new entry would only wait for the
+   * Whether commands may be proposed now. While this disk is busy and entries are uncommitted, a new entry would only wait for the
    * disk. So the commands wait instead, and share the next entry. With a hundred connections that have one request each, this
    * puts 50 % more commands into an entry, and a command costs the servers 10 % less.
    */
@@ -449,13 +448,12 @@ export class Server {
     if (this.#raftState.role !== 'leader') return false;
     if (!this.#parts.writer.isWriting) return true;
     const { lastIndex, commit } = this.#raft.status();
-    return commit === lastIndex;
+    const isAllCommitted = commit === lastIndex;
+    return isAllCommitted;
   }
 
-  /** Whether raft asks for anything. What it asks for is kept for the next iteration. */
-  #pollRaft(): boolean {
-    this.#pendingReady ??= this.#raft.ready();
-    return this.#pendingReady !== undefined;
+  #mayForward(): boolean {
+    return this.#raftState.role !== 'leader' && this.#raftState.leader !== undefined;
   }
 
   readonly #iterate = (): void => {
@@ -472,64 +470,80 @@ export class Server {
     });
   };
 
+  /** Applying an entry can reveal that this server's disk is an old copy. That stops the server, and nothing more may be sent. */
   #runIteration(): void {
-    const { commands, reads, snapshots, state, gateways, outgoing, writer, housekeeping, feed } = this.#parts;
+    const { commands, reads, state, gateways, outgoing, writer, housekeeping } = this.#parts;
     const clusterMs = this.#parts.clusterMs();
     const pendingReady = this.#pendingReady;
     this.#pendingReady = undefined;
     // Raft produced this output earlier, so it is processed before new proposals.
-    if (pendingReady !== undefined && !this.#processReady(pendingReady, clusterMs)) return;
+    if (pendingReady !== undefined) {
+      this.#processReady(pendingReady, clusterMs);
+      if (this.#lifecycle === 'stopped') return;
+    }
+
     if (this.#mayPropose()) commands.propose(this.#raft);
-    else if (this.#raftState.role !== 'leader' && this.#raftState.leader !== undefined) commands.forward();
+    else if (this.#mayForward()) commands.forward();
     reads.requestReadIndex(this.#raft);
-    const isRaftIdle = this.#processAllReady(clusterMs);
-    // An applied entry may have shown that this disk is outdated. Then nothing more may be sent.
+
+    const raftWork = this.#processAllReady(clusterMs);
     if (this.#lifecycle === 'stopped') return;
     // Raft reports all dropped proposals in its first output, so none is missed even if the time ran out.
     const droppedCommands = commands.requeueDropped();
     if (droppedCommands > 0) this.#options.metrics.proposalsFailed(droppedCommands);
-    if (!isRaftIdle) this.#scheduleWork();
-    else if (this.#hasUndecidedSnapshot) {
-      this.#hasUndecidedSnapshot = false;
-      // Raft has finished its work without asking to install the received snapshot, so it is discarded.
-      snapshots.decided(false);
-    }
-    // Reattach sessions only when all committed entries are applied, because later ones may have moved sessions to other servers.
-    if (isRaftIdle && state.takeReattachDue()) {
-      gateways.attachSessionsAgain();
-      this.#scheduleWork();
-    }
+    if (raftWork === 'finished') this.#afterRaftFinished();
+    else this.#wakeAndScheduleIteration();
+
     this.#compact();
     outgoing.flush();
     writer.flush();
     gateways.endIteration(state.applied.index, clusterMs);
-    // Look for expiries after entries were applied, since that makes room for new expiries. The next iteration proposes them.
+    // The number of expiries in flight is limited, so look for more after entries were applied. The next iteration proposes them.
     if (this.#raftState.role === 'leader') housekeeping.expire(state.store, clusterMs);
-    const canSendCommands =
-      commands.hasUnsent &&
-      (this.#raftState.role === 'leader' ? this.#mayPropose() : this.#raftState.leader !== undefined);
-    if (gateways.hasWorkLeft || feed.pending || canSendCommands) this.#scheduleWork();
+    if (this.#hasWorkLeft()) this.#wakeAndScheduleIteration();
   }
 
-  /** Does everything that raft asks for, in its order. Returns false if the time was not enough for all of it. */
-  #processAllReady(clusterMs: number): boolean {
-    const startedMs = this.#options.environment.monotonicMs();
-    for (;;) {
-      const ready = this.#raft.ready();
-      if (ready === undefined) return true;
-      this.#processReady(ready, clusterMs);
-      if (this.#options.environment.monotonicMs() - startedMs > iterationMsMax) return false;
+  #hasWorkLeft(): boolean {
+    const { commands, gateways, feed } = this.#parts;
+    const canSendCommands = commands.hasUnsent && (this.#mayPropose() || this.#mayForward());
+    return gateways.hasWorkLeft || feed.pending || canSendCommands;
+  }
+
+  /** The steps that must wait until all of Raft's output has been processed. */
+  #afterRaftFinished(): void {
+    const { snapshots, state, gateways } = this.#parts;
+    // Raft has not asked to install the received snapshot, so it is discarded.
+    if (this.#hasUndecidedSnapshot) {
+      this.#hasUndecidedSnapshot = false;
+      snapshots.decided(false);
+    }
+    // If the cluster may have taken this server for lost, its clients' sessions are attached to it again. All committed entries must be
+    // applied first, because they may have moved sessions to other servers.
+    if (state.takeReattachDue()) {
+      gateways.attachSessionsAgain();
+      this.#wakeAndScheduleIteration();
     }
   }
 
-  /** Returns false if this server has stopped: an applied entry may have shown that its disk is outdated. */
-  #processReady(ready: Ready, clusterMs: number): boolean {
+  /** Does everything that Raft asks for, in its order, until the iteration's time is up. */
+  #processAllReady(clusterMs: number): 'finished' | 'out_of_time' {
+    const startedMs = this.#options.environment.monotonicMs();
+    for (;;) {
+      const ready = this.#raft.ready();
+      if (ready === undefined) return 'finished';
+      this.#processReady(ready, clusterMs);
+      if (this.#options.environment.monotonicMs() - startedMs > iterationMsMax) return 'out_of_time';
+    }
+  }
+
+  #processReady(ready: Ready, clusterMs: number): void {
     const { outgoing, state, reads, commands, membership, snapshots } = this.#parts;
     for (const message of ready.send) outgoing.post(message);
     if (ready.persist) this.#persist(ready.persist);
     if (ready.apply) {
       // The followers wait for the commit index, so send it before applying the entries, unless a change of role is still to be handled.
-      if (ready.soft === undefined) outgoing.flush();
+      const isRoleChangePending = ready.soft !== undefined;
+      if (!isRoleChangePending) outgoing.flush();
       state.apply(ready.apply.entries, clusterMs);
     }
     for (const { token, index } of ready.reads) reads.confirmed(token, index);
@@ -540,7 +554,6 @@ export class Server {
     }
     for (const { to, term } of ready.snapshots) snapshots.send(to, term);
     if (ready.soft) this.#roleChanged(ready.soft);
-    return this.#lifecycle !== 'stopped';
   }
 
   #persist(persist: NonNullable<Ready['persist']>): void {
@@ -554,33 +567,18 @@ export class Server {
     this.#parts.writer.addPersist(persist);
   }
 
-  /** Sends the messages that waited for this write, and reports it to raft. `activated` is a snapshot that the write has installed. */
-  #onDiskWritten({ sequence, afterDurable, activated, compactedTo }: Written): void {
+  /** Sends the messages that waited for this write, and reports it to raft. */
+  #onDiskWritten({ sequence, afterDurable, activated: installedSnapshot, compactedTo }: Written): void {
     for (const message of afterDurable) this.#parts.outgoing.post(message);
     this.#parts.outgoing.flush();
-    if (activated) this.#parts.state.snapshotInstalled(activated);
+    if (installedSnapshot) this.#parts.state.snapshotInstalled(installedSnapshot);
     if (sequence !== undefined) this.#raft.step({ kind: 'persisted', sequence });
-    // Only now does raft use the snapshot's configuration.
-    if (activated) this.#parts.membership.snapshotInstalled();
+    // Membership is updated after that step, because only then does Raft use the snapshot's configuration.
+    if (installedSnapshot) this.#parts.membership.snapshotInstalled();
     if (compactedTo && compactedTo.index >= this.#raft.status().firstIndex) {
       this.#raft.step({ kind: 'compact', index: compactedTo.index });
     }
-    this.#scheduleWork();
-  }
-
-  /** After a restart of all servers, cluster time may be a guess from clocks that disagreed. Moves it forward if most clocks are ahead. */
-  #correctClock(nowMs: number): void {
-    const { clock, peerStatuses, membership, commands } = this.#parts;
-    const byMs = Math.round(
-      clock.correctGuess(peerStatuses.clocksAheadMs(nowMs), membership.otherMemberIds.length + 1),
-    );
-    if (byMs === 0) return;
-    // Every log entry carries cluster time, so an empty expiry serves to replicate the correction.
-    commands.submit({ kind: 'expire', futures: [], sessions: [] });
-    this.#options.logger.warn(
-      { byMs },
-      'moving cluster time forward: a clock was wrong when the cluster started',
-    );
+    this.#wakeAndScheduleIteration();
   }
 
   #roleChanged(soft: SoftState): void {
@@ -609,7 +607,7 @@ export class Server {
         this.#options.metrics.leaderChanged();
         commands.sendAgain();
         reads.unpause();
-        this.#scheduleWork();
+        this.#wakeAndScheduleIteration();
       }
     }
   }
@@ -623,7 +621,7 @@ export class Server {
     });
   }
 
-  // ---- the rest ----
+  // ---- failures ----
 
   /** Runs `work`, and stops the server if it throws. */
   #guard(work: () => void): void {

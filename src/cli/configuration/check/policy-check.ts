@@ -15,47 +15,42 @@ import { policyFileError, readPolicyDocument, readText } from '../../daemons/ser
 import { staleListProblem } from '../../daemons/stale-lists.ts';
 import type { FileToCheck, Findings } from './findings.ts';
 
-const realmRow = (name: string, { tls, jwt, vars = {} }: RealmDocument): string[] => [
-  name,
-  [
-    ...(tls === undefined ? [] : [`certificates, identified by ${tls.identity}`]),
-    ...(tls?.crl === undefined ? [] : [`revocation list ${tls.crl}`]),
-    ...(jwt === undefined
-      ? []
-      : [`tokens from ${jwt.issuer} for ${jwt.audience}, identified by ${jwt.identity}`]),
-  ].join('; '),
-  Object.entries(vars)
-    .map(([variable, source]) => `${variable}=${source}`)
-    .join(', '),
-];
+/** A table cell with one or more values, or a dash if there are none. */
+const listCell = (values: string | readonly string[] = []): string => [values].flat().join(', ') || '-';
 
+const realmRow = (name: string, { tls, jwt, vars = {} }: RealmDocument): string[] => {
+  const credentials: string[] = [];
+  if (tls !== undefined) credentials.push(`certificates, identified by ${tls.identity}`);
+  if (tls?.crl !== undefined) credentials.push(`revocation list ${tls.crl}`);
+  if (jwt !== undefined)
+    credentials.push(`tokens from ${jwt.issuer} for ${jwt.audience}, identified by ${jwt.identity}`);
+  const variables = Object.entries(vars).map(([variable, source]) => `${variable}=${source}`);
+  return [name, credentials.join('; '), variables.join(', ')];
+};
+
+/** Such as 'value_max 64KiB, ttl_max 30d'. */
+const limitsCell = (rule: RuleDocument): string => {
+  const limits: Record<string, unknown> = { ...rule.limit };
+  if (rule.value_max !== undefined) limits['value_max'] = rule.value_max;
+  if (rule.ttl_max !== undefined) limits['ttl_max'] = rule.ttl_max;
+  if (rule.sensitive === false) limits['sensitive'] = false;
+  return listCell(Object.entries(limits).map(([name, value]) => `${name} ${String(value)}`));
+};
+
+/** The columns are: policy, kind of rule, verbs, what the rule applies to, and limits. */
 const ruleRow = (policy: string, rule: RuleDocument): string[] => {
-  // These two kinds of rule name published plans instead of verbs and keys.
-  for (const kind of ['start', 'follow'] as const)
-    if (rule[kind] !== undefined) return [policy, kind, '-', [rule[kind]].flat().join(', '), '-'];
-  const { allow, deny, limit, on = [], value_max: valueMax, ttl_max: ttlMax } = rule;
-  const max = {
-    ...limit,
-    ...(valueMax !== undefined && { value_max: valueMax }),
-    ...(ttlMax !== undefined && { ttl_max: ttlMax }),
-    ...(rule.sensitive === false && { sensitive: false }),
-  };
-  return [
-    policy,
-    allow !== undefined ? 'allow' : deny !== undefined ? 'deny' : 'limit',
-    (allow ?? deny ?? []).join(', ') || '-',
-    [on].flat().join(', ') || '-',
-    Object.entries(max)
-      .map(([name, value]) => `${name} ${String(value)}`)
-      .join(', ') || '-',
-  ];
+  const { start, follow, allow, deny, on } = rule;
+  // `start` and `follow` name one or more published plans, instead of verbs and keys.
+  if (start !== undefined) return [policy, 'start', '-', [start].flat().join(', '), '-'];
+  if (follow !== undefined) return [policy, 'follow', '-', [follow].flat().join(', '), '-'];
+  if (allow !== undefined) return [policy, 'allow', listCell(allow), listCell(on), limitsCell(rule)];
+  if (deny !== undefined) return [policy, 'deny', listCell(deny), listCell(on), limitsCell(rule)];
+  return [policy, 'limit', '-', listCell(on), limitsCell(rule)];
 };
 
 const bindingRow = ({ realm = '*', principal = '*', where = {}, policies }: BindingDocument): string[] => [
   `${realm}:${principal}`,
-  Object.entries(where)
-    .map(([variable, value]) => `${variable}=${value}`)
-    .join(', ') || '-',
+  listCell(Object.entries(where).map(([variable, value]) => `${variable}=${value}`)),
   policies.join(', '),
 ];
 
@@ -67,14 +62,11 @@ const revocationListProblems = (file: string, nowMs: number): readonly string[] 
   );
   const unreadable = 'is not a valid list in PEM format, so new connections are refused: fetch it again';
   if (lists.length === 0) return [unreadable];
-  const problems = lists.flatMap(({ facts }) =>
-    facts === undefined
-      ? unreadable
-      : [validityProblem(facts, nowMs), staleListProblem(file, facts, nowMs)].filter(
-          (one) => one !== undefined,
-        ),
-  );
-  return [...new Set(problems)];
+  const problems = lists.flatMap(({ facts }) => {
+    if (facts === undefined) return [unreadable];
+    return [validityProblem(facts, nowMs), staleListProblem(file, facts, nowMs)];
+  });
+  return [...new Set(problems)].filter((problem) => problem !== undefined);
 };
 
 export const revocationListWarnings = (realms: PolicyDocument['realms'], nowMs: number): readonly string[] =>

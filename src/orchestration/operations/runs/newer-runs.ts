@@ -10,28 +10,35 @@ import { listRuns } from './find-run.ts';
 type Run = Pick<RunFacts, 'plan' | 'id' | 'run' | 'startedAtMs' | 'result'>;
 
 /** The targets of the steps that can change something. */
-const targetsOf = ({ run: { plan, noop, skip } }: Run): readonly string[] =>
-  plan.steps.flatMap((step) => (noop || step.noop || skip.includes(step.name) ? [] : step.targets));
+const targetsOf = ({ run }: Run): readonly string[] => {
+  if (run.noop) return [];
+  return run.plan.steps
+    .filter((step) => !step.noop && !run.skip.includes(step.name))
+    .flatMap((step) => step.targets);
+};
 
 /** The nodes that the run has worked on, or may still work on. */
 const affectedNodes = (run: Run): readonly string[] => {
   if (run.result === undefined) return targetsOf(run);
-  // A step's result lists the nodes that succeeded in `done`, and the others with their outcomes in `leftOut`.
-  const workedOn = new Set(
-    run.result.steps.flatMap(({ done, leftOut }) => [
-      ...done,
-      ...Object.keys(leftOut).filter((node) => leftOut[node]?.outcome === 'failed'),
-    ]),
-  );
+  const workedOn = new Set<string>();
+  for (const { done: succeededNodes, leftOut: otherNodes } of run.result.steps) {
+    for (const node of succeededNodes) workedOn.add(node);
+    for (const [node, { outcome }] of Object.entries(otherNodes))
+      if (outcome === 'failed') workedOn.add(node);
+  }
   return targetsOf(run).filter((node) => workedOn.has(node));
 };
 
-/** A resumed run has the parameters of the run that it resumes, so it counts as equally old. */
+/** The id of the original run, if this run resumes one. */
+const originalIdOf = ({ run }: Run): string | undefined => run.resumes?.run;
+
+/** The runs that started after this one. A run that resumes another has the original's parameters, so the original's start applies. */
 const newerThan = <Other extends Pick<Run, 'id' | 'startedAtMs'>>(
   thisRun: Run,
   others: readonly Other[],
 ): readonly Other[] => {
-  const { startedAtMs } = others.find(({ id }) => id === thisRun.run.resumes?.run) ?? thisRun;
+  const original = others.find(({ id }) => id === originalIdOf(thisRun));
+  const { startedAtMs } = original ?? thisRun;
   return others.filter((other) => other.id !== thisRun.id && other.startedAtMs > startedAtMs);
 };
 
@@ -42,12 +49,13 @@ export const newerRunsWarning = (thisRun: Run, others: readonly Run[]): string |
     (other) => other.plan === thisRun.plan && affectedNodes(other).some((node) => targets.has(node)),
   );
   if (newer.length === 0) return undefined;
-  const names = nodeNamesText(
-    new Set(newer.map(({ id, result }) => `${id} (${result?.outcome ?? 'in progress'})`)),
-  );
+  const runLabels = newer.map(({ id, result }) => `${id} (${result?.outcome ?? 'in progress'})`);
+  // The runs are formatted like a list of nodes.
+  const names = nodeNamesText(new Set(runLabels));
   return `this run may undo the work of ${newer.length === 1 ? 'a newer run' : 'newer runs'} on the same nodes: ${names}`;
 };
 
+/** Reads the plan's newer runs from the store, as far as the user may see them, and returns `newerRunsWarning` for them. */
 export const readNewerRunsWarning = async (
   { client, timeoutMs }: OperationContext,
   thisRun: Run,
@@ -56,21 +64,20 @@ export const readNewerRunsWarning = async (
   if (isAdHoc(thisRun.run.plan)) return undefined;
   const listed = (await listRuns(client, thisRun.plan, { timeoutMs })).map(({ run, future }) => ({
     id: run,
-    key: future.key,
+    runKey: future.key,
     startedAtMs: future.changedAtMs,
   }));
+  // The original run is read too, because `newerRunsWarning` needs its start time.
   const runsToRead = [
     ...newerThan(thisRun, listed),
-    ...listed.filter(({ id }) => id === thisRun.run.resumes?.run),
+    ...listed.filter(({ id }) => id === originalIdOf(thisRun)),
   ];
   const others: Run[] = [];
-  for (const { id, key } of runsToRead) {
-    const futures = await Promise.all(
-      [key, planResultKey(thisRun.plan, id)].map((one) => ifAllowed(client.get(one, { timeoutMs }))),
-    );
-    const facts = readRunFacts(
-      new Map(futures.flatMap((future) => (future === undefined ? [] : [[future.key, future]]))),
-    );
+  for (const { id, runKey } of runsToRead) {
+    const keys = [runKey, planResultKey(thisRun.plan, id)];
+    const answers = await Promise.all(keys.map((key) => ifAllowed(client.get(key, { timeoutMs }))));
+    const futures = answers.filter((future) => future !== undefined);
+    const facts = readRunFacts(new Map(futures.map((future) => [future.key, future])));
     if (facts !== undefined) others.push(facts);
   }
   return newerRunsWarning(thisRun, others);

@@ -25,13 +25,21 @@ const nextQuestion = (
   const runFuture = records.run;
   if (runFuture === undefined) return undefined;
   const question = facts.questions?.get(step.name);
-  // The first version has no answers. `news` says what is new in each version.
+  // The first version has no answers. A version's `news` is the event that caused it.
   if (question === undefined)
     return { news: { kind: 'asked' }, runGeneration: runFuture.generation, approvedBy: [], ignored: [] };
   const rule = approvalRuleOf(step);
+  if (rule === undefined) return undefined;
   // A rule can forbid approval by the users who asked for the run.
   const requesters = [runFuture.producer, ...(facts.run.requesters ?? [])];
-  return rule && withNextAnswer(question, records.answersTo(step.name), { rule, requesters, rolesOf });
+  return withNextAnswer(question, records.answersTo(step.name), { rule, requesters, rolesOf });
+};
+
+const writeKindFor = (step: Step): RunWrite['kind'] => {
+  // Without a rule, the question only informs viewers, and the step works even if the write is refused.
+  if (approvalRuleOf(step) === undefined) return 'notice';
+  // With a rule, the question accepts answers. So it is written like orders: on condition that the run has not finished.
+  return 'orders';
 };
 
 /** The writes that bring the questions of these waiting steps up to date. */
@@ -44,7 +52,5 @@ export const questionWrites = (
     if (next === undefined) return [];
     const key = questionKey(run.facts.plan, run.facts.id, step.name);
     const operations = [questionWrite(key, run.records.questionFutureOf(step.name), next)];
-    // A write of the kind `orders` fails once the run has finished, so no late answer is accepted. Without a rule, the question only
-    // informs viewers, and a `notice` is written without that condition.
-    return { kind: approvalRuleOf(step) === undefined ? 'notice' : 'orders', operations };
+    return { kind: writeKindFor(step), operations };
   });

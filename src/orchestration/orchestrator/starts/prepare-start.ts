@@ -31,6 +31,7 @@ interface StartOptions {
   readonly actor: Actor;
   /** Who triggered the CI job that requests the run, if one does. It is recorded in the run. */
   readonly ciActor?: CiActor | undefined;
+  /** The new run's id. */
   readonly id: string;
   /** The run's window, in which targets may start, begins at this cluster time and lasts `windowMs`. */
   readonly atMs: number;
@@ -48,8 +49,8 @@ interface PreparedStart {
 }
 
 /**
- * Compiles the plan for the current nodes, and checks that they accept its work. Throws if the run is too large. Clients write the
- * plan and its values, so the caller must catch all errors.
+ * Compiles the plan for the current nodes, and checks that they accept its work. Throws if the run is too large. The plan and its
+ * values are untrusted input from clients, so the caller must catch all errors.
  */
 export function* prepareStart(
   context: JobContext,
@@ -61,7 +62,9 @@ export function* prepareStart(
   if ('wanted' in built) return refused('invalid_plan', 'its nodes are unknown');
   if ('refusal' in built) return built;
   const run = withCiActor(built.run, options.ciActor);
-  return authorize?.(run) ?? { run, operations: isPreview ? [] : [startRunWrite(run, options)] };
+  const refusal = authorize?.(run);
+  if (refusal !== undefined) return refusal;
+  return { run, operations: isPreview ? [] : [startRunWrite(run, options)] };
 }
 
 /**
@@ -78,11 +81,12 @@ function* buildWithCurrentFacts(context: JobContext, source: RunSource, actor: A
     inventory = { ...inventory, further: { groups, classes } };
     built = buildWithTimeLimit(context, source, inventory);
   }
+  if (!('run' in built)) return built;
   // A published plan keeps the tasks that were published.
-  if (source.kind !== 'schedule' || !('run' in built)) return built;
-  const current = yield* currentTasks(store, actor, built.run.plan);
-  if (current.size === 0) return built;
-  const tasks = { ...source.schedule.tasks, ...Object.fromEntries(current) };
+  if (source.kind !== 'schedule') return built;
+  const tasksOnNodes = yield* currentTasks(store, actor, built.run.plan);
+  if (tasksOnNodes.size === 0) return built;
+  const tasks = { ...source.schedule.tasks, ...Object.fromEntries(tasksOnNodes) };
   return buildWithTimeLimit(context, { ...source, schedule: { ...source.schedule, tasks } }, inventory);
 }
 

@@ -1,6 +1,10 @@
 /**
- * The public key of the client that started a run. A node opens private streams only to the holder of that key. It is a parameter of the
- * content types of the run and its orders: as a field, it would make older servers and relays refuse them.
+ * The caller key is the public key of the client that started a run, as 44 characters of base64url. A node opens private streams only to
+ * the holder of that key.
+ *
+ * Older servers and relays would refuse a run or an order with a new field. So the key is appended to strings that these already have:
+ * - the content type, as `TYPE; caller-key=KEY`
+ * - the signature's id, if the work is signed, as `ID~KEY`
  */
 import type { Work } from './work.ts';
 
@@ -14,7 +18,7 @@ export const withCallerKey = (contentType: string, callerKey: string | undefined
 export const callerKeyOf = (contentType: string): string | undefined =>
   /; caller-key=([\w-]{44})(?:;|$)/.exec(contentType)?.[1];
 
-/** Appends the caller key to a signature's id, where a server cannot replace it. Older relays treat the id as opaque. */
+/** The signature covers its own id, so a server cannot replace the key there. Older relays treat the id as opaque. */
 export const signatureIdWith = (id: string, callerKey: string | undefined): string =>
   callerKey === undefined ? id : `${id}~${callerKey}`;
 

@@ -32,7 +32,7 @@ export class Audit {
   principal = 'nobody';
   readonly #budget: LogBudget;
   /**
-   * The names of audited requests without an answer, by request. Made with the first one, because most connections
+   * The names of audited requests without an answer, by request id. Created on demand, because most connections
    * never make any.
    */
   #unanswered: Map<number, string> | undefined;
@@ -81,13 +81,14 @@ export class Audit {
 
   /** To be called for every answer. Does nothing if the request is not audited. */
   answered(id: number, body: AnswerBody): void {
-    // Only a snapshot's first request is tracked, but its last part is logged too, to record that the download completed.
-    const isLastPart = body.kind === 'snapshot_part' && body.part.last;
-    if (this.#unanswered === undefined && !isLastPart) return;
-    const request = this.#unanswered?.get(id) ?? (isLastPart ? snapshotRequest : undefined);
-    if (request === undefined) return;
-    this.#unanswered?.delete(id);
-    this.#logOutcome(request, outcomeFields(body));
+    const request = this.#unanswered?.get(id);
+    if (request !== undefined) {
+      this.#unanswered?.delete(id);
+      this.#logOutcome(request, outcomeFields(body));
+    } else if (body.kind === 'snapshot_part' && body.part.last) {
+      // A snapshot is downloaded with many requests, of which only the first is audited. This records that the download completed.
+      this.#logOutcome(snapshotRequest, outcomeFields(body));
+    }
   }
 
   /** Call it when the connection ends. Logs the outcome of unanswered requests as unknown. */

@@ -28,7 +28,7 @@ export interface ThreadLinkOwner {
   readonly logger: GatewayLogger;
   /** The thread asks whether a principal may have one more connection. To be answered with `admit` or `refuse`. */
   admissionRequested(threadIndex: number, ticket: number, principal: string, max: number): void;
-  /** The principal's limit is now one connection, so its older ones must close. This thread's is `ageMs` old. */
+  /** The principal's limit is now one connection, so its older ones must close. Its connection in this thread is `ageMs` old. */
   keepOnlyNewest(threadIndex: number, principal: string, ageMs: number): void;
   connectionEnded(threadIndex: number, principal: string): void;
   reported(threadIndex: number, report: ThreadReport): void;
@@ -51,30 +51,32 @@ export class ThreadLink implements DeliveryGateway {
   >();
   #lastCallId = 0;
   #connections = 0;
-  /**
-   * The calls of `tick` since the thread last answered. Only the first sends a message. Counting instead of reading a clock means that
-   * suspending the whole process does not make its threads look dead.
-   */
-  #unansweredTicks = 0;
+  /** A tick message was sent, and the thread's report has not arrived yet. */
+  #isAwaitingReport = false;
+  /** Counted by `tick` instead of a clock, so that suspending the whole process does not make its threads look dead. */
+  #silentSeconds = 0;
   #ended = false;
 
   constructor(threadIndex: number, worker: GatewayWorker, port: GatewayPort, owner: ThreadLinkOwner) {
     this.threadIndex = threadIndex;
     this.#owner = owner;
     this.#worker = worker;
-    const withLiveness =
-      <Payload>(handle: (payload: Payload) => void) =>
-      (payload: Payload): void => {
-        this.#markAlive();
-        handle(payload);
-      };
     this.#gateway = new RemoteGateway(
       worker,
       {
-        submit: withLiveness((requests) => port.submit(requests)),
-        notify: withLiveness((notices) => port.notify(notices)),
+        submit: (requests) => {
+          this.#markAlive();
+          port.submit(requests);
+        },
+        notify: (notices) => {
+          this.#markAlive();
+          port.notify(notices);
+        },
       },
-      withLiveness((item) => this.#receive(item)),
+      (item) => {
+        this.#markAlive();
+        this.#receive(item);
+      },
     );
     worker.on('error', (error) => this.#died(error));
     worker.on('exit', (code) => this.#died(new Error(`it exited with code ${code}`)));
@@ -85,9 +87,9 @@ export class ThreadLink implements DeliveryGateway {
     return this.#connections;
   }
 
-  /** The latest tick is not counted, because its answer may be on its way. */
+  /** For how long the thread has sent nothing, although it owes a report. */
   get silentSeconds(): number {
-    return Math.max(0, this.#unansweredTicks - 1);
+    return this.#silentSeconds;
   }
 
   deliver(events: readonly GatewayEvent[]): void {
@@ -97,13 +99,16 @@ export class ThreadLink implements DeliveryGateway {
   /** To be called once a second. */
   tick(): void {
     if (this.#ended) return;
-    this.#unansweredTicks += 1;
-    if (this.#unansweredTicks === 1) {
+    if (!this.#isAwaitingReport) {
+      this.#isAwaitingReport = true;
       this.#gateway.send([toGateway.tick]);
-    } else if (this.#unansweredTicks === silentSecondsToWarn + 1) {
+      return;
+    }
+    this.#silentSeconds += 1;
+    if (this.#silentSeconds === silentSecondsToWarn) {
       const fields = { thread: this.threadIndex, agents: this.#connections, seconds: silentSecondsToWarn };
       this.#owner.logger.error(fields, 'a gateway thread is unresponsive: its agents are not being served');
-    } else if (this.#unansweredTicks > silentSecondsMax) {
+    } else if (this.#silentSeconds >= silentSecondsMax) {
       this.#died(new Error(`it has been unresponsive for ${silentSecondsMax} s`));
     }
   }
@@ -112,10 +117,10 @@ export class ThreadLink implements DeliveryGateway {
   call<Name extends CallName>(name: Name, argument: Calls[Name]['argument']): Promise<Calls[Name]['result']> {
     if (this.#ended) return Promise.reject(new Error(`gateway thread ${this.threadIndex} has exited`));
     this.#lastCallId += 1;
-    const number = this.#lastCallId;
-    this.#gateway.send([toGateway.call, number, name, argument]);
+    const callId = this.#lastCallId;
+    this.#gateway.send([toGateway.call, callId, name, argument]);
     return new Promise((resolve, reject) => {
-      this.#pendingCalls.set(number, { resolve, reject });
+      this.#pendingCalls.set(callId, { resolve, reject });
     });
   }
 
@@ -139,8 +144,10 @@ export class ThreadLink implements DeliveryGateway {
   }
 
   /**
-   * Ends the thread after its gateway was closed. `keepRunning` leaves it until the process exits, for when the system has reused its
-   * listener's descriptor number: terminating the thread would close an unrelated file.
+   * Ends the thread after its gateway was closed. With `keepRunning`, the thread instead lives until the process exits.
+   *
+   * Terminating a thread closes the file descriptor of its listening socket, which all threads share. Pass `keepRunning` if another thread
+   * has closed that descriptor, and the system has reused its number for an unrelated file.
    */
   async end(keepRunning: boolean): Promise<void> {
     if (this.#ended) return;
@@ -151,11 +158,11 @@ export class ThreadLink implements DeliveryGateway {
     else await this.#worker.terminate();
   }
 
-  /** Any message shows that the thread is alive. The count drops only to 1 while a tick is unanswered, so that no second one is sent. */
+  /** Any message shows that the thread is alive. */
   #markAlive(): void {
-    if (this.#unansweredTicks > silentSecondsToWarn)
+    if (this.#silentSeconds >= silentSecondsToWarn)
       this.#owner.logger.info({ thread: this.threadIndex }, 'a gateway thread is responding again');
-    this.#unansweredTicks = Math.min(this.#unansweredTicks, 1);
+    this.#silentSeconds = 0;
   }
 
   #receive(item: Item): void {
@@ -165,12 +172,16 @@ export class ThreadLink implements DeliveryGateway {
         this.#owner.admissionRequested(this.threadIndex, ticket, principal, max);
         return;
       }
-      case toServer.sole:
-        this.#owner.keepOnlyNewest(this.threadIndex, String(item[1]), Number(item[2]));
+      case toServer.sole: {
+        const [, principal, ageMs] = item;
+        this.#owner.keepOnlyNewest(this.threadIndex, String(principal), Number(ageMs));
         return;
-      case toServer.leave:
-        this.#owner.connectionEnded(this.threadIndex, String(item[1]));
+      }
+      case toServer.leave: {
+        const [, principal] = item;
+        this.#owner.connectionEnded(this.threadIndex, String(principal));
         return;
+      }
       case toServer.reply: {
         const [, callId, succeeded, result] = item;
         this.#replied(Number(callId), succeeded === true, result);
@@ -178,7 +189,7 @@ export class ThreadLink implements DeliveryGateway {
       }
       case toServer.report: {
         const report = item[1] as ThreadReport;
-        this.#unansweredTicks = 0;
+        this.#isAwaitingReport = false;
         this.#connections = report.connections;
         this.#owner.reported(this.threadIndex, report);
         return;
@@ -188,11 +199,11 @@ export class ThreadLink implements DeliveryGateway {
     }
   }
 
-  #replied(number: number, ok: boolean, result: unknown): void {
-    const call = this.#pendingCalls.get(number);
+  #replied(callId: number, ok: boolean, result: unknown): void {
+    const call = this.#pendingCalls.get(callId);
     if (call === undefined)
-      throw new Error(`a gateway thread has answered call ${number}, which was never made`);
-    this.#pendingCalls.delete(number);
+      throw new Error(`a gateway thread has answered call ${callId}, which was never made`);
+    this.#pendingCalls.delete(callId);
     if (ok) call.resolve(result as never);
     else call.reject(errorFromData(result as ErrorData));
   }

@@ -21,48 +21,55 @@ export const allVoters = ({ voters, votersOutgoing }: Configuration): readonly n
   ...new Set([...voters, ...votersOutgoing]),
 ];
 
-/** The most unknown servers that are linked: enough for a cluster of nine in which this server knows nobody. */
+/** The limit on provisional members: enough for a cluster of nine in which this server knows none of the others. */
 const provisionalMax = 8;
+
+const sortedIds = (ids: Iterable<number>): readonly number[] => [...ids].sort((a, b) => a - b);
 
 export class MemberDirectory {
   readonly #fromFile: ReadonlyMap<number, MemberDescription>;
-  /** The members from the file and the log. It includes those that have left, since one of them may still lead for a while. */
-  readonly #known: Map<number, MemberDescription>;
+  /** Includes removed members, since one of them may still lead for a while. */
+  readonly #fromFileOrLog: Map<number, MemberDescription>;
   /**
    * Servers that have introduced themselves, but that neither the file nor the applied log names. They may be members that
-   * were added while this server was away, and one of them may be the leader from which it will learn that.
+   * were added while this server was down, and one of them may now be the leader.
    */
   readonly #provisional = new Map<number, MemberDescription>();
+  /** The members of Raft's configuration, and those that are about to join it. */
   #memberIds: readonly number[] = [];
-  /** The greatest id that any member has had, as far as this server knows. 0 if it knows nothing. */
+  /** The greatest id that any member has had. Ids are assigned in ascending order. 0 until this server has joined the cluster. */
   #highestId = 0;
   #current: readonly MemberDescription[] = [];
 
   constructor(file: readonly MemberDescription[]) {
     this.#fromFile = new Map(file.map((member) => [member.id, member]));
-    this.#known = new Map(this.#fromFile);
+    this.#fromFileOrLog = new Map(this.#fromFile);
   }
 
-  /** `lastMember` is the greatest id that the log has given to a member. */
-  update(configuration: Configuration, records: readonly MemberRecord[], lastMember: number): void {
-    for (const record of records) {
-      if (this.#fromFile.has(record.member) || record.name === '') continue;
-      const { member: id, name, peersAddress, agentsUrl } = record;
-      this.#known.set(id, { id, name, peersAddress, agentsUrl });
-    }
-    const configured = membersOf(configuration);
-    // `configured` is raft's configuration, which is empty until this server has joined. The records add the members that are about to
-    // join.
-    const wanted = records.filter((record) => record.wanted !== 'removed').map(({ member }) => member);
-    this.#memberIds = [...new Set<number>([...configured, ...wanted])].sort((a, b) => a - b);
-    this.#highestId = configured.length === 0 ? 0 : Math.max(lastMember, ...this.#memberIds);
+  /** `records` are the log's records of added and removed members. `lastAssignedId` is the greatest id that the log has given out. */
+  update(configuration: Configuration, records: readonly MemberRecord[], lastAssignedId: number): void {
+    this.#learnAddresses(records);
+    const raftIds = membersOf(configuration);
+    const recordedIds = records.filter(({ wanted }) => wanted !== 'removed').map(({ member }) => member);
+    this.#memberIds = sortedIds(new Set<number>([...raftIds, ...recordedIds]));
+    // Raft's configuration is empty until this server has joined the cluster.
+    const hasJoined = raftIds.length > 0;
+    this.#highestId = hasJoined ? Math.max(lastAssignedId, ...this.#memberIds) : 0;
     for (const id of this.#provisional.keys())
-      if (this.#known.has(id) || this.isGone(id)) this.#provisional.delete(id);
-    const ids = configured.length === 0 ? [...this.#fromFile.keys()].sort((a, b) => a - b) : this.#memberIds;
-    this.#current = ids.map((id) => this.find(id));
+      if (this.#fromFileOrLog.has(id) || this.isGone(id)) this.#provisional.delete(id);
+    const currentIds = hasJoined ? this.#memberIds : sortedIds(this.#fromFile.keys());
+    this.#current = currentIds.map((id) => this.find(id));
   }
 
-  /** The members, sorted by id. A server that knows nothing about the cluster yet goes by its file. */
+  #learnAddresses(records: readonly MemberRecord[]): void {
+    for (const { member: id, name, peersAddress, agentsUrl } of records) {
+      // A record has no name or addresses if its member is described only in configuration files.
+      if (name === '') continue;
+      if (!this.#fromFile.has(id)) this.#fromFileOrLog.set(id, { id, name, peersAddress, agentsUrl });
+    }
+  }
+
+  /** The members, sorted by id. Until this server has joined the cluster, they are those in its file. */
   get current(): readonly MemberDescription[] {
     return this.#current;
   }
@@ -70,13 +77,14 @@ export class MemberDirectory {
   /** Name and addresses are empty if they are unknown. */
   find(id: number): MemberDescription {
     return (
-      this.#known.get(id) ?? this.#provisional.get(id) ?? { id, name: '', peersAddress: '', agentsUrl: '' }
+      this.#fromFileOrLog.get(id) ??
+      this.#provisional.get(id) ?? { id, name: '', peersAddress: '', agentsUrl: '' }
     );
   }
 
   /** Treats an unknown server as a member until the log decides. Returns false if the id is known or removed, or if there are too many. */
   addProvisionally(id: number, name: string, peersAddress: string): boolean {
-    if (this.#known.has(id) || this.#provisional.has(id) || this.isGone(id)) return false;
+    if (this.#fromFileOrLog.has(id) || this.#provisional.has(id) || this.isGone(id)) return false;
     if (this.#provisional.size >= provisionalMax) return false;
     this.#provisional.set(id, { id, name, peersAddress, agentsUrl: '' });
     return true;
@@ -84,7 +92,7 @@ export class MemberDirectory {
 
   /** Whether neither the file nor the applied log says anything about this id. */
   isUnknown(id: number): boolean {
-    return !this.#known.has(id) && !this.has(id) && !this.isGone(id);
+    return !this.#fromFileOrLog.has(id) && !this.has(id) && !this.isGone(id);
   }
 
   /** Undoes `addProvisionally`. */
@@ -92,6 +100,7 @@ export class MemberDirectory {
     this.#provisional.delete(id);
   }
 
+  /** Whether the id belongs to a member, or to a server that is about to join. */
   has(id: number): boolean {
     return this.#memberIds.includes(id);
   }
@@ -108,12 +117,11 @@ export class MemberDirectory {
    */
   peers(self: number, leader: number | undefined): readonly PeerAddress[] {
     const ids = new Set([...this.#memberIds, ...this.#provisional.keys()]);
-    // A lower id in the file is either listed already, or belongs to a removed member.
+    // Add the file's servers that the log does not mention yet. Ids up to `#highestId` are either members or removed.
     for (const id of this.#fromFile.keys()) if (id > this.#highestId) ids.add(id);
     if (leader !== undefined) ids.add(leader);
     ids.delete(self);
-    return [...ids]
-      .sort((a, b) => a - b)
+    return sortedIds(ids)
       .map((id) => this.find(id))
       .filter(({ name, peersAddress }) => name !== '' && peersAddress !== '')
       .map(({ id, name, peersAddress }) => ({ id: asMemberId(id), name, address: peersAddress }));

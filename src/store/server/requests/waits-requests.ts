@@ -40,6 +40,9 @@ interface PendingQuery {
   readonly untilMs: number;
 }
 
+/** The cursor that asks a member for its awaits from the first one on. */
+const fromStart = '';
+
 const tooOldReason = 'it runs a version that cannot list waits: upgrade it';
 const unreachableReason = 'it is unreachable from the server that received the request';
 const timedOutReason = `it did not answer within ${answerMsMax / 1000} s`;
@@ -55,7 +58,8 @@ export class WaitsRequests {
 
   /** Handles a client's request. Its cursor `after` names a member, and a position among that member's awaits. */
   request(inFlight: InFlight, { pattern, after, limit }: RequestOf<'waits'>): void {
-    this.#askNextMember({ inFlight, pattern, limit, awaits: [], silent: [] }, memberOfCursor(after), after);
+    const page: Page = { inFlight, pattern, limit, awaits: [], silent: [] };
+    this.#collectFrom(page, memberOfCursor(after), after);
   }
 
   get isIdle(): boolean {
@@ -81,29 +85,28 @@ export class WaitsRequests {
     own.ask(question, (page) => outgoing.tellWaits(from, { id, ...page }));
   }
 
-  /** Queries the first member whose id is at least `firstId`. The cursor `after` applies only to `firstId`; '' is its start. */
-  #askNextMember(page: Page, firstId: number, after: string): void {
+  /** Continues the page at member `firstId`, after the cursor. If no member has that id, continues at the start of the next one. */
+  #collectFrom(page: Page, firstId: number, after: string): void {
     if (page.inFlight.isFinished) return;
-    const { self, own, membership, outgoing, nowMs } = this.#options;
     const member = this.#firstMemberFrom(firstId);
-    if (member === undefined) {
-      this.#answer(page, undefined);
-      return;
-    }
+    if (member === undefined) this.#answerClient(page, undefined);
+    else this.#askMember(page, member, member === firstId ? after : fromStart);
+  }
+
+  #askMember(page: Page, member: number, after: string): void {
+    const { self, own, membership, outgoing, nowMs } = this.#options;
     this.#lastId += 1;
     const id = this.#lastId;
-    const question = {
-      pattern: page.pattern,
-      after: member === firstId ? after : '',
-      limit: page.limit - page.awaits.length,
-    };
-    // Even the local answer arrives in a later iteration, after the query has been registered below.
-    if (member === self) own.ask(question, (found) => this.#addAnswer(id, found));
-    else {
-      const version = membership.versionOf(member);
-      if (version !== undefined && version < waitsSince) return this.#skipMember(page, member, tooOldReason);
-      if (!membership.isReachable(member) || !outgoing.askForWaits(member, { id, ...question }))
-        return this.#skipMember(page, member, unreachableReason);
+    const question = { pattern: page.pattern, after, limit: page.limit - page.awaits.length };
+    if (member === self) {
+      // The callback runs in a later iteration, after the query has been registered below.
+      own.ask(question, (found) => this.#addAnswer(id, found));
+    } else {
+      const protocolVersion = membership.versionOf(member);
+      const isTooOld = protocolVersion !== undefined && protocolVersion < waitsSince;
+      if (isTooOld) return this.#skipMember(page, member, tooOldReason);
+      const wasSent = membership.isReachable(member) && outgoing.askForWaits(member, { id, ...question });
+      if (!wasSent) return this.#skipMember(page, member, unreachableReason);
     }
     this.#pending.set(id, { page, member, untilMs: nowMs() + answerMsMax });
   }
@@ -114,27 +117,23 @@ export class WaitsRequests {
     this.#pending.delete(id);
     const { page, member } = query;
     page.awaits.push(...awaits);
-    // The page ends here if this member has more awaits, or if it is full and other members follow. Otherwise continue with the next
-    // member.
-    const nextCursor = next ?? (this.#isFull(page) ? this.#startAfter(member) : undefined);
-    if (nextCursor === undefined) this.#askNextMember(page, member + 1, '');
-    else this.#answer(page, nextCursor);
+    const memberHasMore = next !== undefined;
+    if (memberHasMore) return this.#answerClient(page, next);
+    if (this.#isFull(page)) {
+      const nextMember = this.#firstMemberFrom(member + 1);
+      if (nextMember !== undefined) return this.#answerClient(page, firstCursorOf(nextMember));
+    }
+    this.#collectFrom(page, member + 1, fromStart);
   }
 
   #skipMember(page: Page, member: number, reason: string): void {
     const name = this.#options.membership.directory.current.find(({ id }) => id === member)?.name ?? '';
     page.silent.push({ member, name, reason });
-    this.#askNextMember(page, member + 1, '');
+    this.#collectFrom(page, member + 1, fromStart);
   }
 
   #isFull({ awaits, limit }: Page): boolean {
     return awaits.length >= limit || bytesOf(awaits) >= limits.listPageBytesMax;
-  }
-
-  /** The cursor at the start of the next member, or undefined if this is the last one. */
-  #startAfter(member: number): string | undefined {
-    const next = this.#firstMemberFrom(member + 1);
-    return next === undefined ? undefined : firstCursorOf(next);
   }
 
   #firstMemberFrom(firstId: number): number | undefined {
@@ -142,7 +141,8 @@ export class WaitsRequests {
     return ids.length === 0 ? undefined : Math.min(...ids);
   }
 
-  #answer({ inFlight, awaits, silent }: Page, next: string | undefined): void {
+  /** `next` is the cursor of the following page, or undefined if this page is the last. */
+  #answerClient({ inFlight, awaits, silent }: Page, next: string | undefined): void {
     this.#options.answer(inFlight, { kind: 'waits', page: { awaits, next, silent } });
   }
 }
