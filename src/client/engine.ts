@@ -5,8 +5,7 @@
  * The engine connects three parts:
  * - `Connection` provides the link, which is the socket that currently carries requests.
  * - `Outbox` queues requests for that link, and fills frames. A control is a request of the client itself, such as a cancel.
- * - `Session` makes writes idempotent. It must be opened on each link, and is then `attached`. With `options.session`, it outlives the
- *   process, and the caller can name a write: choose its session id and sequence number.
+ * - `Session` makes writes idempotent. It must be opened on each link, and is then `attached`.
  *
  * `#pending` has every unsettled request, oldest first. Writes get their sequence numbers in this order, and are resent in this order.
  */
@@ -26,22 +25,15 @@ import type { SubscriptionEvent } from './change-buffer.ts';
 import { Connection } from './connection.ts';
 import type { ConnectionState } from './connection-state.ts';
 import type { ClientEnvironment, ClientLogger } from './environment.ts';
-import { CancelledError, UnansweredError, clientClosed, errorOf, outcomeUnknown } from './errors.ts';
+import { CancelledError, clientClosed, errorOf, outcomeUnknown } from './errors.ts';
 import type { ServerMemory } from './known-servers.ts';
 import type { ClientIdentity, Link } from './link.ts';
 import { requestTimeoutError } from './not-answered.ts';
 import { decryptEvent } from './opened-values.ts';
 import { Outbox } from './outbox.ts';
 import type { ControlRequest } from './outbox.ts';
-import {
-  Pending,
-  PendingRequest,
-  checkRequest,
-  contentBytes,
-  describeRequest,
-  tooLarge,
-  concernsOnlyThisAttempt,
-} from './requests.ts';
+import { abortError, clientFailureError, refusalError } from './request-errors.ts';
+import { Pending, PendingRequest, checkRequest, contentBytes, tooLarge } from './requests.ts';
 import type { RequestContent, PendingOwner, WriteOptions } from './requests.ts';
 import { Session } from './session.ts';
 import type { LastingSession } from './session.ts';
@@ -72,9 +64,14 @@ export interface EngineOptions {
   readonly token: TokenSource | undefined;
   readonly logger: ClientLogger | undefined;
   changed(state: ConnectionState): void;
+  /**
+   * Set if the session is to outlive this process. It is then opened without waiting for a write, and never closed. The caller can give
+   * each write a `name`, which consists of the session's id and a sequence number.
+   */
   readonly session: LastingSession | undefined;
 }
 
+/** `Timers` keeps `Timed` objects in a heap. Requests and subscriptions are their own timers; this class serves all other uses. */
 class CallbackTimer implements Timed {
   dueAtMs = 0;
   heapIndex = -1;
@@ -85,13 +82,21 @@ class CallbackTimer implements Timed {
   }
 }
 
+const isScheduled = (timer: Timed): boolean => timer.heapIndex >= 0;
+
+const isTransient = (failure: Failure): boolean =>
+  failure.code === 'UNAVAILABLE' || failure.code === 'TOO_MANY_REQUESTS' || failure.code === 'RATE_LIMITED';
+
 /** Request ids start at 1. */
 const noRequest = 0;
 
-const isScheduled = (timer: Timed): boolean => timer.heapIndex >= 0;
-
-/** A `close` in progress. `closeSessionId` is the id of its `close_session` request, or `noRequest`. */
-type Closing = { readonly resolve: () => void; closeSessionId: number } | undefined;
+/** A `close` in progress. */
+interface Closing {
+  /** Resolves the promise of each call to `close`. */
+  readonly resolvers: (() => void)[];
+  /** The id of the `close_session` request on the current link, or `noRequest`. */
+  closeSessionRequest: number;
+}
 
 export class Engine implements PendingOwner, SubscriptionOwner {
   readonly streams: Streams;
@@ -100,6 +105,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   readonly #timers: Timers;
   readonly #connection: Connection;
   readonly #session: Session;
+  readonly #lastingSession: LastingSession | undefined;
   readonly #tokenRenewal: TokenRenewal;
   readonly #pending = new Set<Pending>();
   readonly #subscriptions = new Set<Subscription>();
@@ -109,8 +115,9 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   #link: Link | undefined;
   #isFlushScheduled = false;
   #everConnected = false;
+  /** Set once the client is closed or has failed permanently. New requests throw it. */
   #finalError: FuturestoreError | undefined;
-  #closing: Closing;
+  #closing: Closing | undefined;
   readonly #flush = (): void => {
     this.#isFlushScheduled = false;
     this.#send();
@@ -131,6 +138,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     const newId = (): string =>
       Buffer.from(environment.randomBytes(protocolLimits.sessionIdBytes)).toString('hex');
     this.#session = new Session(options.sessionGraceMs, newId, options.session?.id);
+    this.#lastingSession = options.session;
     this.#outbox = new Outbox(this.#session, (pending, error) => {
       this.#settleFailed(pending, error);
     });
@@ -141,6 +149,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       },
     });
     this.#connection = new Connection(environment, this.#timers, options, {
+      // The socket is open. The first requests are sent with the hello, before the server's welcome.
       dialed: (link) => {
         this.#useLink(link);
         this.#send();
@@ -179,11 +188,8 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     options: WriteOptions,
   ): Promise<R> {
     checkRequest(content, options);
-    if (
-      content.kind === 'write' &&
-      options.name === undefined &&
-      this.#options.session?.onlyNamedWrites === true
-    )
+    const isUnnamedWrite = content.kind === 'write' && options.name === undefined;
+    if (isUnnamedWrite && this.#lastingSession?.onlyNamedWrites === true)
       throw new FuturestoreError(
         'INVALID_ARGUMENT',
         'this session accepts only named writes: set the option `name`',
@@ -192,7 +198,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#checkAcceptable(bytes, content, options.signal);
     const pending = new PendingRequest(content, bytes, options, this.#environment.now(), this, convert);
     this.#pending.add(pending);
-    if (pending.deadlineAtMs !== Infinity) this.#timers.set(pending, pending.deadlineAtMs);
+    this.#armDeadline(pending);
     this.#enqueue(pending);
     return pending.promise;
   }
@@ -222,21 +228,32 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#finalError ??= error;
     if (this.#connection.state.kind === 'closed') return Promise.resolve();
     return new Promise((resolve) => {
-      const resolveEarlierClose = this.#closing?.resolve;
-      this.#closing = {
-        resolve: () => {
-          resolveEarlierClose?.();
-          resolve();
-        },
-        closeSessionId: this.#closing?.closeSessionId ?? noRequest,
-      };
-      if (resolveEarlierClose === undefined)
+      if (this.#closing === undefined) {
+        this.#closing = { resolvers: [], closeSessionRequest: noRequest };
         this.#timers.set(this.#closeDeadline, this.#environment.now() + graceMs);
+      }
+      this.#closing.resolvers.push(resolve);
       this.#closeWhenIdle();
     });
   }
 
-  // ---- PendingOwner
+  /** Continues a `close` once all requests are settled: closes the session if necessary, and otherwise the connection. */
+  #closeWhenIdle(): void {
+    const closing = this.#closing;
+    if (closing === undefined || this.#pending.size > 0) return;
+    const isClosingSession = closing.closeSessionRequest !== noRequest;
+    if (isClosingSession) return;
+    const mustCloseSession = this.#session.state.kind === 'attached' && this.#lastingSession === undefined;
+    if (mustCloseSession && this.#link !== undefined) {
+      // The connection is closed when the answer arrives, or at the deadline.
+      closing.closeSessionRequest = this.#queueControl({ kind: 'close_session' });
+      this.#timers.set(this.#closeDeadline, this.#environment.now() + closeSessionTimeoutMs);
+    } else {
+      this.#connection.close(clientClosed());
+    }
+  }
+
+  // ---- callbacks from requests (PendingOwner)
 
   /** The request's timer has fired: either its deadline has passed, or its backoff is over. */
   due(pending: Pending, nowMs: number): void {
@@ -255,21 +272,19 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   aborted(pending: Pending): void {
     if (pending.phase === 'done') return;
     this.#cancelAtServer(pending);
-    const { content, mayHaveHappened, abortReason } = pending;
-    const caveat = mayHaveHappened ? '; it was already sent, and may still take effect' : '';
-    const message = `${describeRequest(content)} was cancelled by its signal${caveat}`;
-    this.#settleFailed(pending, new CancelledError(message, mayHaveHappened, abortReason));
+    this.#settleFailed(pending, abortError(pending));
   }
 
-  // ---- SubscriptionOwner
+  // ---- subscriptions, and their callbacks (SubscriptionOwner)
 
   resubscribe(subscription: Subscription): void {
-    // Skip a subscription that is active, suspended or ended (not `wanting`), or whose retry timer is running.
-    if (this.#link === undefined || !subscription.wanting || isScheduled(subscription)) return;
+    const isBackingOff = isScheduled(subscription);
+    if (this.#link === undefined || !subscription.wanting || isBackingOff) return;
     this.#subscriptionsByRequest.set(this.#outbox.subscribe(subscription), subscription);
     this.#scheduleFlush();
   }
 
+  /** Cancels the subscription at the server. Unless `isFinal`, the engine keeps it, so that it can resume. */
   unsubscribe(subscription: Subscription, isFinal: boolean): void {
     this.#timers.clear(subscription);
     const { request } = subscription;
@@ -282,10 +297,30 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     return decryptEvent(event, this.#environment);
   }
 
+  #retryOrFailSubscription(subscription: Subscription, failure: Failure): void {
+    this.#subscriptionsByRequest.delete(subscription.request);
+    if (!isTransient(failure)) {
+      this.#subscriptions.delete(subscription);
+      subscription.failed(failure);
+      return;
+    }
+    subscription.detach();
+    const jitterMs = fullJitter(requestBackoff, subscription.retries, this.#environment.random());
+    const waitMs = jitterMs + (failure.retryAfterMs ?? 0);
+    subscription.retries += 1;
+    this.#timers.set(subscription, this.#environment.now() + waitMs);
+  }
+
+  #endSubscription(subscription: Subscription, error: FuturestoreError | undefined): void {
+    this.unsubscribe(subscription, /* isFinal */ true);
+    subscription.end(error);
+  }
+
   // ---- the link
 
   #onWelcome(link: Link, server: Welcome): void {
     this.#everConnected = true;
+    // The link is already in use if its first frame carried requests.
     if (this.#link !== link) {
       this.#leaveLink();
       this.#useLink(link);
@@ -309,7 +344,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#subscriptionsByRequest.clear();
     this.#timers.clear(this.#sessionRetryTimer);
     this.#session.detached(this.#environment.now());
-    if (this.#closing !== undefined) this.#closing.closeSessionId = noRequest;
+    if (this.#closing !== undefined) this.#closing.closeSessionRequest = noRequest;
   }
 
   /** The client will not connect again. */
@@ -317,24 +352,14 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#finalError ??= error;
     this.streams.fail(error);
     this.#leaveLink();
-    for (const pending of this.#pending) this.#settleFailed(pending, this.#finalErrorFor(pending, error));
+    for (const pending of this.#pending) this.#settleFailed(pending, clientFailureError(pending, error));
     for (const subscription of this.#subscriptions) this.#endSubscription(subscription, error);
-  }
-
-  #finalErrorFor(pending: Pending, error: FuturestoreError): FuturestoreError {
-    if (!pending.mayHaveHappened) return error;
-    // The caller must know first of all that the write or change may have happened.
-    return new UnansweredError(
-      error.code,
-      `${error.message} (${describeRequest(pending.content)} was sent, and may have taken effect)`,
-      { cause: error },
-    );
   }
 
   #onStateChange(state: ConnectionState): void {
     if (state.kind === 'closed') {
       this.#timers.clear(this.#closeDeadline);
-      this.#closing?.resolve();
+      for (const resolve of this.#closing?.resolvers ?? []) resolve();
       this.#closing = undefined;
     }
     this.#options.changed(state);
@@ -388,26 +413,12 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       const bytesLeft = isFirstFrame
         ? protocolLimits.frameBytesBeforeHelloMax - helloBytes - link.tokenBytes
         : this.#outbox.limits.frameBytesMax;
-      const requests = this.#outbox.nextRequests(this.#nextOpenSessionRequest(nowMs), bytesLeft, nowMs);
+      this.#abandonSessionIfUnsafe(nowMs);
+      const openSessionRequest = this.#startOpeningSession();
+      const requests = this.#outbox.nextRequests(openSessionRequest, bytesLeft, nowMs);
       if (requests.length === 0 && !isFirstFrame) return;
       link.send(requests);
     }
-  }
-
-  /** Whether to open a session without a write. That is done for a `LastingSession`, unless its retry timer is running. */
-  get #wantsSession(): boolean {
-    return this.#options.session !== undefined && !isScheduled(this.#sessionRetryTimer);
-  }
-
-  #nextOpenSessionRequest(nowMs: number): Request | undefined {
-    // A connection that has asked for one session cannot switch to another, so `#sessionAnswered` checks the other states.
-    if (this.#session.state.kind === 'detached' && this.#session.isUnsafeToResume(nowMs)) {
-      this.#sessionLost('the session was disconnected for too long to be resumed safely');
-    }
-    if (this.#session.state.kind === 'retrying' && isScheduled(this.#sessionRetryTimer)) return undefined;
-    const id = this.#outbox.takeId();
-    const body = this.#session.open(id, this.#outbox.hasWrites || this.#wantsSession);
-    return body === undefined ? undefined : { id, body };
   }
 
   // ---- receiving
@@ -418,7 +429,7 @@ export class Engine implements PendingOwner, SubscriptionOwner {
       const subscription = this.#subscriptionsByRequest.get(push.subscription);
       if (subscription === undefined) continue;
       subscription.pushed(push);
-      if (push.ended !== undefined) this.#subscriptionFailed(subscription, push.ended);
+      if (push.ended !== undefined) this.#retryOrFailSubscription(subscription, push.ended);
     }
     if (frame.revision !== undefined) {
       for (const subscription of this.#subscriptionsByRequest.values()) subscription.heard(frame.revision);
@@ -446,55 +457,43 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   }
 
   #onFailureAnswer(pending: Pending, failure: Failure): void {
-    if (pending.content.kind === 'write') {
-      if (failure.code === 'STALE_REQUEST') {
-        if (pending.name === undefined)
-          this.#settleFailed(pending, outcomeUnknown('the cluster no longer has the result'));
-        else this.#onWriteNameReused(pending, failure);
-        return;
-      }
-      if (failure.code === 'SESSION_EXPIRED') {
-        this.#onWriteSessionExpired(pending, failure);
-        return;
-      }
-    }
-    // Without a deadline from the caller, a timeout is the server's own. Such a request is retried too, but may already have taken effect.
-    if (isTransient(failure) || (failure.code === 'TIMED_OUT' && pending.deadlineAtMs === Infinity)) {
-      pending.answerLost ||= failure.code === 'TIMED_OUT';
-      this.#retryLater(pending, failure);
-      return;
-    }
-    if (pending.answerLost && concernsOnlyThisAttempt(pending.content, failure)) {
-      const reason = `${failure.message} (${failure.code}), but the response to an earlier attempt was lost`;
-      this.#settleFailed(pending, outcomeUnknown(reason, describeRequest(pending.content)));
-      return;
-    }
-    if (failure.code === 'TIMED_OUT') this.#settleFailed(pending, this.#timeoutError(pending));
-    else this.#settleFailed(pending, errorOf(failure));
+    const isWrite = pending.content.kind === 'write';
+    if (isWrite && failure.code === 'STALE_REQUEST') this.#onStaleWrite(pending, failure);
+    else if (isWrite && failure.code === 'SESSION_EXPIRED') this.#onWriteSessionExpired(pending, failure);
+    else if (isTransient(failure)) this.#retryLater(pending, failure);
+    else if (failure.code === 'TIMED_OUT') this.#onTimeoutAtServer(pending, failure);
+    else this.#settleFailed(pending, refusalError(pending, failure));
   }
 
-  /**
-   * Handles a write whose `WriteName` another process has already used in the same `LastingSession`. One of the two has outdated sequence
-   * numbers, so this process abandons the session and opens a new one.
-   */
-  #onWriteNameReused(pending: Pending, failure: Failure): void {
+  /** The write's sequence number has been used before. */
+  #onStaleWrite(pending: Pending, failure: Failure): void {
+    if (pending.name === undefined) {
+      this.#settleFailed(pending, outcomeUnknown('the cluster no longer has the result'));
+      return;
+    }
+    // The caller chose the number, and another process has used it in the same lasting session. The two cannot share that session.
     this.#settleFailed(pending, errorOf(failure));
-    this.#replaceSession('another process has written in this session');
+    this.#abandonSessionAndReconnect('another process has written in this session');
   }
 
   #onWriteSessionExpired(pending: Pending, failure: Failure): void {
-    // The answer is about an earlier session of this connection, so the write has not happened.
-    if (this.#session.state.kind !== 'attached') {
+    if (this.#session.state.kind === 'attached') {
+      // This also fails the write.
+      this.#abandonSessionAndReconnect('the session has expired');
+    } else {
+      // The answer is about an earlier session of this connection, so the write has not happened.
       this.#retryLater(pending, failure);
-      return;
     }
-    this.#replaceSession('the session has expired');
   }
 
-  #replaceSession(reason: string): void {
-    this.#sessionLost(reason);
-    // A new connection, because a late answer to a write of the lost session could detach a new session on this one.
-    this.#connection.reconnect(new FuturestoreError('SESSION_EXPIRED', `${reason}: opening a new session`));
+  #onTimeoutAtServer(pending: Pending, failure: Failure): void {
+    if (pending.deadlineAtMs !== Infinity) {
+      this.#settleFailed(pending, this.#timeoutError(pending));
+      return;
+    }
+    // The caller set no deadline, so the timeout is the server's own. The request may still have taken effect.
+    pending.answerLost = true;
+    this.#retryLater(pending, failure);
   }
 
   #retryLater(pending: Pending, failure: Failure): void {
@@ -512,46 +511,69 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     if (subscription !== undefined) {
       if (this.#subscriptionsByRequest.get(request.id) !== subscription) return;
       if (body.kind === 'subscribed') subscription.subscribed(body.position, body.reset);
-      else if (body.kind === 'failed') this.#subscriptionFailed(subscription, body.failure);
+      else if (body.kind === 'failed') this.#retryOrFailSubscription(subscription, body.failure);
       return;
     }
     if (request.body.kind === 'authenticate') {
       if (body.kind === 'failed') this.#tokenRenewal.refused(body.failure.message);
       return;
     }
-    if (request.body.kind === 'open_session') this.#sessionAnswered(request, body);
-    else if (this.#closing !== undefined && request.id === this.#closing.closeSessionId) {
+    if (request.body.kind === 'open_session') this.#onOpenSessionAnswer(request, body);
+    else if (this.#closing !== undefined && request.id === this.#closing.closeSessionRequest) {
       this.#connection.close(clientClosed());
     }
   }
 
   // ---- the session
 
-  #sessionAnswered(request: Request, body: AnswerBody): void {
+  /**
+   * Abandons a session that the cluster may have forgotten and recreated, because a resent write could then be applied twice. Once the
+   * link has asked for the session, it cannot switch to another, so `#onSessionOpened` handles that case by reconnecting.
+   */
+  #abandonSessionIfUnsafe(nowMs: number): void {
+    if (this.#session.state.kind === 'detached' && this.#session.isUnsafeToResume(nowMs))
+      this.#abandonSession('the session was disconnected for too long to be resumed safely');
+  }
+
+  /** If the session must be opened or resumed now, marks it as `opening` and returns the request to send. */
+  #startOpeningSession(): Request | undefined {
+    const isBackingOff = isScheduled(this.#sessionRetryTimer);
+    if (this.#session.state.kind === 'retrying' && isBackingOff) return undefined;
+    const id = this.#outbox.takeId();
+    const opensWithoutWrites = this.#lastingSession !== undefined && !isBackingOff;
+    const body = this.#session.open(id, this.#outbox.hasWrites || opensWithoutWrites);
+    return body === undefined ? undefined : { id, body };
+  }
+
+  #onOpenSessionAnswer(request: Request, body: AnswerBody): void {
     const { state } = this.#session;
     if (state.kind !== 'opening' || state.request !== request.id) return;
-    if (body.kind === 'session_opened') {
-      this.#sessionRetries = 0;
-      if (this.#session.isUnsafeToResume(this.#environment.now())) {
-        this.#replaceSession('the session was resumed too late to be used safely');
-        return;
-      }
-      this.#session.opened();
-      this.#options.session?.opened(state.identity.id);
+    const { id, confirmed: wasResuming } = state.identity;
+    if (body.kind === 'session_opened') this.#onSessionOpened(id);
+    else if (body.kind === 'failed') this.#onOpenSessionFailed(body.failure, wasResuming);
+  }
+
+  #onSessionOpened(id: string): void {
+    this.#sessionRetries = 0;
+    if (this.#session.isUnsafeToResume(this.#environment.now())) {
+      this.#abandonSessionAndReconnect('the session was resumed too late to be used safely');
       return;
     }
-    if (body.kind !== 'failed') return;
-    const { failure } = body;
-    if (failure.code === 'SESSION_EXPIRED' && state.identity.confirmed) {
-      this.#sessionLost('the session has expired');
+    this.#session.opened();
+    this.#lastingSession?.opened(id);
+  }
+
+  #onOpenSessionFailed(failure: Failure, wasResuming: boolean): void {
+    if (failure.code === 'SESSION_EXPIRED' && wasResuming) {
+      this.#abandonSession('the session has expired');
     } else if (isTransient(failure) || failure.code === 'TIMED_OUT') {
       this.#session.postponed();
       this.#retrySession(failure.retryAfterMs);
-    } else this.#sessionRefused(errorOf(failure));
+    } else this.#onSessionRefused(errorOf(failure));
   }
 
   /** Writes that were sent fail with OUTCOME_UNKNOWN. Others are sent in a new session. */
-  #sessionLost(reason: string): void {
+  #abandonSession(reason: string): void {
     this.#forgetSession(new FuturestoreError('SESSION_EXPIRED', reason));
     const sent = this.#outbox.unansweredWrites;
     this.#options.logger?.warn(
@@ -565,6 +587,12 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     this.#scheduleFlush();
   }
 
+  #abandonSessionAndReconnect(reason: string): void {
+    this.#abandonSession(reason);
+    // On the same connection, a late answer to a write of the old session could detach the new session.
+    this.#connection.reconnect(new FuturestoreError('SESSION_EXPIRED', `${reason}: opening a new session`));
+  }
+
   #retrySession(notBeforeMs = 0): void {
     const jitterMs = fullJitter(requestBackoff, this.#sessionRetries, this.#environment.random());
     this.#sessionRetries += 1;
@@ -574,13 +602,13 @@ export class Engine implements PendingOwner, SubscriptionOwner {
   #forgetSession(reason: FuturestoreError): void {
     const { id } = this.#session;
     this.#session.lost();
-    if (id !== undefined) this.#options.session?.lost(id, reason);
+    if (id !== undefined) this.#lastingSession?.lost(id, reason);
   }
 
   /** Without a session no write is possible, so all writes fail. */
-  #sessionRefused(error: FuturestoreError): void {
+  #onSessionRefused(error: FuturestoreError): void {
     this.#forgetSession(error);
-    if (this.#options.session !== undefined) this.#retrySession();
+    if (this.#lastingSession !== undefined) this.#retrySession();
     for (const pending of this.#pending) {
       if (pending.content.kind !== 'write') continue;
       this.#cancelAtServer(pending);
@@ -619,40 +647,4 @@ export class Engine implements PendingOwner, SubscriptionOwner {
     const endpoints = this.#options.endpoints.length;
     return requestTimeoutError(pending, { state, endpoints, everConnected: this.#everConnected });
   }
-
-  #subscriptionFailed(subscription: Subscription, failure: Failure): void {
-    this.#subscriptionsByRequest.delete(subscription.request);
-    if (!isTransient(failure)) {
-      this.#subscriptions.delete(subscription);
-      subscription.failed(failure);
-      return;
-    }
-    subscription.detach();
-    const jitterMs = fullJitter(requestBackoff, subscription.retries, this.#environment.random());
-    const waitMs = jitterMs + (failure.retryAfterMs ?? 0);
-    subscription.retries += 1;
-    this.#timers.set(subscription, this.#environment.now() + waitMs);
-  }
-
-  #endSubscription(subscription: Subscription, error: FuturestoreError | undefined): void {
-    this.unsubscribe(subscription, /* isFinal */ true);
-    subscription.end(error);
-  }
-
-  /** The steps of `close`: wait for answers, end the session, close the connection. */
-  #closeWhenIdle(): void {
-    const closing = this.#closing;
-    if (closing === undefined || closing.closeSessionId !== noRequest || this.#pending.size > 0) return;
-    if (this.#session.state.kind === 'attached' && this.#options.session === undefined) {
-      closing.closeSessionId = this.#queueControl({ kind: 'close_session' });
-      if (closing.closeSessionId !== noRequest) {
-        this.#timers.set(this.#closeDeadline, this.#environment.now() + closeSessionTimeoutMs);
-        return;
-      }
-    }
-    this.#connection.close(clientClosed());
-  }
 }
-
-const isTransient = (failure: Failure): boolean =>
-  failure.code === 'UNAVAILABLE' || failure.code === 'TOO_MANY_REQUESTS' || failure.code === 'RATE_LIMITED';

@@ -2,8 +2,10 @@
  * State records in transit from disk to the store, or between servers. They are packed into one buffer, since creating a million
  * objects would take seconds.
  *
- * Each entry has the key's length (2 bytes), the record's length (4 bytes), the key and the record. A record is a checksum (4
- * bytes) and a value.
+ * The layout of each entry, with the offsets that `PackedCursor` gives. The record is the checksum and the value.
+ *
+ *     | key length (2 bytes) | record length (4) | key     | checksum (4) | value |
+ *                                                ^keyFrom  ^recordFrom    ^from   ^to
  */
 import type { Buffer } from 'node:buffer';
 
@@ -34,12 +36,13 @@ export class PackedCursor {
 
   /** Returns false at the end. */
   next(): boolean {
-    const { bytes, to: at } = this;
-    if (at >= bytes.length) return false;
-    this.keyFrom = at + packedHeaderBytes;
-    this.recordFrom = this.keyFrom + bytes.readUInt16BE(at);
+    const { bytes } = this;
+    const entryFrom = this.to;
+    if (entryFrom >= bytes.length) return false;
+    this.keyFrom = entryFrom + packedHeaderBytes;
+    this.recordFrom = this.keyFrom + bytes.readUInt16BE(entryFrom);
     this.from = this.recordFrom + packedChecksumBytes;
-    this.to = this.recordFrom + bytes.readUInt32BE(at + 2);
+    this.to = this.recordFrom + bytes.readUInt32BE(entryFrom + 2);
     return true;
   }
 

@@ -46,13 +46,12 @@ class Inventory {
     this.#visited.add(path);
     const stats = await stat(path).catch((error: unknown) => {
       if (isExplicit) throw unreadable(path, error);
+      return undefined;
     });
-    if (stats?.isDirectory() === true) await this.#scanDirectory(path, isExplicit);
-    else if (
-      stats?.isFile() === true &&
-      stats.size <= fileBytesMax &&
-      (isExplicit || hasKnownExtension(path))
-    )
+    if (stats === undefined) return;
+    const mayHaveCredentials = isExplicit || hasKnownExtension(path);
+    if (stats.isDirectory()) await this.#scanDirectory(path, isExplicit);
+    else if (stats.isFile() && stats.size <= fileBytesMax && mayHaveCredentials)
       await this.#scanFile(path, isExplicit);
   }
 
@@ -62,7 +61,7 @@ class Inventory {
       return [];
     });
     for (const entry of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
-      // Skip symbolic links to directories, which could form a cycle.
+      // `isDirectory` is false for a symbolic link. Links could form a cycle, so only those with a known extension are followed.
       if (entry.isDirectory() || hasKnownExtension(entry.name))
         await this.scan(join(folder, entry.name), /* isExplicit */ false);
     }
@@ -87,10 +86,10 @@ class Inventory {
       return;
     }
     const key = pem.replaceAll(/\s/g, '');
-    const known = this.#found.get(key);
+    const existing = this.#found.get(key);
     const names = kind === 'certificate' ? alternativeNamesOf(pem) : [];
-    if (known === undefined) this.#found.set(key, { ...facts, names, files: [file] });
-    else if (!known.files.includes(file)) known.files.push(file);
+    if (existing === undefined) this.#found.set(key, { ...facts, names, files: [file] });
+    else if (!existing.files.includes(file)) existing.files.push(file);
   }
 }
 

@@ -38,9 +38,7 @@ export interface InitOptions {
   readonly puppetCa?: PuppetCa | undefined;
   /** The directory of another cluster whose CAs are reused. By default, new CAs are created. */
   readonly authoritiesOf?: string;
-  /**
-   * The first server's port for agents; the next servers count up. Ports for servers are 10 higher, for operators 20.
-   */
+  /** With 7421, server 1 listens on 7421 for agents, 7431 for peers and 7441 for operators; server 2 on 7422, and so on. */
   readonly basePort: number;
   /** The time of issue of the certificates, in milliseconds since 1970. */
   readonly nowMs: number;
@@ -82,15 +80,15 @@ const planServers = (options: InitOptions): PlannedServer[] => {
   return Array.from({ length: options.servers }, (_, index) => {
     const host = (hasHostPerServer ? hosts[index] : hosts[0]) ?? '127.0.0.1';
     const listenHost = hosts.length === 0 ? '127.0.0.1' : anyAddressFor(host);
-    const portAt = (offset: number): number => options.basePort + offset * portStride + index;
+    const portIn = (range: number): number => options.basePort + range * portStride + index;
     return {
       id: index + 1,
       name: `server-${index + 1}`,
-      peers: formatHostAndPort({ host, port: portAt(portRanges.peers) }),
-      agentsUrl: `wss://${formatHostAndPort({ host, port: portAt(portRanges.agents) })}`,
-      agentsListen: formatHostAndPort({ host: listenHost, port: portAt(portRanges.agents) }),
-      peersListen: formatHostAndPort({ host: listenHost, port: portAt(portRanges.peers) }),
-      adminListen: formatHostAndPort({ host: '127.0.0.1', port: portAt(portRanges.admin) }),
+      peers: formatHostAndPort({ host, port: portIn(portRanges.peers) }),
+      agentsUrl: `wss://${formatHostAndPort({ host, port: portIn(portRanges.agents) })}`,
+      agentsListen: formatHostAndPort({ host: listenHost, port: portIn(portRanges.agents) }),
+      peersListen: formatHostAndPort({ host: listenHost, port: portIn(portRanges.peers) }),
+      adminListen: formatHostAndPort({ host: '127.0.0.1', port: portIn(portRanges.admin) }),
     };
   });
 };
@@ -124,15 +122,20 @@ export const initCluster = async (options: InitOptions): Promise<InitializedClus
       : readAuthority(options.authoritiesOf, purpose);
   const authorities = { servers: await authorityFor('servers'), agents: await authorityFor('agents') };
   await makeDirectory(directory);
-  const ca = join(directory, 'ca');
-  await makeDirectory(ca);
-  await writeCredentials(ca, 'servers', authorities.servers);
-  await writeCredentials(ca, 'agents', authorities.agents);
+  const caDirectory = join(directory, 'ca');
+  await makeDirectory(caDirectory);
+  await writeCredentials(caDirectory, 'servers', authorities.servers);
+  await writeCredentials(caDirectory, 'agents', authorities.agents);
+
   const { puppetCa } = options;
-  if (puppetCa !== undefined) await writePublic(join(ca, 'puppet.pem'), puppetCa.authorities);
-  if (puppetCa?.list !== undefined) await writePublic(join(ca, 'puppet-crl.pem'), puppetCa.list);
-  const realm = puppetCa && { hasList: puppetCa.list !== undefined, server: puppetCa.server };
-  await writePublic(join(directory, 'policy.yaml'), policyText(realm));
+  if (puppetCa !== undefined) {
+    const { authorities: certificates, list: revocationList } = puppetCa;
+    await writePublic(join(caDirectory, 'puppet.pem'), certificates);
+    if (revocationList !== undefined) await writePublic(join(caDirectory, 'puppet-crl.pem'), revocationList);
+  }
+  const puppetRealm = puppetCa && { hasList: puppetCa.list !== undefined, server: puppetCa.server };
+  await writePublic(join(directory, 'policy.yaml'), policyText(puppetRealm));
+
   const servers = planServers(options);
   const names = [...options.hosts, ...(options.furtherNames ?? [])];
   const serverConfigurations: string[] = [];
@@ -147,6 +150,7 @@ export const initCluster = async (options: InitOptions): Promise<InitializedClus
     });
     serverConfigurations.push(file);
   }
+
   await makeDirectory(join(directory, 'agents'));
   // The administrator's profile is written last, so its presence shows that init was completed.
   const endpoints = servers.map(({ agentsUrl }) => agentsUrl);
@@ -166,11 +170,11 @@ export const readAuthority = async (
 const writeAdmin = async (
   directory: string,
   endpoints: readonly string[],
-  agents: Credentials,
+  authority: Credentials,
   nowMs: number,
 ): Promise<void> => {
   const leaf = { commonName: administratorName, hosts: [], server: false, client: true };
-  await writeCredentials(directory, administratorName, await issueLeaf(agents, leaf, nowMs));
+  await writeCredentials(directory, administratorName, await issueLeaf(authority, leaf, nowMs));
   await writePublic(
     adminProfileOf(directory),
     profileText({
@@ -239,21 +243,21 @@ export const issueAgentCertificate = async (request: CertificateRequest): Promis
   const authority = await readAuthority(directory, 'agents');
   const endpoints = await readEndpoints(directory);
   if (name === administratorName) return reissueAdmin(request, endpoints, authority);
-  const agents = join(directory, 'agents');
-  const profile = join(agents, `${name}.yaml`);
+  const agentsDirectory = join(directory, 'agents');
+  const profile = join(agentsDirectory, `${name}.yaml`);
   if (!request.reissue && existsSync(profile)) {
     throw new FuturestoreError(
       'INVALID_ARGUMENT',
       `${name} already has a certificate (${profile}): use it, choose another name, or replace it with --force-reissue`,
     );
   }
-  await makeDirectory(agents);
+  await makeDirectory(agentsDirectory);
   const leaf = { commonName: name, hosts: [], server: false, client: true };
   const issued = await issueLeaf(authority, leaf, nowMs);
   // Append the CA's certificate, which the agent needs to verify the readers of sealed values.
   const certificate = `${issued.certificate}${authority.certificate}`;
-  await writeCredentials(agents, name, { ...issued, certificate });
-  await writePublic(join(agents, `${name}.ca`), await readClusterFile(join(ca, 'servers.pem')));
+  await writeCredentials(agentsDirectory, name, { ...issued, certificate });
+  await writePublic(join(agentsDirectory, `${name}.ca`), await readClusterFile(join(ca, 'servers.pem')));
   await writePublic(
     profile,
     profileText({
@@ -267,7 +271,7 @@ export const issueAgentCertificate = async (request: CertificateRequest): Promis
   return {
     name,
     profile,
-    files: ['yaml', 'pem', 'key', 'ca'].map((extension) => join(agents, `${name}.${extension}`)),
+    files: ['yaml', 'pem', 'key', 'ca'].map((extension) => join(agentsDirectory, `${name}.${extension}`)),
   };
 };
 

@@ -86,6 +86,31 @@ const waitForConfirmation = async (
   throw new FuturestoreError('TIMED_OUT', `the code was not entered within ${options.timeout}: log in again`);
 };
 
+const writeProfileAtomically = (file: string, settings: string): void => {
+  mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+  const temporaryFile = `${file}.${newSecret().slice(0, 8)}`;
+  writeFileSync(temporaryFile, `# Written by futurestore login. Keep it secret.\n${settings}`, {
+    mode: 0o600,
+    flag: 'wx',
+  });
+  renameSync(temporaryFile, file);
+};
+
+/** A login with a new secret. The console's CA and proxy come from the options, or else from `defaults`. */
+const newLogin = (
+  environment: CommandEnvironment,
+  url: string,
+  options: LoginOptions,
+  defaults: ConsoleLogin | undefined,
+): ConsoleLogin => {
+  const proxy = options.proxy ?? defaults?.proxy;
+  const ca =
+    options.ca === undefined
+      ? defaults?.ca
+      : readPemFile(resolve(environment.workingDirectory, options.ca), "the console's CA", 'certificate');
+  return { url, secret: newSecret(), ...(ca !== undefined && { ca }), ...(proxy !== undefined && { proxy }) };
+};
+
 const logIn = async (
   environment: CommandEnvironment,
   address: string | undefined,
@@ -98,34 +123,23 @@ const logIn = async (
     throw new UsageError('name the console: futurestore login https://console.example.com');
   const problem = options.proxy === undefined ? undefined : proxyProblem(options.proxy);
   if (problem !== undefined) throw new UsageError(`--proxy: ${problem}`);
+  // Earlier settings are reused only for the same console.
   const previousProfile = previousLogin?.url === url ? loadProfile(file) : undefined;
-  const proxy = options.proxy ?? previousProfile?.login?.proxy;
-  const ca =
-    options.ca === undefined
-      ? previousProfile?.login?.ca
-      : readPemFile(resolve(environment.workingDirectory, options.ca), "the console's CA", 'certificate');
-  const login = {
-    url,
-    secret: newSecret(),
-    ...(ca !== undefined && { ca }),
-    ...(proxy !== undefined && { proxy }),
-  };
-  const { principal, roles, ...servers } = await waitForConfirmation(environment, login, options);
-  const settings = stringify(
-    { endpoints: servers.endpoints, ca: servers.ca, proxy: options.proxy ?? previousProfile?.proxy, login },
-    { lineWidth: 0 },
-  );
-  mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
-  const temporaryFile = `${file}.${newSecret().slice(0, 8)}`;
-  writeFileSync(temporaryFile, `# Written by futurestore login. Keep it secret.\n${settings}`, {
-    mode: 0o600,
-    flag: 'wx',
-  });
-  renameSync(temporaryFile, file);
+  const login = newLogin(environment, url, options, previousProfile?.login);
+  const {
+    principal,
+    roles,
+    endpoints,
+    ca: serversCa,
+  } = await waitForConfirmation(environment, login, options);
+  const serversProxy = options.proxy ?? previousProfile?.proxy;
+  const settings = stringify({ endpoints, ca: serversCa, proxy: serversProxy, login }, { lineWidth: 0 });
+  writeProfileAtomically(file, settings);
   environment.stdout.write(
     `Logged in as ${escapeForTerminal(principal)}. Your roles: ${escapeForTerminal(roles.join(', '))}.\n`,
   );
-  if (options.profile !== undefined || locateProfile(undefined, environment) !== file)
+  const isUsedByDefault = options.profile === undefined && locateProfile(undefined, environment) === file;
+  if (!isUsedByDefault)
     environment.stdout.write(`To use this login, add --profile ${shellWord(file)} to your commands.\n`);
 };
 

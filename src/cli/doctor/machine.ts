@@ -20,7 +20,7 @@ export interface Machine {
   readonly server: string | undefined;
 }
 
-/** Unlike `existsSync`, this does not take a file in an unreadable directory for absent. */
+/** Unlike `existsSync`, this returns true if the file's directory is unreadable. */
 export const mayExist = (file: string): boolean => {
   try {
     return statSync(file, { throwIfNoEntry: false }) !== undefined;
@@ -35,8 +35,10 @@ export const optionalText = (file: string): string => (mayExist(file) ? readFile
 /** Where the packages, or the units in systemd/, expect server.yaml. */
 const installedConfig = (root: string): string | undefined => {
   const defaults = optionalText(`${root}/etc/default/futurestore`);
-  const named = [...defaults.matchAll(/^SERVER_CONFIG=["']?([^"'\n]+)/gm)].at(-1)?.[1];
-  return [named ?? defaultConfig, '/etc/futurestore/server-1/server.yaml']
+  // The last assignment applies, as in a shell. Its value may be quoted.
+  const assignments = [...defaults.matchAll(/^SERVER_CONFIG=["']?([^"'\n]+)/gm)];
+  const configuredPath = assignments.at(-1)?.[1];
+  return [configuredPath ?? defaultConfig, '/etc/futurestore/server-1/server.yaml']
     .map((file) => root + file)
     .find(mayExist);
 };
@@ -47,17 +49,19 @@ export const findMachine = (
   { variables, workingDirectory }: Pick<CommandEnvironment, 'variables' | 'workingDirectory'>,
   root = '',
 ): Machine => {
+  const installedSocket = variables[socketVariable] || root + defaultSocket;
   const relay = {
     profile: resolve(workingDirectory, relayProfile ?? root + relayProfilePath),
-    socket: resolve(workingDirectory, socket ?? (variables[socketVariable] || root + defaultSocket)),
+    socket: resolve(workingDirectory, socket ?? installedSocket),
   };
-  const namesRelay = (relayProfile ?? socket) !== undefined;
-  if (namesRelay || config !== undefined)
+  const hasRelayOption = relayProfile !== undefined || socket !== undefined;
+  if (hasRelayOption || config !== undefined)
     return {
-      relay: namesRelay ? relay : undefined,
+      relay: hasRelayOption ? relay : undefined,
       server: config === undefined ? undefined : resolve(workingDirectory, config),
     };
-  const [hasRelay, server] = [[relay.profile, relay.socket].some(mayExist), installedConfig(root)];
+  const hasRelay = mayExist(relay.profile) || mayExist(relay.socket);
+  const server = installedConfig(root);
   if (hasRelay || server !== undefined) return { relay: hasRelay ? relay : undefined, server };
   throw new UsageError(
     `found neither ${relayProfilePath} nor ${defaultConfig}: name a relay with --relay-profile and --socket, a server with --config, or another machine with --node`,

@@ -1,4 +1,8 @@
-/** Finds the SELinux denials of the last day that concern Futurestore, in the audit log. */
+/**
+ * Finds the SELinux denials of the last day that concern Futurestore, in the audit log. Each line of that log is a record, such as:
+ *
+ *     type=AVC msg=audit(1798319405.123:456): avc:  denied  { write } for comm="node" name="relay.sock" tclass=sock_file permissive=0
+ */
 import { open, readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { failed, problemsOrOk, skipped, unknown, warning, type Finding } from './findings.ts';
@@ -13,9 +17,15 @@ const advice =
  * Matches Futurestore's name, socket and default ports. `(urestore)` is not a typo: until a service's process executes the program, it has
  * the last eight characters of the program's name.
  */
-const ours = /futurestore|comm="\(urestore\)"|relay\.sock|\b(src|dest)=74([234]1|80)\b/;
+const ours = /futurestore|comm="\(urestore\)"|relay\.sock|\b(src|dest)=(7421|7431|7441|7480)\b/;
 /** These denials are only warnings, because other software also uses Node.js and Puppet. */
 const possiblyOurs = /comm="(node|(node-)?MainThread|puppet)"|scontext=\S*:puppet/;
+
+/** The time in seconds and a serial number. All records of one event have the same id. */
+const eventIdPattern = /audit\(([\d.]+):\d+\)/;
+const denialPattern = /avc: +denied|type=SELINUX_ERR/;
+/** The parts of a denial that are shown: the permissions in braces, and some of the `name=value` fields. */
+const shownPartsPattern = /\{[^}]*\}|\b(op|comm|path|name|src|dest|(s|t|old|new)context|tclass)=[^\s']+/g;
 
 interface Denial {
   readonly atMs: number;
@@ -26,50 +36,66 @@ interface Denial {
 /** The records of one system call. Often only its SYSCALL record has the program's path. */
 interface AuditEvent {
   readonly denials: Denial[];
+  /** The records from the first denial on, which `ours` and `possiblyOurs` are matched against. */
   records: string;
 }
 
 const denialOf = (line: string, atMs: number): Denial => ({
   atMs,
-  text:
-    line.match(/\{[^}]*\}|\b(op|comm|path|name|src|dest|(s|t|old|new)context|tclass)=[^\s']+/g)?.join(' ') ??
-    '',
+  text: line.match(shownPartsPattern)?.join(' ') ?? '',
   isEnforced: !line.includes('permissive=1'),
 });
 
-/** Undefined if the log and its rotated copies have no record since then. */
-const eventsSince = async (log: string, sinceMs: number): Promise<readonly AuditEvent[] | undefined> => {
+/** Adds a record to its event. An event is collected only from its first denial on. */
+const addRecord = (events: Map<string, AuditEvent>, id: string, line: string, atMs: number): void => {
+  const isDenial = denialPattern.test(line);
+  if (!isDenial && !events.has(id)) return;
+  const event = events.get(id) ?? { denials: [], records: '' };
+  if (isDenial) event.denials.push(denialOf(line, atMs));
+  // Drop the working directory and the host name, which could match `ours` for an unrelated program.
+  if (!line.includes('type=CWD')) event.records += `${line.replace(/^node=\S+/, '')}\n`;
+  events.set(id, event);
+};
+
+interface RecentLog {
+  /** Whether there are any records, denials or not. */
+  readonly hasRecords: boolean;
+  readonly deniedEvents: readonly AuditEvent[];
+}
+
+const emptyLog: RecentLog = { hasRecords: false, deniedEvents: [] };
+
+const readLogSince = async (log: string, sinceMs: number): Promise<RecentLog> => {
   const events = new Map<string, AuditEvent>();
   let hasRecords = false;
   for (const name of await readdir(dirname(log))) {
     const file = join(dirname(log), name);
-    if (name.replace(/\.\d+$/, '') !== basename(log) || (await stat(file)).mtimeMs < sinceMs) continue;
+    const isLogOrRotatedCopy = name.replace(/\.\d+$/, '') === basename(log);
+    if (!isLogOrRotatedCopy || (await stat(file)).mtimeMs < sinceMs) continue;
     for await (const line of (await open(file)).readLines()) {
-      const [id, seconds] = /audit\(([\d.]+):\d+\)/.exec(line) ?? [];
+      const match = eventIdPattern.exec(line);
+      if (match === null) continue;
+      const [id, seconds] = match;
       const atMs = Number(seconds) * 1000;
-      if (id === undefined || atMs < sinceMs) continue;
+      if (atMs < sinceMs) continue;
       hasRecords = true;
-      const event = events.get(id) ?? { denials: [], records: '' };
-      if (/avc: +denied|type=SELINUX_ERR/.test(line)) event.denials.push(denialOf(line, atMs));
-      if (event.denials.length === 0) continue;
-      // Drop the host name and the working directory, which could match `ours` for an unrelated program.
-      if (!line.includes('type=CWD')) event.records += `${line.replace(/^node=\S+/, '')}\n`;
-      events.set(id, event);
+      addRecord(events, id, line, atMs);
     }
   }
-  return hasRecords ? [...events.values()] : undefined;
+  return { hasRecords, deniedEvents: [...events.values()] };
+};
+
+/** The event's denials, if it may concern Futurestore. Those that are not failures are warnings. */
+const relevantDenials = ({ denials, records }: AuditEvent): (Denial & { readonly isFailure: boolean })[] => {
+  const isOurs = ours.test(records);
+  if (!isOurs && !possiblyOurs.test(records)) return [];
+  return denials.map((denial) => ({ ...denial, isFailure: denial.isEnforced && isOurs }));
 };
 
 /** One finding for each distinct denial: failures first, and then the newest. */
-const denialFindings = (events: readonly AuditEvent[]): readonly Finding[] => {
+const denialFindings = (events: readonly AuditEvent[]): Finding[] => {
   const denials = events
-    .filter(({ records }) => ours.test(records) || possiblyOurs.test(records))
-    .flatMap((event) =>
-      event.denials.map((denial) => ({
-        ...denial,
-        isFailure: denial.isEnforced && ours.test(event.records),
-      })),
-    )
+    .flatMap(relevantDenials)
     .sort((one, other) => Number(other.isFailure) - Number(one.isFailure) || other.atMs - one.atMs);
   const distinct = new Map<string, Finding>();
   for (const { text, atMs, isEnforced, isFailure } of denials) {
@@ -77,31 +103,32 @@ const denialFindings = (events: readonly AuditEvent[]): readonly Finding[] => {
     const message = `SELinux ${isEnforced ? 'denied' : 'would have denied'} ${text}, last at ${new Date(atMs).toISOString()}: ${advice}`;
     distinct.set(text, isFailure ? failed(message) : warning(message));
   }
-  const more = distinct.size - shownMax;
-  return [
-    ...[...distinct.values()].slice(0, shownMax),
-    ...(more > 0 ? [warning(`the audit log has ${more} more`)] : []),
-  ];
+  const findings = [...distinct.values()].slice(0, shownMax);
+  if (distinct.size > shownMax) findings.push(warning(`the audit log has ${distinct.size - shownMax} more`));
+  return findings;
 };
+
+const auditLogPath = (root: string): string => {
+  const settings = optionalText(`${root}/etc/audit/auditd.conf`);
+  const configuredPath = /^log_file\s*=\s*(\S+)/m.exec(settings)?.[1];
+  return root + (configuredPath ?? '/var/log/audit/audit.log');
+};
+
+const isAuditdRunning = (root: string): boolean =>
+  mayExist(`${root}/run/auditd.pid`) || mayExist(`${root}/run/audit/auditd.pid`);
 
 /** Only tests set `root`. */
 export const checkSelinux = async (nowMs: number, root = ''): Promise<readonly Finding[]> => {
   const enforce = optionalText(`${root}/sys/fs/selinux/enforce`).trim();
   if (enforce === '') return [skipped('SELinux is not enabled')];
   const mode = `SELinux is ${enforce === '1' ? 'enforcing' : 'permissive'}`;
-  const log =
-    root +
-    (/^log_file\s*=\s*(\S+)/m.exec(optionalText(`${root}/etc/audit/auditd.conf`))?.[1] ??
-      '/var/log/audit/audit.log');
-  const events = mayExist(log) ? await eventsSince(log, nowMs - dayMs) : undefined;
-  const isRecording =
-    events !== undefined &&
-    ['auditd.pid', 'audit/auditd.pid'].some((name) => mayExist(`${root}/run/${name}`));
-  const gaps = isRecording
-    ? []
-    : [unknown(`${mode}, but auditd is not writing ${log}: start it, or search with journalctl --grep avc:`)];
-  return problemsOrOk(
-    [...denialFindings(events ?? []), ...gaps],
-    `${mode}, and ${log} has no denial for Futurestore from the last 24 hours`,
-  );
+  const log = auditLogPath(root);
+  const { hasRecords, deniedEvents } = mayExist(log) ? await readLogSince(log, nowMs - dayMs) : emptyLog;
+  const isRecording = hasRecords && isAuditdRunning(root);
+  const findings = denialFindings(deniedEvents);
+  if (!isRecording)
+    findings.push(
+      unknown(`${mode}, but auditd is not writing ${log}: start it, or search with journalctl --grep avc:`),
+    );
+  return problemsOrOk(findings, `${mode}, and ${log} has no denial for Futurestore from the last 24 hours`);
 };

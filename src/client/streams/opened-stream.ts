@@ -47,12 +47,21 @@ export interface CallerProof {
 
 export interface OpenerOwner {
   /**
-   * A wire carries one attempt's packets over the client's connection. Undefined while there is no connection to a server; the owner then
-   * calls `connect` when there is one.
+   * Returns a wire, which carries one attempt's packets over the client's connection, or a failure if the server is too old for streams.
+   * Returns undefined while the client is disconnected; the owner then calls `connect` once it has a connection.
    */
   wireFor(receive: (packet: PacketAfterOpen) => void): Wire | Failure | undefined;
   finished(stream: OpenedStream): void;
 }
+
+/** An input record that the node has not consumed yet. */
+interface SentRecord {
+  /** The record is acknowledged once the channel's total credit reaches this. */
+  readonly creditNeeded: number;
+  readonly endOffset: number;
+}
+
+type Outcome = { readonly returned: string } | { readonly error: FuturestoreError };
 
 interface Attempt {
   readonly wire: Wire;
@@ -65,8 +74,7 @@ interface Attempt {
   /** The offset of the next byte to send. */
   sentOffset: number;
   isEndSent: boolean;
-  /** For each record that the node has not consumed: the credit that acknowledges it, and the offset of its end. */
-  readonly unacknowledged: Queue<readonly [credit: number, end: number]>;
+  readonly unacknowledged: Queue<SentRecord>;
 }
 
 export class OpenedStream implements Stream {
@@ -79,17 +87,19 @@ export class OpenedStream implements Stream {
   /** Input that the node may still need. */
   readonly #retainedInput: StreamChunk[] = [];
   #attempt: Attempt | undefined;
-  /** Undefined until the handler has accepted for the first time. */
+  /** From the handler's first `accept` record. */
   #header: string | undefined;
-  /** In the node's output: the end of what the program has read, and of what has arrived. */
+  /** The end of the node's output that the program has read. */
   #readOffset: number;
+  /** The end of the node's output that has arrived. */
   #receivedOffset: number;
   /** The end of the input that the program has written. */
   #writtenOffset = 0;
   #isInputEnded = false;
-  #outcome: { readonly returned: string } | { readonly error: FuturestoreError } | undefined;
-  #finished: Promise<string> | undefined;
+  #outcome: Outcome | undefined;
+  #resultPromise: Promise<string> | undefined;
   #retries = 0;
+  /** The reason to report if the deadline passes now. Each stage of an attempt sets it in advance. */
   #lastProblem = 'no server can be reached';
   /** Ends the wait for the relay, or the pause before the next attempt. */
   #attemptTimer: TimerHandle;
@@ -124,10 +134,10 @@ export class OpenedStream implements Stream {
     if (signal?.aborted === true) this.#onAbort();
     else {
       signal?.addEventListener('abort', this.#onAbort);
-      this.#setDeadline();
+      this.#ensureDeadline();
       this.connect();
     }
-    while (this.#header === undefined) {
+    while (!this.#wasEverAccepted) {
       this.#throwIfFailed();
       await this.#stateChanges.next();
     }
@@ -138,22 +148,22 @@ export class OpenedStream implements Stream {
   }
 
   get finished(): Promise<string> {
-    return (this.#finished ??= this.#handlerResult());
+    return (this.#resultPromise ??= this.#handlerResult());
   }
 
+  /** Resolves when the bytes have been sent, or the handler has returned. */
   async write(bytes: Uint8Array): Promise<void> {
-    if (this.#proof === undefined || this.#isInputEnded) {
+    if (!this.#isPrivate || this.#isInputEnded) {
       const why = this.#isInputEnded ? 'its input has ended' : 'it is not private';
       throw new FuturestoreError('INVALID_ARGUMENT', `${this.#title} cannot be written to: ${why}`);
     }
-    if (this.#outcome === undefined && bytes.length > 0) {
+    if (!this.#isFinished && bytes.length > 0) {
       this.#retainedInput.push({ offset: this.#writtenOffset, bytes });
       this.#writtenOffset += bytes.length;
       this.#sendInput();
     }
     const end = this.#writtenOffset;
-    while (this.#outcome === undefined && (this.#attempt?.sentOffset ?? 0) < end)
-      await this.#stateChanges.next();
+    while (!this.#isFinished && (this.#attempt?.sentOffset ?? 0) < end) await this.#stateChanges.next();
     this.#throwIfFailed();
   }
 
@@ -163,7 +173,7 @@ export class OpenedStream implements Stream {
   }
 
   close(): void {
-    if (this.#outcome === undefined)
+    if (!this.#isFinished)
       this.#discardAndFail(
         new CancelledError(`${this.#title} was closed`, /* mayHaveHappened */ false, undefined),
       );
@@ -177,8 +187,11 @@ export class OpenedStream implements Stream {
           this.#readOffset = chunk.offset + chunk.bytes.length;
           this.#attempt?.channel?.consumed(chunk);
           yield chunk;
-        } else if (this.#outcome === undefined) await this.#stateChanges.next();
-        else return this.#throwIfFailed();
+        } else if (this.#isFinished) {
+          return this.#throwIfFailed();
+        } else {
+          await this.#stateChanges.next();
+        }
       }
     } finally {
       this.close();
@@ -187,11 +200,14 @@ export class OpenedStream implements Stream {
 
   /** Starts an attempt, unless one is running or due later. */
   connect(): void {
-    if (this.#outcome !== undefined || this.#attempt !== undefined || this.#attemptTimer !== undefined)
-      return;
-    const wire = this.#owner.wireFor((packet) => this.#received(packet));
-    if (wire === undefined) return;
-    if ('code' in wire) return this.#retryOrFail(wire);
+    if (this.#isFinished || this.#attempt !== undefined || this.#attemptTimer !== undefined) return;
+    const wireOrFailure = this.#owner.wireFor((packet) => this.#onPacket(packet));
+    if (wireOrFailure === undefined) return;
+    if ('code' in wireOrFailure) this.#retryOrFail(wireOrFailure);
+    else this.#startAttempt(wireOrFailure);
+  }
+
+  #startAttempt(wire: Wire): void {
     const keys = new KeyPair(this.#environment.randomBytes(secretBytes));
     const proof = this.#proof;
     const open: StreamOpen = {
@@ -226,6 +242,18 @@ export class OpenedStream implements Stream {
     this.#finish({ error });
   }
 
+  get #isPrivate(): boolean {
+    return this.#proof !== undefined;
+  }
+
+  get #wasEverAccepted(): boolean {
+    return this.#header !== undefined;
+  }
+
+  get #isFinished(): boolean {
+    return this.#outcome !== undefined;
+  }
+
   get #title(): string {
     return `the ${this.#request.kind} stream of ${this.#request.order}`;
   }
@@ -240,22 +268,28 @@ export class OpenedStream implements Stream {
     if (this.#outcome !== undefined && 'error' in this.#outcome) throw this.#outcome.error;
   }
 
-  #received(packet: PacketAfterOpen): void {
+  #onPacket(packet: PacketAfterOpen): void {
     const attempt = this.#attempt;
     if (attempt === undefined) return;
     try {
-      if (packet.kind === 'close') this.#retryOrFail(packet.failure);
-      else if (packet.kind === 'accept' && attempt.channel === undefined)
-        this.#completeHandshake(attempt, packet);
-      else if (packet.kind === 'accept' || attempt.channel === undefined)
-        throw tamperedError('unexpected packet');
-      else if (packet.kind === 'credit') this.#credited(attempt, attempt.channel, packet.bytes);
-      else this.#handleRecord(attempt, attempt.channel, attempt.channel.receive(packet));
+      this.#dispatchPacket(attempt, packet);
     } catch (error) {
       if (!(error instanceof FuturestoreError)) throw error;
       this.fail(error);
     }
     this.#stateChanges.announce();
+  }
+
+  #dispatchPacket(attempt: Attempt, packet: PacketAfterOpen): void {
+    if (packet.kind === 'close') return this.#retryOrFail(packet.failure);
+    const { channel } = attempt;
+    if (channel === undefined) {
+      if (packet.kind !== 'accept') throw tamperedError('unexpected packet');
+      return this.#completeHandshake(attempt, packet);
+    }
+    if (packet.kind === 'accept') throw tamperedError('unexpected packet');
+    if (packet.kind === 'credit') this.#onCredit(attempt, channel, packet.bytes);
+    else this.#handleRecord(attempt, channel, channel.receive(packet));
   }
 
   #completeHandshake(attempt: Attempt, { key, window }: Extract<PacketAfterOpen, { kind: 'accept' }>): void {
@@ -275,13 +309,14 @@ export class OpenedStream implements Stream {
 
   #handleRecord(attempt: Attempt, channel: Channel, record: StreamRecord): void {
     const { kind, offset, bytes } = record;
-    if (kind === 'error') this.#retryOrFail(failureIn(bytes));
-    else if (kind === 'accept' && !attempt.isHandlerReady) {
+    if (kind === 'error') return this.#retryOrFail(failureIn(bytes));
+    if (!attempt.isHandlerReady) {
+      if (kind !== 'accept') throw tamperedError('unexpected record');
       channel.consumed(record);
-      this.#onHandlerAccepted(attempt, offset, Buffer.from(bytes).toString());
-    } else if (!attempt.isHandlerReady || offset < this.#receivedOffset)
-      throw tamperedError('unexpected record');
-    else if (kind === 'end') this.#finish({ returned: Buffer.from(bytes).toString() });
+      return this.#onHandlerAccepted(attempt, offset, Buffer.from(bytes).toString());
+    }
+    if (offset < this.#receivedOffset) throw tamperedError('unexpected record');
+    if (kind === 'end') this.#finish({ returned: Buffer.from(bytes).toString() });
     else if (kind === 'data') {
       this.#retries = 0;
       this.#receivedOffset = offset + bytes.length;
@@ -289,25 +324,28 @@ export class OpenedStream implements Stream {
     }
   }
 
-  #onHandlerAccepted(attempt: Attempt, received: number, header: string): void {
+  #onHandlerAccepted(attempt: Attempt, inputBytesAtNode: number, header: string): void {
     const retainedFrom = this.#retainedInput[0]?.offset ?? this.#writtenOffset;
-    if (received < retainedFrom) {
-      const text = `${this.#title} cannot be resumed: the node has only ${received} of the ${retainedFrom} bytes that it had acknowledged`;
+    if (inputBytesAtNode < retainedFrom) {
+      const text = `${this.#title} cannot be resumed: the node has only ${inputBytesAtNode} of the ${retainedFrom} bytes that it had acknowledged`;
       throw new FuturestoreError('DATA_DAMAGED', text);
     }
     this.#header ??= header;
     attempt.isHandlerReady = true;
-    attempt.sentOffset = received;
+    attempt.sentOffset = inputBytesAtNode;
     this.#clearDeadline();
     this.#sendInput();
   }
 
-  #credited({ unacknowledged }: Attempt, channel: Channel, bytes: number): void {
+  #onCredit({ unacknowledged }: Attempt, channel: Channel, bytes: number): void {
     this.#retries = 0;
     channel.credited(bytes);
-    // Drop the input of all records that the total credit now covers.
-    while ((unacknowledged.peek()?.[0] ?? Infinity) <= channel.creditedBytes)
-      this.#forgetInput(unacknowledged.shift()?.[1] ?? 0);
+    let oldest = unacknowledged.peek();
+    while (oldest !== undefined && oldest.creditNeeded <= channel.creditedBytes) {
+      unacknowledged.shift();
+      this.#forgetInput(oldest.endOffset);
+      oldest = unacknowledged.peek();
+    }
     this.#sendInput();
   }
 
@@ -316,20 +354,28 @@ export class OpenedStream implements Stream {
     this.#retainedInput.splice(0, firstNeeded < 0 ? this.#retainedInput.length : firstNeeded);
   }
 
+  /** The retained input from `offset` on, up to the end of its chunk and at most `bytesMax` long. */
+  #inputAt(offset: number, bytesMax: number): Uint8Array | undefined {
+    const chunk = this.#retainedInput.findLast((candidate) => candidate.offset <= offset);
+    if (chunk === undefined) return undefined;
+    const start = offset - chunk.offset;
+    return chunk.bytes.subarray(start, start + bytesMax);
+  }
+
+  /** Sends as much input as the window allows, and an `end` record after the last of it. */
   #sendInput(): void {
     const attempt = this.#attempt;
-    if (attempt?.channel === undefined || !attempt.isHandlerReady || this.#proof === undefined) return;
+    if (attempt?.channel === undefined || !attempt.isHandlerReady || !this.#isPrivate) return;
     const { channel, unacknowledged } = attempt;
     // With no record in flight, the node has everything before `sentOffset`.
     if (unacknowledged.length === 0) this.#forgetInput(attempt.sentOffset);
     while (attempt.sentOffset < this.#writtenOffset) {
       const offset = attempt.sentOffset;
-      const part = this.#retainedInput.findLast((chunk) => chunk.offset <= offset);
-      const bytes = part?.bytes.subarray(offset - part.offset, offset - part.offset + channel.recordBytes);
+      const bytes = this.#inputAt(offset, channel.recordBytes);
       if (bytes === undefined || !channel.hasRoomFor(bytes.length)) return;
       channel.send({ kind: 'data', offset, bytes });
       attempt.sentOffset += bytes.length;
-      unacknowledged.push([channel.sentBytes, attempt.sentOffset]);
+      unacknowledged.push({ creditNeeded: channel.sentBytes, endOffset: attempt.sentOffset });
     }
     if (!this.#isInputEnded || attempt.isEndSent || !channel.hasRoomFor(0)) return;
     attempt.isEndSent = true;
@@ -339,8 +385,7 @@ export class OpenedStream implements Stream {
   /** Ends the attempt and schedules another, or fails the stream if a retry cannot help. */
   #retryOrFail({ code, message, retryAfterMs = 0 }: Failure): void {
     // A private stream that has worked before is retried if one end has moved to an older server, which may be upgraded soon.
-    const waitsForUpgrade =
-      code === 'VERSION_NOT_SUPPORTED' && this.#proof !== undefined && this.#header !== undefined;
+    const waitsForUpgrade = code === 'VERSION_NOT_SUPPORTED' && this.#isPrivate && this.#wasEverAccepted;
     if (!errorDefinitions[code].retryable && !waitsForUpgrade)
       return this.fail(new FuturestoreError(code, message));
     this.#endAttempt();
@@ -348,7 +393,7 @@ export class OpenedStream implements Stream {
     this.#unread.clear();
     this.#receivedOffset = this.#readOffset;
     this.#lastProblem = message;
-    this.#setDeadline();
+    this.#ensureDeadline();
     const waitMs = fullJitter(requestBackoff, this.#retries, this.#environment.random());
     this.#retries += 1;
     this.#setAttemptTimer(retryAfterMs + waitMs, () => this.connect());
@@ -359,8 +404,8 @@ export class OpenedStream implements Stream {
     this.fail(error);
   }
 
-  #finish(outcome: { readonly returned: string } | { readonly error: FuturestoreError }): void {
-    if (this.#outcome !== undefined) return;
+  #finish(outcome: Outcome): void {
+    if (this.#isFinished) return;
     this.#outcome = outcome;
     this.#endAttempt();
     this.#clearDeadline();
@@ -388,7 +433,7 @@ export class OpenedStream implements Stream {
     this.#attemptTimer = undefined;
   }
 
-  #setDeadline(): void {
+  #ensureDeadline(): void {
     const { timeoutMs } = this.#request;
     if (timeoutMs === undefined) return;
     this.#deadlineTimer ??= this.#environment.setTimer(Math.min(timeoutMs, timerMsMax), () => {

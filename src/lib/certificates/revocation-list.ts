@@ -1,6 +1,11 @@
 /**
  * The parser for certificate revocation lists (RFC 5280, 5.1). It reads fields in place. The X.509 libraries build an object for each
  * element, which takes seconds and hundreds of megabytes for a long list: see docs/reference/benchmarks.md.
+ *
+ *     list         signed part, algorithm, signature
+ *     signed part  version?, algorithm, issuer, thisUpdate, nextUpdate?, entries?, extensions?
+ *
+ * A `DerElement` has three offsets into the list's bytes: `begin` (of its header), `content` and `end`.
  */
 import { sign } from 'node:crypto';
 import type { KeyObject, X509Certificate } from 'node:crypto';
@@ -43,6 +48,7 @@ const encodings: Readonly<Record<number, string>> = {
 
 type Name = readonly { readonly type: string; readonly text: string }[];
 
+/** An encoded name is a sequence of sets of attributes. Each attribute is an OID followed by a string. */
 const nameIn = (bytes: Buffer, name: DerElement): Name =>
   [...derElementsIn(bytes, name)]
     .flatMap((set) => [...derElementsIn(bytes, set)])
@@ -57,6 +63,10 @@ const nameIn = (bytes: Buffer, name: DerElement): Name =>
 /** Names are equal in X.509 even if they differ in string types, case and spaces. */
 const comparable = (name: Name): string =>
   name.map(({ type, text }) => `${type}=${text.trim().replaceAll(/\s+/g, ' ').toLowerCase()}`).join('\n');
+
+/** The encoded elements of the sequence in `bytes`. The first byte of each is its tag. */
+const partsOf = (bytes: Buffer): Buffer[] =>
+  Array.from(derElementsIn(bytes, derElementAt(bytes, 0)), ({ begin, end }) => bytes.subarray(begin, end));
 
 export class RevocationList {
   /** Milliseconds since 1970. */
@@ -122,33 +132,35 @@ export class RevocationList {
     return isValidSignature(this.#algorithm, this.#signedBytes, this.#signature, publicKey);
   }
 
-  /** The revoked serial numbers, in the form of `serialOf`. Throws at a damaged entry. */
+  /** The revoked serial numbers, in lower-case hex without leading zeros. Throws at a damaged entry. */
   *serials(): Generator<string, void> {
     const bytes = this.#bytes;
-    for (const entry of this.#entries === undefined ? [] : derElementsIn(bytes, this.#entries)) {
+    if (this.#entries === undefined) return;
+    for (const entry of derElementsIn(bytes, this.#entries)) {
       const { tag, content, end } = firstChildOf(bytes, entry);
       if (tag !== derTags.integer) throw new TypeError('an entry has no serial number');
       const hex = bytes.toString('hex', content, end);
       yield hex.replace(/^0+(?=.)/, '');
-      // The number is negative, or the CA forgot the zero byte before a positive one. Both readings are revoked.
-      if ((bytes[content] ?? 0) >= 0x80) yield BigInt.asIntN(4 * hex.length, BigInt(`0x${hex}`)).toString(16);
+      // With the sign bit set, the number is negative, or the CA forgot the zero byte before a positive one. Both readings are revoked:
+      // the byte 0xff yields "ff" and "-1".
+      const hasSignBit = (bytes[content] ?? 0) >= 0x80;
+      if (hasSignBit) yield BigInt.asIntN(4 * hex.length, BigInt(`0x${hex}`)).toString(16);
     }
   }
 
   /** Copies the entries of `other` byte for byte into this list, which must have none. Returns the result, signed again, as PEM. */
   withEntriesOf(other: RevocationList, privateKey: KeyObject): string {
-    const partsOf = (bytes: Buffer): Buffer[] =>
-      Array.from(derElementsIn(bytes, derElementAt(bytes, 0)), ({ begin, end }) =>
-        bytes.subarray(begin, end),
-      );
-    const entries =
-      other.#entries === undefined ? [] : [other.#bytes.subarray(other.#entries.begin, other.#entries.end)];
     const fields = partsOf(this.#signedBytes);
-    // Before the extensions, if there are any.
-    const at = fields.at(-1)?.[0] === derTags.explicit0 ? -1 : fields.length;
-    const signed = encodeDerElement(derTags.sequence, fields.toSpliced(at, 0, ...entries));
+    if (other.#entries !== undefined) {
+      const entries = other.#bytes.subarray(other.#entries.begin, other.#entries.end);
+      const hasExtensions = fields.at(-1)?.[0] === derTags.explicit0;
+      const entriesIndex = hasExtensions ? fields.length - 1 : fields.length;
+      fields.splice(entriesIndex, 0, entries);
+    }
+    const signed = encodeDerElement(derTags.sequence, fields);
+    const noUnusedBits = Buffer.of(0);
     const signature = encodeDerElement(derTags.bits, [
-      Buffer.of(0),
+      noUnusedBits,
       sign(this.#algorithm.hash, signed, privateKey),
     ]);
     // A list is [signed part, algorithm, signature]. Only the algorithm stays the same.

@@ -6,7 +6,7 @@
  */
 import { fchmodSync, fchownSync, mkdirSync, openSync, unlinkSync } from 'node:fs';
 import type { FileContent } from '../plans/index.ts';
-import type { Channel } from './channel.ts';
+import type { Channel, Message } from './channel.ts';
 import { TransferError } from './errors.ts';
 import { NewFile } from './new-file.ts';
 import { readNote } from './notes.ts';
@@ -14,11 +14,16 @@ import type { Entry } from './notes.ts';
 import { pathIn } from './read-tree.ts';
 import { isSameContent, TreeLimits, TreeChecksum } from './tree-sum.ts';
 
-/** A safe path segment: not empty, `.` or `..`, without NUL, and with one byte per character. */
-const isName = (name: string): boolean => /^(?!\.{1,2}$)[^\0\u0100-\uFFFF]+$/.test(name);
+const rootPath = '';
 
-const checkPath = ({ path }: Entry, isFirst: boolean): void => {
-  if (isFirst ? path === '' : path.split('/').every(isName)) return;
+/** Paths have one byte per character (latin1), and no NUL. */
+const validCharacters = /^[^\0\u0100-\uFFFF]+$/;
+
+const isSafeSegment = (name: string): boolean => name !== '.' && name !== '..' && validCharacters.test(name);
+
+const checkPath = ({ path }: Entry, isRoot: boolean): void => {
+  const isValid = isRoot ? path === rootPath : path.split('/').every(isSafeSegment);
+  if (isValid) return;
   throw new TransferError(`the other end sent the invalid path ${JSON.stringify(path.slice(0, 200))}`);
 };
 
@@ -27,7 +32,7 @@ interface ReceiveOptions {
   readonly modeMask: number;
   /** Absent: this process's user. */
   readonly owner?: { readonly uid: number; readonly gid: number } | undefined;
-  /** The checksum and size that the order specifies. If absent, the sender ends the tree with its checksum. */
+  /** The tree's checksum and size, if the order specifies them. Otherwise the checksum in `tree_end` is used. */
   readonly expected?: FileContent;
   readonly progress?: (bytes: number) => void;
 }
@@ -35,75 +40,113 @@ interface ReceiveOptions {
 const mismatch = (): TransferError =>
   new TransferError('the received files do not match their checksum: the source changed during the transfer');
 
-/** `root` must not exist, and its directory must be private. Resolves when all of it is verified and on disk. */
-export const receiveTree = async (
-  channel: Channel,
-  root: string,
-  { modeMask, owner, expected, progress }: ReceiveOptions,
-): Promise<FileContent> => {
-  const setAccess = ({ descriptor }: NewFile, mode: number): void => {
+class TreeReceiver {
+  readonly #root: string;
+  readonly #options: ReceiveOptions;
+  readonly #checksum = new TreeChecksum();
+  readonly #limits = new TreeLimits();
+  readonly #directories: Entry[] = [];
+  #hasRoot = false;
+  #lastPath = rootPath;
+  #openFile: NewFile | undefined;
+
+  constructor(root: string, options: ReceiveOptions) {
+    this.#root = root;
+    this.#options = options;
+  }
+
+  async receive(channel: Channel): Promise<FileContent> {
+    try {
+      for (;;) {
+        const message = await channel.receive();
+        if (message.type === 'data' && this.#openFile !== undefined) {
+          this.#checkSize(message);
+          for (const part of message.parts) {
+            await this.#openFile.write(part);
+            this.#checksum.data(part);
+          }
+          this.#options.progress?.(this.#checksum.bytes);
+          continue;
+        }
+        // This throws for any other message, including data that belongs to no file.
+        const note = readNote(message, ...this.#allowedNotes());
+        await this.#syncAndClose();
+        if (note.kind === 'entry') this.#create(note);
+        else if (note.kind === 'discard') unlinkSync(pathIn(this.#root, this.#lastPath));
+        else {
+          const content = this.#verifyChecksum(note.sum);
+          for (const directory of this.#directories) {
+            this.#openDirectoryAndSetAccess(directory);
+            await this.#syncAndClose();
+          }
+          return content;
+        }
+      }
+    } finally {
+      await this.#openFile?.close();
+    }
+  }
+
+  #allowedNotes(): readonly ('entry' | 'tree_end' | 'discard')[] {
+    if (!this.#hasRoot) return ['entry'];
+    const isInFileBelowRoot = this.#openFile !== undefined && this.#lastPath !== rootPath;
+    // A checksum in the order covers all files, so none may be withdrawn.
+    const mayDiscard = isInFileBelowRoot && this.#options.expected === undefined;
+    return mayDiscard ? ['entry', 'tree_end', 'discard'] : ['entry', 'tree_end'];
+  }
+
+  #checkSize(data: Message): void {
+    const { expected } = this.#options;
+    if (expected !== undefined && this.#checksum.bytes + data.length > expected.bytes) throw mismatch();
+  }
+
+  #verifyChecksum(sendersChecksum: string | undefined): FileContent {
+    const { expected } = this.#options;
+    const content = this.#checksum.end();
+    const isIntact =
+      expected === undefined ? content.sum === sendersChecksum : isSameContent(content, expected);
+    if (!isIntact) throw mismatch();
+    return content;
+  }
+
+  /** A new file stays open for its data. A new directory stays private until the whole tree is verified. */
+  #create(entry: Entry): void {
+    checkPath(entry, /* isRoot */ !this.#hasRoot);
+    this.#limits.count(entry.path);
+    this.#checksum.entry(entry);
+    this.#hasRoot = true;
+    this.#lastPath = entry.path;
+    const path = pathIn(this.#root, entry.path);
+    if (entry.isDirectory === true) {
+      mkdirSync(path, 0o700);
+      this.#directories.push(entry);
+    } else {
+      this.#openFile = new NewFile(openSync(path, 'wx', 0o600));
+      this.#setAccess(this.#openFile, entry.mode & this.#options.modeMask);
+    }
+  }
+
+  /** The directory is opened as a file, so that it can be synced like one. Its owner always keeps full access. */
+  #openDirectoryAndSetAccess({ path, mode }: Entry): void {
+    this.#openFile = new NewFile(openSync(pathIn(this.#root, path), 'r'));
+    this.#setAccess(this.#openFile, (mode & this.#options.modeMask) | 0o700);
+  }
+
+  #setAccess({ descriptor }: NewFile, mode: number): void {
+    const { owner } = this.#options;
     if (owner !== undefined) fchownSync(descriptor, owner.uid, owner.gid);
     fchmodSync(descriptor, mode);
-  };
-  const sum = new TreeChecksum();
-  const limits = new TreeLimits();
-  const directories: Entry[] = [];
-  let file: NewFile | undefined;
-  let lastPath = '';
-  const finishFile = async (): Promise<void> => {
+  }
+
+  async #syncAndClose(): Promise<void> {
+    const file = this.#openFile;
     await file?.finish();
-    const finished = file;
-    file = undefined;
-    await finished?.close();
-  };
-  try {
-    for (let isFirst = true; ; isFirst = false) {
-      const message = await channel.receive();
-      if (message.type === 'data' && file !== undefined) {
-        if (sum.bytes + message.length > (expected?.bytes ?? Infinity)) throw mismatch();
-        for (const part of message.parts) {
-          await file.write(part);
-          sum.data(part);
-        }
-        progress?.(sum.bytes);
-        continue;
-      }
-      // `discard` is allowed only after a file other than the root, and not if the order has a checksum, which covers all files.
-      const discardIfAllowed =
-        expected === undefined && file !== undefined && lastPath !== '' ? (['discard'] as const) : [];
-      const note = isFirst
-        ? readNote(message, 'entry')
-        : readNote(message, 'entry', 'tree_end', ...discardIfAllowed);
-      await finishFile();
-      if (note.kind === 'discard') {
-        unlinkSync(pathIn(root, lastPath));
-        continue;
-      }
-      if (note.kind === 'tree_end') {
-        const content = sum.end();
-        if (expected === undefined ? content.sum !== note.sum : !isSameContent(content, expected))
-          throw mismatch();
-        // Directories have stayed private so far. Give them their owner and mode, and sync them like files.
-        for (const { path, mode } of directories) {
-          file = new NewFile(openSync(pathIn(root, path), 'r'));
-          setAccess(file, (mode & modeMask) | 0o700);
-          await finishFile();
-        }
-        return content;
-      }
-      checkPath(note, isFirst);
-      limits.count(note.path);
-      sum.entry(note);
-      lastPath = note.path;
-      if (note.isDirectory === true) {
-        mkdirSync(pathIn(root, note.path), 0o700);
-        directories.push(note);
-      } else {
-        file = new NewFile(openSync(pathIn(root, note.path), 'wx', 0o600));
-        setAccess(file, note.mode & modeMask);
-      }
-    }
-  } finally {
+    // Cleared between the two steps, so that the file is closed exactly once if either fails.
+    this.#openFile = undefined;
     await file?.close();
   }
-};
+}
+
+/** `root` must not exist, and its parent directory must be private. Resolves when the whole tree is verified and on disk. */
+export const receiveTree = (channel: Channel, root: string, options: ReceiveOptions): Promise<FileContent> =>
+  new TreeReceiver(root, options).receive(channel);

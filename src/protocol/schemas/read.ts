@@ -45,13 +45,20 @@ export const readRecord = <T>(
     : { ok: false, problem: problemOf(what, result.issues[0]) };
 };
 
-/** The path of the invalid field, followed by the message. For an unknown field, the path is that of its object. */
-const problemOf = (what: string, { path, message }: v.BaseIssue<unknown>): string =>
-  `${(path ?? []).filter(({ origin }) => origin === 'value').reduce(appendToPath, what)} ${message}`;
+/** The path of the invalid field, followed by the message: `steps[2].name must be …`. Without a field, it starts with `what`. */
+const problemOf = (what: string, { path = [], message }: v.BaseIssue<unknown>): string => {
+  let pathText = what;
+  for (const step of path) {
+    // An unknown field has the origin 'key'. It is omitted, so that the path ends at its object.
+    if (step.origin === 'value') pathText = appendToPath(pathText, step);
+  }
+  return `${pathText} ${message}`;
+};
 
-/** Appends one step to a path. A top-level field replaces the record's own name, such as 'the order'. */
 const appendToPath = (parentPath: string, { type, key }: v.IssuePathItem): string => {
   if (typeof key === 'number') return `${parentPath}[${key}]`;
   if (type === 'map') return `${parentPath}.${printable(String(key))}`;
-  return parentPath.startsWith('the ') ? String(key) : `${parentPath}.${String(key)}`;
+  // The first field replaces the record's name: `work`, rather than `the order.work`.
+  const startsWithRecordName = parentPath.startsWith('the ');
+  return startsWithRecordName ? String(key) : `${parentPath}.${String(key)}`;
 };

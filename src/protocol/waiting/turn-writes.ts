@@ -1,10 +1,10 @@
 /**
- * The writes to a node's turn that its own programs do not make: those of the orchestrator, of plans, of operators and of a restore.
+ * Builds the operations with which the orchestrator, plans, operators and a restore change a node's turn.
  *
- * A turn is a named permit that only a limited number of nodes can hold at once. The functions here only build operations.
+ * A turn is a named permit that only a limited number of nodes can hold at once. On a node, one program at a time uses the turn or waits for
+ * it: the holder. After failed or unfinished work, the node keeps the turn instead of releasing it.
  *
- * The holder is the node's program that uses the turn. A turn is kept if the node still has it after failed or unfinished work. Each
- * function takes a view of the node's futures, as they were read:
+ * Each function takes a view of these futures of the node, as they were read. Any of them may be absent:
  *
  *     request   the node's request, which names the holder
  *     granted   pending: the node is queued; resolved: it has the turn
@@ -57,11 +57,11 @@ const resolveGrant = (granted: TurnFuture, text: string): Operation =>
  */
 export const grantTurn = (view: RequestedTurn): readonly Operation[] => {
   const { node, turn, granted, atWork } = view;
-  const hasOldFailure = atWork !== undefined && atWork.state !== 'pending' && !isHolderLostBeforeStart(view);
-  return [
-    resolveGrant(granted, `${node} has its turn of ${turn}`),
-    ...(hasOldFailure ? [deleteIfUnchanged(atWork)] : []),
-  ];
+  const grant = resolveGrant(granted, `${node} has its turn of ${turn}`);
+  if (atWork === undefined || atWork.state === 'pending') return [grant];
+  // A holder that lost its session before it started has done no work, so its rejected `atWork` is not a failure.
+  if (isHolderLostBeforeStart(view)) return [grant];
+  return [grant, deleteIfUnchanged(atWork)];
 };
 
 /** Removes a node from the queue because it is disconnected when its turn comes. */
@@ -92,19 +92,20 @@ export const requestTurnForPlan = (
   declareIf(turnGrantedKey(node, turn), unchangedSince(granted)),
 ];
 
-/** The step becomes the owner of the grant. A program of the node that uses it then shares it, and cannot release it. */
+/** Makes a plan's step the owner of the node's grant. The node's programs can then use the turn, but cannot release it. */
 export const assignGrantToPlan = (view: RequestedTurn, request: PlanTurnRequest): readonly Operation[] => {
   const { node, turn, granted, atWork, plan } = view;
-  // The node has the turn, although neither a program nor a plan is using it.
-  const isKeptWithoutReason = atWork === undefined && plan === undefined;
-  return [
+  const operations = [
     replaceWithJson(granted.key, writePlanTurn(request), unchangedSince(granted)),
     replaceWithJson(turnPlanKey(node, turn), writeTurnRequest(request)),
-    // Record a reason, so that the turn stays kept if the step does not start on the node after all.
-    ...(isKeptWithoutReason
-      ? [rejectIfUnchanged(turnAtWorkKey(node, turn), undefined, notReleasedRejection)]
-      : []),
   ];
+  // If neither a program nor a plan was using the turn, the node had kept it. Record that in `atWork`, so that the node still keeps the
+  // turn if the step never starts there.
+  if (atWork === undefined && plan === undefined)
+    operations.push(
+      rejectIfUnchanged(turnAtWorkKey(node, turn), /* before */ undefined, notReleasedRejection),
+    );
+  return operations;
 };
 
 /** Releases a plan's turn. The write fails if a program of the node has joined since `atWork` was read. */
@@ -116,67 +117,72 @@ export const releasePlanTurn = ({ node, turn, granted, atWork }: RequestedTurn):
   ...deleteEvenIfAbsent(turnPlanKey(node, turn)),
 ];
 
-/** The plan has nothing to do with the turn any more: its place in the queue is given up, and its grant is left to the node. */
+/** Ends a plan's ownership of `granted`. A node that has the turn becomes its owner, and a queued node leaves the queue. */
 export const abandonPlanGrant = ({ node, turn, granted }: RequestedTurn): Operation =>
   granted.state === 'resolved'
     ? resolveGrant(granted, `${node} keeps its turn of ${turn}`)
     : deleteIfUnchanged(granted);
+
+/** The plan's request, encoded to become the node's own when the node keeps the turn after `planFailure`. */
+const requestInheritedFromPlan = (view: RequestedTurn, planFailure: string): Uint8Array | undefined => {
+  const { atWork, plan } = view;
+  const lostHolder = holderLostAfterStart(view);
+  if (lostHolder === undefined || atWork === undefined) return plan?.value;
+  // A program that lost its session may still be running. It stays the holder, so that the node's next program waits for its processes.
+  // A holder is valid only if it names the current generation of `atWork`, and `keepTurnAfterPlan` starts the next one by rejecting it.
+  const holder = { ...lostHolder, generation: atWork.generation + 1, planFailure };
+  return writeTurnRequest(readTurnRequest(plan?.value), holder);
+};
 
 /**
  * Ends a plan's use of the turn, but lets the node keep it for its next program. A node that is only queued leaves the queue. `reason` is
  * stored as the rejection of `atWork`; without one, an existing `atWork` stays as it is.
  */
 export const keepTurnAfterPlan = (view: RequestedTurn, reason?: string): readonly Operation[] => {
-  const { node, turn, granted, atWork, plan } = view;
+  const { node, turn, granted, atWork } = view;
   const planRemoval = deleteEvenIfAbsent(turnPlanKey(node, turn));
   const abandonment = abandonPlanGrant(view);
   if (granted.state !== 'resolved') return [abandonment, ...planRemoval];
   if (reason === undefined && atWork !== undefined)
     return [abandonment, requireUnchanged(atWork), ...planRemoval];
   const rejection = reason === undefined ? notReleasedRejection : turnFailure(reason);
-  // A program that may still be running stays the holder, so that the node's next program waits for its processes.
-  const possiblyRunning = holderLostAfterStart(view);
-  // The rejection below starts the next generation of `atWork`, so the holder must name that one.
-  const holder = possiblyRunning &&
-    atWork && { ...possiblyRunning, generation: atWork.generation + 1, planFailure: rejection.message };
-  // The plan's request becomes the node's own.
-  const request = holder ? writeTurnRequest(readTurnRequest(plan?.value), holder) : plan?.value;
-  return [
+  const request = requestInheritedFromPlan(view, rejection.message);
+  const operations: Operation[] = [
     abandonment,
     rejectIfUnchanged(turnAtWorkKey(node, turn), atWork, rejection),
-    ...(request === undefined ? [] : [replaceWithJson(turnKey(node, turn), request)]),
-    ...planRemoval,
   ];
+  if (request !== undefined) operations.push(replaceWithJson(turnKey(node, turn), request));
+  return [...operations, ...planRemoval];
 };
 
 /** How long the reason for an operator's release stays readable. */
 const revocationTtlMs = 7 * 24 * 3600 * 1000;
 
-/** An operator takes the turn from the node, or removes its request. A queued program stays the holder until it has seen that. */
+/** An operator takes the turn from the node, or removes its request. */
 export const revokeTurn = (view: RequestedTurn, reason: string): readonly Operation[] => {
   const { granted, atWork } = view;
   const isQueued = granted.state === 'pending' || holderOf(view)?.phase === 'queued';
   const hasQueuedProgram = atWork?.state === 'pending' && isQueued;
   const rejection = { code: turnReleasedCode, message: reason };
-  return [
-    { ...rejectIfUnchanged(granted.key, granted, rejection), ttlMs: revocationTtlMs },
-    ...(atWork === undefined || hasQueuedProgram ? [] : [deleteIfUnchanged(atWork)]),
-  ];
+  const revocation = { ...rejectIfUnchanged(granted.key, granted, rejection), ttlMs: revocationTtlMs };
+  // A queued program keeps its `atWork`, and so stays the holder until it has seen the revocation.
+  if (atWork === undefined || hasQueuedProgram) return [revocation];
+  return [revocation, deleteIfUnchanged(atWork)];
 };
 
 /**
  * After a restore, rejects the pending futures of the node's programs, as a lost session does. The programs may have exited since the
  * snapshot, while their relay's session continues. Those that are still running claim the turn again.
  */
-export const detachRestored = ({ granted, atWork, plan }: NodeTurn): readonly Operation[] =>
+export const detachRestored = ({ granted, atWork, plan }: NodeTurn): readonly Operation[] => {
+  const rejection = {
+    code: rejectionCodes.producerLost,
+    message: 'The cluster was restored from a snapshot.',
+  };
+  const operations: Operation[] = [];
+  if (atWork?.state === 'pending') operations.push(rejectIfUnchanged(atWork.key, atWork, rejection));
   // If a plan has queued the node, `granted` belongs to the plan, and is left alone.
-  [atWork, plan === undefined ? granted : undefined].flatMap((future) =>
-    future?.state === 'pending'
-      ? [
-          rejectIfUnchanged(future.key, future, {
-            code: rejectionCodes.producerLost,
-            message: 'The cluster was restored from a snapshot.',
-          }),
-        ]
-      : [],
-  );
+  if (granted?.state === 'pending' && plan === undefined)
+    operations.push(rejectIfUnchanged(granted.key, granted, rejection));
+  return operations;
+};

@@ -9,22 +9,32 @@
  */
 import { strict as assert } from 'node:assert';
 import { withdrawnResult } from '../../orchestration/plans/index.ts';
-import type { Order, OrderResult, PackageFacts } from '../../orchestration/plans/index.ts';
+import type {
+  Order,
+  OrderResult,
+  PackageFacts,
+  ScriptWork,
+  TaskWork,
+} from '../../orchestration/plans/index.ts';
 import { formatDuration } from '../../protocol/index.ts';
 import { nodeRunKey } from '../../protocol/keys/index.ts';
 import { until } from '../notifier.ts';
 import { modulePath, NodeTasks } from './node-tasks.ts';
 import type { AllowedWork, PackagedPart } from './order-check.ts';
 import { filesOf, hasFiles, noFiles } from './order-files.ts';
+import type { OrderFiles } from './order-files.ts';
 import type { OrderServices } from './order-parts.ts';
 import type { OrderRecord } from './order-records.ts';
 import { confirmStart, countdownTo } from './order-start.ts';
 import type { OrderGroup } from './order-start.ts';
 import { runnerInputFor } from './order-tasks.ts';
+import type { ProcessWork } from './order-tasks.ts';
 import { transactionWaitMsMax } from './package-transactions.ts';
-import { cancelledBeforeStart, runPreparation } from './packages.ts';
+import { runPreparation } from './packages.ts';
+import type { PreparationLimits } from './packages.ts';
 import type { PuppetSettings } from './puppet-settings.ts';
 import { possiblyStartedResult } from './results.ts';
+import type { OrderSettings } from './settings.ts';
 import { failedResultOf, withShortCause } from './task.ts';
 import { skippedRerun } from './auto-reruns.ts';
 
@@ -32,15 +42,32 @@ import { skippedRerun } from './auto-reruns.ts';
 export type RunnerRecord = Omit<Extract<OrderRecord, { readonly phase: 'begun' }>, 'phase' | 'revision'>;
 
 const pollMs = 100;
-/** The time that a runner gets to come up, if the relay that may have started it is gone. */
+/** How long to wait for a runner that the previous relay process may have launched just before it exited. */
 const runnerStartMs = 5_000;
 const orphanPollMs = 500;
+
+/** An order that is being prepared. The preparation steps fill in the last three fields. */
+interface Preparation {
+  readonly group: OrderGroup;
+  readonly order: Order;
+  /** The order's work, after it was checked against the relay's profile. */
+  readonly allowed: AllowedWork;
+  readonly limits: PreparationLimits;
+  puppetSettings: PuppetSettings | undefined;
+  /** The catalogs, scripts and tasks that were sent with the order. */
+  readonly fetchedContents: Map<PackagedPart, string>;
+  files: OrderFiles;
+}
+
+/** What a preparation step returns: the order's result if it ends there, or undefined if it continues. */
+type EarlyResult = OrderResult | undefined;
 
 interface StartConditions {
   readonly group: OrderGroup;
   /** The operator's signatures that authorise the work. Each can be used only once. */
   readonly signatures: AllowedWork['signatures'];
-  /** The time until the run's maintenance window closes, after which the work must not start. */
+  readonly hasWindow: boolean;
+  /** The time until the run's maintenance window closes, after which the work must not start. Infinity without a window. */
   readonly windowLeftMs: () => number;
 }
 
@@ -52,8 +79,8 @@ export class ClaimedOrders {
   }
 
   /**
-   * Monitors a runner that an earlier relay process has started. Never starts one: the state directory may be a copy from just before
-   * the start.
+   * Monitors a runner that an earlier relay process has recorded. A missing runner is never started again: the state directory may be
+   * an old copy, so the work may already have run.
    */
   async resumeMonitoring(group: OrderGroup, begun: RunnerRecord): Promise<void> {
     const { directories, host, stopping } = this.#relay;
@@ -62,7 +89,7 @@ export class ClaimedOrders {
       const deadlineMs = host.monotonicMs() + runnerStartMs;
       while (!directories.isBegun(directory) && this.#isWanted(group) && host.monotonicMs() < deadlineMs)
         await host.sleep(pollMs, stopping);
-      // If no runner has appeared, block a late one, and report the order as lost.
+      // `preventStart` succeeds only if no runner has appeared. The order is then reported as lost.
       if (directories.preventStart(directory)) {
         await this.finish(group, possiblyStartedResult);
         directories.remove(directory);
@@ -72,123 +99,151 @@ export class ClaimedOrders {
     await this.#monitorRunner(group, begun);
   }
 
-  /**
-   * Prepares the work, starts it, and reports its result. Each preparation step returns a result only if the order must end there.
-   * `windowEndMs`: the cluster time from which the work must not start.
-   */
+  /** Prepares the work, starts it, and reports its result. `windowEndMs`: the cluster time from which the work must not start. */
   async execute(
     group: OrderGroup,
     order: Order,
     allowed: AllowedWork,
     windowEndMs: number | undefined,
   ): Promise<void> {
-    const { socket, bootId, logger } = this.#relay;
-    const settings = this.#relay.settings;
-    const { work, update, contents, signatures, takesFiles = false } = allowed;
-    const usesPuppet = work !== undefined && ['apply', 'agent', 'task', 'reboot'].includes(work.kind);
+    const { settings, bootId, logger, catalogs, uplink, stopping } = this.#relay;
+    const { work, update, contents, signatures } = allowed;
+    const preparation = this.#newPreparation(group, order, allowed);
+
+    let earlyResult = await this.#waitAndReadPuppetSettings(preparation);
+    earlyResult ??= skippedRerun(order, preparation.puppetSettings);
+    if (earlyResult !== undefined) {
+      await this.finish(group, earlyResult);
+      return;
+    }
+
+    logger.info({ orders: [...group.keys()], purpose: order.purpose }, 'order started');
+    // An order that restarts or updates the relay itself has no work for a runner.
+    const restartsRelay = work === undefined;
+    earlyResult = restartsRelay
+      ? await this.#relay.updates.prepare(update, order.noop, preparation.limits)
+      : await catalogs.read(contents, preparation.fetchedContents, preparation.limits);
+    if (earlyResult === undefined && hasFiles(work)) earlyResult = await this.#fetchFiles(preparation, work);
+    if (earlyResult !== undefined) {
+      this.#markUsed(signatures);
+      await this.finish(group, earlyResult);
+      return;
+    }
+
+    const windowLeftMs = await countdownTo(this.#relay, windowEndMs);
+    const conditions = { group, signatures, hasWindow: windowEndMs !== undefined, windowLeftMs };
+    // The second test only narrows the type: a relay without settings refuses all orders.
+    if (restartsRelay || settings === undefined) {
+      await this.#startRelayRestart(conditions, update);
+      return;
+    }
+
+    let directory: string;
+    try {
+      directory = this.#makeRunnerDirectory(preparation, work, settings, conditions);
+    } catch (error) {
+      this.#markUsed(signatures);
+      await this.finish(group, failedResultOf(error));
+      return;
+    }
+    let runner: RunnerRecord = { directory, bootId };
+    // `keepsSent` tells the servers that the node has a copy of the files that were sent, so the store need not keep them.
+    if (work.kind !== 'apply' && catalogs.hasCopiesOf(contents)) runner = { ...runner, keepsSent: true };
+    if (work.kind === 'reboot' && !order.noop)
+      runner = { ...runner, rebootsSinceMs: await uplink.client.clock({ signal: stopping }) };
+    await this.#startAndMonitorRunner(conditions, runner);
+    // The directory is still there if the runner was not allowed to start.
+    this.#relay.directories.remove(directory);
+  }
+
+  #newPreparation(group: OrderGroup, order: Order, allowed: AllowedWork): Preparation {
     const limits = {
       timers: this.#relay.host,
       stopping: this.#relay.stopping,
       timeoutMs: order.timeoutMs,
       isWanted: () => this.#isWanted(group),
     };
-    // 1. Wait for earlier orders that are still running, and read Puppet's settings.
-    let puppetSettings: PuppetSettings | undefined;
-    const notStartedResult = await runPreparation(limits, async (signal) => {
+    return {
+      group,
+      order,
+      allowed,
+      limits,
+      puppetSettings: undefined,
+      fetchedContents: new Map(),
+      files: noFiles,
+    };
+  }
+
+  /** Waits for earlier orders that are still running, and then reads Puppet's settings if the work needs them. */
+  #waitAndReadPuppetSettings(preparation: Preparation): Promise<EarlyResult> {
+    const { group, limits } = preparation;
+    const { work } = preparation.allowed;
+    const usesPuppet = work !== undefined && ['apply', 'agent', 'task', 'reboot'].includes(work.kind);
+    return runPreparation(limits, async (signal) => {
       await this.#relay.running.waitForLeftovers([...group.keys()], signal);
-      if (usesPuppet) puppetSettings = await this.#relay.puppet.settings(signal);
+      if (usesPuppet) preparation.puppetSettings = await this.#relay.puppet.settings(signal);
       signal.throwIfAborted();
       return limits.isWanted();
     });
-    const earlyResult = notStartedResult ?? skippedRerun(order, puppetSettings);
-    if (earlyResult !== undefined) {
-      await this.finish(group, earlyResult);
-      return;
-    }
-    logger.info({ orders: [...group.keys()], purpose: order.purpose }, 'order started');
-    // 2. Fetch the update, catalogs or files. `work` is undefined if the order restarts or updates the relay itself.
-    const fetchedContents = new Map<PackagedPart, string>();
-    let files = noFiles;
-    let preparationResult =
-      work === undefined
-        ? await this.#relay.updates.prepare(update, order.noop, limits)
-        : await this.#relay.catalogs.read(contents, fetchedContents, limits);
-    if (preparationResult === undefined && hasFiles(work))
-      preparationResult = await runPreparation(limits, async (signal) => {
-        const modulepath = modulePath(settings, puppetSettings);
-        const sources = {
-          text: fetchedContents.get(work),
-          takesFiles,
-          modulepath,
-          tasks: new NodeTasks({ modulepath }, puppetSettings),
-        };
-        files = await filesOf(work, sources, signal);
-        return limits.isWanted();
-      });
-    if (preparationResult !== undefined) {
-      this.#markUsed(signatures);
-      await this.finish(group, preparationResult);
-      return;
-    }
-    // 3. Restart the relay, or else write the order's directory and start a runner.
-    const windowLeftMs = await countdownTo(this.#relay, windowEndMs);
-    const conditions = { group, signatures, windowLeftMs };
-    if (work === undefined || settings === undefined) {
-      await this.#start(
-        conditions,
-        (revision) => ({
-          phase: 'restarting',
-          revision,
-          start: this.#relay.incarnation,
-          ...(update !== undefined && { update }),
-        }),
-        () => this.#restart(group, update),
-      );
-      return;
-    }
-    const contentOf = (part: PackagedPart): string => fetchedContents.get(part) ?? '';
-    let directory: string;
-    try {
-      directory = this.#relay.directories.make([...group.keys()], (path) =>
-        runnerInputFor(work, order, {
-          settings,
-          directory: path,
-          socket,
-          site: puppetSettings,
-          contentOf,
-          files,
-          keys: [...group.keys()],
-          ...(windowEndMs !== undefined && { startBeforeMs: this.#relay.host.wallMs() + windowLeftMs() }),
-          randomId: () => this.#relay.host.randomId(),
-        }),
-      );
-    } catch (error) {
-      this.#markUsed(signatures);
-      await this.finish(group, failedResultOf(error));
-      return;
-    }
-    const reboots = work.kind === 'reboot' && !order.noop;
-    const begun = {
-      directory,
-      bootId,
-      // `keepsSent` tells the servers that the node has a copy of the files that were sent, so the store need not keep them.
-      ...(work.kind !== 'apply' &&
-        this.#relay.catalogs.hasCopiesOf(contents) && { keepsSent: true as const }),
-      ...(reboots && {
-        rebootsSinceMs: await this.#relay.uplink.client.clock({ signal: this.#relay.stopping }),
+  }
+
+  #fetchFiles(preparation: Preparation, work: ScriptWork | TaskWork): Promise<EarlyResult> {
+    const { allowed, limits, puppetSettings, fetchedContents } = preparation;
+    return runPreparation(limits, async (signal) => {
+      const modulepath = modulePath(this.#relay.settings, puppetSettings);
+      const sources = {
+        text: fetchedContents.get(work),
+        takesFiles: allowed.takesFiles ?? false,
+        modulepath,
+        tasks: new NodeTasks({ modulepath }, puppetSettings),
+      };
+      preparation.files = await filesOf(work, sources, signal);
+      return limits.isWanted();
+    });
+  }
+
+  /** Writes the runner's input to a new directory, and returns its path. */
+  #makeRunnerDirectory(
+    { group, order, puppetSettings, fetchedContents, files }: Preparation,
+    work: ProcessWork,
+    settings: OrderSettings,
+    { hasWindow, windowLeftMs }: StartConditions,
+  ): string {
+    const { directories, host, socket } = this.#relay;
+    return directories.make([...group.keys()], (directory) =>
+      runnerInputFor(work, order, {
+        settings,
+        directory,
+        socket,
+        site: puppetSettings,
+        contentOf: (part) => fetchedContents.get(part) ?? '',
+        files,
+        keys: [...group.keys()],
+        ...(hasWindow && { startBeforeMs: host.wallMs() + windowLeftMs() }),
+        randomId: () => host.randomId(),
       }),
-    };
-    await this.#start(
-      conditions,
-      (revision) => ({ phase: 'begun', revision, ...begun }),
-      () => {
-        assert(!this.#relay.directories.isBegun(directory), `${directory} would be started a second time`);
-        const exited = new AbortController();
-        this.#relay.runners.start(directory, () => exited.abort());
-        return this.#monitorRunner(group, begun, exited.signal);
-      },
     );
-    this.#relay.directories.remove(directory);
+  }
+
+  #startAndMonitorRunner(conditions: StartConditions, runner: RunnerRecord): Promise<void> {
+    const { directory } = runner;
+    const recordOf = (revision: number): OrderRecord => ({ phase: 'begun', revision, ...runner });
+    return this.#start(conditions, recordOf, () => {
+      assert(!this.#relay.directories.isBegun(directory), `${directory} would be started a second time`);
+      const exited = new AbortController();
+      this.#relay.runners.start(directory, () => exited.abort());
+      return this.#monitorRunner(conditions.group, runner, exited.signal);
+    });
+  }
+
+  #startRelayRestart(conditions: StartConditions, update: PackageFacts | undefined): Promise<void> {
+    const recordOf = (revision: number): OrderRecord => ({
+      phase: 'restarting',
+      revision,
+      start: this.#relay.incarnation,
+      ...(update !== undefined && { update }),
+    });
+    return this.#start(conditions, recordOf, () => this.#restart(conditions.group, update));
   }
 
   /** The only way in which work starts: confirmed by the servers, recorded on disk, and within the window. */
@@ -207,7 +262,8 @@ export class ClaimedOrders {
         await this.#relay.records.synced();
       }
       // Checked again, with no wait before the start: the disk may have been slow.
-      await (windowLeftMs() > 0 ? work() : this.finish(group, withdrawnResult));
+      if (windowLeftMs() > 0) await work();
+      else await this.finish(group, withdrawnResult);
     });
   }
 
@@ -249,23 +305,20 @@ export class ClaimedOrders {
     this.#relay.outputs.begin(group.keys(), directory);
     let result: OrderResult | undefined;
     for (;;) {
-      // Checked before the result is read: a result can appear between the two checks, but not after the runner has exited.
+      // Check the process first. Otherwise a runner that writes its result and exits between the two checks would appear lost.
       const isRunning = isSameBoot && runners.isRunning(directory);
       result = this.#relay.directories.result(directory);
       if (result !== undefined || !isRunning) break;
       if (!this.#isWanted(group)) runners.end(directory);
       await this.#pause(exited);
     }
-    // Stop the processes that a dead runner has left. `cleanUp` returns false if it must spare a package manager's transaction.
-    const hasOrphans = result === undefined && isSameBoot && !runners.cleanUp(directory);
-    // A reboot order has succeeded if the machine has booted since. The shutdown stopped the runner, which therefore left no result, or
-    // mistook the signal for a cancellation.
-    if (
-      rebootsSinceMs !== undefined &&
-      !isSameBoot &&
-      (result ?? cancelledBeforeStart).outcome === 'cancelled'
-    )
-      result = await this.#isBack(rebootsSinceMs);
+    const hasRunnerDied = result === undefined && isSameBoot;
+    // `cleanUp` kills the processes that the runner has left. It returns false if it must spare a package manager's transaction.
+    const hasOrphans = hasRunnerDied && !runners.cleanUp(directory);
+    // At a shutdown, the runner leaves no result, or mistakes the signal for a cancellation. For a reboot order, that is success.
+    const wasStoppedByShutdown = !isSameBoot && (result === undefined || result.outcome === 'cancelled');
+    const isRebootOrder = rebootsSinceMs !== undefined;
+    if (isRebootOrder && wasStoppedByShutdown) result = await this.#isBack(rebootsSinceMs);
     result ??= {
       outcome: 'lost',
       cause: causeOfLoss(isSameBoot, this.#relay.directories.log(directory)),
@@ -300,7 +353,8 @@ export class ClaimedOrders {
   async #isBack(sinceMs: number): Promise<OrderResult> {
     await this.#relay.connected();
     const nowMs = await this.#relay.uplink.client.clock({ signal: this.#relay.stopping });
-    const downtime = formatDuration(Math.max(1, Math.round((nowMs - sinceMs) / 1000)) * 1000);
+    const wholeSeconds = Math.max(1, Math.round((nowMs - sinceMs) / 1000));
+    const downtime = formatDuration(wholeSeconds * 1000);
     return { outcome: 'changed', cause: `rebooted, and back online after ${downtime}`, runs: [] };
   }
 

@@ -14,12 +14,12 @@ type Checked = v.InferOutput<ReturnType<typeof consoleTable>>;
 
 const listenOf = ({ listen, url, tls }: Checked): ConsoleSettings['listen'] => {
   const { port, protocol } = new URL(url);
-  return (
-    listen ?? {
-      host: tls === undefined ? '127.0.0.1' : '0.0.0.0',
-      port: Number(port || (protocol === 'https:' ? 443 : 80)),
-    }
-  );
+  if (listen !== undefined) return listen;
+  const defaultPort = protocol === 'https:' ? 443 : 80;
+  return {
+    host: tls === undefined ? '127.0.0.1' : '0.0.0.0',
+    port: port === '' ? defaultPort : Number(port),
+  };
 };
 
 const keyPairProblem = (tls: NonNullable<Checked['tls']>): string | undefined => {
@@ -31,53 +31,71 @@ const keyPairProblem = (tls: NonNullable<Checked['tls']>): string | undefined =>
   }
 };
 
-const contradictions = (settings: Checked): SettingProblem[] => {
-  const { url, tls, ldap, ci, roles } = settings;
-  const problems: SettingProblem[] = [];
-  // Records a problem only if it is a string, so that callers can pass `condition && message`.
-  const report = (place: string, problem: string | false | undefined): void => {
-    if (typeof problem === 'string') problems.push({ place, problem });
-  };
-  const isSecure = url.startsWith('https:');
-  if (tls !== undefined) report('tls', isSecure ? keyPairProblem(tls) : 'needs a url with https://');
-  else if (!isLoopback(listenOf(settings).host) || (isSecure && settings.listen === undefined))
-    report(
-      'tls',
-      'is missing: set its cert and key, or listen on 127.0.0.1 behind a reverse proxy that has them',
-    );
-  report(
-    'ldap',
-    (ldap?.bind_dn === undefined) !== (ldap?.bind_password === undefined) &&
-      'needs both bind_dn and bind_password, or neither',
-  );
-  report('same_people', settings.same_people && !(settings.oidc && ldap) && 'needs both oidc and ldap');
-  report('roles', Object.keys(roles).length === 0 && 'must have at least one role');
+const tlsProblem = (settings: Checked): string | undefined => {
+  const { url, tls, listen } = settings;
+  const isHttps = url.startsWith('https:');
+  if (tls !== undefined) return isHttps ? keyPairProblem(tls) : 'needs a url with https://';
+  const listensOnNetwork = !isLoopback(listenOf(settings).host);
+  // Without `listen`, the console uses the URL's own port, so there is no reverse proxy to provide TLS.
+  const servesHttpsItself = isHttps && listen === undefined;
+  if (listensOnNetwork || servesHttpsItself)
+    return 'is missing: set its cert and key, or listen on 127.0.0.1 behind a reverse proxy that has them';
+  return undefined;
+};
+
+type Report = (place: string, problem: string) => void;
+
+const checkLogins = ({ ldap, oidc, same_people: samePeople }: Checked, report: Report): void => {
+  const hasBindDn = ldap?.bind_dn !== undefined;
+  const hasBindPassword = ldap?.bind_password !== undefined;
+  if (hasBindDn !== hasBindPassword) report('ldap', 'needs both bind_dn and bind_password, or neither');
+  if (samePeople && (oidc === undefined || ldap === undefined))
+    report('same_people', 'needs both oidc and ldap');
+};
+
+const checkRoles = ({ roles }: Checked, report: Report): void => {
+  if (Object.keys(roles).length === 0) report('roles', 'must have at least one role');
   for (const [name, { view, notes, schedules, turns, start, approve }] of Object.entries(roles)) {
-    report(
-      `roles.${name}`,
-      !view && start.length + approve.length === 0 && 'allows nothing: set view, start or approve',
-    );
+    if (view) continue;
+    if (start.length === 0 && approve.length === 0)
+      report(`roles.${name}`, 'allows nothing: set view, start or approve');
     for (const [setting, isSet] of Object.entries({ notes, schedules, turns }))
-      report(`roles.${name}.${setting}`, isSet && !view && 'has no effect without view: set view: true');
+      if (isSet) report(`roles.${name}.${setting}`, 'has no effect without view: set view: true');
   }
-  for (const [index, rule] of ci.entries())
+};
+
+const checkCiRules = ({ ci, roles }: Checked, report: Report): void => {
+  for (const [index, rule] of ci.entries()) {
+    const place = `ci[${index}].roles`;
+    // `actors` maps accounts in the CI system to people.
+    const actsForPeople = rule.actors !== undefined;
     for (const name of rule.roles) {
-      report(
-        `ci[${index}].roles`,
-        !Object.hasOwn(roles, name) && `there is no role ${JSON.stringify(name)} under roles`,
-      );
-      report(
-        `ci[${index}].roles`,
-        rule.actors !== undefined &&
-          Object.hasOwn(roles, name) &&
-          roles[name]?.approve.length !== 0 &&
+      const role = Object.hasOwn(roles, name) ? roles[name] : undefined;
+      if (role === undefined) report(place, `there is no role ${JSON.stringify(name)} under roles`);
+      else if (actsForPeople && role.approve.length > 0)
+        report(
+          place,
           `${name} may approve, so a person could approve their own run through a job: remove that role from this rule`,
-      );
+        );
     }
+  }
+};
+
+/** Finds settings that are valid on their own, but do not fit together. */
+const contradictions = (settings: Checked): SettingProblem[] => {
+  const problems: SettingProblem[] = [];
+  const report: Report = (place, problem) => {
+    problems.push({ place, problem });
+  };
+  const problemWithTls = tlsProblem(settings);
+  if (problemWithTls !== undefined) report('tls', problemWithTls);
+  checkLogins(settings, report);
+  checkRoles(settings, report);
+  checkCiRules(settings, report);
   return problems;
 };
 
-/** `dataIn`: where a relative data directory starts. Throws CONFIGURATION_INVALID. */
+/** `dataIn`: the base for a relative path in the setting `data`. Throws CONFIGURATION_INVALID. */
 export const readConsoleSettings = (file: string, dataIn = dirname(file)): ConsoleSettings => {
   const settings = checkedFile(
     consoleTable(settingFiles(dirname(file))),

@@ -1,20 +1,25 @@
 /**
- * One server's files in a backup directory. Their names include the cluster and the member, so no other files are touched. Nor is a
- * snapshot that is older than the server's data: it belongs to an earlier cluster with the same id.
+ * One server's files in a backup directory. Their names include the cluster and the member, so no other files are touched. A snapshot
+ * that is older than the server's data belongs to an earlier cluster with the same id, and is never pruned.
  */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encryptedSnapshotInfo } from '../../../store/index.ts';
 
-interface OwnFile {
+interface BackupFile {
   readonly path: string;
   readonly atMs: number;
   readonly isPartial: boolean;
 }
 
-const nameEnd = /^(\d{4}-\d\d-\d\dT\d\d)(\d\d)(\d\d)Z\.age(\.[0-9a-f]{8}\.partial)?$/;
+/** A file name after its prefix: `2026-12-26T211005Z.age`, or `2026-12-26T211005Z.age.0a1b2c3d.partial` while it is being written. */
+const nameEnd =
+  /^(?<dateAndHour>\d{4}-\d\d-\d\dT\d\d)(?<minute>\d\d)(?<second>\d\d)Z\.age(?<partial>\.[0-9a-f]{8}\.partial)?$/;
 
-/** Also true for an unreadable file, since a reinstalled server's user may have another uid. */
+/**
+ * Whether the time in the snapshot's header is before `timeMs`. An unreadable file is assumed to be that old: it may be from an earlier
+ * installation, whose user had another uid.
+ */
 const isSavedBefore = (path: string, timeMs: number): Promise<boolean> =>
   encryptedSnapshotInfo(path).then(
     (info) => info !== undefined && info.savedAtMs < timeMs,
@@ -56,36 +61,38 @@ export class BackupFiles {
 
   /** Removes partial files, which a server leaves if it stops while saving. */
   async removePartial(): Promise<void> {
-    for (const { path, isPartial } of await this.#listOwnFiles())
-      if (isPartial) await rm(path, { force: true });
+    for (const { path, isPartial } of await this.#listFiles()) if (isPartial) await rm(path, { force: true });
   }
 
   /**
    * The complete snapshots up to `untilMs`, newest first. Later ones are from a wrong clock, and must neither delay a backup nor
    * displace one.
    */
-  async #savedUntil(untilMs: number): Promise<readonly OwnFile[]> {
-    return (await this.#snapshotsByCluster()).own.filter(({ atMs }) => atMs <= untilMs);
+  async #savedUntil(untilMs: number): Promise<readonly BackupFile[]> {
+    return (await this.#snapshotsByCluster()).current.filter(({ atMs }) => atMs <= untilMs);
   }
 
   /** Splits the complete snapshots, newest first. One is an earlier cluster's if both its name and its header predate the data. */
-  async #snapshotsByCluster(): Promise<Record<'own' | 'earlier', readonly OwnFile[]>> {
+  async #snapshotsByCluster(): Promise<Record<'current' | 'earlier', readonly BackupFile[]>> {
     const sinceMs = this.#dataSinceMs();
-    const saved = (await this.#listOwnFiles()).filter(({ isPartial }) => !isPartial);
-    const own: OwnFile[] = [];
-    const earlier: OwnFile[] = [];
-    for (const file of saved.sort((one, other) => other.atMs - one.atMs))
-      (file.atMs < sinceMs && (await isSavedBefore(file.path, sinceMs)) ? earlier : own).push(file);
-    return { own, earlier };
+    const saved = (await this.#listFiles()).filter(({ isPartial }) => !isPartial);
+    const current: BackupFile[] = [];
+    const earlier: BackupFile[] = [];
+    for (const file of saved.sort((one, other) => other.atMs - one.atMs)) {
+      const predatesData = file.atMs < sinceMs && (await isSavedBefore(file.path, sinceMs));
+      if (predatesData) earlier.push(file);
+      else current.push(file);
+    }
+    return { current, earlier };
   }
 
-  async #listOwnFiles(): Promise<readonly OwnFile[]> {
+  async #listFiles(): Promise<readonly BackupFile[]> {
     const entries = await readdir(this.#directory, { withFileTypes: true });
     return entries.flatMap((entry) => {
       if (!entry.isFile() || !entry.name.startsWith(this.#prefix)) return [];
-      const [, dateAndHour, minute, second, partial] =
-        nameEnd.exec(entry.name.slice(this.#prefix.length)) ?? [];
-      if (dateAndHour === undefined) return [];
+      const fields = nameEnd.exec(entry.name.slice(this.#prefix.length))?.groups;
+      if (fields === undefined) return [];
+      const { dateAndHour, minute, second, partial } = fields;
       const atMs = Date.parse(`${dateAndHour}:${minute}:${second}Z`);
       return [{ path: join(this.#directory, entry.name), atMs, isPartial: partial !== undefined }];
     });

@@ -1,6 +1,6 @@
 /**
- * Follows runs plan by plan, and their orders run by run, for a viewer who may not follow all of them. No pattern matches the orders of
- * one plan, so each run needs a subscription. It ends when the run has nothing more to report.
+ * The dashboard normally has one subscription to all plan runs, and one to all orders. For a viewer who is denied those, this class
+ * subscribes to the runs of each allowed plan, and to the orders of each run, because no pattern matches the orders of one plan.
  */
 import type { Future } from '../../../client/index.ts';
 import { ordersOfRunPattern, planRunKey } from '../../../orchestration/plans/index.ts';
@@ -22,13 +22,31 @@ interface Subscription {
   readonly end: AbortController;
 }
 
+const isLoading = ({ keys, end }: Subscription): boolean => !keys.isComplete && !end.signal.aborted;
+
+/** Ends one subscription, and removes the data that it has delivered. */
+const dropWithData = (subscriptions: Map<string, Subscription>, name: string): void => {
+  subscriptions.get(name)?.end.abort();
+  subscriptions.get(name)?.keys.removeStoredData();
+  subscriptions.delete(name);
+};
+
+/** For a viewer who is not restricted: the dashboard's wider subscription maintains the same data. */
+const dropAllButKeepData = (subscriptions: Map<string, Subscription>): void => {
+  for (const { end } of subscriptions.values()) end.abort();
+  subscriptions.clear();
+};
+
+/** False if only other keys of the run are known, such as its orders after the run was deleted. */
+const hasRunRecord = ({ records }: PlanRunFact): boolean => records.run !== undefined;
+
 /** Whether the run and all of its orders have their results. */
 const isFullySettled = ({ records }: PlanRunFact): boolean =>
   (records.result?.state ?? 'pending') !== 'pending' &&
   [...records.orders.values()].every(({ result }) => (result?.state ?? 'pending') !== 'pending');
 
-/** The id of a published plan's run ends in `@PLAN`. A permission for one plan covers the orders of only such runs. */
-const namesItsPlan = (runId: string): boolean => runId.includes('@');
+/** The id of a published plan's run ends in `@PLAN`. A permission for one plan does not cover the orders of other runs. */
+const isOfPublishedPlan = (runId: string): boolean => runId.includes('@');
 
 export class FollowedPlans {
   readonly #options: Options;
@@ -70,47 +88,48 @@ export class FollowedPlans {
   }
 
   #reconcilePlans(): void {
-    const areRunsRestricted = this.#options.isRestricted('plan runs');
+    if (!this.#options.isRestricted('plan runs')) {
+      dropAllButKeepData(this.#planSubscriptions);
+      return;
+    }
     for (const plan of this.#planSubscriptions.keys())
-      if (!areRunsRestricted || !this.#allowedPlans.includes(plan))
-        this.#drop(this.#planSubscriptions, plan, /* shouldForget */ areRunsRestricted);
-    for (const plan of areRunsRestricted ? this.#allowedPlans : [])
+      if (!this.#allowedPlans.includes(plan)) dropWithData(this.#planSubscriptions, plan);
+    for (const plan of this.#allowedPlans)
       if (!this.#planSubscriptions.has(plan))
         this.#planSubscriptions.set(plan, this.#follow(planRunKey(plan, '**')));
   }
 
   #reconcileOrders(): void {
-    const { runs, isRestricted } = this.#options;
-    const areOrdersRestricted = isRestricted('orders');
-    let loading = 0;
-    for (const [id, { keys, end }] of this.#orderSubscriptions) {
-      const run = runs.get(id);
-      if (!areOrdersRestricted || run?.records.run === undefined)
-        this.#drop(this.#orderSubscriptions, id, /* shouldForget */ areOrdersRestricted);
-      else if (end.signal.aborted) continue;
-      else if (!keys.isComplete) loading += 1;
-      // Stop a subscription that was denied (it has no pattern) or has nothing more to report, but keep its data.
-      else if (keys.pattern === undefined || isFullySettled(run)) end.abort();
+    if (!this.#options.isRestricted('orders')) {
+      dropAllButKeepData(this.#orderSubscriptions);
+      return;
     }
-    if (!areOrdersRestricted) return;
-    // Ids start with the time, so the reversed order loads the newest runs first.
-    const unfollowedRuns = [...runs]
-      .filter(
-        ([id, { records }]) =>
-          namesItsPlan(id) && records.run !== undefined && !this.#orderSubscriptions.has(id),
-      )
-      .map(([id]) => id)
-      .toSorted()
-      .toReversed();
-    for (const id of unfollowedRuns.slice(0, Math.max(0, loadingMax - loading)))
+    this.#stopUnneededOrderSubscriptions();
+    const loadingCount = [...this.#orderSubscriptions.values()].filter(isLoading).length;
+    const freeSlots = Math.max(0, loadingMax - loadingCount);
+    for (const id of this.#unfollowedRunIds().slice(0, freeSlots))
       this.#orderSubscriptions.set(id, this.#follow(ordersOfRunPattern(id)));
   }
 
-  /** Ends a subscription. `shouldForget` also removes its data, and is false if a wider subscription has taken over the keys. */
-  #drop(subscriptions: Map<string, Subscription>, name: string, shouldForget: boolean): void {
-    subscriptions.get(name)?.end.abort();
-    if (shouldForget) subscriptions.get(name)?.keys.removeStoredData();
-    subscriptions.delete(name);
+  #stopUnneededOrderSubscriptions(): void {
+    for (const [id, { keys, end }] of this.#orderSubscriptions) {
+      const run = this.#options.runs.get(id);
+      if (run === undefined || !hasRunRecord(run)) {
+        dropWithData(this.#orderSubscriptions, id);
+      } else if (keys.isComplete && !end.signal.aborted) {
+        const isDenied = keys.pattern === undefined;
+        if (isDenied || isFullySettled(run)) end.abort();
+      }
+    }
+  }
+
+  /** The runs that need a subscription to their orders, newest first. */
+  #unfollowedRunIds(): readonly string[] {
+    const ids: string[] = [];
+    for (const [id, run] of this.#options.runs)
+      if (isOfPublishedPlan(id) && hasRunRecord(run) && !this.#orderSubscriptions.has(id)) ids.push(id);
+    // Ids start with the time.
+    return ids.toSorted().toReversed();
   }
 
   #follow(pattern: string): Subscription {

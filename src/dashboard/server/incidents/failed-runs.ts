@@ -1,10 +1,12 @@
 /** Groups failing nodes by cause, and dates each failure from the Puppet runs that the store still has. */
 import { normalizedCause, toneOf, type NodeRun, type NodeState } from '../../../orchestration/waits/index.ts';
 
-/** A failure lasts until the node's next run finishes. */
+/** The end time of a failure that has not ended. */
+const ongoing = Infinity;
+
+/** A failure lasts from the end of the failed run (its `changedAtMs`) until the node's next run finishes. */
 interface Failure {
   readonly run: NodeRun;
-  /** Infinity: no run has ended since. */
   readonly untilMs: number;
   /** The store has no earlier run of this node. */
   readonly isOldest: boolean;
@@ -17,9 +19,7 @@ export interface FailingNodes {
   readonly runs: readonly [NodeRun, ...NodeRun[]];
   /** Since this time, at least one node has always had this failure. */
   readonly sinceMs: number;
-  /**
-   * Whether any earlier such failure is known to have ended before `sinceMs`. False if it may reach back into runs that are now deleted.
-   */
+  /** Whether `sinceMs` is known to be the start. False if the failure may reach further back, into runs that are now deleted. */
   readonly wasOverBefore: boolean;
 }
 
@@ -38,38 +38,51 @@ export const failingNodes = (
   nodes: readonly NodeState[],
   isIncluded: (node: string) => boolean,
 ): readonly FailingNodes[] => {
-  const causes = new Map<string, Failure[]>();
+  // Past failures are collected too, to find out since when the ongoing ones have been occurring.
+  const failuresByCause = new Map<string, Failure[]>();
   for (const { node, runs } of nodes) {
-    // Runs are listed newest first, so each outcome lasted until the run visited before it. Past failures are collected too, to find out
-    // since when the current ones have been occurring.
-    let untilMs = Infinity;
-    for (const run of runs) {
-      if (run.isRunning) continue;
-      const isPast = untilMs < Infinity;
-      if (hasFailed(run) && (isPast || isIncluded(node))) {
-        const cause = causeOf(run);
-        const failures = causes.get(cause) ?? [];
-        failures.push({ run, untilMs, isOldest: run === runs.at(-1) });
-        causes.set(cause, failures);
-      }
-      untilMs = run.changedAtMs;
+    for (const failure of failuresIn(runs)) {
+      if (failure.untilMs === ongoing && !isIncluded(node)) continue;
+      const cause = causeOf(failure.run);
+      const failures = failuresByCause.get(cause) ?? [];
+      failures.push(failure);
+      failuresByCause.set(cause, failures);
     }
   }
-  return [...causes].flatMap(([cause, failures]) => {
+  const groups: FailingNodes[] = [];
+  for (const [cause, failures] of failuresByCause) {
+    const lastRuns = failures.filter(({ untilMs }) => untilMs === ongoing).map(({ run }) => run);
     // Sort by name, because the order of `nodes` changes with each run.
-    const [first, ...others] = failures
-      .flatMap(({ run, untilMs }) => (untilMs === Infinity ? [run] : []))
-      .sort((a, b) => (a.node < b.node ? -1 : 1));
-    return first === undefined ? [] : [{ cause, runs: [first, ...others], ...startOfFailures(failures) }];
-  });
+    const [first, ...others] = lastRuns.sort((a, b) => (a.node < b.node ? -1 : 1));
+    if (first !== undefined) groups.push({ cause, runs: [first, ...others], ...startOfFailures(failures) });
+  }
+  return groups;
 };
 
-/** Walks back in time from the current failures, for as long as they overlap. */
+/** The past and ongoing failures of one node. Its `runs` are listed newest first. */
+const failuresIn = (runs: readonly NodeRun[]): readonly Failure[] => {
+  const failures: Failure[] = [];
+  let newerRun: NodeRun | undefined;
+  for (const run of runs) {
+    if (run.isRunning) continue;
+    if (hasFailed(run))
+      failures.push({ run, untilMs: newerRun?.changedAtMs ?? ongoing, isOldest: run === runs.at(-1) });
+    newerRun = run;
+  }
+  return failures;
+};
+
+const latestEndFirst = (a: Failure, b: Failure): number =>
+  a.untilMs === b.untilMs ? 0 : b.untilMs - a.untilMs;
+
+/**
+ * Walks back in time from the ongoing failures, until there is a gap. With failures from 10:00 until now, from 9:00 to 10:30 and from 7:00
+ * to 8:00, the start is 9:00.
+ */
 const startOfFailures = (failures: readonly Failure[]): Pick<FailingNodes, 'sinceMs' | 'wasOverBefore'> => {
   let sinceMs = Infinity;
   let wasOverBefore = true;
-  // `|| 0` handles Infinity - Infinity, which is NaN.
-  for (const { run, untilMs, isOldest } of failures.toSorted((a, b) => b.untilMs - a.untilMs || 0)) {
+  for (const { run, untilMs, isOldest } of failures.toSorted(latestEndFirst)) {
     if (untilMs < sinceMs) break;
     sinceMs = Math.min(sinceMs, run.changedAtMs);
     if (isOldest) wasOverBefore = false;

@@ -1,31 +1,32 @@
 /**
  * A greedy search for a nearby deadlock: always fires the transition that leaves the fewest enabled. Failure proves nothing, but
  * it finds the deadlock of 200 dining philosophers in 200 steps, where a full search faces 2^200 markings.
- *
- * Arcs are stored in flat arrays: those of transition `t` are at the indexes from `start[t]` up to `start[t + 1]`.
  */
-import type { Incidence } from '../incidence.ts';
+import type { Arcs, Incidence } from '../incidence.ts';
 import { enabledTransitions, fireChecked, isEnabled, unfire } from '../token-game.ts';
 import type { Marking } from '../token-game.ts';
 
 /** The number of attempts. Each breaks ties between transitions differently. */
 const walksMax = 4;
 
+/** A walk is abandoned after this many steps for each transition of the net. */
 const stepsPerTransitionMax = 2;
 
-/** By transition: those whose inputs it changes. */
-const affectedBy = (net: Incidence): readonly (readonly number[])[] => {
-  const consumers: number[][] = Array.from({ length: net.placeCount }, () => []);
+/** The places that a transition's input or output arcs connect it to. The arcs of all transitions share flat arrays. */
+const placesOf = ({ start, place }: Arcs, transition: number): Int32Array =>
+  place.subarray(start[transition], start[transition + 1]);
+
+/** For each transition: the transitions that it can enable or disable, because it changes the tokens in their input places. */
+const affectedTransitions = (net: Incidence): readonly (readonly number[])[] => {
+  const consumersByPlace: number[][] = Array.from({ length: net.placeCount }, () => []);
   const { inputs, outputs, transitionCount } = net;
   for (let transition = 0; transition < transitionCount; transition += 1) {
-    for (let at = inputs.start[transition] as number; at < (inputs.start[transition + 1] as number); at += 1)
-      consumers[inputs.place[at] as number]?.push(transition);
+    for (const place of placesOf(inputs, transition)) consumersByPlace[place]?.push(transition);
   }
   return Array.from({ length: transitionCount }, (_, transition) => {
     const affected = new Set<number>();
-    for (const { start, place } of [inputs, outputs]) {
-      for (let at = start[transition] as number; at < (start[transition + 1] as number); at += 1)
-        for (const other of consumers[place[at] as number] ?? []) affected.add(other);
+    for (const place of [...placesOf(inputs, transition), ...placesOf(outputs, transition)]) {
+      for (const consumer of consumersByPlace[place] ?? []) affected.add(consumer);
     }
     return [...affected];
   });
@@ -46,13 +47,31 @@ const changeInEnabled = (
   return change;
 };
 
+/** Scans all transitions, starting at `offset` and wrapping around, and returns the first one with the lowest score. */
+const lowestScoring = (
+  transitions: readonly number[],
+  offset: number,
+  scoreOf: (transition: number) => number,
+): number => {
+  let best = -1;
+  let lowestScore = Infinity;
+  for (let index = 0; index < transitions.length; index += 1) {
+    const transition = transitions[(offset + index) % transitions.length] as number;
+    const score = scoreOf(transition);
+    if (score >= lowestScore) continue;
+    lowestScore = score;
+    best = transition;
+  }
+  return best;
+};
+
 /** The firing sequence to a marking in which nothing is enabled, or undefined. `isDeadlock` rules out the net's proper final marking. */
 export const findDeadlockGreedily = (
   net: Incidence,
   isTimeOver: () => boolean,
   isDeadlock: (marking: Marking) => boolean,
 ): readonly number[] | undefined => {
-  const affected = affectedBy(net);
+  const affected = affectedTransitions(net);
   for (let walk = 0; walk < walksMax; walk += 1) {
     const marking = net.initial.slice();
     const trace: number[] = [];
@@ -62,16 +81,11 @@ export const findDeadlockGreedily = (
         if (isDeadlock(marking)) return trace;
         break;
       }
-      let best = -1;
-      let fewest = Infinity;
-      for (let index = 0; index < enabled.length; index += 1) {
-        // The first of several equal candidates wins, so each walk starts the scan at a different offset.
-        const transition = enabled[(index + walk * trace.length) % enabled.length] as number;
-        const change = changeInEnabled(net, marking, transition, affected[transition] ?? []);
-        if (change >= fewest) continue;
-        fewest = change;
-        best = transition;
-      }
+      // Each walk scans from different offsets, and so breaks ties differently.
+      const scanOffset = walk * trace.length;
+      const best = lowestScoring(enabled, scanOffset, (transition) =>
+        changeInEnabled(net, marking, transition, affected[transition] ?? []),
+      );
       fireChecked(net, marking, best);
       trace.push(best);
     }

@@ -2,8 +2,8 @@
  * Proves what the requester of a published plan can do with any values of its parameters, or refuses the plan.
  * docs/reference/plan-proofs.md states the rules.
  *
- * The requester is the user who starts the plan. It is compiled with placeholders for that user's values, which shows where they end up. A
- * parameter with few possible values may instead get each of them in turn; each such compilation is a variant.
+ * The requester is the user who starts the plan. The plan is compiled with placeholders for that user's values, to see where they end up.
+ * A parameter with few possible values may instead get each of them in turn; each such compilation is a variant.
  */
 import { approvalRuleOf } from '../approvals/rule.ts';
 import { selectNodes } from '../language/nodes.ts';
@@ -89,26 +89,36 @@ export type ProvedPlan =
       readonly wanted: readonly MissingSelectorData[];
     };
 
+/** Removes duplicates. Objects are compared by their JSON. */
 const unique = <T>(items: readonly T[]): readonly T[] => [
   ...new Map(items.map((item) => [typeof item === 'string' ? item : JSON.stringify(item), item])).values(),
 ];
 
 const parameterOf = (name: string, part: YamlPart): Omit<RequestParameter, 'keywords'> => {
-  const written = part.field('type')?.text() ?? 'Any';
-  const parsed = parseType(written);
+  const typeText = part.field('type')?.text() ?? 'Any';
+  const parsed = parseType(typeText);
   const { what, isOptional } = parsed.ok ? parsed.type : anyType;
-  const [description, byDefault] = [
-    part.field('description')?.text(),
-    part.field('default')?.parameterValue(/* isTyped */ true),
-  ];
+  const description = part.field('description')?.text();
+  const defaultValue = part.field('default')?.parameterValue(/* isTyped */ true);
   return {
     name,
-    type: written,
+    type: typeText,
     what,
     ...(description !== undefined && { description }),
-    ...(byDefault !== undefined && { default: byDefault }),
-    isRequired: byDefault === undefined && !isOptional,
+    ...(defaultValue !== undefined && { default: defaultValue }),
+    isRequired: defaultValue === undefined && !isOptional,
   };
+};
+
+/** The parameters that the requester chooses. Invalid names are skipped here, because the compiler reports them. */
+const requesterParameters = (
+  root: YamlPart | undefined,
+  fixed: ProofContext['fixed'],
+): Omit<RequestParameter, 'keywords'>[] => {
+  const declarations = root?.field('parameters')?.fields() ?? [];
+  return declarations
+    .filter(([name]) => /^[a-z][a-z0-9_]*$/.test(name) && !Object.hasOwn(fixed, name))
+    .map(([name, part]) => parameterOf(name, part));
 };
 
 const resultsText = ({ values = [] }: Step): string =>
@@ -116,38 +126,66 @@ const resultsText = ({ values = [] }: Step): string =>
 
 /** Merges the variants of one step: its compiled forms for different parameter values. */
 const provedStep = (name: string, variants: readonly VariantStep[]): ProvedStep => {
-  const [first, ...others] = variants;
+  // Variants with the same selectors share one array of nodes, which need not be merged twice.
+  const nodeLists = new Set(variants.map(({ nodes }) => nodes));
+  const isRequiredInAllVariants = (approval: string): boolean =>
+    variants.every(({ approvals }) => approvals.includes(approval));
   return {
     name,
     isApproval: variants.every(({ step }) => step.work.kind === 'approve'),
     requesterMayAnswer: variants.some(({ step }) => approvalRuleOf(step)?.requesterMayAnswer),
     usesResults: variants.some(({ step }) => step.values !== undefined),
     work: unique(variants.map(({ step }) => withReadablePlaceholders(stepText(step)) + resultsText(step))),
-    nodes: unique([...new Set(variants.map(({ nodes }) => nodes))].flat()),
-    approvals: (first?.approvals ?? []).filter((approval) =>
-      others.every(({ approvals }) => approvals.includes(approval)),
-    ),
+    nodes: unique([...nodeLists].flat()),
+    approvals: variants[0]?.approvals.filter(isRequiredInAllVariants) ?? [],
   };
 };
 
-/** Returns a function that gives the most nodes that a step's selectors can choose. `allowedNodes` is the publication's limit. */
+const mergeStepsByName = (variantSteps: readonly VariantStep[]): ProvedStep[] => {
+  const variantsByName = new Map<string, VariantStep[]>();
+  for (const variant of variantSteps) {
+    const variants = variantsByName.get(variant.step.name) ?? [];
+    variants.push(variant);
+    variantsByName.set(variant.step.name, variants);
+  }
+  return [...variantsByName].map(([name, variants]) => provedStep(name, variants));
+};
+
+/** Each distinct list of selectors that contains no requester's value, with its nodes. */
+const fixedSelections = (variantSteps: readonly VariantStep[]): Selection[] => {
+  const distinct = new Map<string, Selection>();
+  for (const { selectors, nodes } of variantSteps)
+    distinct.set(JSON.stringify(selectors), { selectors, nodes });
+  return [...distinct.values()].filter(({ selectors }) => selectors.length > 0 && !hasPlaceholder(selectors));
+};
+
+type Select = (selectors: readonly string[]) => SelectedNodes;
+
+/** Returns a function that evaluates selectors as the servers do for a request: nodes outside `allowedNodes` are hidden. */
 const selectorWithin = (
   allowedNodes: readonly string[] | undefined,
   { nodes, further }: ProofContext,
-): ((selectors: readonly string[]) => SelectedNodes) => {
-  const within = new Set(allowedNodes);
-  // Hide the nodes outside the limit, as the servers do when they compile a request.
-  const visible = allowedNodes === undefined ? nodes : nodes.filter(({ name }) => within.has(name));
-  const select = (selectors: readonly string[]): SelectedNodes => {
-    const selected = selectNodes(selectors, visible, further);
-    if (selected.ok || selected.wanted.length > 0 || allowedNodes === undefined) return selected;
-    // "There is no node" would be misleading for a node that only the limit hides.
+): Select => {
+  if (allowedNodes === undefined) return (selectors) => selectNodes(selectors, nodes, further);
+  const allowedNames = new Set(allowedNodes);
+  const visibleNodes = nodes.filter(({ name }) => allowedNames.has(name));
+  return (selectors) => {
+    const selected = selectNodes(selectors, visibleNodes, further);
+    if (selected.ok) return selected;
+    const needsMoreData = selected.wanted.length > 0;
+    if (needsMoreData) return selected;
+    // If the selection failed because a node is hidden, replace the misleading message "there is no node".
     const unlimited = selectNodes(selectors, nodes, further);
-    const outside = unlimited.ok ? unlimited.nodes.find((name) => !within.has(name)) : undefined;
-    if (outside === undefined) return selected;
-    const problem = `${outside} is not among the allowed nodes: change the targets, or add it to the nodes of publish`;
+    const hiddenNode = unlimited.ok ? unlimited.nodes.find((name) => !allowedNames.has(name)) : undefined;
+    if (hiddenNode === undefined) return selected;
+    const problem = `${hiddenNode} is not among the allowed nodes: change the targets, or add it to the nodes of publish`;
     return { ...selected, problems: [problem] };
   };
+};
+
+/** Returns a function that gives all nodes that a step's selectors can choose, whatever the requester's values are. */
+const worstCaseSelector = (allowedNodes: readonly string[] | undefined, context: ProofContext): Select => {
+  const select = selectorWithin(allowedNodes, context);
   const cache = new Map<string, SelectedNodes>();
   return (selectors) => {
     // The requester writes these selectors, and so can choose any allowed node.
@@ -159,7 +197,7 @@ const selectorWithin = (
   };
 };
 
-/** Never throws for what a user can write. It reads every sub-plan, script and task that some value can reach. */
+/** Mistakes in the plan are returned as problems, never thrown. Reads every sub-plan, script and task that some value can reach. */
 export const provePlan = (sources: PlanSources, name: string, context: ProofContext): ProvedPlan => {
   const { fixed, allowed, nodes, further } = context;
   // This only parses the file, which needs no nodes.
@@ -173,13 +211,10 @@ export const provePlan = (sources: PlanSources, name: string, context: ProofCont
     }));
     return { ok: false, problems, wanted: allowedNodes.wanted };
   }
-  // The parameters that the requester chooses. Invalid names are skipped here, because the compiler reports them.
-  const parameters = (root?.field('parameters')?.fields() ?? [])
-    .filter(([parameter]) => /^[a-z][a-z0-9_]*$/.test(parameter) && !Object.hasOwn(fixed, parameter))
-    .map(([parameter, part]) => parameterOf(parameter, part));
+  const parameters = requesterParameters(root, fixed);
   // A domain describes the values that a parameter's type allows.
   const domains = new Map(parameters.map((parameter) => [parameter.name, domainOf(parameter.type)]));
-  const select = selectorWithin(allowedNodes?.nodes, context);
+  const select = worstCaseSelector(allowedNodes?.nodes, context);
   const compiled = variantsOf({
     sources,
     name,
@@ -194,29 +229,22 @@ export const provePlan = (sources: PlanSources, name: string, context: ProofCont
     return { ok: false, problems, wanted: unique(compiled.wanted) };
   // Every variant is safe. Merge them into one description.
   const variantSteps = compiled.plans.flatMap(({ steps }) => steps);
-  const byName = new Map<string, VariantStep[]>();
-  for (const one of variantSteps) byName.set(one.step.name, [...(byName.get(one.step.name) ?? []), one]);
-  const steps = [...byName].map(([step, variants]) => provedStep(step, variants));
-  const selections = new Map(
-    variantSteps.map(({ selectors, nodes }) => [JSON.stringify(selectors), { selectors, nodes }]),
-  );
+  const steps = mergeStepsByName(variantSteps);
+  const limitingSelectors = allowed ?? variantSteps.flatMap(({ selectors }) => selectors);
   const description = compiled.plans[0]?.plan.description;
   const proof: PlanProof = {
     plan: name,
     ...(description !== undefined && { description }),
     nodes: unique(steps.flatMap((step) => step.nodes)),
-    parameters: parameters.map((one) => ({ ...one, keywords: [...(compiled.uses.get(one.name) ?? [])] })),
+    parameters: parameters.map((parameter) => ({
+      ...parameter,
+      keywords: [...(compiled.uses.get(parameter.name) ?? [])],
+    })),
     steps,
-    selections: [...selections.values()].filter(
-      ({ selectors }) => selectors.length > 0 && !hasPlaceholder(selectors),
-    ),
+    selections: fixedSelections(variantSteps),
     hasOpenTargets: variantSteps.some(({ selectors }) => hasPlaceholder(selectors)),
-    assumptions: assumptionsOf(
-      // The requester's values that are passed to code which cannot be analysed.
-      compiled.handovers,
-      domains,
-      allowed ?? variantSteps.flatMap(({ selectors }) => selectors),
-    ),
+    // Handovers are the requester's values that are passed to code which cannot be analysed.
+    assumptions: assumptionsOf(compiled.handovers, domains, limitingSelectors),
   };
   const controls = variantSteps.map(({ step }) => step).filter((step) => approvalRuleOf(step) !== undefined);
   return { ok: true, proof, warnings: compiled.problems, controls };

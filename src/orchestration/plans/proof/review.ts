@@ -23,7 +23,7 @@ export class ProofFindings {
   /** The publisher has restricted the plan to certain nodes, so a requester's value may be used to choose among them. */
   readonly limitsNodes: boolean;
   readonly handovers: Handover[] = [];
-  /** Set if a placeholder is not enough for this parameter. The plan must then be compiled again, once for each of its values. */
+  /** The first parameter for which a placeholder was not enough. The plan must be compiled again for each of its values. */
   splitOn: string | undefined;
   readonly #domains: ReadonlyMap<string, Domain>;
 
@@ -36,9 +36,9 @@ export class ProofFindings {
     return this.#domains.get(parameter) ?? anyValue;
   }
 
-  /** The parameters whose types do not enumerate their values, as an Enum does. */
+  /** The parameters whose types do not list their values: a String, for example, but not an Enum. */
   get openParameters(): readonly string[] {
-    return [...this.#domains].flatMap(([name, { isListed }]) => (isListed ? [] : name));
+    return [...this.#domains].filter(([, domain]) => !domain.isListed).map(([name]) => name);
   }
 
   /** Asks for one compilation per choice of the parameter. Like `refuse`, it returns a marker that suppresses follow-up errors. */
@@ -49,10 +49,9 @@ export class ProofFindings {
 
   /** Reports an unsafe use at `part`, its place in the plan file. `problem` follows the parameter's name, and `fix` is an imperative. */
   refuse(part: YamlPart, parameter: string, problem: string, fix?: string): typeof alreadyReported {
-    const otherwise = `publish the plan with a fixed value for ${parameter}`;
-    part.reportProblem(
-      `the requester's $${parameter} ${problem}: ${fix === undefined ? '' : `${fix}, or `}${otherwise}`,
-    );
+    const generalFix = `publish the plan with a fixed value for ${parameter}`;
+    const advice = fix === undefined ? generalFix : `${fix}, or ${generalFix}`;
+    part.reportProblem(`the requester's $${parameter} ${problem}: ${advice}`);
     return alreadyReported;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Remembers which directories uploads have created. Once `upload build /srv/site` has created its destination, the same command would
- * otherwise mean /srv/site/build.
+ * Remembers which directories uploads have created, so that a repeated upload goes to the same place. An upload to an existing directory
+ * normally goes inside it: without a record, a second `upload build /srv/site` would write to /srv/site/build.
  *
  * Each record is a file that is named by a hash of the source's name and the destination, and contains the destination's path.
  */
@@ -27,21 +27,24 @@ export class UploadedDirectories {
   /** Called before the directory appears, so that a crash cannot leave it without its record. */
   add(upload: Placement): void {
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
-    // Prune old records whose directory is gone. A record that another process has just removed counts as new, and is skipped.
-    for (const name of readdirSync(this.#directory)) {
-      const file = join(this.#directory, name);
-      const ageMs = Date.now() - (lstatSync(file, { throwIfNoEntry: false })?.mtimeMs ?? Infinity);
-      if (ageMs > pruneAfterMs && !existsSync(readFileIfThere(file) ?? '')) rmSync(file, { force: true });
-    }
+    this.#pruneObsoleteRecords();
     writeFileSync(this.#fileOf(upload), upload.destination, { flush: true });
   }
 
+  #pruneObsoleteRecords(): void {
+    for (const name of readdirSync(this.#directory)) {
+      const file = join(this.#directory, name);
+      const nowMs = Date.now();
+      // Another process may remove the record at any time.
+      const stats = lstatSync(file, { throwIfNoEntry: false });
+      if (stats === undefined || nowMs - stats.mtimeMs <= pruneAfterMs) continue;
+      const destination = readFileIfThere(file);
+      if (destination === undefined || !existsSync(destination)) rmSync(file, { force: true });
+    }
+  }
+
   #fileOf({ name, destination }: Placement): string {
-    return join(
-      this.#directory,
-      createHash('sha256')
-        .update(`${name}\0${normalize(destination)}`)
-        .digest('hex'),
-    );
+    const hash = createHash('sha256').update(`${name}\0${normalize(destination)}`);
+    return join(this.#directory, hash.digest('hex'));
   }
 }

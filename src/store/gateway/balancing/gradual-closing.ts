@@ -1,8 +1,9 @@
 /** Closes connections one by one over a grace period, so that other servers do not get all handshakes at once. */
 import type { GatewayClock } from '../settings.ts';
 
-/** The time between two steps, or a hundredth of the grace period if that is shorter. */
-const stepMs = 50;
+/** The grace period is divided into 100 steps, or into more if they would be longer than `stepMsMax`. */
+const stepCount = 100;
+const stepMsMax = 50;
 
 export class GradualClosing {
   readonly #clock: GatewayClock;
@@ -18,12 +19,13 @@ export class GradualClosing {
 
   /**
    * Closes the present `count` connections within the grace period. A new call replaces the one before. Resolves when
-   * it is over.
+   * the owner calls `finish`.
    */
   begin(count: number, graceMs: number): Promise<void> {
     this.#stopSteps?.();
     const startedAtMs = this.#clock.nowMs();
-    this.#stopSteps = this.#clock.every(Math.max(1, Math.min(stepMs, Math.floor(graceMs / 100))), () => {
+    const stepMs = Math.max(1, Math.min(stepMsMax, Math.floor(graceMs / stepCount)));
+    this.#stopSteps = this.#clock.every(stepMs, () => {
       const elapsedShare = graceMs === 0 ? 1 : Math.min(1, (this.#clock.nowMs() - startedAtMs) / graceMs);
       this.#closeDownTo(Math.floor(count * (1 - elapsedShare)));
     });

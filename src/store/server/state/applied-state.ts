@@ -1,8 +1,8 @@
 /**
  * The replicated state on this server. It applies committed entries, and passes their results on.
  *
- * To attach a session is to record in the log which connection it has. An incarnation is one process lifetime of a server. `soft` returns
- * Raft's current role, term and leader. `observer` is an optional hook for checks, as in the simulation.
+ * The log records which connection each client session is attached to. When those records may be outdated, this class asks the server to
+ * reattach its sessions, which writes them again.
  */
 import assert from 'node:assert/strict';
 import type { Feed } from '../../feed/index.ts';
@@ -45,9 +45,10 @@ export interface StateListeners {
 
 export class AppliedState {
   readonly #options: ServerOptions;
+  /** Distinguishes this process from earlier starts of the same server. */
   readonly #incarnation: number;
   readonly #raft: Raft;
-  readonly #soft: () => SoftState;
+  readonly #raftState: () => SoftState;
   readonly #listeners: StateListeners;
   #store: Store;
   /** The policies and revocations that the gateways know. */
@@ -56,13 +57,19 @@ export class AppliedState {
   #caughtUp = false;
   /** Set if this server's sessions must be reattached, as after the cluster has considered it lost. */
   #mustReattachSessions = false;
-  #lastResultAtMs = 0;
+  /** When a command last had a result, the commands were resent, or none was pending. */
+  #waitingSinceMs = 0;
 
-  constructor(options: ServerOptions, parts: ServerParts, soft: () => SoftState, listeners: StateListeners) {
+  constructor(
+    options: ServerOptions,
+    parts: ServerParts,
+    raftState: () => SoftState,
+    listeners: StateListeners,
+  ) {
     this.#options = options;
     this.#incarnation = parts.incarnation;
     this.#raft = parts.raft;
-    this.#soft = soft;
+    this.#raftState = raftState;
     this.#listeners = listeners;
     this.#store = parts.store;
     this.#access = parts.store.access;
@@ -93,16 +100,17 @@ export class AppliedState {
 
   /** Called at each tick. Returns true if the pending commands should be sent again, and then restarts the wait. */
   takeResendDue(nowMs: number): boolean {
-    if (this.#listeners.commands.pendingCount > 0 && nowMs - this.#lastResultAtMs <= resendAfterMs)
-      return false;
-    this.#lastResultAtMs = nowMs;
-    return this.#listeners.commands.pendingCount > 0;
+    const isIdle = this.#listeners.commands.pendingCount === 0;
+    const isDue = !isIdle && nowMs - this.#waitingSinceMs > resendAfterMs;
+    if (isIdle || isDue) this.#waitingSinceMs = nowMs;
+    return isDue;
   }
 
   /** A snapshot has replaced the state. */
   snapshotInstalled(point: NonNullable<Written['activated']>): void {
     const before = this.#store;
     this.#store = this.#listeners.snapshots.takeInstalledStore(point);
+    // A snapshot does not say when sessions were connected, so that is taken from the old store.
     this.#store.inheritConnectionHistory(before, point.index, {
       member: this.#options.self.id,
       incarnation: this.#incarnation,
@@ -110,10 +118,10 @@ export class AppliedState {
     this.#applied = { index: point.index, term: point.term };
     this.#listeners.writer.recordStateOnDisk(point.index, this.#store.revision);
     this.#options.observer?.restored(point);
-    this.#listeners.outdated.check(this.#store.announcedIncarnationOf(this.#options.self.id));
+    this.#checkOwnDisk();
     this.#accessChanged();
     this.#listeners.feed.replaceSource(this.#store);
-    // The results of open commands may be in the snapshot. Sent again, each gets its remembered answer.
+    // The snapshot may include commands that are still pending here. Resending them returns the answers that the state remembers.
     this.#listeners.commands.sendAgain();
     this.#mustReattachSessions = true;
   }
@@ -123,29 +131,21 @@ export class AppliedState {
     const startedMs = this.#options.environment.monotonicMs();
     let bytes = 0;
     for (const entry of entries) {
-      assert(
-        entry.index === this.#applied.index + 1,
-        `entry ${entry.index} was about to be applied after entry ${this.#applied.index}`,
-      );
+      this.#applyEntry(entry, clusterMs);
       bytes += entry.payload.length;
-      if (entry.kind === 'commands') this.#applyCommands(entry, clusterMs);
-      else if (entry.kind === 'configuration')
-        this.#store.applyConfiguration(membersOf(decodeConfiguration(entry.payload)));
-      if (entry.kind !== 'commands') this.#options.observer?.applied(entry, undefined, undefined);
-      this.#applied = { index: entry.index, term: entry.term };
-      this.#listeners.compaction.applied(entry);
     }
     this.#raft.step({ kind: 'applied', index: this.#applied.index });
+    const { membership, writer } = this.#listeners;
     const hasNewConfiguration = entries.some(({ kind }) => kind === 'configuration');
-    if (hasNewConfiguration) this.#listeners.membership.configurationChanged();
-    // If the members have changed, a leader starts the next step of the change at once.
-    if (this.#listeners.membership.refresh() && this.#soft().role === 'leader')
-      this.#listeners.membership.proposeNextChange();
-    this.#listeners.writer.stateChanged(bytes, this.#store.changedRecords);
-    // Written soon, so that a restarted server knows at once who the members are.
-    if (hasNewConfiguration) this.#listeners.writer.markStateDue();
+    if (hasNewConfiguration) membership.configurationChanged();
+    const hasMembershipChanged = membership.refresh();
+    if (hasMembershipChanged && this.#raftState().role === 'leader') membership.proposeNextChange();
+    writer.stateChanged(bytes, this.#store.changedRecords);
+    // Write a new configuration soon, so that a restarted server knows at once who the members are.
+    if (hasNewConfiguration) writer.markStateDue();
     // An entry of the current leader's term follows everything that earlier leaders have committed.
-    this.#caughtUp ||= this.#soft().leader !== undefined && entries.at(-1)?.term === this.#soft().term;
+    const { leader, term } = this.#raftState();
+    if (leader !== undefined && entries.at(-1)?.term === term) this.#caughtUp = true;
     const nowMs = this.#options.environment.monotonicMs();
     this.#options.metrics.applied((nowMs - startedMs) / 1000, entries.length);
   }
@@ -156,11 +156,23 @@ export class AppliedState {
     return { writes: this.#store.takeStateWrites(), applied: { ...this.#applied }, revision };
   }
 
-  /**
-   * Changes the state, tells everybody who waits for the changes, and answers this server's agents whose requests are
-   * in the entry. For writes, that is all. Commands about sessions and servers have more consequences, each in a method
-   * of its own.
-   */
+  #applyEntry(entry: Entry, clusterMs: number): void {
+    assert(
+      entry.index === this.#applied.index + 1,
+      `entry ${entry.index} was about to be applied after entry ${this.#applied.index}`,
+    );
+    if (entry.kind === 'commands') {
+      this.#applyCommands(entry, clusterMs);
+    } else {
+      if (entry.kind === 'configuration')
+        this.#store.applyConfiguration(membersOf(decodeConfiguration(entry.payload)));
+      this.#options.observer?.applied(entry, /* logEntry */ undefined, /* outcome */ undefined);
+    }
+    this.#applied = { index: entry.index, term: entry.term };
+    this.#listeners.compaction.applied(entry);
+  }
+
+  /** Applies the entry's commands to the store, publishes the changes, and answers the commands that this process has proposed. */
   #applyCommands(entry: Entry, clusterMs: number): void {
     const logEntry = this.#listeners.commands.decodeEntry(entry.payload);
     const outcome = this.#store.apply(logEntry, entry.index);
@@ -178,12 +190,16 @@ export class AppliedState {
         command !== undefined && result !== undefined,
         `a command of entry ${entry.index} has no result`,
       );
-      const isOwn =
-        command.origin.member === this.#options.self.id && command.origin.incarnation === this.#incarnation;
+      const isOwn = this.#isThisProcess(command.origin);
       if (command.kind === 'session_open') {
-        const agoMs = Math.max(0, clusterMs - (command.askedAtMs ?? logEntry.timeMs));
-        this.#sessionOpened(command, isOwn, newConnections.has(position), agoMs);
-      } else if (command.kind !== 'write') this.#handleServerCommand(command);
+        if (isOwn) this.#reattachIfCredentialMissing(command);
+        else if (newConnections.has(position))
+          this.#reportSessionOpenedElsewhere(command, logEntry, clusterMs);
+      } else if (command.kind === 'server_lost') {
+        if (this.#isThisProcess(command)) this.#mustReattachSessions = true;
+      } else if (command.kind === 'server_started') {
+        this.#onServerStarted(command.member);
+      }
       if (isOwn) this.#answer(command, result, position);
     }
   }
@@ -202,7 +218,7 @@ export class AppliedState {
       if (command.kind === 'session_open') this.#listeners.gateways.detachIfGone(command);
       return;
     }
-    this.#lastResultAtMs = this.#options.environment.monotonicMs();
+    this.#waitingSinceMs = this.#options.environment.monotonicMs();
     this.#listeners.housekeeping.applied(pending.number);
     // Commands that the server has made by itself have no waiter.
     if (pending.waiter === undefined) return;
@@ -210,28 +226,29 @@ export class AppliedState {
     this.#listeners.gateways.answerCommand(pending.waiter, command, result);
   }
 
-  /** `isNewConnection`: the session got a new connection, and its agent asked for it `agoMs` ago. */
-  #sessionOpened(command: SessionOpen, isOwn: boolean, isNewConnection: boolean, agoMs: number): void {
-    const { session, principal, subject } = command;
-    // Report only sessions opened elsewhere: the gateways already know about their own.
-    if (!isOwn && isNewConnection) this.#listeners.gateways.sessionOpened({ session, principal, agoMs });
-    // The command predates the first policies, so it lacks the client's credential (`subject`). Reattaching records it.
-    if (isOwn && subject === undefined && this.#access !== undefined) this.#mustReattachSessions = true;
+  #isThisProcess(server: { readonly member: number; readonly incarnation: number }): boolean {
+    return server.member === this.#options.self.id && server.incarnation === this.#incarnation;
   }
 
-  /** If the leader has reported this server as lost, reattaches its sessions. If a server has started, checks that server's disk. */
-  #handleServerCommand(command: Command): void {
-    const { self } = this.#options;
-    if (
-      command.kind === 'server_lost' &&
-      command.member === self.id &&
-      command.incarnation === this.#incarnation
-    )
-      this.#mustReattachSessions = true;
-    if (command.kind !== 'server_started') return;
-    if (command.member === self.id)
-      this.#listeners.outdated.check(this.#store.announcedIncarnationOf(self.id));
-    this.#listeners.membership.startApplied(command.member);
+  /** A command that was proposed before the cluster had policies lacks the client's credential (`subject`). Reattaching records it. */
+  #reattachIfCredentialMissing({ subject }: SessionOpen): void {
+    if (subject === undefined && this.#access !== undefined) this.#mustReattachSessions = true;
+  }
+
+  #reportSessionOpenedElsewhere(command: SessionOpen, logEntry: LogEntry, clusterMs: number): void {
+    const { session, principal, askedAtMs } = command;
+    const agoMs = Math.max(0, clusterMs - (askedAtMs ?? logEntry.timeMs));
+    this.#listeners.gateways.sessionOpened({ session, principal, agoMs });
+  }
+
+  #onServerStarted(member: number): void {
+    if (member === this.#options.self.id) this.#checkOwnDisk();
+    this.#listeners.membership.startApplied(member);
+  }
+
+  #checkOwnDisk(): void {
+    const lastStartInLog = this.#store.announcedIncarnationOf(this.#options.self.id);
+    this.#listeners.outdated.check(lastStartInLog);
   }
 
   /**
@@ -255,7 +272,7 @@ export class AppliedState {
   #audit(entry: Entry, { commands }: LogEntry, results: readonly CommandResult[]): void {
     for (let position = 0; position < commands.length; position += 1) {
       const command = commands[position];
-      // A shortcut: nearly all commands are writes, which have no such line.
+      // A shortcut: nearly all commands are writes, which are not logged here.
       if (command === undefined || command.kind === 'write') continue;
       const auditFields = auditFieldsOf(command, results[position]);
       if (auditFields !== undefined)

@@ -11,34 +11,39 @@ import { NumberColumn } from './columns.ts';
 
 /** Records begin at multiples of this. */
 const unitBytes = 8;
-const slabUnits = 2 ** 17;
-const slabBytes = slabUnits * unitBytes;
-/** A small state has smaller slabs, of at least this size. */
+const slabUnitsMax = 2 ** 17;
+/** Slabs that records share grow with the state, from 4 KiB to 1 MiB. */
 const slabBytesMin = 4096;
-/** A larger record has a slab of its own. So less than an eighth of a full slab is unused. */
-const sharingBytesMax = slabBytes / 8;
+const slabBytesMax = slabUnitsMax * unitBytes;
+/** A shared slab is at least this many times as large as the record that starts it, so that little is wasted at its end. */
+const recordsPerSlabMin = 8;
+/** A larger record gets a slab of its own. */
+const sharedRecordBytesMax = slabBytesMax / recordsPerSlabMin;
 
 /** Two numbers of 32 bits before each record: its row, and its length. */
 const headerBytes = 8;
-/** Offset 0 is unused, so that address 0 can mean "no record". */
+
+const noSlab = -1;
+const noAddress = 0;
+/** Offset 0 is unused, so that no record has the address 0. */
 const firstOffset = unitBytes;
 
 /** `tidy` may copy this many bytes for each byte that was freed. */
 const copiedPerFreedByte = 4;
 /** The most that one `tidy` copies, in bytes and in records. That takes a few milliseconds. */
-const copiedMax = 8 * 1024 * 1024;
+const copiedBytesMax = 8 * 1024 * 1024;
 const copiedRecordsMax = 8192;
 /** A slab with a smaller part of holes is not emptied. */
 const holeShareMin = 1 / 8;
 
 interface Slab {
   readonly bytes: Buffer;
-  /** The same memory as 32-bit words. The header at byte `at` has its row in `words[at / 4]`, and its length in the next word. */
+  /** The same memory as 32-bit words, for the headers. */
   readonly words: Uint32Array;
   /** Where the next record goes. */
   end: number;
   /** The bytes of its live records, including headers. */
-  live: number;
+  liveBytes: number;
 }
 
 /** The bytes from `from` up to `to`, without `to` itself. */
@@ -51,31 +56,39 @@ export interface RecordByteRange {
 const makeSlab = (length: number): Slab => {
   const bytes = allocateLongLived(length);
   const words = new Uint32Array(bytes.buffer, bytes.byteOffset, length / Uint32Array.BYTES_PER_ELEMENT);
-  return { bytes, words, end: firstOffset, live: 0 };
+  return { bytes, words, end: firstOffset, liveBytes: 0 };
 };
 
-/** Combines a slab's number and an offset. An address can exceed 32 bits, so it cannot be split by shifting. */
-const addressOf = (slabNumber: number, at: number): number => slabNumber * slabUnits + at / unitBytes;
-const slabNumberOf = (address: number): number => Math.floor(address / slabUnits);
-const byteOffsetOf = (address: number): number => (address & (slabUnits - 1)) * unitBytes;
+/** An address is a slab's number, followed by 17 bits for the offset in units. It can exceed 32 bits, so it cannot be split by shifting. */
+const addressOf = (slabNumber: number, at: number): number => slabNumber * slabUnitsMax + at / unitBytes;
+const slabNumberOf = (address: number): number => Math.floor(address / slabUnitsMax);
+const byteOffsetOf = (address: number): number => (address & (slabUnitsMax - 1)) * unitBytes;
+
+// `at` is the byte offset of a record's header, and so `at / 4` is the index of its first word.
+const rowInHeader = ({ words }: Slab, at: number): number => words[at / 4] ?? 0;
+const lengthInHeader = ({ words }: Slab, at: number): number => words[at / 4 + 1] ?? 0;
+const writeHeader = ({ words }: Slab, at: number, row: number, length: number): void => {
+  words[at / 4] = row;
+  words[at / 4 + 1] = length;
+};
 
 const sizeWithHeader = (length: number): number => Math.ceil((headerBytes + length) / unitBytes) * unitBytes;
 
 export class RecordMemory {
   readonly #slabs: (Slab | undefined)[] = [];
   readonly #freeSlabNumbers: number[] = [];
-  /** The number of the slab that is being filled, or -1. */
-  #fillingSlabNumber = -1;
-  /** Where each row's record is: the number of the slab, and the unit in it. 0 if it has none. */
+  /** The slab that new records are appended to. */
+  #fillingSlabNumber = noSlab;
+  /** The address of each row's record. */
   readonly #addresses = NumberColumn.wide();
   #allocatedBytes = 0;
   #liveBytes = 0;
-  /** How much `tidy` may copy. */
+  /** How many bytes `tidy` may copy. Removing a record raises it. */
   #copyBudget = 0;
   /** How many records the present `tidy` may still copy. */
   #recordsLeft = 0;
-  /** The slab that is being emptied, or -1, and the offset of its next record. */
-  #evacuatingSlabNumber = -1;
+  /** The slab that `tidy` is emptying, possibly over several calls, and the offset of its next record. */
+  #evacuatingSlabNumber = noSlab;
   #evacuatedTo = 0;
 
   /** The total size of all slabs. */
@@ -91,11 +104,11 @@ export class RecordMemory {
   /** Where the row's record is. The caller must not change it, and may keep it. `undefined` if the row has none. */
   find(row: number): RecordByteRange | undefined {
     const address = this.#addresses.get(row);
-    if (address === 0) return undefined;
-    const { bytes, words } = this.#slab(slabNumberOf(address));
+    if (address === noAddress) return undefined;
+    const slab = this.#slab(slabNumberOf(address));
     const at = byteOffsetOf(address);
     const from = at + headerBytes;
-    return { bytes, from, to: from + (words[at / 4 + 1] ?? 0) };
+    return { bytes: slab.bytes, from, to: from + lengthInHeader(slab, at) };
   }
 
   /** Keeps a copy of the record. */
@@ -113,15 +126,14 @@ export class RecordMemory {
 
   #reserve(row: number, length: number): RecordByteRange {
     const size = sizeWithHeader(length);
-    const number = this.#slabWithSpace(size);
-    const slab = this.#slab(number);
+    const slabNumber = this.#slabWithSpace(size);
+    const slab = this.#slab(slabNumber);
     const at = slab.end;
-    slab.words[at / 4] = row;
-    slab.words[at / 4 + 1] = length;
+    writeHeader(slab, at, row, length);
     slab.end += size;
-    slab.live += size;
+    slab.liveBytes += size;
     this.#liveBytes += size;
-    this.#addresses.set(row, addressOf(number, at));
+    this.#addresses.set(row, addressOf(slabNumber, at));
     const from = at + headerBytes;
     return { bytes: slab.bytes, from, to: from + length };
   }
@@ -129,110 +141,118 @@ export class RecordMemory {
   /** Does nothing if the row has no record. */
   remove(row: number): void {
     const address = this.#addresses.get(row);
-    if (address === 0) return;
-    this.#addresses.set(row, 0);
-    const number = slabNumberOf(address);
-    const slab = this.#slab(number);
-    const size = sizeWithHeader(slab.words[byteOffsetOf(address) / 4 + 1] ?? 0);
-    slab.live -= size;
+    if (address === noAddress) return;
+    this.#addresses.set(row, noAddress);
+    const slabNumber = slabNumberOf(address);
+    const slab = this.#slab(slabNumber);
+    const size = sizeWithHeader(lengthInHeader(slab, byteOffsetOf(address)));
+    slab.liveBytes -= size;
     this.#liveBytes -= size;
-    this.#copyBudget = Math.min(copiedMax, this.#copyBudget + size * copiedPerFreedByte);
-    if (slab.live === 0 && number !== this.#fillingSlabNumber) this.#dropSlab(number);
+    this.#copyBudget = Math.min(copiedBytesMax, this.#copyBudget + size * copiedPerFreedByte);
+    if (slab.liveBytes === 0 && slabNumber !== this.#fillingSlabNumber) this.#dropSlab(slabNumber);
   }
 
-  /** Copies what is left of the emptiest slabs, if holes take too much. The work is bounded by what was removed. */
+  /** Frees the emptiest slabs by moving their records, if holes use too much memory. */
   tidy(): void {
     this.#recordsLeft = copiedRecordsMax;
-    while (this.#copyBudget > 0 && this.#recordsLeft > 0 && this.#hasManyHoles) {
-      if (this.#evacuatingSlabNumber < 0) {
-        this.#evacuatingSlabNumber = this.#emptiest();
+    while (this.#mayCopyMore && this.#hasManyHoles) {
+      if (this.#evacuatingSlabNumber === noSlab) {
+        this.#evacuatingSlabNumber = this.#emptiestSlabNumber();
         this.#evacuatedTo = firstOffset;
       }
-      if (this.#evacuatingSlabNumber < 0) return;
+      if (this.#evacuatingSlabNumber === noSlab) return;
       this.#evacuate(this.#evacuatingSlabNumber);
     }
   }
 
-  get #hasManyHoles(): boolean {
-    const holes = this.#allocatedBytes - this.#liveBytes;
-    // Two slabs may have holes, because one is being filled.
-    return holes * 4 > this.#allocatedBytes && holes > 2 * this.#usualSlabBytes;
+  get #mayCopyMore(): boolean {
+    return this.#copyBudget > 0 && this.#recordsLeft > 0;
   }
 
-  /** About an eighth of the live bytes, as a power of two. */
+  get #hasManyHoles(): boolean {
+    const holeBytes = this.#allocatedBytes - this.#liveBytes;
+    // The unused end of the slab that is being filled also counts as a hole, so some slack is always allowed.
+    const slackBytes = 2 * this.#usualSlabBytes;
+    return holeBytes > this.#allocatedBytes / 4 && holeBytes > slackBytes;
+  }
+
+  /** The size for a new shared slab: about an eighth of the live bytes, as a power of two. */
   get #usualSlabBytes(): number {
     let length = slabBytesMin;
-    while (length < slabBytes && length * 8 < this.#liveBytes) length *= 2;
+    while (length < slabBytesMax && length * 8 < this.#liveBytes) length *= 2;
     return length;
   }
 
-  #emptiest(): number {
-    let emptiest = -1;
+  #emptiestSlabNumber(): number {
+    let emptiest = noSlab;
     let largestHoleShare = holeShareMin;
-    for (const [number, slab] of this.#slabs.entries()) {
-      if (slab === undefined || number === this.#fillingSlabNumber) continue;
-      const holes = 1 - slab.live / slab.bytes.length;
-      if (holes <= largestHoleShare) continue;
-      largestHoleShare = holes;
-      emptiest = number;
+    for (const [slabNumber, slab] of this.#slabs.entries()) {
+      if (slab === undefined || slabNumber === this.#fillingSlabNumber) continue;
+      const holeShare = 1 - slab.liveBytes / slab.bytes.length;
+      if (holeShare <= largestHoleShare) continue;
+      largestHoleShare = holeShare;
+      emptiest = slabNumber;
     }
     return emptiest;
   }
 
-  #evacuate(number: number): void {
-    const slab = this.#slab(number);
-    while (this.#evacuatedTo < slab.end) {
-      if (this.#copyBudget <= 0 || this.#recordsLeft === 0) return;
+  /** Moves live records out of the slab, until it is empty or `tidy` has reached its limits. */
+  #evacuate(slabNumber: number): void {
+    const slab = this.#slab(slabNumber);
+    // Moving the last live record drops the slab, which resets `#evacuatingSlabNumber`.
+    while (this.#evacuatingSlabNumber === slabNumber) {
       const at = this.#evacuatedTo;
-      const row = slab.words[at / 4] ?? 0;
-      const length = slab.words[at / 4 + 1] ?? 0;
-      const size = sizeWithHeader(length);
-      this.#evacuatedTo += size;
-      // Skip a hole: the row's record is elsewhere now, or gone.
-      if (this.#addresses.get(row) !== addressOf(number, at)) continue;
-      const budgetBefore = this.#copyBudget;
-      // Moving the last record also drops the slab.
+      assert(at < slab.end, 'a slab has records that are in no place');
+      if (!this.#mayCopyMore) return;
+      const row = rowInHeader(slab, at);
+      const length = lengthInHeader(slab, at);
+      this.#evacuatedTo += sizeWithHeader(length);
+      const isLive = this.#addresses.get(row) === addressOf(slabNumber, at);
       const from = at + headerBytes;
-      this.put(row, slab.bytes.subarray(from, from + length));
-      // `put` has raised the budget by freeing the old copy. A move must only use budget up.
-      this.#copyBudget = budgetBefore - size;
-      this.#recordsLeft -= 1;
-      if (this.#evacuatingSlabNumber !== number) return;
+      if (isLive) this.#move(row, slab.bytes.subarray(from, from + length));
     }
-    assert(false, 'a slab has records that are in no place');
   }
 
-  /** The number of a slab that has room for this many bytes. */
+  #move(row: number, record: Uint8Array): void {
+    const budgetBefore = this.#copyBudget;
+    this.put(row, record);
+    // `put` has raised the budget by freeing the old copy, but a move must only reduce it.
+    this.#copyBudget = budgetBefore - sizeWithHeader(record.length);
+    this.#recordsLeft -= 1;
+  }
+
+  /** Returns the number of a slab that has room for this many bytes, and adds one if necessary. */
   #slabWithSpace(size: number): number {
-    if (size > sharingBytesMax) return this.#addSlab(firstOffset + size);
+    if (size > sharedRecordBytesMax) return this.#addSlab(firstOffset + size);
     const fillingSlab = this.#slabs[this.#fillingSlabNumber];
     if (fillingSlab !== undefined && fillingSlab.end + size <= fillingSlab.bytes.length)
       return this.#fillingSlabNumber;
     const fullSlabNumber = this.#fillingSlabNumber;
     let length = this.#usualSlabBytes;
-    while (length < size * 8) length *= 2;
+    while (length < size * recordsPerSlabMin) length *= 2;
     this.#fillingSlabNumber = this.#addSlab(length);
-    if (fillingSlab?.live === 0) this.#dropSlab(fullSlabNumber);
+    // `remove` does not drop an empty slab while it is being filled.
+    if (fillingSlab?.liveBytes === 0) this.#dropSlab(fullSlabNumber);
     return this.#fillingSlabNumber;
   }
 
   #addSlab(length: number): number {
-    const number = this.#freeSlabNumbers.pop() ?? this.#slabs.length;
+    const slabNumber = this.#freeSlabNumbers.pop() ?? this.#slabs.length;
     const slab = makeSlab(length);
-    this.#slabs[number] = slab;
+    this.#slabs[slabNumber] = slab;
     this.#allocatedBytes += slab.bytes.length;
-    return number;
+    return slabNumber;
   }
 
-  #dropSlab(number: number): void {
-    this.#allocatedBytes -= this.#slab(number).bytes.length;
-    this.#slabs[number] = undefined;
-    this.#freeSlabNumbers.push(number);
-    if (this.#evacuatingSlabNumber === number) this.#evacuatingSlabNumber = -1;
+  #dropSlab(slabNumber: number): void {
+    this.#allocatedBytes -= this.#slab(slabNumber).bytes.length;
+    this.#slabs[slabNumber] = undefined;
+    this.#freeSlabNumbers.push(slabNumber);
+    if (this.#evacuatingSlabNumber === slabNumber) this.#evacuatingSlabNumber = noSlab;
   }
 
-  #slab(number: number): Slab {
-    const slab = this.#slabs[number];
+  #slab(slabNumber: number): Slab {
+    const slab = this.#slabs[slabNumber];
     assert(slab !== undefined, 'a record is in a slab that is not there');
     return slab;
   }

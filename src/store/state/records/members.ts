@@ -5,7 +5,8 @@
  * An id is assigned once. A member that has left has no record, and no later command brings it back: its disk may be
  * gone, and with it the votes that it gave.
  *
- * A record's `wanted` is the member's desired role: learner, voter or removed.
+ * A record's `wanted` is the member's desired role: learner, voter or removed. The cluster's original members are listed in the
+ * configuration files, and have no record until a command changes their role.
  */
 import { encodeMessage, receivedNumber, messages, numberToSend } from '../../../protocol/index.ts';
 import { unreachable } from '../assert.ts';
@@ -20,6 +21,9 @@ export type MemberCommand = MemberAdd | Extract<CommandBody, { kind: 'member_pro
 
 /** Limits the member records, which are in every server's memory and in every snapshot. Far more than a cluster needs. */
 const recordsMax = 100;
+
+/** Member ids start at 1. */
+const noMember = 0;
 
 const roleNumbers = { learner: 1, voter: 2, removed: 3 } as const satisfies Record<
   MemberRecord['wanted'],
@@ -103,26 +107,14 @@ export class MemberTable extends KeyedRecords<number, MemberRecord> {
     }
   }
 
-  /**
-   * Assigns an id of at least `least`. `replaces` is the member to replace, or 0 for none. A replacement joins as a voter, and any other
-   * member as a learner.
-   */
-  #add({ least, name, peersAddress, agentsUrl, replaces }: MemberAdd): CommandResult {
-    const sameName = this.#findByName(name, replaces);
-    if (sameName !== undefined) {
-      if (sameName.peersAddress !== peersAddress || sameName.agentsUrl !== agentsUrl) {
-        return changeRefused(
-          `member ${sameName.member} already has the name ${name}, with different addresses: choose another name, or replace that member`,
-        );
-      }
-      // The same request again. The member to be replaced may be gone by now.
-      if (replaces !== 0 && !this.isGone(replaces)) {
-        this.#setDesiredRole(sameName.member, 'voter');
-        this.#setDesiredRole(replaces, 'removed');
-      }
-      return memberResult(sameName.member);
-    }
-    if (replaces !== 0 && this.isGone(replaces)) {
+  /** Assigns an id of at least `least`. A member that replaces another is to become a voter, and any other a learner. */
+  #add(command: MemberAdd): CommandResult {
+    const { least, name, peersAddress, agentsUrl, replaces } = command;
+    // A replacement may reuse the name of the member that it replaces.
+    const sameName = this.#findByName(name, /* except */ replaces);
+    if (sameName !== undefined) return this.#addAgain(sameName, command);
+    const isReplacement = replaces !== noMember;
+    if (isReplacement && this.isGone(replaces)) {
       return changeRefused(
         `cannot replace member ${replaces}, which is not in the cluster: add a new member instead`,
       );
@@ -140,13 +132,28 @@ export class MemberTable extends KeyedRecords<number, MemberRecord> {
     const member = Math.max(least, this.#counters.lastMember + 1, replaces + 1);
     if (!Number.isSafeInteger(member)) return changeRefused(`${member} is too large for a member id`);
     this.#counters.lastMember = member;
-    this.put({ member, name, peersAddress, agentsUrl, wanted: replaces === 0 ? 'learner' : 'voter' });
-    if (replaces !== 0) this.#setDesiredRole(replaces, 'removed');
+    this.put({ member, name, peersAddress, agentsUrl, wanted: isReplacement ? 'voter' : 'learner' });
+    if (isReplacement) this.#setDesiredRole(replaces, 'removed');
     return memberResult(member);
   }
 
+  /** Adding a name that is in use succeeds only with the same addresses, as when a command is repeated. */
+  #addAgain(existing: MemberRecord, { name, peersAddress, agentsUrl, replaces }: MemberAdd): CommandResult {
+    if (existing.peersAddress !== peersAddress || existing.agentsUrl !== agentsUrl) {
+      return changeRefused(
+        `member ${existing.member} already has the name ${name}, with different addresses: choose another name, or replace that member`,
+      );
+    }
+    // The member to be replaced may have left since the first command.
+    if (replaces !== noMember && !this.isGone(replaces)) {
+      this.#setDesiredRole(existing.member, 'voter');
+      this.#setDesiredRole(replaces, 'removed');
+    }
+    return memberResult(existing.member);
+  }
+
   #promote(member: number): CommandResult {
-    if (member === 0 || this.isGone(member))
+    if (member === noMember || this.isGone(member))
       return changeRefused(`${member} is not a member: see futurestore member list`);
     if (this.get(member)?.wanted === 'removed') {
       return changeRefused(`member ${member} is being removed: add a new one instead`);
@@ -156,7 +163,7 @@ export class MemberTable extends KeyedRecords<number, MemberRecord> {
   }
 
   #remove(member: number): CommandResult {
-    if (member === 0 || this.isGone(member))
+    if (member === noMember || this.isGone(member))
       return changeRefused(`${member} is not a member: see futurestore member list`);
     this.#setDesiredRole(member, 'removed');
     return memberResult(member);

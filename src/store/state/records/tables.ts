@@ -40,10 +40,11 @@ export class Tables {
 
   readonly access = new AccessControl(this.counters, this.policies, this.revocations);
 
-  /** The index of the entry that is being applied, and the position of the present command in it. */
+  // These three fields are not stored. They describe the log entry that is being applied, for the commands that open sessions.
   entryIndex = 0;
+  /** The position of the current command in the entry. */
   commandPosition = 0;
-  /** The positions in the last log entry of the commands that gave a session a new connection. */
+  /** The positions of the entry's commands that gave a session a new connection. */
   newConnectionPositions: number[] = [];
 
   constructor(limits: StoreLimits) {
@@ -61,16 +62,20 @@ export class Tables {
     else for (const { key, value } of records) this.#load(key, value);
   }
 
-  /** Loads records that share one buffer. `record` is a cursor, which holds the offsets of the current key and value. */
-  #loadPacked(record: PackedCursor): void {
-    const { bytes } = record;
-    while (record.next()) {
+  /** Loads records that share one buffer. The cursor holds the offsets of the current key and value. */
+  #loadPacked(cursor: PackedCursor): void {
+    const { bytes } = cursor;
+    while (cursor.next()) {
       // Nearly all records are futures. Recognise them by their two-byte prefix, and try the fast path, which creates no objects.
       const isFuture =
-        bytes[record.keyFrom] === futurePrefix[0] && bytes[record.keyFrom + 1] === futurePrefix[1];
-      if (isFuture && this.futures.loadPlain(record.key(futurePrefix.length), record)) continue;
-      // Copied, because a table may keep a part of it.
-      this.#load(record.key(), Buffer.from(bytes.subarray(record.from, record.to)));
+        bytes[cursor.keyFrom] === futurePrefix[0] && bytes[cursor.keyFrom + 1] === futurePrefix[1];
+      if (isFuture) {
+        const keyWithoutPrefix = cursor.key(futurePrefix.length);
+        const isLoaded = this.futures.loadPlain(keyWithoutPrefix, cursor);
+        if (isLoaded) continue;
+      }
+      // The value is copied, because a table may keep a part of it.
+      this.#load(cursor.key(), Buffer.from(bytes.subarray(cursor.from, cursor.to)));
     }
   }
 
