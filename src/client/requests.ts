@@ -14,7 +14,7 @@ import type { Timed } from './timers.ts';
 
 /** A request as the caller made it. */
 export type RequestContent =
-  // Selected by their effect: reads, changes of membership or access, and instructions to a server (unrelated to orders for nodes).
+  // Requests with these effects: a read, a change of membership or access, or an order to a server (not to a node).
   | RequestWith<'read' | 'change' | 'order'>
   /** Gets its sequence number when it is first sent. */
   | { readonly kind: 'write'; readonly operations: readonly Operation[] };
@@ -201,6 +201,8 @@ function summariseKeys(keys: readonly string[]): string {
 /** An upper bound for the field numbers, lengths and numbers in a request or operation. */
 const overheadBytes = 96;
 const perStringBytes = 8;
+/** A UTF-16 code unit needs at most three bytes of UTF-8. Keys and patterns are ASCII, and need one. */
+const utf8BytesPerUnitMax = 3;
 
 /** An upper bound of the request's encoded size. */
 export function contentBytes(content: RequestContent): number {
@@ -222,13 +224,15 @@ export function contentBytes(content: RequestContent): number {
     case 'acl_restore':
       return overheadBytes + JSON.stringify(content.revocation).length;
     case 'rights_of':
-      // A UTF-16 code unit is at most three bytes of UTF-8.
-      return 3 * requestBytesWith([content.name, ...Object.entries(content.extensions).flat()]);
+      return (
+        utf8BytesPerUnitMax * requestBytesWith([content.name, ...Object.entries(content.extensions).flat()])
+      );
     case 'member_add':
       return requestBytesWith([content.name, content.peersAddress, content.agentsUrl]);
     case 'write':
       return content.operations.reduce((sum, operation) => sum + operationBytes(operation), overheadBytes);
     default:
+      // Fails to compile if a request with strings, bytes or lists has no case above.
       content satisfies OfFixedSize<RequestContent>;
       return overheadBytes;
   }
@@ -241,9 +245,8 @@ export const requestBytesWith = (strings: readonly string[]): number =>
 function operationBytes(operation: Operation): number {
   const base = overheadBytes + operation.key.length;
   if (operation.kind === 'resolve') return base + operation.value.length + operation.contentType.length;
-  // UTF-8 takes at most three bytes for one unit of UTF-16.
   if (operation.kind === 'reject')
-    return base + operation.rejection.code.length + 3 * operation.rejection.message.length;
+    return base + operation.rejection.code.length + utf8BytesPerUnitMax * operation.rejection.message.length;
   return base;
 }
 
@@ -283,9 +286,9 @@ export const writeSessionLostError = (content: RequestContent): FuturestoreError
   );
 
 /**
- * Whether the failure concerns only this attempt. An earlier attempt, whose answer was lost, may have succeeded:
- * - Newer policies refuse a write before the server looks whether its session remembers an answer.
- * - After policies were applied, the revision that `ifRevision` names is no longer the present one.
+ * Whether a retry can fail like this although an earlier attempt, whose answer was lost, has succeeded:
+ * - If the policies have changed in between, the server refuses the retry before it looks up the earlier answer.
+ * - A successful `acl_apply` changes the policies' revision, so its own retry fails the `ifRevision` condition.
  */
 export const concernsOnlyThisAttempt = ({ kind }: RequestContent, { code }: Failure): boolean => {
   if (kind === 'write') return code === 'PERMISSION_DENIED' || code === 'VALUE_TOO_LARGE';

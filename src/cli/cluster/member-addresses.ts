@@ -4,7 +4,6 @@ import { formatHostAndPort, parseHostAndPort } from '../../protocol/index.ts';
 import { portStride } from './cluster-directory.ts';
 import { UsageError } from '../command/exit-codes.ts';
 
-/** As in `init`, the peer port is 10 above the agent port, and the admin port 20. */
 export interface ServerAddresses {
   readonly host: string;
   /** host:port */
@@ -24,6 +23,10 @@ export interface AddressRequest {
   readonly takenOver?: Member;
 }
 
+// As in `futurestore init`, a server's other two ports follow from its agent port.
+const defaultPeersPortOf = (agentsPort: number): number => agentsPort + portStride;
+const adminPortOf = (agentsPort: number): number => agentsPort + 2 * portStride;
+
 const agentsAddressOf = ({ agentsUrl }: Member) => parseHostAndPort(agentsUrl.replace(/^wss:\/\//, ''));
 const peersAddressOf = ({ peersAddress }: Member) => parseHostAndPort(peersAddress);
 
@@ -32,14 +35,14 @@ export const isLoopback = (host: string): boolean => /^(127\.[0-9.]+|::1|localho
 const addressesAt = (
   host: string,
   agentsPort: number,
-  peersPort = agentsPort + portStride,
+  peersPort = defaultPeersPortOf(agentsPort),
 ): ServerAddresses => ({
   host,
   peersAddress: formatHostAndPort({ host, port: peersPort }),
   agentsUrl: `wss://${formatHostAndPort({ host, port: agentsPort })}`,
   agentsPort,
   peersPort,
-  adminPort: agentsPort + 2 * portStride,
+  adminPort: adminPortOf(agentsPort),
 });
 
 /** If all servers are on this machine, the new one is, too. Otherwise only the user knows its host. */
@@ -52,20 +55,25 @@ const defaultHost = (members: readonly Member[]): string => {
   );
 };
 
-/** The lowest port for agents that leaves all three ports free on every host, counted from the lowest in use. */
-const freePort = (members: readonly Member[]): number => {
+/** Searches upwards from the lowest agent port in use, until no member on any host uses one of the new server's three ports. */
+const freeAgentsPort = (members: readonly Member[]): number => {
   const taken = new Set<number>();
   for (const member of members) {
     const agents = agentsAddressOf(member)?.port;
     const peers = peersAddressOf(member)?.port;
-    if (agents !== undefined) taken.add(agents).add(agents + 2 * portStride);
+    if (agents !== undefined) taken.add(agents).add(adminPortOf(agents));
     if (peers !== undefined) taken.add(peers);
   }
-  const isFree = (port: number): boolean =>
-    [0, 1, 2].every((offset) => !taken.has(port + offset * portStride));
-  let port = Math.min(...members.map((member) => agentsAddressOf(member)?.port ?? Infinity));
-  if (port === Infinity)
+  const isFree = (agentsPort: number): boolean =>
+    [agentsPort, defaultPeersPortOf(agentsPort), adminPortOf(agentsPort)].every(
+      (needed) => !taken.has(needed),
+    );
+  const agentsPorts = members
+    .map((member) => agentsAddressOf(member)?.port)
+    .filter((reported) => reported !== undefined);
+  if (agentsPorts.length === 0)
     throw new UsageError('--port is required, because no server has reported its own port');
+  let port = Math.min(...agentsPorts);
   while (!isFree(port)) port += 1;
   return port;
 };
@@ -73,11 +81,12 @@ const freePort = (members: readonly Member[]): number => {
 /** Throws UsageError if --host or --port is required. */
 export const addressesFor = (members: readonly Member[], request: AddressRequest): ServerAddresses => {
   const { takenOver } = request;
-  const previous = takenOver === undefined ? undefined : agentsAddressOf(takenOver);
-  const host = request.host ?? previous?.host ?? defaultHost(members);
+  const previousAddress = takenOver === undefined ? undefined : agentsAddressOf(takenOver);
+  const host = request.host ?? previousAddress?.host ?? defaultHost(members);
   if (request.port !== undefined) return addressesAt(host, request.port);
-  // Reuse that member's ports, unless it is still running on the same host and so occupies them.
-  if (takenOver !== undefined && previous !== undefined && (host !== previous.host || !takenOver.reachable))
-    return addressesAt(host, previous.port, peersAddressOf(takenOver)?.port);
-  return addressesAt(host, freePort(members));
+  if (takenOver !== undefined && previousAddress !== undefined) {
+    const stillOccupiesPorts = takenOver.reachable && host === previousAddress.host;
+    if (!stillOccupiesPorts) return addressesAt(host, previousAddress.port, peersAddressOf(takenOver)?.port);
+  }
+  return addressesAt(host, freeAgentsPort(members));
 };

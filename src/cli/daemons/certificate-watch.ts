@@ -45,6 +45,14 @@ interface CertificateWatchDependencies {
 const dayMs = 24 * 3600 * 1000;
 export const certificateWatchMs = 60_000;
 
+const cacheKeyOf = ({ file, text = '' }: CredentialSource): string => file ?? text;
+
+const problemOf = ({ source, facts }: CredentialInUse, nowMs: number): string | undefined => {
+  const problem = validityProblem(facts, nowMs);
+  if (problem !== undefined) return problem;
+  return source.file === undefined ? undefined : staleListProblem(source.file, facts, nowMs);
+};
+
 export class CertificateWatch {
   readonly #dependencies: CertificateWatchDependencies;
   /** Parsed sources, keyed by file name or text. */
@@ -71,34 +79,45 @@ export class CertificateWatch {
   /** To be called every `certificateWatchMs`. Logs each problem when it appears, and then once a day. */
   check(): void {
     const nowMs = this.#dependencies.now();
-    const nextCache = new Map<string, CachedSource>();
-    this.#inUse = this.#sources().flatMap((source) => {
-      const { facts, ...rest } = this.#readSource(source);
-      nextCache.set(source.file ?? source.text ?? '', { facts, ...rest });
-      return facts.map((one) => ({ source, facts: one }));
-    });
-    this.#cache = nextCache;
+    this.#reloadCredentials();
     const warnings = new Set<string>();
-    for (const { source, facts } of this.#inUse) {
-      const { use, realm, file } = source;
-      const problem =
-        validityProblem(facts, nowMs) ??
-        (file === undefined ? undefined : staleListProblem(file, facts, nowMs));
+    for (const credential of this.#inUse) {
+      const problem = problemOf(credential, nowMs);
       if (problem === undefined) continue;
-      const text = `${source.title} (${file ?? facts.name}) ${problem}`;
+      const { source, facts } = credential;
+      const warning = `${source.title} (${source.file ?? facts.name}) ${problem}`;
       // Warn only once if several revocation lists in one file have the same problem.
-      if (warnings.has(text)) continue;
-      warnings.add(text);
-      const key = `${use} ${realm} ${file} ${facts.name} ${facts.untilMs}`;
-      if (nowMs - (this.#lastLoggedAtMs.get(key) ?? -Infinity) < dayMs) continue;
-      this.#lastLoggedAtMs.set(key, nowMs);
-      const until = new Date(facts.untilMs).toISOString();
-      this.#dependencies.logger.warn(
-        { use, realm, file, name: facts.name, until, problem },
-        'a certificate needs attention',
-      );
+      if (warnings.has(warning)) continue;
+      warnings.add(warning);
+      this.#logOncePerDay(credential, problem, nowMs);
     }
     this.#warnings = [...warnings];
+  }
+
+  #logOncePerDay({ source, facts }: CredentialInUse, problem: string, nowMs: number): void {
+    const { use, realm, file } = source;
+    const key = `${use} ${realm} ${file} ${facts.name} ${facts.untilMs}`;
+    const lastLoggedAtMs = this.#lastLoggedAtMs.get(key);
+    if (lastLoggedAtMs !== undefined && nowMs - lastLoggedAtMs < dayMs) return;
+    this.#lastLoggedAtMs.set(key, nowMs);
+    const until = new Date(facts.untilMs).toISOString();
+    this.#dependencies.logger.warn(
+      { use, realm, file, name: facts.name, until, problem },
+      'a certificate needs attention',
+    );
+  }
+
+  /** Rebuilds `#inUse` and the cache, so that sources that are no longer used drop out of both. */
+  #reloadCredentials(): void {
+    const inUse: CredentialInUse[] = [];
+    const cache = new Map<string, CachedSource>();
+    for (const source of this.#sources()) {
+      const parsed = this.#readSource(source);
+      cache.set(cacheKeyOf(source), parsed);
+      for (const facts of parsed.facts) inUse.push({ source, facts });
+    }
+    this.#inUse = inUse;
+    this.#cache = cache;
   }
 
   #sources(): readonly CredentialSource[] {
@@ -110,14 +129,16 @@ export class CertificateWatch {
     }
   }
 
-  #readSource({ file, text = '' }: CredentialSource): CachedSource {
+  #readSource(source: CredentialSource): CachedSource {
+    const { file, text = '' } = source;
     const { files, factsIn } = this.#dependencies;
     // Inline text is its own cache key, so it needs no version.
     const version = file === undefined ? '' : (files?.version(file) ?? 'none');
-    const cached = this.#cache.get(file ?? text);
+    const cached = this.#cache.get(cacheKeyOf(source));
     if (cached?.version === version) return cached;
     try {
-      return { version, facts: factsIn(file === undefined ? text : (files?.read(file) ?? '')) };
+      const content = file === undefined ? text : files?.read(file);
+      return { version, facts: factsIn(content ?? '') };
     } catch {
       // The code that loads the file reports that it is missing or damaged.
       return { version, facts: [] };

@@ -9,9 +9,11 @@ import type { CommandEnvironment } from '../command/environment.ts';
 import { UsageError } from '../command/exit-codes.ts';
 import { standardInput } from '../command/standard-input.ts';
 
+const parameterName = /^[a-z][a-z0-9_]*$/;
+/** `name=text` or `name:=JSON`. Captures the name, the operator and the value. */
 const parameterForm = /^([a-z][a-z0-9_]*)(:?=)([^]*)$/;
 
-/** Parses one value. `=@FILE` reads a file, which keeps a secret off the command line. No message quotes a value. */
+/** Parses one value. `=@FILE` reads a file, which keeps a secret off the command line. Error messages never quote a value. */
 const parseArgument = (
   name: string,
   operator: string,
@@ -73,7 +75,7 @@ export const jsonParameters = async (
   const parameters = text.trimStart().startsWith('{') ? readTaskJson(text) : undefined;
   if (!isObject(parameters))
     throw new UsageError('--params requires a JSON object, such as {"name":"nginx"}');
-  if (!Object.keys(parameters).every((name) => parameterForm.exec(`${name}=`)?.[1] === name))
+  if (!Object.keys(parameters).every((name) => parameterName.test(name)))
     throw new UsageError(
       'a name in --params must start with a lowercase letter, followed by lowercase letters, digits or _',
     );

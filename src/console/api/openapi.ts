@@ -29,36 +29,50 @@ const parametersIn = (place: 'path' | 'query' | 'header', entries: v.ObjectEntri
     schema: schemaOf('wrapped' in schema ? schema.wrapped : schema),
   }));
 
-const json = (schema: v.GenericSchema): object => ({ 'application/json': { schema: schemaOf(schema) } });
+const jsonContent = (schema: v.GenericSchema): object => ({
+  'application/json': { schema: schemaOf(schema) },
+});
 
-const operationOf = ({ name, summary, params, query, body, status, returns, ...rest }: Endpoint): object => ({
-  operationId: name,
-  summary,
-  parameters: [
-    ...parametersIn('path', params),
-    ...parametersIn('query', query),
-    ...parametersIn(
-      'header',
-      rest.idempotencyKey === 'honoured' ? { 'Idempotency-Key': v.optional(idempotencyKey) } : {},
-    ),
-  ],
-  // The body is required unless an empty object is valid.
-  ...(body && { requestBody: { required: !v.is(v.object(body), {}), content: json(v.strictObject(body)) } }),
+const parametersOf = (endpoint: Endpoint): readonly object[] => {
+  const headers: v.ObjectEntries = {};
+  if (endpoint.idempotencyKey === 'honoured') headers['Idempotency-Key'] = v.optional(idempotencyKey);
+  return [
+    ...parametersIn('path', endpoint.params),
+    ...parametersIn('query', endpoint.query),
+    ...parametersIn('header', headers),
+  ];
+};
+
+const requestBodyOf = (fields: v.ObjectEntries): object => {
+  const areAllOptional = v.is(v.object(fields), {});
+  return { required: !areAllOptional, content: jsonContent(v.strictObject(fields)) };
+};
+
+const successResponseOf = ({ status, returns }: Endpoint): object => ({
+  description: status === 201 ? 'The run was started. Location is its address.' : 'Success.',
+  // `returns` is either a schema, which has a `kind`, or a list of media types.
+  content: 'kind' in returns ? jsonContent(returns) : Object.fromEntries(returns.map((type) => [type, {}])),
+});
+
+const operationOf = (endpoint: Endpoint): object => ({
+  operationId: endpoint.name,
+  summary: endpoint.summary,
+  parameters: parametersOf(endpoint),
+  ...(endpoint.body && { requestBody: requestBodyOf(endpoint.body) }),
   responses: {
-    [status]: {
-      description: status === 201 ? 'The run was started. Location is its address.' : 'Success.',
-      // `returns` is either a schema, which has a `kind`, or a list of media types.
-      content: 'kind' in returns ? json(returns) : Object.fromEntries(returns.map((type) => [type, {}])),
-    },
+    [endpoint.status]: successResponseOf(endpoint),
     default: { $ref: '#/components/responses/problem' },
   },
 });
 
 export const openApiDocument = (endpoints: readonly Endpoint[]): object => {
   const paths: Record<string, Record<string, object>> = {};
-  for (const endpoint of endpoints)
-    (paths[endpoint.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {})[endpoint.method.toLowerCase()] =
-      operationOf(endpoint);
+  for (const endpoint of endpoints) {
+    // OpenAPI writes `/plans/:plan` as `/plans/{plan}`.
+    const path = endpoint.path.replaceAll(/:(\w+)/g, '{$1}');
+    const method = endpoint.method.toLowerCase();
+    paths[path] = { ...paths[path], [method]: operationOf(endpoint) };
+  }
   return {
     openapi: '3.1.0',
     info: { title: 'Futurestore console', version: '1' },

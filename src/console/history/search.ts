@@ -51,6 +51,7 @@ export class HistoryQueryError extends Error {
   override readonly name = 'HistoryQueryError';
 }
 
+const hourMs = 3600 * 1000;
 const historyPageMax = 500;
 /** Sorts after every entry id. */
 const noUpperBound = '~';
@@ -81,12 +82,23 @@ const indexesFor = (
 export const matchesName = (name: string, wanted: string | undefined): boolean =>
   wanted === undefined || wanted === name || normalisedName(wanted) === normalisedName(name);
 
-const involves = ({ startedBy, triggeredBy, actions }: EntrySummary, person: string | undefined): boolean => {
+const matchesPerson = (
+  { startedBy, triggeredBy, actions }: EntrySummary,
+  person: string | undefined,
+): boolean => {
+  if (person === undefined) return true;
   const isPerson = (by: string | undefined): boolean =>
     by !== undefined && (matchesName(principalDisplayName(by), person) || matchesName(by, person));
-  return (
-    person === undefined || [startedBy, triggeredBy].some(isPerson) || actions.some(({ by }) => isPerson(by))
-  );
+  return isPerson(startedBy) || isPerson(triggeredBy) || actions.some(({ by }) => isPerson(by));
+};
+
+/** Applies the filters that the scanned index may not cover. */
+const matchesFilters = (summary: EntrySummary, { node, plan, person, status }: HistoryQuery): boolean => {
+  if (!matchesName(summary.plan, plan)) return false;
+  if (status !== undefined && summary.status !== status) return false;
+  // A search by node scans the node's index, unless it also names a Bolt process. So only Bolt runs can have the wrong node.
+  if (summary.bolt !== undefined && !matchesName(summary.bolt.node, node)) return false;
+  return matchesPerson(summary, person);
 };
 
 interface Match {
@@ -99,29 +111,27 @@ export async function* matchingEntries(
   reader: HistoryReader,
   query: PageQuery,
 ): AsyncGenerator<Match, void, undefined> {
-  const { node, plan, person, status, boltProcess, fromMs, untilMs, after = noUpperBound } = query;
+  const { node, person, boltProcess, fromMs, untilMs, after = noUpperBound } = query;
   const until = untilMs === undefined ? noUpperBound : timePrefix(untilMs);
-  const range = { from: timePrefix(fromMs ?? 0), before: after < until ? after : until };
+  const before = after < until ? after : until;
+  const range = { from: timePrefix(fromMs ?? 0), before };
   for await (const batch of database.find(indexesFor(database, query), range))
     for (const { summary, indexValue } of batch) {
-      const { bolt } = summary;
-      const isMatch =
-        matchesName(summary.plan, plan) &&
-        (status ?? summary.status) === summary.status &&
-        (bolt === undefined || matchesName(bolt.node, node)) &&
-        involves(summary, person);
-      if (!isMatch || !mayRead(reader, summary)) continue;
+      if (!matchesFilters(summary, query) || !mayRead(reader, summary)) continue;
       const visible = withVisibleActions(reader, summary);
-      // A search must not reveal who has answered a step that the reader cannot see.
-      if (!involves(visible, person)) continue;
-      // The node's outcome, or '' if there is none. It is the value in the node index, so a scan of the Bolt index needs another read.
-      let nodeStatus = '';
-      if (node !== undefined)
-        nodeStatus =
-          boltProcess === undefined
-            ? indexValue
-            : ((await database.nodeStatus(bolt?.node ?? '', summary.id)) ?? '');
-      yield { entry: { ...shownEntry(visible), ...(nodeStatus !== '' && { nodeStatus }) }, bolt };
+      // Match the person again, because a search must not reveal who has answered a step that the reader cannot see.
+      if (!matchesPerson(visible, person)) continue;
+      const { bolt } = summary;
+      // A search by node also shows that node's outcome, which is the value in the node index.
+      let nodeStatus: string | undefined;
+      if (node !== undefined) {
+        const isScanningNodeIndex = boltProcess === undefined;
+        nodeStatus = isScanningNodeIndex
+          ? indexValue
+          : await database.nodeStatus(bolt?.node ?? '', summary.id);
+      }
+      const entry = shownEntry(visible);
+      yield { entry: nodeStatus ? { ...entry, nodeStatus } : entry, bolt };
     }
 }
 
@@ -135,15 +145,16 @@ const withGroup = async (
   const statuses: HistoryStatus[] = [];
   const nodes = new Set<string>();
   for await (const member of members) {
-    if (member.entry.id >= after) return undefined;
+    const isOnEarlierPage = member.entry.id >= after;
+    if (isOnEarlierPage) return undefined;
     statuses.push(member.entry.status);
     nodes.add(member.bolt?.node ?? '');
   }
   if (statuses.length <= 1) return entry;
   const failed = statuses.filter((status) => status !== 'ok' && status !== 'running');
-  const status = failed[0] ?? (statuses.includes('running') ? 'running' : 'ok');
+  const groupStatus = failed[0] ?? (statuses.includes('running') ? 'running' : 'ok');
   const title = boltGroupTitle(statuses.length, [...nodes], failed.length);
-  return { ...entry, group: { boltProcess, title, status, nodeCount: nodes.size } };
+  return { ...entry, group: { boltProcess, title, status: groupStatus, nodeCount: nodes.size } };
 };
 
 /** The matching entries. With `query.group`, the newest entry of a Bolt process stands for all of them. */
@@ -152,19 +163,23 @@ async function* groupedEntries(
   reader: HistoryReader,
   query: PageQuery,
 ): AsyncGenerator<HistoryEntry> {
-  const seen = new Set<string>();
-  for await (const { entry, bolt } of matchingEntries(database, reader, query))
-    if (bolt === undefined || query.group === undefined) yield entry;
-    else if (!seen.has(bolt.process)) {
-      seen.add(bolt.process);
-      const members = matchingEntries(database, reader, {
-        ...query,
-        boltProcess: bolt.process,
-        after: undefined,
-      });
-      const grouped = await withGroup(entry, bolt.process, members, query.after);
-      if (grouped !== undefined) yield grouped;
+  const seenProcesses = new Set<string>();
+  for await (const { entry, bolt } of matchingEntries(database, reader, query)) {
+    if (bolt === undefined || query.group === undefined) {
+      yield entry;
+      continue;
     }
+    if (seenProcesses.has(bolt.process)) continue;
+    seenProcesses.add(bolt.process);
+    // Without the cursor, this finds the process's entries on all pages.
+    const members = matchingEntries(database, reader, {
+      ...query,
+      boltProcess: bolt.process,
+      after: undefined,
+    });
+    const grouped = await withGroup(entry, bolt.process, members, query.after);
+    if (grouped !== undefined) yield grouped;
+  }
 }
 
 const timeText = (atMs: number): string =>
@@ -194,7 +209,7 @@ const mergeGaps = (gaps: readonly Gap[]): readonly Gap[] => {
   for (const gap of gaps) {
     const index = merged.findLastIndex(({ reason }) => reason === gap.reason);
     const last = merged[index];
-    if (last === undefined || (gap.fromMs ?? 0) - last.untilMs >= 3600 * 1000) merged.push(gap);
+    if (last === undefined || (gap.fromMs ?? 0) - last.untilMs >= hourMs) merged.push(gap);
     else merged[index] = { ...last, untilMs: Math.max(last.untilMs, gap.untilMs) };
   }
   return merged;
@@ -223,8 +238,8 @@ export const searchPage = async (
   const entries: HistoryEntry[] = [];
   for await (const entry of groupedEntries(database, reader, query)) {
     // If the page is already full, this further entry shows that there is a next page.
-    const last = entries[limit - 1];
-    if (last !== undefined) return { entries, next: last.id, ...coverage };
+    const lastOfFullPage = entries[limit - 1];
+    if (lastOfFullPage !== undefined) return { entries, next: lastOfFullPage.id, ...coverage };
     entries.push(entry);
   }
   return { entries, ...coverage };

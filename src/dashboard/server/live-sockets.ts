@@ -18,12 +18,16 @@ const messageBytesMax = 64 * 1024;
 const helloTimeoutMs = 10_000;
 /** Load balancers close a connection that is silent for 30 or 60 s. */
 const pingEveryMs = 20_000;
+const closeCodes = { normal: 1000, policyViolation: 1008 } as const;
+
+type Hello = Extract<PageMessage, { kind: 'hello' }>;
+type Refusal = Omit<Extract<ServerMessage, { kind: 'refused' }>, 'kind'>;
 
 type AdmissionDecision =
   | { readonly ok: true; readonly session: string; readonly source: Source }
-  | ({ readonly ok: false } & Omit<Extract<ServerMessage, { kind: 'refused' }>, 'kind'>);
+  | ({ readonly ok: false } & Refusal);
 
-export type Admit = (hello: Extract<PageMessage, { kind: 'hello' }>) => AdmissionDecision;
+export type Admit = (hello: Hello) => AdmissionDecision;
 
 export interface LiveSocketsOptions {
   /** The hash of the page's files. */
@@ -74,54 +78,53 @@ const serveSocket = (
   pacer: Pacer,
   admit: Admit,
 ): void => {
+  /** Set once the page is admitted. */
   let tab: Tab | undefined;
   const send = (message: ServerMessage): void => socket.send(JSON.stringify(message, escapeInvisibleText));
-  const timer = setTimeout(() => socket.terminate(), helloTimeoutMs);
+  const helloTimer = setTimeout(() => socket.terminate(), helloTimeoutMs);
   const pings = setInterval(() => socket.ping(), pingEveryMs);
   socket.on('error', () => socket.terminate());
   socket.on('close', () => {
-    clearTimeout(timer);
+    clearTimeout(helloTimer);
     clearInterval(pings);
     tab?.close();
   });
-  socket.on('message', (data: RawData, isBinary: boolean) => {
-    const message = isBinary || !Buffer.isBuffer(data) ? undefined : readPageMessage(data.toString());
-    // The first message must be `hello`, and no later one may be.
-    if (message === undefined || (message.kind === 'hello') !== (tab === undefined)) {
-      socket.close(1008, 'invalid message: reload the page');
-      return;
-    }
-    if (message.kind !== 'hello') {
-      tab?.receive(message);
-      return;
-    }
-    const decision = admit(message);
+  const handleHello = (hello: Hello): void => {
+    const decision = admit(hello);
     if (!decision.ok) {
       const { ok: _, ...refusal } = decision;
       send({ kind: 'refused', ...refusal });
-      socket.close(1000);
+      socket.close(closeCodes.normal);
       return;
     }
-    clearTimeout(timer);
+    clearTimeout(helloTimer);
     const { session, source } = decision;
-    tab = new Tab(
-      source,
-      {
-        send,
-        welcome: () =>
-          send({
-            kind: 'welcome',
-            session,
-            principal: source.principal,
-            clusterName: source.clusterName,
-            restart,
-            version,
-          }),
-        get bufferedBytes() {
-          return socket.bufferedAmount;
-        },
+    const welcome = (): void =>
+      send({
+        kind: 'welcome',
+        session,
+        principal: source.principal,
+        clusterName: source.clusterName,
+        restart,
+        version,
+      });
+    const connection = {
+      send,
+      welcome,
+      get bufferedBytes(): number {
+        return socket.bufferedAmount;
       },
-      pacer,
-    );
+    };
+    tab = new Tab(source, connection, pacer);
+  };
+  const closeAsInvalid = (): void =>
+    socket.close(closeCodes.policyViolation, 'invalid message: reload the page');
+  socket.on('message', (data: RawData, isBinary: boolean) => {
+    const message = isBinary || !Buffer.isBuffer(data) ? undefined : readPageMessage(data.toString());
+    // The first message must be `hello`, and no later one may be.
+    if (message === undefined) closeAsInvalid();
+    else if (tab === undefined && message.kind === 'hello') handleHello(message);
+    else if (tab !== undefined && message.kind !== 'hello') tab.receive(message);
+    else closeAsInvalid();
   });
 };

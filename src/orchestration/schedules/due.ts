@@ -3,7 +3,7 @@ import type { Schedule, ScheduleState } from '../plans/index.ts';
 import { lastTime, nextTime } from './calendar.ts';
 
 /** Without a window, a run that could not start on time starts at most this much later. */
-const lateMs = 10 * 60_000;
+const defaultWindowMs = 10 * 60_000;
 
 /** What a schedule does at a moment. */
 export type Due =
@@ -16,17 +16,19 @@ export type Due =
 
 const never: Due = { kind: 'never' };
 
-/** If several times have passed, only the last one counts. Throws if the schedule has an invalid calendar or zone. */
+/** If several start times have passed, only the last one applies. Throws if the schedule has an invalid calendar or zone. */
 export const dueAt = (
   schedule: Pick<Schedule, 'begins' | 'zone' | 'windowMs'>,
   { sinceMs, isPaused }: Pick<ScheduleState, 'sinceMs' | 'isPaused'>,
   nowMs: number,
 ): Due => {
   if (isPaused) return never;
-  const first = nextTime(schedule, sinceMs);
-  if (first === undefined) return never;
-  if (first > nowMs) return { kind: 'later', atMs: first };
-  const atMs = Math.max(first, lastTime(schedule, nowMs) ?? first);
-  const untilMs = atMs + (schedule.windowMs ?? lateMs);
+  // All start times up to `sinceMs` have already been started or skipped.
+  const firstUnhandledMs = nextTime(schedule, sinceMs);
+  if (firstUnhandledMs === undefined) return never;
+  if (firstUnhandledMs > nowMs) return { kind: 'later', atMs: firstUnhandledMs };
+  const mostRecentMs = lastTime(schedule, nowMs) ?? firstUnhandledMs;
+  const atMs = Math.max(firstUnhandledMs, mostRecentMs);
+  const untilMs = atMs + (schedule.windowMs ?? defaultWindowMs);
   return nowMs < untilMs ? { kind: 'now', atMs, untilMs } : { kind: 'missed', atMs };
 };

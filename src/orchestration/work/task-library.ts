@@ -29,6 +29,10 @@ export interface FoundTask extends KnownTask {
   readonly modes: ReadonlyMap<string, number>;
 }
 
+type ProgramFiles =
+  | { readonly ok: true; readonly contents: ReadonlyMap<string, Uint8Array> }
+  | { readonly ok: false; readonly missing: string };
+
 /** The Puppet module that ships with Futurestore, so that its tasks are available on every node. */
 const bundledModule = fileURLToPath(new URL('../../../puppet', import.meta.url));
 const bundledName = 'futurestore';
@@ -49,24 +53,34 @@ const taskFilesOf = (moduleDirectory: string): readonly string[] => {
  */
 const limitRegexpBacktracking = (): void => setV8Flags('boundBacktracking');
 
+/** Each module's directory. The project takes precedence, then the module path in order, then the bundled module. */
+const findModules = (
+  modulePath: readonly string[],
+  project: TaskPlaces['project'],
+): ReadonlyMap<string, string> => {
+  // Filled from the lowest precedence to the highest, so that later entries overwrite earlier ones.
+  const modules = new Map<string, string>([[bundledName, bundledModule]]);
+  for (const directory of modulePath.toReversed()) {
+    for (const module of namesIn(directory)) {
+      const path = join(directory, module);
+      // Older versions of our module have no tasks, and must not hide the bundled ones.
+      if (module === bundledName && !existsSync(join(path, 'tasks'))) continue;
+      modules.set(module, path);
+    }
+  }
+  if (project !== undefined) modules.set(project.name, project.directory);
+  return modules;
+};
+
 export class TaskLibrary {
   readonly #directories: readonly string[];
-  /** Each module's directory. The project takes precedence, then the module path in order, then the bundled module. */
+  /** Each module's directory, by the module's name. */
   readonly #modules: ReadonlyMap<string, string>;
 
   constructor(directories: readonly string[], project?: TaskPlaces['project']) {
     limitRegexpBacktracking();
-    this.#directories = [...(project === undefined ? [] : [project.directory]), ...directories];
-    this.#modules = new Map([
-      [bundledName, bundledModule],
-      ...directories.toReversed().flatMap((directory) =>
-        namesIn(directory)
-          .map((module) => [module, join(directory, module)] as const)
-          // Older versions of our module have no tasks.
-          .filter(([module, path]) => module !== bundledName || existsSync(join(path, 'tasks'))),
-      ),
-      ...(project === undefined ? [] : [[project.name, project.directory] as const]),
-    ]);
+    this.#directories = project === undefined ? [...directories] : [project.directory, ...directories];
+    this.#modules = findModules(directories, project);
   }
 
   /** The names of all tasks. */
@@ -76,13 +90,15 @@ export class TaskLibrary {
       .toSorted();
   }
 
-  /** The public tasks, with their descriptions. */
+  /** The public tasks, each with the help text from its metadata. */
   get list(): readonly ListedTask[] {
     return this.names.flatMap((name) => {
-      const found = this.find(name);
+      const taskOrProblem = this.find(name);
       // List an invalid task with its error, so that a user who looks for it sees why it cannot run.
-      if (typeof found === 'string') return [{ name, description: found }];
-      return found.facts.isPrivate ? [] : [{ name, description: found.facts.description ?? '' }];
+      if (typeof taskOrProblem === 'string') return [{ name, description: taskOrProblem }];
+      return taskOrProblem.facts.isPrivate
+        ? []
+        : [{ name, description: taskOrProblem.facts.description ?? '' }];
     });
   }
 
@@ -91,6 +107,7 @@ export class TaskLibrary {
     const { module, task } = splitTaskName(name);
     const directory = this.#modules.get(module);
     const files = directory === undefined ? [] : taskFilesOf(directory);
+    // A module's default task, `MODULE::init`, is named after the module.
     const canonicalName = task === 'init' ? module : name;
     if (directory === undefined || !taskNamesInFiles(module, files).includes(canonicalName)) {
       const where = this.#directories.length === 0 ? 'no modules' : this.#directories.join(', ');
@@ -98,16 +115,12 @@ export class TaskLibrary {
     }
     const metadataPath = join(directory, 'tasks', `${task}.json`);
     const metadata = existsSync(metadataPath) ? readFileSync(metadataPath, 'utf8') : undefined;
-    const read = readTask(canonicalName, { files, metadata });
-    if (!read.ok) return read.problem;
-    const contents = new Map<string, Uint8Array>();
-    for (const program of read.value.programs) {
-      const needed = program.files.flatMap((file) => this.#filesAt(file));
-      const missing = program.files.find((file) => !existsSync(this.#pathOf(file)));
-      if (missing !== undefined)
-        return `the task ${name} needs ${missing}, and there is no such file in ${this.#directories.join(', ')}`;
-      for (const file of [program.file, ...needed]) contents.set(file, readFileSync(this.#pathOf(file)));
-    }
+    const parsed = readTask(canonicalName, { files, metadata });
+    if (!parsed.ok) return parsed.problem;
+    const programFiles = this.#readProgramFiles(parsed.value.programs);
+    if (!programFiles.ok)
+      return `the task ${name} needs ${programFiles.missing}, and there is no such file in ${this.#directories.join(', ')}`;
+    const { contents } = programFiles;
     const sums = Object.fromEntries([...contents].map(([file, content]) => [file, checksumOf(content)]));
     const modes = new Map(
       [...contents.keys()].map((file) => [file, statSync(this.#pathOf(file)).mode & 0o777]),
@@ -117,16 +130,30 @@ export class TaskLibrary {
       sums,
       ...(metadata !== undefined && { metadata }),
     });
-    // Derive the task from the description as a node does, because the node compares the two exactly, including the order of
-    // files.
-    const known = knownTaskOf(canonicalName, description);
-    return typeof known === 'string' ? known : { ...known, files: contents, modes, description };
+    // Parse again, now from the complete description. A node does the same, and requires an identical result, including the order of files.
+    const taskOrProblem = knownTaskOf(canonicalName, description);
+    if (typeof taskOrProblem === 'string') return taskOrProblem;
+    return { ...taskOrProblem, files: contents, modes, description };
+  }
+
+  /** Reads each program and its supporting files. */
+  #readProgramFiles(programs: KnownTask['facts']['programs']): ProgramFiles {
+    const contents = new Map<string, Uint8Array>();
+    for (const program of programs) {
+      const supportingFiles = program.files.flatMap((file) => this.#filesAt(file));
+      const missing = program.files.find((file) => !existsSync(this.#pathOf(file)));
+      if (missing !== undefined) return { ok: false, missing };
+      for (const file of [program.file, ...supportingFiles])
+        contents.set(file, readFileSync(this.#pathOf(file)));
+    }
+    return { ok: true, contents };
   }
 
   /** Adds the type aliases that the description lacks and these modules define. Descriptions from a Puppet server have none. */
   withAliases(name: string, description: TaskDescription): TaskDescription {
-    const known = knownTaskOf(name, description);
-    const parameters = typeof known === 'string' ? [] : [...(known.facts.parameters?.values() ?? [])];
+    const taskOrProblem = knownTaskOf(name, description);
+    if (typeof taskOrProblem === 'string') return description;
+    const parameters = [...(taskOrProblem.facts.parameters?.values() ?? [])];
     const aliases = aliasesFor(
       parameters.map(({ typeName }) => typeName),
       (alias) => description.aliases?.[alias] ?? this.#definitionOf(alias),
@@ -139,9 +166,12 @@ export class TaskLibrary {
     const [module = '', ...rest] = alias.split('::');
     const file = this.#pathOf(`${module}/types/${rest.join('/')}.pp`);
     if (!existsSync(file) || isDirectory(file)) return undefined;
-    // Skip leading comments, and take what follows `type NAME =`.
-    const text = readFileSync(file, 'utf8').replace(/^(?:\s|#.*|\/\*[^]*?\*\/)+/, '');
-    return /^type\s+[\w:]+\s*=([^]*)$/.exec(text)?.[1]?.trim();
+    // Whitespace, `#` comments and block comments at the start of a Puppet file.
+    const leadingComments = /^(?:\s|#.*|\/\*[^]*?\*\/)+/;
+    // Captures `Integer[0, 65535]` in `type Stdlib::Port = Integer[0, 65535]`.
+    const aliasDeclaration = /^type\s+[\w:]+\s*=([^]*)$/;
+    const text = readFileSync(file, 'utf8').replace(leadingComments, '');
+    return aliasDeclaration.exec(text)?.[1]?.trim();
   }
 
   #pathOf(file: string): string {
@@ -153,7 +183,8 @@ export class TaskLibrary {
   /** All files of a directory, or the file itself. */
   #filesAt(file: string): readonly string[] {
     const stats = statSync(this.#pathOf(file), { throwIfNoEntry: false });
-    if (stats?.isDirectory() !== true) return stats === undefined ? [] : [file];
+    if (stats === undefined) return [];
+    if (!stats.isDirectory()) return [file];
     const directory = file.replace(/\/$/, '');
     return namesIn(this.#pathOf(directory)).flatMap((name) => this.#filesAt(`${directory}/${name}`));
   }

@@ -31,28 +31,27 @@ interface RuleEffects {
   readonly grantedLimits: GrantedLimits[];
 }
 
-/**
- * A node's children are `literals`, `one` (for `*`) and `variables`. `endingHere` has the rules whose patterns end at this node, and `rest`
- * those whose patterns continue with `**`.
- */
 class Node {
   /** Bit sets: the verbs for which there is an allow, or a deny, at or below this node. */
-  allow = 0;
-  deny = 0;
-  /** As `deny`, but only of patterns that have at least one more segment. */
-  denyBelow = 0;
+  subtreeAllows = 0;
+  subtreeDenies = 0;
+  /** As `subtreeDenies`, but without the patterns that end at this node. */
+  deeperDenies = 0;
+  /** The children, for patterns that continue with a literal segment, with `*`, or with a variable. */
   literals: Map<string, Node> | undefined = undefined;
-  one: Node | undefined = undefined;
+  star: Node | undefined = undefined;
   variables: { readonly variable: number; readonly node: Node }[] | undefined = undefined;
+  /** The rules whose patterns end at this node. */
   endingHere: RuleEffects | undefined = undefined;
-  rest: RuleEffects | undefined = undefined;
+  /** The rules whose patterns continue with `**`, which matches one or more segments. */
+  doubleStar: RuleEffects | undefined = undefined;
 }
 
 const verbBits = Object.fromEntries(keyVerbs.map((verb, index) => [verb, 1 << index])) as Readonly<
   Record<KeyVerb, number>
 >;
 
-/** The result of a check. If rules disagree, the larger number wins, so a deny beats an allow. */
+/** The result of a check. If rules disagree, a deny beats an allow. */
 const undecided = 0;
 export const allowed = 1;
 export const denied = 2;
@@ -64,22 +63,22 @@ const deniedLimit = -1;
 /** A key, split into `count` segments, with the verb and the principal's values to check it for. */
 interface KeyQuery {
   key: string;
+  /** The array is reused: entries from `count` on are left over from earlier keys. */
   readonly segments: string[];
   count: number;
-  /** The verb's bit, as in all functions below that take it as a number. */
-  verb: number;
+  verbBit: number;
   values: VariableValues;
 }
 
 /** One object for all checks, to spare allocations. This is safe because a check never starts during another one. */
-const currentQuery: KeyQuery = { key: '', segments: [''], count: 1, verb: 0, values: [] };
+const currentQuery: KeyQuery = { key: '', segments: [''], count: 1, verbBit: 0, values: [] };
 
 /**
  * Sets the query that `decide` and `highestLimit` answer, on any trie. The key is split only if it differs from the last one, because a
  * write makes several queries about the same key.
  */
 export function setKeyQuery(verb: KeyVerb, key: string, values: VariableValues): void {
-  currentQuery.verb = verbBits[verb];
+  currentQuery.verbBit = verbBits[verb];
   currentQuery.values = values;
   if (key === currentQuery.key) return;
   currentQuery.key = key;
@@ -143,20 +142,21 @@ function addPattern(
 ): void {
   let node = root;
   for (const segment of pattern.segments) {
-    if (rule.effect === 'allow') node.allow |= verbs;
+    if (rule.effect === 'allow') node.subtreeAllows |= verbs;
     else {
-      node.deny |= verbs;
-      node.denyBelow |= verbs;
+      node.subtreeDenies |= verbs;
+      node.deeperDenies |= verbs;
     }
+    // `**` is always a pattern's last segment.
     if (segment.kind === 'rest') {
-      node.rest ??= { allow: 0, deny: 0, grantedLimits: [] };
-      addEffects(node.rest, rule, verbs);
+      node.doubleStar ??= { allow: 0, deny: 0, grantedLimits: [] };
+      addEffects(node.doubleStar, rule, verbs);
       return;
     }
     node = childFor(node, segment, variables);
   }
-  if (rule.effect === 'allow') node.allow |= verbs;
-  else node.deny |= verbs;
+  if (rule.effect === 'allow') node.subtreeAllows |= verbs;
+  else node.subtreeDenies |= verbs;
   node.endingHere ??= { allow: 0, deny: 0, grantedLimits: [] };
   addEffects(node.endingHere, rule, verbs);
 }
@@ -167,9 +167,9 @@ function childFor(
   variables: ReadonlyMap<string, number>,
 ): Node {
   switch (segment.kind) {
-    case 'one':
-      node.one ??= new Node();
-      return node.one;
+    case 'one': // `*`
+      node.star ??= new Node();
+      return node.star;
     case 'literal': {
       node.literals ??= new Map();
       let next = node.literals.get(segment.text);
@@ -183,8 +183,8 @@ function childFor(
       const variable = variables.get(segment.name);
       if (variable === undefined) throw new Error(`The variable ${segment.name} has no number: give it one`);
       node.variables ??= [];
-      const known = node.variables.find((edge) => edge.variable === variable);
-      if (known !== undefined) return known.node;
+      const existing = node.variables.find((edge) => edge.variable === variable);
+      if (existing !== undefined) return existing.node;
       const next = new Node();
       node.variables.push({ variable, node: next });
       return next;
@@ -208,61 +208,79 @@ function addEffects(effects: RuleEffects, rule: Rule, verbs: number): void {
   else same.verbs |= verbs;
 }
 
-function decisionOf(effects: RuleEffects | undefined, verb: number, deniesOnly: boolean): TrieDecision {
-  if (effects === undefined) return undecided;
-  if ((effects.deny & verb) !== 0) return denied;
-  return !deniesOnly && (effects.allow & verb) !== 0 ? allowed : undecided;
+const allowsIn = (effects: RuleEffects | undefined, verbBit: number): boolean =>
+  effects !== undefined && (effects.allow & verbBit) !== 0;
+
+const deniesIn = (effects: RuleEffects | undefined, verbBit: number): boolean =>
+  effects !== undefined && (effects.deny & verbBit) !== 0;
+
+/** Whether a rule at or below the node can affect the result. */
+function hasRelevantRules(node: Node, verbBit: number, deniesOnly: boolean): boolean {
+  const verbs = deniesOnly ? node.subtreeDenies : node.subtreeAllows | node.subtreeDenies;
+  return (verbs & verbBit) !== 0;
+}
+
+function decisionOf(effects: RuleEffects | undefined, verbBit: number, deniesOnly: boolean): TrieDecision {
+  if (deniesIn(effects, verbBit)) return denied;
+  if (deniesOnly) return undecided;
+  return allowsIn(effects, verbBit) ? allowed : undecided;
 }
 
 /**
+ * Matches the key's segments from `index` on against the rules at or below the node.
+ *
  * `deniesOnly`: look only for a deny. Either an allow was found already, or no allow can match in this branch because a
  * variable has no value.
  */
 function decide(node: Node, query: KeyQuery, index: number, deniesOnly: boolean): TrieDecision {
-  const { verb } = query;
-  if (((deniesOnly ? node.deny : node.allow | node.deny) & verb) === 0) return undecided;
+  const { verbBit } = query;
+  if (!hasRelevantRules(node, verbBit, deniesOnly)) return undecided;
   const segment = query.segments[index];
-  if (index >= query.count || segment === undefined) return decisionOf(node.endingHere, verb, deniesOnly);
-  let best = decisionOf(node.rest, verb, deniesOnly);
-  if (best === denied) return denied;
+  if (index >= query.count || segment === undefined) return decisionOf(node.endingHere, verbBit, deniesOnly);
+  let decision = decisionOf(node.doubleStar, verbBit, deniesOnly);
+  if (decision === denied) return denied;
   const literal = node.literals?.get(segment);
   if (literal !== undefined) {
-    const found = decide(literal, query, index + 1, deniesOnly || best === allowed);
+    const found = decide(literal, query, index + 1, deniesOnly || decision === allowed);
     if (found === denied) return denied;
-    if (found > best) best = found;
+    if (found === allowed) decision = allowed;
   }
   if (node.variables !== undefined) {
     for (const { variable, node: next } of node.variables) {
       const value = query.values[variable];
-      if (value !== undefined && value !== segment) continue;
-      const found = decide(next, query, index + 1, deniesOnly || value === undefined || best === allowed);
+      // A variable without a value matches any segment, but only in a deny.
+      const isUnset = value === undefined;
+      if (!isUnset && value !== segment) continue;
+      const found = decide(next, query, index + 1, deniesOnly || isUnset || decision === allowed);
       if (found === denied) return denied;
-      if (found > best) best = found;
+      if (found === allowed) decision = allowed;
     }
   }
-  if (node.one !== undefined) {
-    const found = decide(node.one, query, index + 1, deniesOnly || best === allowed);
-    if (found > best) best = found;
+  if (node.star !== undefined) {
+    const found = decide(node.star, query, index + 1, deniesOnly || decision === allowed);
+    if (found === denied) return denied;
+    if (found === allowed) decision = allowed;
   }
-  return best;
+  return decision;
 }
 
 function highestLimitIn(
   effects: RuleEffects | undefined,
-  verb: number,
+  verbBit: number,
   deniesOnly: boolean,
   limitName: LimitName,
 ): number {
   if (effects === undefined) return 0;
-  if ((effects.deny & verb) !== 0) return deniedLimit;
-  if (deniesOnly || (effects.allow & verb) === 0) return 0;
+  if (deniesIn(effects, verbBit)) return deniedLimit;
+  if (deniesOnly || !allowsIn(effects, verbBit)) return 0;
   let highest = 0;
   for (const granted of effects.grantedLimits) {
-    if ((granted.verbs & verb) !== 0 && granted[limitName] > highest) highest = granted[limitName];
+    if ((granted.verbs & verbBit) !== 0 && granted[limitName] > highest) highest = granted[limitName];
   }
   return highest;
 }
 
+/** Walks the trie as `decide` does, but visits every matching allow, because any of them may grant the highest limit. */
 function highestLimitBelow(
   node: Node,
   query: KeyQuery,
@@ -270,12 +288,12 @@ function highestLimitBelow(
   deniesOnly: boolean,
   limitName: LimitName,
 ): number {
-  const { verb } = query;
-  if (((deniesOnly ? node.deny : node.allow | node.deny) & verb) === 0) return 0;
+  const { verbBit } = query;
+  if (!hasRelevantRules(node, verbBit, deniesOnly)) return 0;
   const segment = query.segments[index];
   if (index >= query.count || segment === undefined)
-    return highestLimitIn(node.endingHere, verb, deniesOnly, limitName);
-  let highest = highestLimitIn(node.rest, verb, deniesOnly, limitName);
+    return highestLimitIn(node.endingHere, verbBit, deniesOnly, limitName);
+  let highest = highestLimitIn(node.doubleStar, verbBit, deniesOnly, limitName);
   if (highest === deniedLimit) return deniedLimit;
   const literal = node.literals?.get(segment);
   if (literal !== undefined) {
@@ -286,14 +304,16 @@ function highestLimitBelow(
   if (node.variables !== undefined) {
     for (const { variable, node: next } of node.variables) {
       const value = query.values[variable];
-      if (value !== undefined && value !== segment) continue;
-      const found = highestLimitBelow(next, query, index + 1, deniesOnly || value === undefined, limitName);
+      // A variable without a value matches any segment, but only in a deny.
+      const isUnset = value === undefined;
+      if (!isUnset && value !== segment) continue;
+      const found = highestLimitBelow(next, query, index + 1, deniesOnly || isUnset, limitName);
       if (found === deniedLimit) return deniedLimit;
       highest = Math.max(highest, found);
     }
   }
-  if (node.one !== undefined) {
-    const found = highestLimitBelow(node.one, query, index + 1, deniesOnly, limitName);
+  if (node.star !== undefined) {
+    const found = highestLimitBelow(node.star, query, index + 1, deniesOnly, limitName);
     if (found === deniedLimit) return deniedLimit;
     highest = Math.max(highest, found);
   }
@@ -305,89 +325,90 @@ function contains(
   node: Node,
   pattern: Pattern,
   index: number,
-  verb: number,
+  verbBit: number,
   values: VariableValues,
 ): boolean {
-  if ((node.allow & verb) === 0) return false;
+  if ((node.subtreeAllows & verbBit) === 0) return false;
   const segment = segmentAt(pattern, index);
-  if (segment === undefined) return allowsIn(node.endingHere, verb);
-  if (allowsIn(node.rest, verb)) return true;
+  if (segment === undefined) return allowsIn(node.endingHere, verbBit);
+  if (allowsIn(node.doubleStar, verbBit)) return true;
+  // Only `**` covers `**`.
   if (segment.kind === 'rest') return false;
-  if (node.one !== undefined && contains(node.one, pattern, index + 1, verb, values)) return true;
+  if (node.star !== undefined && contains(node.star, pattern, index + 1, verbBit, values)) return true;
+  // The remaining children match a single name, so they cannot cover `*`.
   if (segment.kind !== 'literal') return false;
   const literal = node.literals?.get(segment.text);
-  if (literal !== undefined && contains(literal, pattern, index + 1, verb, values)) return true;
+  if (literal !== undefined && contains(literal, pattern, index + 1, verbBit, values)) return true;
   for (const { variable, node: next } of node.variables ?? []) {
-    if (values[variable] === segment.text && contains(next, pattern, index + 1, verb, values)) return true;
+    if (values[variable] === segment.text && contains(next, pattern, index + 1, verbBit, values)) return true;
   }
   return false;
 }
 
 /**
- * As `contains`, but returns the allow's pattern from `index` on, or '' if that pattern ends here. The store searches the keys of that
- * pattern, so literal segments are preferred to `*`: their keys are adjacent in sorted order.
+ * As `contains`, but returns the allow's pattern from `index` on, or '' if that pattern ends at this node. For example,
+ * `nodes/web1/out/*` may be covered by `nodes/web1/**`.
+ *
+ * Literals are tried before `*`, because the store searches the returned pattern, and a literal's keys are adjacent in sorted order.
  */
 function coveringAllowPattern(
   node: Node,
   pattern: Pattern,
   index: number,
-  verb: number,
+  verbBit: number,
   values: VariableValues,
 ): string | undefined {
-  if ((node.allow & verb) === 0) return undefined;
+  if ((node.subtreeAllows & verbBit) === 0) return undefined;
   const segment = segmentAt(pattern, index);
-  if (segment === undefined) return allowsIn(node.endingHere, verb) ? '' : undefined;
-  if (allowsIn(node.rest, verb)) return '**';
+  if (segment === undefined) return allowsIn(node.endingHere, verbBit) ? '' : undefined;
+  if (allowsIn(node.doubleStar, verbBit)) return '**';
   if (segment.kind === 'rest') return undefined;
-  const below = (next: Node, text: string): string | undefined => {
-    const tail = coveringAllowPattern(next, pattern, index + 1, verb, values);
+  const patternThrough = (next: Node, text: string): string | undefined => {
+    const tail = coveringAllowPattern(next, pattern, index + 1, verbBit, values);
     if (tail === undefined) return undefined;
     return tail === '' ? text : `${text}/${tail}`;
   };
-  let found: string | undefined;
   if (segment.kind === 'literal') {
     const literal = node.literals?.get(segment.text);
-    if (literal !== undefined) found = below(literal, segment.text);
-    for (const { variable, node: next } of node.variables ?? []) {
+    if (literal !== undefined) {
+      const found = patternThrough(literal, segment.text);
       if (found !== undefined) return found;
-      if (values[variable] === segment.text) found = below(next, segment.text);
+    }
+    for (const { variable, node: next } of node.variables ?? []) {
+      if (values[variable] !== segment.text) continue;
+      const found = patternThrough(next, segment.text);
+      if (found !== undefined) return found;
     }
   }
-  return found ?? (node.one === undefined ? undefined : below(node.one, '*'));
+  return node.star === undefined ? undefined : patternThrough(node.star, '*');
 }
-
-const allowsIn = (effects: RuleEffects | undefined, verb: number): boolean =>
-  effects !== undefined && (effects.allow & verb) !== 0;
-
-const deniesIn = (effects: RuleEffects | undefined, verb: number): boolean =>
-  effects !== undefined && (effects.deny & verb) !== 0;
 
 /** Whether a deny at or below the node has a key in common with the pattern's segments from `index` on. */
 function anyDenyOverlaps(
   node: Node,
   pattern: Pattern,
   index: number,
-  verb: number,
+  verbBit: number,
   values: VariableValues,
 ): boolean {
-  if ((node.deny & verb) === 0) return false;
+  if ((node.subtreeDenies & verbBit) === 0) return false;
   const segment = segmentAt(pattern, index);
-  if (segment === undefined) return deniesIn(node.endingHere, verb);
-  if (segment.kind === 'rest') return (node.denyBelow & verb) !== 0;
-  if (deniesIn(node.rest, verb)) return true;
-  if (node.one !== undefined && anyDenyOverlaps(node.one, pattern, index + 1, verb, values)) return true;
+  if (segment === undefined) return deniesIn(node.endingHere, verbBit);
+  if (segment.kind === 'rest') return (node.deeperDenies & verbBit) !== 0;
+  if (deniesIn(node.doubleStar, verbBit)) return true;
+  if (node.star !== undefined && anyDenyOverlaps(node.star, pattern, index + 1, verbBit, values)) return true;
   for (const { variable, node: next } of node.variables ?? []) {
     const value = values[variable];
     const isDisjoint = segment.kind === 'literal' && value !== undefined && value !== segment.text;
-    if (!isDisjoint && anyDenyOverlaps(next, pattern, index + 1, verb, values)) return true;
+    if (!isDisjoint && anyDenyOverlaps(next, pattern, index + 1, verbBit, values)) return true;
   }
   if (node.literals === undefined) return false;
   if (segment.kind === 'literal') {
     const literal = node.literals.get(segment.text);
-    return literal !== undefined && anyDenyOverlaps(literal, pattern, index + 1, verb, values);
+    return literal !== undefined && anyDenyOverlaps(literal, pattern, index + 1, verbBit, values);
   }
   for (const next of node.literals.values()) {
-    if (anyDenyOverlaps(next, pattern, index + 1, verb, values)) return true;
+    if (anyDenyOverlaps(next, pattern, index + 1, verbBit, values)) return true;
   }
   return false;
 }

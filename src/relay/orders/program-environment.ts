@@ -4,7 +4,7 @@ import { userInfo } from 'node:os';
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
-/** What systemd passes to the relay alone, and parameters of a task that has started the relay. */
+/** What systemd passes to the relay alone, and the parameters (`PT_…`) of a task that has started the relay. */
 const relayOnlyVariables = /^(?:(?:RUNTIME|STATE|CREDENTIALS)_DIRECTORY|NOTIFY_SOCKET|WATCHDOG_\w+|PT_\w+)$/;
 
 const loginVariables = (): Variables => {
@@ -17,28 +17,39 @@ const loginVariables = (): Variables => {
   }
 };
 
-/** systemd gives a service without `User=` no HOME. Values that the relay has are kept. */
+/** The relay's own variables, plus the login variables that it lacks: systemd sets no HOME for a service without `User=`. */
 export const programEnvironment = (relayVariables: Variables): Variables => {
   const defaults = loginVariables();
-  const kept = Object.entries(relayVariables).filter(
-    ([name, value]) => !relayOnlyVariables.test(name) && !(value === '' && name in defaults),
-  );
+  const kept = Object.entries(relayVariables).filter(([name, value]) => {
+    if (relayOnlyVariables.test(name)) return false;
+    const isEmptyLoginVariable = value === '' && name in defaults;
+    return !isEmptyLoginVariable;
+  });
   return { ...defaults, ...Object.fromEntries(kept) };
 };
 
-/** Parses /etc/environment as pam_env does. It is no shell: nothing is expanded, and `#` starts a comment even inside quotes. */
-export const parseEnvironmentFile = (text: string): Variables =>
-  Object.fromEntries(
-    text
-      .replace(/^\uFEFF/, '')
-      .replaceAll(/#.*/g, '')
-      .replaceAll(/\\\r?\n/g, '')
-      .split(/\r?\n/)
-      .flatMap((line) => {
-        const [, name, value = ''] = /^[ \t]*(?:export )?(\w+)=([^\0]*)$/.exec(line) ?? [];
-        return name === undefined ? [] : [[name, value.replace(/^["'](.*?)["']?$/, '$1')]];
-      }),
-  );
+const byteOrderMark = /^\uFEFF/;
+const comments = /#.*/g;
+const lineContinuations = /\\\r?\n/g;
+/** `NAME=value` or `export NAME=value`. A variable cannot contain a NUL. */
+const assignment = /^[ \t]*(?:export )?(\w+)=([^\0]*)$/;
+/** A value in quotes. The closing quote may be missing. */
+const quotedValue = /^["'](.*?)["']?$/;
+
+/** Parses /etc/environment as pam_env does. Unlike in a shell, nothing is expanded, and `#` starts a comment even inside quotes. */
+export const parseEnvironmentFile = (text: string): Variables => {
+  const lines = text
+    .replace(byteOrderMark, '')
+    .replaceAll(comments, '')
+    .replaceAll(lineContinuations, '')
+    .split(/\r?\n/);
+  const variables = new Map<string, string>();
+  for (const line of lines) {
+    const [, name, value = ''] = assignment.exec(line) ?? [];
+    if (name !== undefined) variables.set(name, value.replace(quotedValue, '$1'));
+  }
+  return Object.fromEntries(variables);
+};
 
 /** The variables of /etc/environment, such as the site's proxy. As for an SSH login, a file that cannot be read sets nothing. */
 export const siteEnvironment = (): Variables => {

@@ -11,14 +11,14 @@ import type { ReadingClient, Uplink } from '../uplink.ts';
 
 export class StreamEndpoint implements StreamAcceptor {
   readonly #handlers = new Map<string, StreamHandler>();
-  /** The caller key of each order in the store. */
+  /** The caller key of each order in the store, by the order's own key. The value is undefined for an order without a caller key. */
   readonly #callerKeys = new Map<string, string | undefined>();
   readonly #changed = new Notifier();
-  readonly #recordedKey: (order: string) => string | undefined;
+  readonly #callerKeyAtClaim: (order: string) => string | undefined;
 
-  /** `recordedKey`: the key that an order had when it was claimed. No server can replace it afterwards. */
-  constructor(recordedKey: (order: string) => string | undefined) {
-    this.#recordedKey = recordedKey;
+  /** `callerKeyAtClaim` returns the caller key that the relay recorded when it claimed an order. No server can replace that key. */
+  constructor(callerKeyAtClaim: (order: string) => string | undefined) {
+    this.#callerKeyAtClaim = callerKeyAtClaim;
   }
 
   register(kind: string, handler: StreamHandler): void {
@@ -27,11 +27,11 @@ export class StreamEndpoint implements StreamAcceptor {
 
   /** Accepts streams on the relay's present client, and on each later one. */
   start(uplink: Uplink, stopping: AbortSignal): void {
-    let accepting: ReadingClient | undefined;
+    let acceptingClient: ReadingClient | undefined;
     const accept = (): void => {
-      if (stopping.aborted || uplink.client === accepting) return;
-      accepting = uplink.client;
-      accepting.acceptStreams(this);
+      if (stopping.aborted || uplink.client === acceptingClient) return;
+      acceptingClient = uplink.client;
+      acceptingClient.acceptStreams(this);
     };
     uplink.changed.listen(accept);
     accept();
@@ -56,11 +56,12 @@ export class StreamEndpoint implements StreamAcceptor {
     return this.#handlers.get(kind);
   }
 
-  /** Waits until the order is known, because a stream can arrive before its order. */
+  /** Prefers the key recorded at the claim. Otherwise waits until the store shows the order, because a stream can arrive first. */
   async callerKey(order: string, signal: AbortSignal): Promise<string | undefined> {
-    const recorded = this.#recordedKey(order);
+    const recorded = this.#callerKeyAtClaim(order);
     if (recorded !== undefined) return recorded;
-    await until([this.#changed], () => this.#callerKeys.has(order) || undefined, signal);
+    // `until` waits for as long as the callback returns undefined.
+    await until([this.#changed], () => (this.#callerKeys.has(order) ? true : undefined), signal);
     return this.callerKeyInStore(order);
   }
 }

@@ -16,21 +16,23 @@ import {
   tableName,
   tablesIn,
   type BlockHandle,
-  type LiveTable,
 } from './level-format.ts';
 
-const checkTable = (file: Buffer, refuse: (what: string) => Error): void => {
+/** Builds the DATA_DAMAGED error for the file being checked. `what` completes the sentence "the file NAME …". */
+type DamageErrorFactory = (what: string) => Error;
+
+const checkTable = (file: Buffer, damageError: DamageErrorFactory): void => {
   const footer = readFooter(file.subarray(-footerBytes));
-  if (footer === undefined) throw refuse('has no valid footer');
+  if (footer === undefined) throw damageError('has no valid footer');
   const dataEnd = file.length - footerBytes;
   let checkedBytes = 0;
   const checkBlock = (handle: BlockHandle): void => {
     const { offset, size } = handle;
     const end = offset + size;
-    if (end + blockTrailerBytes > dataEnd) throw refuse(`has a block beyond its end at byte ${offset}`);
+    if (end + blockTrailerBytes > dataEnd) throw damageError(`has a block beyond its end at byte ${offset}`);
     // The checksum covers the block and the byte that says how it is compressed.
     if (file.readUInt32LE(end + 1) !== maskedCrc32c(file, offset, end + 1)) {
-      throw refuse(`has a block with a wrong checksum at byte ${offset}`);
+      throw damageError(`has a block with a wrong checksum at byte ${offset}`);
     }
     checkedBytes += size + blockTrailerBytes;
   };
@@ -40,7 +42,7 @@ const checkTable = (file: Buffer, refuse: (what: string) => Error): void => {
     for (const handle of handlesIn(file, root)) checkBlock(handle);
   }
   if (checkedBytes !== dataEnd)
-    throw refuse(`has ${dataEnd} bytes of blocks, ${checkedBytes} of them in use`);
+    throw damageError(`has ${dataEnd} bytes of blocks, ${checkedBytes} of them in use`);
 };
 
 /** Most tables have about 2 MiB. */
@@ -73,34 +75,35 @@ class FileReader {
   }
 }
 
-const checkFile = async (
+/** Reads a file and returns the result of `check`. An unreadable or malformed file is reported as damaged. */
+const checkFile = async <Result>(
   reader: FileReader,
   directory: string,
   name: string,
-  check: (file: Buffer, refuse: (what: string) => Error) => void,
-): Promise<void> => {
+  check: (file: Buffer, damageError: DamageErrorFactory) => Result,
+): Promise<Result> => {
   const path = join(directory, name);
-  const refuse = (what: string, cause?: unknown): Error =>
+  const damageError = (what: string, cause?: unknown): Error =>
     damaged(directory, `the file ${name} ${what}`, cause);
   let file: Buffer;
   try {
     file = await reader.read(path);
   } catch (error) {
-    throw refuse('cannot be read', error);
+    throw damageError('cannot be read', error);
   }
   try {
-    check(file, refuse);
+    return check(file, damageError);
   } catch (error) {
     // A RangeError means that a number points outside of the file.
-    throw error instanceof RangeError ? refuse(`is malformed (${error.message})`, error) : error;
+    throw error instanceof RangeError ? damageError(`is malformed (${error.message})`, error) : error;
   }
 };
 
 const firstManifest = 'MANIFEST-000001';
 
 /**
- * Lets LevelDB begin again if the power failed while it created the database. It does not sync its first manifest, which may then be
- * empty. Nothing is stored yet: LevelDB has a second manifest before it takes the first write.
+ * Lets LevelDB start afresh if the power failed while it created the database. LevelDB does not sync its first manifest, which may then be
+ * empty or all zeros. No data is lost, because LevelDB switches to a second manifest before it accepts the first write.
  */
 export const discardHalfCreatedDatabase = async (directory: string): Promise<void> => {
   const contentOf = (name: string): Promise<Buffer | undefined> =>
@@ -113,34 +116,31 @@ export const discardHalfCreatedDatabase = async (directory: string): Promise<voi
 
 /**
  * Throws DATA_DAMAGED if the manifest or one of its tables is not as it was written. LevelDB's log is not checked here,
- * because batch-chain.ts detects lost batches. `created` says whether something was stored here before.
+ * because batch-chain.ts detects lost batches. `hadData` says whether something was stored here before.
  */
-export const checkLevelFiles = async (directory: string, created: boolean): Promise<void> => {
+export const checkLevelFiles = async (directory: string, hadData: boolean): Promise<void> => {
   const names = new Set(await readdir(directory));
   if (!names.has('CURRENT')) {
-    const tables = [...names].filter((name) => /\.(ldb|sst)$/.test(name));
-    // Without it LevelDB would begin a new, empty database.
-    if (created || tables.length > 0) throw damaged(directory, "LevelDB's file CURRENT is missing");
+    const hasTables = [...names].some((name) => /\.(ldb|sst)$/.test(name));
+    // Without CURRENT, LevelDB would start a new, empty database.
+    if (hadData || hasTables) throw damaged(directory, "LevelDB's file CURRENT is missing");
     return;
   }
   const reader = new FileReader();
-  let manifest = '';
-  await checkFile(reader, directory, 'CURRENT', (file, refuse) => {
+  // CURRENT names the manifest, and the manifest lists the tables.
+  const manifest = await checkFile(reader, directory, 'CURRENT', (file, damageError) => {
     const match = /^(MANIFEST-\d+)\n$/.exec(file.toString('latin1'));
-    if (match?.[1] === undefined) throw refuse('names no manifest');
-    manifest = match[1];
+    if (match?.[1] === undefined) throw damageError('names no manifest');
+    return match[1];
   });
-  let tables: readonly LiveTable[] = [];
-  await checkFile(reader, directory, manifest, (file, refuse) => {
-    tables = tablesIn(file, refuse);
-  });
+  const tables = await checkFile(reader, directory, manifest, tablesIn);
   // Both readers below take their tables from this one iterator.
   const unchecked = tables.values();
   const checkTables = async (tableReader: FileReader): Promise<void> => {
     for (const { number, bytes } of unchecked) {
-      await checkFile(tableReader, directory, tableName(number, names), (file, refuse) => {
-        if (file.length !== bytes) throw refuse(`has ${file.length} bytes instead of ${bytes}`);
-        checkTable(file, refuse);
+      await checkFile(tableReader, directory, tableName(number, names), (file, damageError) => {
+        if (file.length !== bytes) throw damageError(`has ${file.length} bytes instead of ${bytes}`);
+        checkTable(file, damageError);
       });
     }
   };

@@ -50,11 +50,13 @@ export class PatternWait implements FeedRequest {
 type Phase =
   /** Scanning the matching keys in order, continuing after this one. */
   | { readonly kind: 'keys'; readonly after: string }
-  /** Catching up with the changes since the scan started. `manyKeys` is a search hint that is passed from page to page. */
+  /** Catching up with the changes since the scan started. `manyKeys`: the last page found that the pattern has too many keys to sort. */
   | { readonly kind: 'changes'; readonly manyKeys: boolean }
   /** Notified of each change as it happens. */
   | { readonly kind: 'live' };
 
+/** The value of `after` before the first slice. */
+const beforeAllKeys = '';
 const live: Phase = { kind: 'live' };
 
 /**
@@ -76,7 +78,7 @@ export class Tally {
   readonly #waitsByCount = new Map<number, Set<PatternWait>>();
   /** The least number of keys that one of the awaits needs. */
   #neededMin = Infinity;
-  #phase: Phase = { kind: 'keys', after: '' };
+  #phase: Phase = { kind: 'keys', after: beforeAllKeys };
   /** All changes up to this revision are counted. */
   #countedRevision = 0;
   /** Whether the feed has queued this tally, to continue its search or to answer its awaits. */
@@ -116,13 +118,14 @@ export class Tally {
 
   remove(wait: PatternWait): void {
     const waitsWithSameCount = this.#waitsByCount.get(wait.atLeast);
-    waitsWithSameCount?.delete(wait);
-    if (waitsWithSameCount?.size !== 0) return;
+    if (waitsWithSameCount === undefined) return;
+    waitsWithSameCount.delete(wait);
+    if (waitsWithSameCount.size > 0) return;
     this.#waitsByCount.delete(wait.atLeast);
     if (wait.atLeast === this.#neededMin) this.#neededMin = Math.min(...this.#waitsByCount.keys());
   }
 
-  /** The awaits that need at most this many keys. They may be removed during the iteration. */
+  /** The awaits that need at most this many keys. The caller may remove them while it iterates. */
   *waitsSatisfiedBy(keys: number): Generator<PatternWait> {
     for (const [atLeast, waits] of this.#waitsByCount) if (atLeast <= keys) yield* waits;
   }
@@ -130,7 +133,7 @@ export class Tally {
   /** The state was replaced. Everything is read again. */
   restart(): void {
     this.#resolved.clear();
-    this.#phase = { kind: 'keys', after: '' };
+    this.#phase = { kind: 'keys', after: beforeAllKeys };
   }
 
   /** Stops live updates after this revision. Later changes are read from the state. */
@@ -148,7 +151,7 @@ export class Tally {
 
   #readKeys(after: string, work: Work, source: FeedSource): void {
     // On the first slice, remember the revision from which to catch up after the scan.
-    if (after === '') this.#countedRevision = source.revision;
+    if (after === beforeAllKeys) this.#countedRevision = source.revision;
     const page = source.list({
       pattern: this.pattern,
       within: this.#within,
@@ -163,7 +166,8 @@ export class Tally {
     // An empty page of an unfinished search has `resumeAfter` instead of `next`.
     const next = page.resumeAfter ?? page.next;
     // Charge the keys that were looked at, or a whole slice if the scan is unfinished.
-    work.spend(next === undefined ? 1 + page.looked : sliceLimits.visits, 0);
+    const visits = next === undefined ? 1 + page.looked : sliceLimits.visits;
+    work.spend(visits, /* bytes */ 0);
     this.#phase = next === undefined ? { kind: 'changes', manyKeys: false } : { kind: 'keys', after: next };
   }
 
@@ -176,11 +180,11 @@ export class Tally {
     };
     const page = readChanges(source, query, work);
     for (const change of page.changes) {
+      // The page is complete only up to the revision `upTo`. The next page starts from there.
       if (change.revision > page.upTo) break;
-      this.#updateKey(
-        change.key,
-        change.kind === 'future' ? source.fresh(change.future, work.nowMs) : undefined,
-      );
+      // `fresh` shows a future as expired once its TTL has passed. A deleted key has no future.
+      const future = change.kind === 'future' ? source.fresh(change.future, work.nowMs) : undefined;
+      this.#updateKey(change.key, future);
     }
     this.#countedRevision = page.upTo;
     this.#phase = { kind: 'changes', manyKeys: page.manyKeys };
@@ -209,7 +213,7 @@ export class Tally {
     const futures: Future[] = [];
     for (const key of this.#resolved) {
       if (futures.length > max) break;
-      work.spend(1, 0);
+      work.spend(/* visits */ 1, /* bytes */ 0);
       const stored = source.get(key);
       const future = stored && source.fresh(stored, work.nowMs);
       if (this.#isUsable(future)) futures.push(future);

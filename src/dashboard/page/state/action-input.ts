@@ -18,12 +18,12 @@ export const withInput = (
     case 'refuse':
     case 'release':
       return { ...request, reason: text };
-    case 'note':
-      return {
-        ...request,
-        text,
-        forMs: snoozedUntilMs === undefined ? forMs : Math.max(0, Math.round(snoozedUntilMs - nowMs)),
-      };
+    case 'note': {
+      if (snoozedUntilMs === undefined) return { ...request, text, forMs };
+      // The note replaces one that snoozed the incident, and keeps the rest of that snooze.
+      const snoozeLeftMs = Math.max(0, Math.round(snoozedUntilMs - nowMs));
+      return { ...request, text, forMs: snoozeLeftMs };
+    }
     case 'name-cluster':
       return { ...request, text };
     default:

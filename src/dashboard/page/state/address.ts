@@ -35,8 +35,12 @@ export type Route =
 /** Keys keep their slashes, so that people can read the address. */
 const encodedKey = (key: string): string => key.split('/').map(encodeURIComponent).join('/');
 
-const withQuery = (path: string, name: string, value = ''): string =>
-  value === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${name}=${encodeURIComponent(value)}`;
+/** Appends a query parameter, unless its value is empty. */
+const withQuery = (path: string, name: string, value = ''): string => {
+  if (value === '') return path;
+  const separator = path.includes('?') ? '&' : '?';
+  return `${path}${separator}${name}=${encodeURIComponent(value)}`;
+};
 
 const addressOfRun = ({ plan, run }: { readonly plan: string; readonly run: string }): string =>
   `#/plans/${encodeURIComponent(plan)}/${encodeURIComponent(run)}`;
@@ -107,84 +111,86 @@ const decoded = (text: string): string | undefined => {
   }
 };
 
-const parameterOf = (query: string, name: string): string =>
-  decoded(
-    query
-      .split('&')
-      .find((part) => part.startsWith(`${name}=`))
-      ?.slice(name.length + 1) ?? '',
-  ) ?? '';
+/** A query parameter's value. Empty if it is missing or malformed. */
+const parameterOf = (query: string, name: string): string => {
+  const prefix = `${name}=`;
+  const assignment = query.split('&').find((part) => part.startsWith(prefix));
+  if (assignment === undefined) return '';
+  return decoded(assignment.slice(prefix.length)) ?? '';
+};
 
+/** For example, `#/nodes?filter=web` gives `{ kind: 'nodes', filter: 'web' }`. */
 export function routeOf(fragment: string): Route {
   const address = fragment.replace(/^#?\/?/, '');
-  const [path = '', ...rest] = address.split('?');
-  const query = rest.join('?');
-  const parts = path.split('/').map(decoded);
-  return (
-    (parts.every((part) => part !== undefined) && routeOfParts(parts, query)) || { kind: 'nowhere', address }
-  );
+  const nowhere: Route = { kind: 'nowhere', address };
+  const [path = '', ...queryParts] = address.split('?');
+  const query = queryParts.join('?');
+  const segments = path.split('/').map(decoded);
+  if (!segments.every((segment) => segment !== undefined)) return nowhere;
+  const [section = '', ...itemSegments] = segments;
+  const hasItem = itemSegments.join('/') !== '';
+  const route = hasItem ? itemRoute(section, itemSegments, query) : sectionRoute(section, query);
+  return route ?? nowhere;
 }
 
-function routeOfParts([page = '', ...rest]: readonly string[], query: string): Route | undefined {
-  const key = rest.join('/');
-  /** Nothing follows the page's name, as in `#/nodes`. */
-  const isBarePage = key === '';
-  const [first = '', second = '', ...others] = rest;
-  const hasOneOrTwoSegments = others.length === 0 && first !== '';
-  switch (page) {
+/** The main page of a section, such as `#/nodes`. */
+function sectionRoute(section: string, query: string): Route | undefined {
+  switch (section) {
     case '':
-      return isBarePage ? { kind: 'home' } : undefined;
+      return { kind: 'home' };
     case 'keys': {
       const after = parameterOf(query, 'after');
-      return isBarePage
-        ? { kind: 'keys', filter: parameterOf(query, 'filter'), ...(after !== '' && { after }) }
-        : undefined;
+      return { kind: 'keys', filter: parameterOf(query, 'filter'), ...(after !== '' && { after }) };
     }
     case 'flow':
-      return isBarePage ? { kind: 'flow', filter: parameterOf(query, 'filter') } : undefined;
     case 'waits':
-      return isBarePage ? { kind: 'waits', filter: parameterOf(query, 'filter') } : { kind: 'wait', key };
-    case 'incidents': {
-      if (isBarePage) return { kind: 'incidents' };
-      const atMs = Date.parse(parameterOf(query, 'at'));
-      if (!hasOneOrTwoSegments || second === '') return undefined;
-      return { kind: 'incident', cluster: first, id: second, ...(Number.isFinite(atMs) && { atMs }) };
-    }
-    case 'futures':
-      return isBarePage ? undefined : { kind: 'future', key };
     case 'nodes':
-      if (isBarePage) return { kind: 'nodes', filter: parameterOf(query, 'filter') };
-      return hasOneOrTwoSegments && second === '' ? { kind: 'node', node: first } : undefined;
-    case 'plans': {
-      if (isBarePage) return { kind: 'plan-runs' };
-      if (rest.length === 3 && first !== '' && second !== '' && others[0] === 'net')
-        return { kind: 'plan-net', plan: first, run: second };
-      const step = parameterOf(query, 'step');
-      if (!hasOneOrTwoSegments || second === '') return undefined;
-      return { kind: 'plan-run', plan: first, run: second, ...(step !== '' && { step }) };
-    }
+      return { kind: section, filter: parameterOf(query, 'filter') };
+    case 'incidents':
     case 'cluster':
     case 'schedules':
     case 'turns':
     case 'now':
     case 'approvals':
-      return isBarePage ? { kind: page } : undefined;
-    case 'start': {
-      const from = parameterOf(query, 'from');
-      if (isBarePage) return { kind: 'published' };
-      return hasOneOrTwoSegments && second === ''
-        ? { kind: 'start', plan: first, ...(from !== '' && { from }) }
-        : undefined;
-    }
+      return { kind: section };
+    case 'plans':
+      return { kind: 'plan-runs' };
+    case 'start':
+      return { kind: 'published' };
     case 'history':
-      if (isBarePage)
-        return { kind: 'history', search: readHistorySearch((name) => parameterOf(query, name)) };
-      return hasOneOrTwoSegments && second !== ''
-        ? { kind: 'past-run', plan: first, run: second }
-        : undefined;
+      return { kind: 'history', search: readHistorySearch((name) => parameterOf(query, name)) };
     default:
       return undefined;
   }
+}
+
+/** The page of one item, such as `#/nodes/web1` or `#/plans/PLAN/RUN`. `segments` are those after the section's name. */
+function itemRoute(section: string, segments: readonly string[], query: string): Route | undefined {
+  if (section === 'waits') return { kind: 'wait', key: segments.join('/') };
+  if (section === 'futures') return { kind: 'future', key: segments.join('/') };
+  const [first = '', second = '', third] = segments;
+  if (first === '') return undefined;
+  // A single name may have a trailing slash, which adds an empty segment.
+  const hasOneName = segments.length <= 2 && second === '';
+  const hasTwoNames = segments.length === 2 && second !== '';
+  const hasThreeNames = segments.length === 3 && second !== '';
+  if (section === 'nodes' && hasOneName) return { kind: 'node', node: first };
+  if (section === 'start' && hasOneName) {
+    const from = parameterOf(query, 'from');
+    return { kind: 'start', plan: first, ...(from !== '' && { from }) };
+  }
+  if (section === 'incidents' && hasTwoNames) {
+    const atMs = Date.parse(parameterOf(query, 'at'));
+    return { kind: 'incident', cluster: first, id: second, ...(Number.isFinite(atMs) && { atMs }) };
+  }
+  if (section === 'history' && hasTwoNames) return { kind: 'past-run', plan: first, run: second };
+  if (section === 'plans' && hasTwoNames) {
+    const step = parameterOf(query, 'step');
+    return { kind: 'plan-run', plan: first, run: second, ...(step !== '' && { step }) };
+  }
+  if (section === 'plans' && hasThreeNames && third === 'net')
+    return { kind: 'plan-net', plan: first, run: second };
+  return undefined;
 }
 
 /** Splits the fragment of a one-time link, `#link=SECRET` or `#link=SECRET/nodes/web1`, into the secret and the page to open. */

@@ -17,16 +17,16 @@ export function authenticate(): LiveClient {
     keepSession: (session) => localStorage.setItem(sessionStorageKey, session),
     reload: () => location.reload(),
   });
-  let unusedLink = link?.link;
-  const hello = (): PageMessage => {
-    const link = unusedLink;
-    // A link works only once.
-    unusedLink = undefined;
-    return link === undefined
-      ? { kind: 'hello', session: localStorage.getItem(sessionStorageKey) ?? '' }
-      : { kind: 'hello', link };
+  let unusedSecret = link?.link;
+  // The secret works only once, so every later connection sends the session instead.
+  const nextHello = (): PageMessage => {
+    if (unusedSecret === undefined)
+      return { kind: 'hello', session: localStorage.getItem(sessionStorageKey) ?? '' };
+    const hello: PageMessage = { kind: 'hello', link: unusedSecret };
+    unusedSecret = undefined;
+    return hello;
   };
-  const reconnect = connect(live, hello);
+  const reconnect = connect(live, nextHello);
   // If a console refuses the session, go to its login page, which redirects back here.
   live.watch(() => {
     const { serverConnection } = live;

@@ -17,25 +17,26 @@ export interface TimeAxis {
 }
 
 /** The minimum width of a bar, in percent, so that a step that took no time is still visible. */
-const widthMin = 0.6;
+const barWidthMin = 0.6;
 const upcomingWidth = 18;
 const ticksMax = 6;
-/** A tick closer to the end would overlap the label "now". */
-const widthOfTick = 7;
+/** In percent. A tick that is closer to the end of the elapsed time would overlap the label "now". */
+const tickLabelWidth = 7;
+const durationMsMin = 1000;
 
 export function timeAxisOf(
   { startedAtMs, endedAtMs, steps }: Pick<PlanRunView, 'startedAtMs' | 'endedAtMs' | 'steps'>,
   nowMs: number,
 ): TimeAxis {
   const startMs = startedAtMs ?? nowMs;
-  // Cluster time and the times of nodes can differ a little.
-  const lastEventMs = Math.max(startMs + 1000, ...steps.map((step) => step.endedAtMs ?? step.beganAtMs ?? 0));
-  const endMs = Math.max(lastEventMs, endedAtMs ?? nowMs);
+  // A step can appear to finish after the run, because cluster time and the nodes' clocks can differ a little.
+  const stepTimesMs = steps.map((step) => step.endedAtMs ?? step.beganAtMs ?? 0);
+  const endMs = Math.max(startMs + durationMsMin, endedAtMs ?? nowMs, ...stepTimesMs);
   const hasUpcoming = endedAtMs === undefined && steps.some((step) => step.beganAtMs === undefined);
   const pastWidth = hasUpcoming ? 100 - upcomingWidth : 100;
   const ticks = ticksUntil(endMs - startMs, ticksMax)
     .map((ms) => ({ left: (ms / (endMs - startMs)) * pastWidth, text: tickText(ms) }))
-    .filter(({ left }) => left <= pastWidth - widthOfTick);
+    .filter(({ left }) => left <= pastWidth - tickLabelWidth);
   return { startMs, endMs, pastWidth, ticks };
 }
 
@@ -49,11 +50,11 @@ export function barOf({ beganAtMs, endedAtMs }: Interval, axis: TimeAxis): Bar |
   if (beganAtMs === undefined) return undefined;
   const percentAt = (ms: number): number =>
     Math.min(1, Math.max(0, ms - axis.startMs) / (axis.endMs - axis.startMs)) * axis.pastWidth;
-  const left = Math.min(percentAt(beganAtMs), axis.pastWidth - widthMin);
-  return { left, width: Math.max(widthMin, percentAt(endedAtMs ?? axis.endMs) - left) };
+  const left = Math.min(percentAt(beganAtMs), axis.pastWidth - barWidthMin);
+  return { left, width: Math.max(barWidthMin, percentAt(endedAtMs ?? axis.endMs) - left) };
 }
 
-/** The placeholder bar of an upcoming step. Undefined once the run has finished. */
+/** The placeholder bar of one of `count` upcoming steps, centred in its share of their space. Undefined once the run has finished. */
 export function upcomingBar(position: number, count: number, { pastWidth }: TimeAxis): Bar | undefined {
   if (pastWidth === 100) return undefined;
   const slotWidth = (100 - pastWidth) / count;

@@ -46,8 +46,8 @@ export const recordIncidents = async (options: RecorderOptions): Promise<void> =
     if (observed !== undefined) {
       const { records, notes } = history();
       const notesOf = (id: string): readonly Note[] => [...(notes.get(id)?.values() ?? [])];
-      for (const write of tracker.next({ ...observed, records, notesOf, nowMs: nowMs() }))
-        await writeRecord(client, write, notesOf(write.id));
+      const writes = tracker.next({ ...observed, records, notesOf, nowMs: nowMs() });
+      for (const write of writes) await writeRecord(client, write, notesOf(write.id));
       // Delete notes only if all data could be read. Otherwise an active incident may be missing from `ids`.
       if (observed.isWhole)
         for (const key of expiredNoteKeys(notes, observed.ids, nowMs()))
@@ -58,19 +58,21 @@ export const recordIncidents = async (options: RecorderOptions): Promise<void> =
 };
 
 /**
- * The notes on inactive incidents that are older than a week, the longest snooze. Notes are normally deleted with their incident's record,
- * but warnings and short incidents have no record.
+ * The notes whose incident is inactive and that are older than a week, the longest snooze. Notes are normally deleted with their
+ * incident's record, but warnings and short incidents have no record.
  */
 const expiredNoteKeys = (
   notes: HistoryFacts['notes'],
   activeIds: ReadonlySet<string>,
   nowMs: number,
-): readonly string[] =>
-  [...notes].flatMap(([id, byAuthor]) =>
-    [...byAuthor.values()].flatMap(({ who, atMs }) =>
-      activeIds.has(id) || atMs >= nowMs - weekMs ? [] : [noteKey(id, who)],
-    ),
-  );
+): readonly string[] => {
+  const keys: string[] = [];
+  for (const [id, byAuthor] of notes) {
+    if (activeIds.has(id)) continue;
+    for (const { who, atMs } of byAuthor.values()) if (atMs < nowMs - weekMs) keys.push(noteKey(id, who));
+  }
+  return keys;
+};
 
 /**
  * Stores an incident's occurrences (`times`), or deletes its record and notes if there are none. The write requires that the record is

@@ -52,36 +52,48 @@ export interface LaunchOptions {
   readonly isLocal?: true;
 }
 
-/** The attached steps that will run, each without the targets that a resumed run has already completed. */
-const attachedSteps = ({ plan, noop, skip, resumes }: PlanRun): readonly Step[] =>
-  plan.steps.flatMap((step) => {
-    if (!needsCaller(step.work) || noop || step.noop || skip.includes(step.name)) return [];
-    const completedNodes = new Set(
-      resumes !== undefined && Object.hasOwn(resumes.done, step.name) ? resumes.done[step.name] : [],
-    );
-    const targets = step.targets.filter((node) => !completedNodes.has(node));
-    return targets.length === 0 ? [] : { ...step, targets };
-  });
+/** The nodes that completed the step in the run that this one resumes. */
+const completedNodesOf = ({ resumes }: PlanRun, step: Step): ReadonlySet<string> => {
+  if (resumes === undefined || !Object.hasOwn(resumes.done, step.name)) return new Set();
+  return new Set(resumes.done[step.name]);
+};
 
-/** Returns each attached step's local end, by name, and the run with the caller's public key and upload checksums in those steps. */
+/** The attached steps that will run, each without the targets that a resumed run has already completed. */
+const attachedSteps = (run: PlanRun): readonly Step[] => {
+  if (run.noop) return [];
+  const steps: Step[] = [];
+  for (const step of run.plan.steps) {
+    if (!needsCaller(step.work) || step.noop || run.skip.includes(step.name)) continue;
+    const completedNodes = completedNodesOf(run, step);
+    const targets = step.targets.filter((node) => !completedNodes.has(node));
+    if (targets.length > 0) steps.push({ ...step, targets });
+  }
+  return steps;
+};
+
+/**
+ * Prepares the local end of each attached step, and returns these by step name. In the returned run, the work of those steps also has the
+ * caller's public key and the checksums of uploads.
+ */
 const prepareAttachedSteps = async (
   context: OperationContext,
   run: PlanRun,
-  { end, isLocal }: LaunchOptions,
-): Promise<{ readonly run: PlanRun; readonly ends: ReadonlyMap<string, LocalEnd> }> => {
-  const ends = new Map<string, LocalEnd>();
+  { end: preparedEnd, isLocal }: LaunchOptions,
+): Promise<{ readonly run: PlanRun; readonly localEnds: ReadonlyMap<string, LocalEnd> }> => {
+  const localEnds = new Map<string, LocalEnd>();
   const workByStep = new Map<string, Work>();
   for (const step of attachedSteps(run)) {
-    if (end !== undefined) ends.set(step.name, end);
+    if (preparedEnd !== undefined) localEnds.set(step.name, preparedEnd);
     else {
-      const onlyProjectFiles = isLocal === undefined;
+      // The paths in a stored plan are not trusted.
+      const onlyProjectFiles = isLocal !== true;
       const attached = await attachStep(context, step, onlyProjectFiles);
-      ends.set(step.name, attached.end);
+      localEnds.set(step.name, attached.end);
       workByStep.set(step.name, attached.work);
     }
   }
   const steps = run.plan.steps.map((step) => ({ ...step, work: workByStep.get(step.name) ?? step.work }));
-  return { run: { ...run, plan: { ...run.plan, steps } }, ends };
+  return { run: { ...run, plan: { ...run.plan, steps } }, localEnds };
 };
 
 /** Checks the targets, writes the run to the store, and starts the exchanges of its attached steps. Does not wait for the result. */
@@ -96,7 +108,7 @@ export const launchRun = async (
   refuseUnfitNodes(planned.plan, known);
   // Confirm before reading any local file: when another user's run is repeated, that user has chosen the paths.
   await beforeStart?.();
-  const { run, ends } = await prepareAttachedSteps(context, planned, options);
+  const { run, localEnds } = await prepareAttachedSteps(context, planned, options);
   // A run with tasks records the caller's public key, so that only this client can fetch their sensitive results.
   const needsCallerKey = run.plan.steps.some(({ work }) => usesCallerKey(work));
   const callerKey = needsCallerKey ? await client.callerKey?.() : undefined;
@@ -108,8 +120,8 @@ export const launchRun = async (
     run: id,
     title: runTitle(run.plan),
     delays: relaylessTargetNotices(run.plan, known, atMs),
-    ...(ends.size > 0 && {
-      served: new ServedRun(context, { plan: run.plan.name, run: id }, attachedSteps(run), ends),
+    ...(localEnds.size > 0 && {
+      served: new ServedRun(context, { plan: run.plan.name, run: id }, attachedSteps(run), localEnds),
     }),
   };
 };
@@ -135,8 +147,8 @@ const skippedSteps = ({ steps }: Plan, { from, skip = [] }: StartRequest): reado
       `the plan has no step ${stepOrSubPlan}: its steps are ${names.join(', ')}`,
     );
   };
-  const [first] = from === undefined ? [] : stepsNamed(from);
-  const stepsBeforeFrom = first === undefined ? [] : names.slice(0, names.indexOf(first));
+  const firstToRun = from === undefined ? undefined : stepsNamed(from)[0];
+  const stepsBeforeFrom = firstToRun === undefined ? [] : names.slice(0, names.indexOf(firstToRun));
   const skipped = new Set([...stepsBeforeFrom, ...skip.flatMap(stepsNamed)]);
   if (skipped.size === names.length)
     throw new OrchestrationError(

@@ -6,7 +6,7 @@
  */
 import { FuturestoreError } from '../../../protocol/index.ts';
 import { nodeNamesText } from '../../plans/index.ts';
-import type { CatalogKey, StoredPackage, Work } from '../../plans/index.ts';
+import type { CatalogKey, Work } from '../../plans/index.ts';
 import type { OperationContext } from '../context.ts';
 import type { Targets } from '../nodes/targets.ts';
 import { encryptFor, packageOf, storePackage } from './packages.ts';
@@ -19,47 +19,54 @@ interface CatalogWork {
   readonly exposedBecause?: string;
 }
 
-/** Builds the work that applies `catalogs`, which are JSON strings, in sequence. */
-export const catalogWork = async (
-  context: OperationContext,
-  catalogs: readonly string[],
-  { nodes, known }: Targets,
-  signer: Signer,
-): Promise<CatalogWork> => {
-  // Each content is either a plain catalog, or the reference (`place`) to an encrypted one in the store.
-  const workOf = async (contents: readonly (string | StoredPackage)[]): Promise<Work> => ({
-    kind: 'apply',
-    sections: await Promise.all(
-      contents.map(async (content) => ({
-        kind: 'catalog' as const,
-        signed:
-          typeof content === 'string'
-            ? await signForNodes('catalog', content, nodes, signer)
-            : await signForNodes('encrypted_catalog', JSON.stringify(content), nodes, signer),
-      })),
-    ),
-  });
+/** The public keys of those targets that have published one, by node. */
+const catalogKeysOf = ({ nodes, known }: Targets): Map<string, CatalogKey> => {
   const nodeRecords = new Map(known.map(({ name, nodeRecord }) => [name, nodeRecord]));
   const keys = new Map<string, CatalogKey>();
   for (const node of nodes) {
     const key = nodeRecords.get(node)?.catalogKey;
     if (key !== undefined) keys.set(node, key);
   }
+  return keys;
+};
+
+/** Builds the work that applies `catalogs`, which are JSON strings, in sequence. */
+export const catalogWork = async (
+  context: OperationContext,
+  catalogs: readonly string[],
+  targets: Targets,
+  signer: Signer,
+): Promise<CatalogWork> => {
+  const { nodes } = targets;
+  const signedWork = async (
+    kind: 'catalog' | 'encrypted_catalog',
+    contents: readonly string[],
+  ): Promise<Work> => ({
+    kind: 'apply',
+    sections: await Promise.all(
+      contents.map(async (content) => ({
+        kind: 'catalog' as const,
+        signed: await signForNodes(kind, content, nodes, signer),
+      })),
+    ),
+  });
+  const keys = catalogKeysOf(targets);
   const nodesWithoutKey = new Set(nodes.filter((node) => !keys.has(node)));
   if (nodesWithoutKey.size > 0) {
     const exposedBecause = `${nodeNamesText(nodesWithoutKey)} cannot decrypt catalogs: the relay is too old, or lacks permission to get shared/futurestore/**`;
-    return { work: await workOf(catalogs), exposedBecause };
+    return { work: await signedWork('catalog', catalogs), exposedBecause };
   }
   const packages = await Promise.all(
     catalogs.map(async (catalog) => packageOf(await encryptFor(context, catalog, keys))),
   );
-  const work = await workOf(packages.map(({ place }) => place));
+  const references = packages.map(({ place }) => JSON.stringify(place));
+  const work = await signedWork('encrypted_catalog', references);
   try {
     for (const encrypted of packages) await storePackage(context, encrypted);
     return { work };
   } catch (error) {
     // Without permission to store packages, the catalogs go into the order unencrypted.
     if (!(error instanceof FuturestoreError && error.code === 'PERMISSION_DENIED')) throw error;
-    return { work: await workOf(catalogs), exposedBecause: error.message };
+    return { work: await signedWork('catalog', catalogs), exposedBecause: error.message };
   }
 };

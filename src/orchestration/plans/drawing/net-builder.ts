@@ -10,6 +10,8 @@ import type { Event } from './events.ts';
 /**
  * A value that is determined once during a run, such as whether a step succeeded. Each reader has one place per possible value,
  * and consumes the token that it gets there. So every reader reads the fact once, and no token is left over.
+ *
+ * Example: a fact with the values `yes` and `no` and two readers has four places. Establishing `yes` puts a token into both `yes` places.
  */
 export class Fact {
   readonly id: string;
@@ -17,9 +19,9 @@ export class Fact {
   readonly labels: ReadonlyMap<string, string>;
   readonly readers = new Set<string>();
 
-  constructor(id: string, names: Readonly<Record<string, string>>) {
+  constructor(id: string, labelByValue: Readonly<Record<string, string>>) {
     this.id = id;
-    this.labels = new Map(Object.entries(names));
+    this.labels = new Map(Object.entries(labelByValue));
   }
 
   get values(): readonly string[] {
@@ -60,11 +62,26 @@ export interface PlannedTransition {
   readonly needs?: readonly Tokens[];
 }
 
-/** Establishing a fact gives a token to each of its readers. These are all known only when the net is built. */
-const tokensOf = (output: Output): readonly Tokens[] =>
-  'fact' in output
-    ? [...output.fact.readers].map((reader) => [output.fact.placeFor(reader, output.value), 1])
-    : [output];
+/** Establishing a fact gives a token to each of its readers. Call this only after all readers have been added. */
+const tokensOf = (output: Output): readonly Tokens[] => {
+  if (!('fact' in output)) return [output];
+  const { fact, value } = output;
+  return [...fact.readers].map((reader) => [fact.placeFor(reader, value), 1]);
+};
+
+/** Adds up the tokens of each place. Places with none are omitted. */
+const weightsByPlace = (tokens: readonly Tokens[]): ReadonlyMap<string, number> => {
+  const weights = new Map<string, number>();
+  for (const [place, count] of tokens) if (count > 0) weights.set(place, (weights.get(place) ?? 0) + count);
+  return weights;
+};
+
+const arcBetween = (source: string, target: string, weight: number): NetArc => ({
+  id: `${source} to ${target}`,
+  source,
+  target,
+  weight,
+});
 
 export interface PlanNet {
   readonly net: Net;
@@ -74,12 +91,13 @@ export interface PlanNet {
   readonly steps: ReadonlyMap<string, string>;
 }
 
-/** The Cartesian product of the lists. */
-const combinations = <T>(lists: readonly (readonly T[])[]): readonly (readonly T[])[] =>
-  lists.reduce<readonly (readonly T[])[]>(
-    (shorter, list) => shorter.flatMap((selection) => list.map((element) => [...selection, element])),
-    [[]],
-  );
+/** The Cartesian product: `[[a, b], [c]]` gives `[[a, c], [b, c]]`. */
+const combinations = <T>(lists: readonly (readonly T[])[]): readonly (readonly T[])[] => {
+  let product: readonly (readonly T[])[] = [[]];
+  for (const list of lists)
+    product = product.flatMap((prefix) => list.map((element) => [...prefix, element]));
+  return product;
+};
 
 export class NetBuilder {
   /** The step whose part of the net is being made. '' for what belongs to the plan as a whole. */
@@ -99,9 +117,8 @@ export class NetBuilder {
     if (!this.#stepByElementId.has(id)) this.#stepByElementId.set(id, this.currentStep);
   }
 
-  /** `names` maps each possible value to its label. */
-  fact(id: string, names: Readonly<Record<string, string>>): Fact {
-    return new Fact(id, names);
+  fact(id: string, labelByValue: Readonly<Record<string, string>>): Fact {
+    return new Fact(id, labelByValue);
   }
 
   addTransition(transition: PlannedTransition): void {
@@ -109,22 +126,26 @@ export class NetBuilder {
     this.#assignToStep(transition.id);
   }
 
-  /** Adds transitions that consume the facts. `then` returns the transitions for each combination of values. */
+  /**
+   * Makes `reader` a reader of the facts. `transitionsFor` is called for each combination of their values, in the order of `facts`. The
+   * transitions that it returns are added with the tokens of those values as further inputs.
+   */
   branchOnFacts(
     reader: string,
     facts: readonly Fact[],
-    then: (...values: readonly string[]) => readonly PlannedTransition[],
+    transitionsFor: (...values: readonly string[]) => readonly PlannedTransition[],
   ): void {
-    const distinct = [...new Set(facts)];
-    for (const fact of distinct) {
+    // A fact that is listed twice still has only one value and one token.
+    const distinctFacts = [...new Set(facts)];
+    for (const fact of distinctFacts) {
       fact.readers.add(reader);
       for (const [value, name] of fact.labels) this.place(fact.placeFor(reader, value), name);
     }
-    for (const values of combinations(distinct.map((fact) => fact.values))) {
-      const valueOf = (fact: Fact): string => values[distinct.indexOf(fact)] ?? '';
-      const read = distinct.map((fact): Tokens => [fact.placeFor(reader, valueOf(fact)), 1]);
-      for (const planned of then(...facts.map(valueOf)))
-        this.addTransition({ ...planned, inputs: [...read, ...planned.inputs] });
+    for (const values of combinations(distinctFacts.map((fact) => fact.values))) {
+      const valueOf = (fact: Fact): string => values[distinctFacts.indexOf(fact)] ?? '';
+      const factTokens = distinctFacts.map((fact): Tokens => [fact.placeFor(reader, valueOf(fact)), 1]);
+      for (const planned of transitionsFor(...facts.map(valueOf)))
+        this.addTransition({ ...planned, inputs: [...factTokens, ...planned.inputs] });
     }
   }
 
@@ -154,19 +175,13 @@ export class NetBuilder {
   build(id: string, start: string): PlanNet {
     const arcs: NetArc[] = [];
     const connectedPlaces = new Set([start]);
-    const addArcs = (transition: string, tokens: readonly Output[], isInput: boolean): void => {
-      const weights = new Map<string, number>();
-      for (const [place, count] of tokens.flatMap(tokensOf))
-        if (count > 0) weights.set(place, (weights.get(place) ?? 0) + count);
-      for (const [place, weight] of weights) {
-        connectedPlaces.add(place);
-        const [source, target] = isInput ? [place, transition] : [transition, place];
-        arcs.push({ id: `${source} to ${target}`, source, target, weight });
-      }
-    };
     for (const { id: transition, inputs, outputs, needs = [] } of this.#transitions) {
-      addArcs(transition, [...inputs, ...needs], true);
-      addArcs(transition, [...outputs, ...needs], false);
+      // The transition takes the tokens of `needs`, and puts them back.
+      const consumed = weightsByPlace([...inputs, ...needs]);
+      const produced = weightsByPlace([...outputs.flatMap(tokensOf), ...needs]);
+      for (const [place, weight] of consumed) arcs.push(arcBetween(place, transition, weight));
+      for (const [place, weight] of produced) arcs.push(arcBetween(transition, place, weight));
+      for (const place of [...consumed.keys(), ...produced.keys()]) connectedPlaces.add(place);
     }
     const places = [...this.#placeLabels]
       .filter(([place]) => connectedPlaces.has(place))

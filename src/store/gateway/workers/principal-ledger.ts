@@ -10,8 +10,8 @@ export interface LedgerOwner {
   /** Tells the thread its share of the principal's requests. */
   tellShare(thread: number, principal: string, share: number): void;
   /**
-   * Another thread has a newer connection of a principal that may have only one. `sinceMs`: when that connection was
-   * made.
+   * Makes the thread close the connection of a principal that may have only one, because another thread has a newer connection, made at
+   * `sinceMs`.
    */
   tellReplaced(thread: number, principal: string, sinceMs: number): void;
 }
@@ -37,8 +37,9 @@ export class PrincipalLedger {
   }
 
   /**
-   * Returns whether one more connection is admitted. With a `max` of 1 it always is, and replaces the one before. The
-   * caller then has to call `sendRateShares`.
+   * Counts a new connection, or returns false if the principal already has `max`. After an admission, call `sendRateShares`.
+   *
+   * With a `max` of 1, the new connection is always admitted, and replaces the old one: call `closeOlderElsewhere` as well.
    */
   enter(thread: number, principal: string, max: number, nowMs: number): boolean {
     const counts = this.#connectionCounts.get(principal) ?? new Map<number, number>();
@@ -52,30 +53,34 @@ export class PrincipalLedger {
   }
 
   /**
-   * Call this when a change of policies allows the principal only one connection. Of its connections at all threads, only
-   * the newest one stays.
+   * Called for each thread that finds that new policies allow the principal only one connection. `sinceMs` is when that thread's connection
+   * was made. Of the connections reported so far, only the newest stays.
    */
   keepOnlyNewest(thread: number, principal: string, sinceMs: number): void {
     if (this.#connectionCounts.get(principal)?.has(thread) !== true) return;
-    for (const [other, otherSinceMs] of this.#recordOnlyConnection(thread, principal, sinceMs)) {
-      if (other === thread) continue;
-      // The thread with the older connection must close it.
-      if (otherSinceMs >= sinceMs) return this.#owner.tellReplaced(thread, principal, otherSinceMs);
-      this.#owner.tellReplaced(other, principal, sinceMs);
+    const sinceMsByThread = this.#recordOnlyConnection(thread, principal, sinceMs);
+    for (const [otherThread, otherSinceMs] of sinceMsByThread) {
+      if (otherThread === thread) continue;
+      const isOtherNewer = otherSinceMs >= sinceMs;
+      if (isOtherNewer) {
+        this.#owner.tellReplaced(thread, principal, otherSinceMs);
+        return;
+      }
+      this.#owner.tellReplaced(otherThread, principal, sinceMs);
     }
   }
 
   #recordOnlyConnection(thread: number, principal: string, sinceMs: number): ReadonlyMap<number, number> {
-    const since = this.#onlyConnectionSinceMs.get(principal) ?? new Map<number, number>();
-    since.set(thread, sinceMs);
-    this.#onlyConnectionSinceMs.set(principal, since);
-    return since;
+    const sinceMsByThread = this.#onlyConnectionSinceMs.get(principal) ?? new Map<number, number>();
+    sinceMsByThread.set(thread, sinceMs);
+    this.#onlyConnectionSinceMs.set(principal, sinceMsByThread);
+    return sinceMsByThread;
   }
 
   #forgetOnlyConnection(thread: number, principal: string): void {
-    const since = this.#onlyConnectionSinceMs.get(principal);
-    since?.delete(thread);
-    if (since?.size === 0) this.#onlyConnectionSinceMs.delete(principal);
+    const sinceMsByThread = this.#onlyConnectionSinceMs.get(principal);
+    sinceMsByThread?.delete(thread);
+    if (sinceMsByThread?.size === 0) this.#onlyConnectionSinceMs.delete(principal);
   }
 
   leave(thread: number, principal: string): void {
@@ -85,8 +90,10 @@ export class PrincipalLedger {
       throw new Error(`gateway thread ${thread} has no connection of ${principal} that could leave`);
     const hadSeveralThreads = counts.size > 1;
     if (count > 1) counts.set(thread, count - 1);
-    else counts.delete(thread);
-    if (count === 1) this.#forgetOnlyConnection(thread, principal);
+    else {
+      counts.delete(thread);
+      this.#forgetOnlyConnection(thread, principal);
+    }
     if (counts.size === 0) this.#forget(principal);
     else if (hadSeveralThreads) this.#sendShares(principal, counts);
   }
@@ -110,10 +117,10 @@ export class PrincipalLedger {
     if (counts !== undefined && counts.size > 1) this.#sendShares(principal, counts);
   }
 
-  /** Makes all threads except `by` close the principal's connections that were made before `sinceMs`. */
-  closeOlderElsewhere(by: number, principal: string, sinceMs: number): void {
+  /** Makes all threads except `newestThread` close the principal's connections that were made before `sinceMs`. */
+  closeOlderElsewhere(newestThread: number, principal: string, sinceMs: number): void {
     for (const thread of this.#connectionCounts.get(principal)?.keys() ?? [])
-      if (thread !== by) this.#owner.tellReplaced(thread, principal, sinceMs);
+      if (thread !== newestThread) this.#owner.tellReplaced(thread, principal, sinceMs);
   }
 
   #sendShares(principal: string, counts: ReadonlyMap<number, number>): void {

@@ -2,13 +2,14 @@
  * Writes to disk, one batch at a time. While a batch is being written, everything that raft and the state ask for is merged
  * into the next one.
  *
- * The changed state is written only about once a second, because nobody waits for it: the log already has everything. So a
- * key that changes with every entry is written once for all of them. The state goes with the next batch that has to be synced
- * anyway, or by itself at the next tick. After a crash, the restart applies a little more of the log again: at most 8 MiB, or
- * what was applied within a second.
- *
- * The commit index, and the records of what peers have acknowledged, go with the next batch. A `Persist` is raft's request for a write:
- * log entries, its hard state (term, vote and commit index), or a snapshot. A tick is the server's periodic timer.
+ * When a write starts depends on its content:
+ * - What raft waits for is written as soon as the disk is free (`flush`). Raft asks with a `Persist`, which has log entries, its hard state
+ *   (term, vote and commit index), or a snapshot.
+ * - The commit index, and the records of what peers have acknowledged, go with the next batch. If none comes, the server's periodic timer
+ *   writes them (`tick`).
+ * - The changed state waits about a second, because the log already has everything. So a key that changes with every entry is written once
+ *   for all of them. Then the state is due: it goes with the next batch, or by itself at the next tick. After a crash, the restart
+ *   applies a little more of the log again: at most 8 MiB, or what was applied within a second.
  */
 import assert from 'node:assert/strict';
 import type { Entry, HardState, LogIndex, Message, Persist, SnapshotPoint } from '../../raft/index.ts';
@@ -76,7 +77,7 @@ class NextBatch {
   afterDurable: Message[] = [];
   empty = true;
 
-  /** Whether somebody waits for this batch. */
+  /** Whether raft waits for this batch. */
   get urgent(): boolean {
     return this.sync || this.afterDurable.length > 0;
   }
@@ -94,16 +95,28 @@ class NextBatch {
       this.entries = [];
       this.applied = { index: snapshot.index, term: snapshot.term };
       this.compactTo = undefined;
-    }
-    if (truncateFrom !== undefined && !snapshot) {
+    } else if (truncateFrom !== undefined) {
       this.entries = this.entries.filter((entry) => entry.index < truncateFrom);
-      this.truncateFrom =
-        this.truncateFrom === undefined || truncateFrom < this.truncateFrom
-          ? truncateFrom
-          : this.truncateFrom;
+      if (this.truncateFrom === undefined || truncateFrom < this.truncateFrom)
+        this.truncateFrom = truncateFrom;
     }
     for (const entry of persist.entries) this.entries.push(entry);
     for (const message of persist.afterDurable) this.afterDurable.push(message);
+  }
+
+  toWriteBatch(): WriteBatch {
+    // The spreads come last, because Node.js 20 needs 3 µs for an object that starts with one.
+    return {
+      entries: this.entries,
+      stateWrites: this.stateWrites,
+      sync: this.sync,
+      ...(this.hardState && { hardState: this.hardState }),
+      ...(this.truncateFrom !== undefined && { truncateFrom: this.truncateFrom }),
+      ...(this.activate && { activate: this.activate }),
+      ...(this.applied && { applied: this.applied }),
+      ...(this.compactTo && { compactTo: this.compactTo }),
+      ...(this.peerWrites.length > 0 && { peerWrites: this.peerWrites }),
+    };
   }
 }
 
@@ -118,10 +131,10 @@ export class DiskWriter {
   #writesFinished = 0;
   #startedMs = 0;
   #isInstallingSnapshot = false;
-  #idleWaiters: (() => void)[] = [];
+  #writeWaiters: (() => void)[] = [];
   /** Set when a write has failed. Nothing is written after that. */
   #failure: { readonly error: unknown } | undefined;
-  /** 'changed': there is state to be written. 'due': the next batch takes it. */
+  /** 'written': no changes are waiting. 'changed': changes wait for `#ticksLeft` ticks. 'due': the next batch includes them. */
   #stateStatus: 'written' | 'changed' | 'due' = 'written';
   /** How many ticks the changed state still waits. */
   #ticksLeft = 0;
@@ -136,28 +149,30 @@ export class DiskWriter {
 
   addPersist(persist: Persist): void {
     this.#nextBatch.addPersist(persist);
-    // A snapshot replaces the state, so the old state's changes need no write.
     if (persist.snapshot === undefined) return;
+    // A snapshot replaces the state, so the old state's changes need no write.
     this.#stateStatus = 'written';
     this.#appliedBytes = 0;
   }
 
   /**
-   * Reports that entries of `entryBytes` were applied, and that `records` records are now unwritten. `entryBytes` is 0 if nothing was
-   * applied but the last write left records over; these become due at the next tick.
+   * Called after log entries were applied, with their total size. The server also calls it with 0 bytes if the state has deferred records,
+   * which the last write left over. These become due at the next tick.
    */
-  stateChanged(entryBytes: number, records = 0): void {
+  stateChanged(entryBytes: number, unwrittenRecords = 0): void {
+    const isForDeferredRecords = entryBytes === 0;
     assert(
-      this.mayAddState || entryBytes === 0,
+      this.mayAddState || isForDeferredRecords,
       'entries were applied to a state that a snapshot is about to replace',
     );
     if (this.#stateStatus === 'written') {
       this.#stateStatus = 'changed';
       this.#ticksLeft = ticksPerState;
     }
-    if (entryBytes === 0) this.#ticksLeft = 1;
+    if (isForDeferredRecords) this.#ticksLeft = 1;
     this.#appliedBytes += entryBytes;
-    if (this.#appliedBytes > appliedBytesMax || records > changedRecordsMax) this.#stateStatus = 'due';
+    if (this.#appliedBytes > appliedBytesMax || unwrittenRecords > changedRecordsMax)
+      this.#stateStatus = 'due';
   }
 
   /** Makes the next batch include the changed state, without the usual delay. */
@@ -165,17 +180,16 @@ export class DiskWriter {
     if (this.#stateStatus === 'changed') this.#stateStatus = 'due';
   }
 
-  /** Writes what nobody waits for, if no other batch has taken it since the last tick. */
+  /** Counts down the state's delay, and writes whatever has found no urgent batch to join. */
   tick(): void {
-    // State that was due before this tick has found no batch to join, so it is written by itself.
-    const isOverdue = this.#stateStatus === 'due';
     if (this.#stateStatus === 'changed') {
       this.#ticksLeft -= 1;
       if (this.#ticksLeft <= 0) this.#stateStatus = 'due';
+      const batchHasWaitedWholeTick = this.#batchAtLastTick === this.#nextBatch;
+      if (batchHasWaitedWholeTick) this.#startWrite(/* withState */ false);
+    } else if (this.#stateStatus === 'due' || !this.#nextBatch.empty) {
+      this.flushAll();
     }
-    if (isOverdue || (this.#stateStatus === 'written' && !this.#nextBatch.empty)) this.flushAll();
-    // The batch has waited for a whole tick. Write it without the state, which may wait longer.
-    else if (this.#batchAtLastTick === this.#nextBatch) this.#write(/* withState */ false);
     this.#batchAtLastTick = this.#nextBatch.empty ? undefined : this.#nextBatch;
   }
 
@@ -209,59 +223,33 @@ export class DiskWriter {
     for (const write of writes) this.#nextBatch.peerWrites.push(write);
   }
 
-  /** Starts the next write if none is under way and somebody waits for it. */
+  /** Starts the next write if none is under way, and raft waits for it or too much of the log was applied since the state was written. */
   flush(): void {
     if (this.#nextBatch.urgent || this.#appliedBytes > appliedBytesMax)
-      this.#write(this.#stateStatus === 'due');
+      this.#startWrite(/* withState */ this.#stateStatus === 'due');
   }
 
   /** Starts the next write if none is under way and there is anything to write. */
   flushAll(): void {
-    this.#write(/* withState */ true);
+    this.#startWrite(/* withState */ true);
   }
 
   /** Starts writing the next batch. `withState`: whether to include the state's changed records. */
-  #write(withState: boolean): void {
+  #startWrite(withState: boolean): void {
     if (this.#writing || !this.#hasWork) return;
     const next = this.#nextBatch;
     this.#nextBatch = new NextBatch();
-    if (withState && this.#stateStatus !== 'written' && next.activate === undefined) this.#takeState(next);
+    const installsSnapshot = next.activate !== undefined;
+    if (withState && this.#stateStatus !== 'written' && !installsSnapshot) this.#takeState(next);
     this.#writing = true;
     this.#writesStarted += 1;
     const startedMs = this.#options.environment.monotonicMs();
     this.#startedMs = startedMs;
-    this.#isInstallingSnapshot = next.activate !== undefined;
+    this.#isInstallingSnapshot = installsSnapshot;
     // Remember the state's revision for `revisionAt`. A snapshot's revision is not known yet: the caller reports it after the installation.
-    if (next.applied && next.activate?.index !== next.applied.index)
-      this.recordStateOnDisk(next.applied.index, next.revision);
-    // The spreads come last, because Node.js 20 needs 3 µs for an object that starts with one.
-    const batch: WriteBatch = {
-      entries: next.entries,
-      stateWrites: next.stateWrites,
-      sync: next.sync,
-      ...(next.hardState && { hardState: next.hardState }),
-      ...(next.truncateFrom !== undefined && { truncateFrom: next.truncateFrom }),
-      ...(next.activate && { activate: next.activate }),
-      ...(next.applied && { applied: next.applied }),
-      ...(next.compactTo && { compactTo: next.compactTo }),
-      ...(next.peerWrites.length > 0 && { peerWrites: next.peerWrites }),
-    };
-    this.#options.storage.write(batch).then(
-      () => {
-        this.#writing = false;
-        this.#writesFinished += 1;
-        this.#isInstallingSnapshot = false;
-        if (next.sync) {
-          this.#options.metrics.diskSynced((this.#options.environment.monotonicMs() - startedMs) / 1000);
-        }
-        this.#options.onWritten({
-          sequence: next.sequence,
-          afterDurable: next.afterDurable,
-          activated: next.activate,
-          compactedTo: next.compactTo,
-        });
-        this.#wakeWaiters();
-      },
+    if (next.applied && !installsSnapshot) this.recordStateOnDisk(next.applied.index, next.revision);
+    this.#options.storage.write(next.toWriteBatch()).then(
+      () => this.#finishWrite(next, startedMs),
       (error: unknown) => {
         this.#failure = { error };
         this.#options.onFailed(error);
@@ -270,12 +258,28 @@ export class DiskWriter {
     );
   }
 
+  #finishWrite(batch: NextBatch, startedMs: number): void {
+    this.#writing = false;
+    this.#writesFinished += 1;
+    this.#isInstallingSnapshot = false;
+    if (batch.sync) {
+      this.#options.metrics.diskSynced((this.#options.environment.monotonicMs() - startedMs) / 1000);
+    }
+    this.#options.onWritten({
+      sequence: batch.sequence,
+      afterDurable: batch.afterDurable,
+      activated: batch.activate,
+      compactedTo: batch.compactTo,
+    });
+    this.#wakeWaiters();
+  }
+
   /** Resolves when everything that was added before this call is on disk. Rejects if the disk fails. */
   async whenOnDisk(): Promise<void> {
     this.markStateDue();
     const lastWriteNumber = this.#writesStarted + (this.#hasWork ? 1 : 0);
     this.flushAll();
-    while (this.#writesFinished < lastWriteNumber) await this.#waitForWrite();
+    while (this.#writesFinished < lastWriteNumber) await this.#awaitWriteAndStartNext();
   }
 
   get isWriting(): boolean {
@@ -295,11 +299,11 @@ export class DiskWriter {
   /** Resolves when no write is under way and none is waiting. Rejects when the disk fails. */
   async whenIdle(): Promise<void> {
     this.flushAll();
-    while (this.#writing) await this.#waitForWrite();
+    while (this.#writing) await this.#awaitWriteAndStartNext();
   }
 
-  async #waitForWrite(): Promise<void> {
-    if (this.#failure === undefined) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
+  async #awaitWriteAndStartNext(): Promise<void> {
+    if (this.#failure === undefined) await new Promise<void>((resolve) => this.#writeWaiters.push(resolve));
     if (this.#failure !== undefined) throw this.#failure.error;
     this.flushAll();
   }
@@ -318,8 +322,8 @@ export class DiskWriter {
   }
 
   #wakeWaiters(): void {
-    const waiters = this.#idleWaiters;
-    this.#idleWaiters = [];
+    const waiters = this.#writeWaiters;
+    this.#writeWaiters = [];
     for (const resolve of waiters) resolve();
   }
 }

@@ -2,9 +2,8 @@
  * Stores the events of a write, such as who started, approved or cancelled a run. They get the write's revision, and no policy or quota
  * applies to them.
  *
- * Each event is a future with a JSON value, and `lastEventKey` holds the number of the latest. A write carries a note for each possible
- * event: the index of an operation, and the event's `fields` as JSON text without braces. A note becomes an event if its operation changed
- * something.
+ * A write carries a note for each event that it may cause. The note names one of the write's operations by its index, and becomes an event
+ * only if that operation changed something. Each event is stored as a future with a JSON value, and `lastEventKey` holds the latest number.
  */
 import { eventKey, eventsProducer, lastEventKey } from '../../../protocol/events/index.ts';
 import { resolveTo, type Change, type Operation, type WriteResult } from '../../../protocol/index.ts';
@@ -16,13 +15,15 @@ import { write } from './writes.ts';
 export const lastEventOf = ({ futures }: Tables): number => {
   const last = futures.find(lastEventKey)?.future;
   // Ignore a value that a client wrote to this key.
-  const number = last?.producer === eventsProducer ? Number(Buffer.from(last.value ?? []).toString()) : 0;
+  if (last?.producer !== eventsProducer) return 0;
+  const number = Number(Buffer.from(last.value ?? []).toString());
   return Number.isSafeInteger(number) ? number : 0;
 };
 
 const supersedeWithJson = (key: string, json: string): Operation =>
   resolveTo(key, new TextEncoder().encode(json), { contentType: 'application/json', supersede: true });
 
+/** Writes the events, and appends the resulting changes to `changes`. */
 export const recordEvents = (
   tables: Tables,
   { lastNumber, notes }: WriteEvents,
@@ -33,16 +34,17 @@ export const recordEvents = (
   if (effectiveNotes.length === 0) return;
   const { epoch, timeMs, generationFloor } = tables.counters;
   // `lastNumber` is the proposing server's count. It is higher if this server skipped events while it ran an older version.
-  const last = Math.max(lastNumber, lastEventOf(tables));
+  const previousNumber = Math.max(lastNumber, lastEventOf(tables));
   const operations = effectiveNotes.map(({ fields }, index) => {
-    const number = last + 1 + index;
+    const number = previousNumber + 1 + index;
     const id = `${epoch}-${revision}-${number}`;
+    // `fields` is the JSON text of the event's other properties, without the braces.
     return supersedeWithJson(
       eventKey(number),
       `{"id":"${id}","number":${number},"atMs":${timeMs},${fields}}`,
     );
   });
-  operations.push(supersedeWithJson(lastEventKey, String(last + effectiveNotes.length)));
+  operations.push(supersedeWithJson(lastEventKey, String(previousNumber + effectiveNotes.length)));
   const context = {
     nowMs: timeMs,
     revision,

@@ -1,9 +1,10 @@
 /**
  * A set of rows (numbers that stand for keys) sorted by key, in chunks of a few hundred. Adding or deleting a row shifts at most one chunk.
  *
- * A row uses eight bytes of a typed array. Its key is stored elsewhere, and reading it usually misses the CPU cache. So each row also
- * has the four characters that follow its chunk's common prefix. They decide nearly all comparisons: with 200,000 futures, a write is
- * applied in 5.8 instead of 9.5 µs.
+ * The keys are stored elsewhere, and reading one usually misses the CPU cache. So a chunk stores an abbreviation with each row: the four
+ * characters that follow the chunk's common prefix, packed into a number that sorts like them. With the prefix `nodes/`, the key
+ * `nodes/web1/out` is abbreviated to `web1`. Abbreviations decide nearly all comparisons: with 200,000 futures, a write is applied in 5.8
+ * instead of 9.5 µs.
  */
 import { assert } from '../assert.ts';
 import { charactersAt, type SortableKeys } from './row-keys.ts';
@@ -14,7 +15,7 @@ const sparseBelow = chunkMax / 4;
 const mergedMax = (chunkMax / 4) * 3;
 /** `append` fills a chunk only this far, which leaves space for later insertions. */
 const appendedMax = (chunkMax / 4) * 3;
-/** V8 stores such a small array inside its object. */
+/** The capacity of a new chunk, in rows. V8 needs no separate buffer for such a small typed array. */
 const capacityMin = 8;
 /** After a split, the prefix is extended only if it grows by at least this many characters. */
 const prefixGrowthMin = 2;
@@ -24,8 +25,9 @@ interface Chunk {
   readonly floor: string;
   /** A prefix of all keys in the chunk, not necessarily the longest. */
   prefix: string;
-  /** Two numbers per row: the four characters of its key after `prefix`, packed into one number, and then the row. */
+  /** Two numbers per row: its abbreviation, and then the row itself. */
   items: Uint32Array;
+  /** The number of rows. `items` may have space for more. */
   length: number;
 }
 
@@ -41,6 +43,7 @@ const makeChunk = (floor: string, prefix: string, rows: number): Chunk => {
   return { floor, prefix, items: new Uint32Array(capacity * 2), length: rows };
 };
 
+const abbreviationAt = ({ items }: Chunk, at: number): number => items[at * 2] ?? 0;
 const rowAt = ({ items }: Chunk, at: number): number => items[at * 2 + 1] ?? 0;
 
 /** A row must leave the set before it gets another key. */
@@ -60,7 +63,8 @@ export class OrderedRows {
 
   /** The row with the first key. */
   get first(): number | undefined {
-    return this.#size === 0 ? undefined : this.#chunks[0]?.items[1];
+    const chunk = this.#chunks[0];
+    return chunk === undefined ? undefined : rowAt(chunk, 0);
   }
 
   /** The key must be new. */
@@ -82,7 +86,7 @@ export class OrderedRows {
   /** Adds new keys, which must be sorted. `rows` is a parallel array. */
   addSorted(keys: readonly string[], rows: readonly number[]): void {
     let chunkIndex = 0;
-    for (const [number, key] of keys.entries()) chunkIndex = this.#add(key, rows[number] ?? 0, chunkIndex);
+    for (const [index, key] of keys.entries()) chunkIndex = this.#add(key, rows[index] ?? 0, chunkIndex);
   }
 
   /** The row must be there with this key. */
@@ -98,8 +102,10 @@ export class OrderedRows {
   }
 
   /**
-   * Visits rows in key order, starting at `from`. `visit` returns its key to continue, a greater key to skip ahead to, or undefined to
-   * stop.
+   * Visits rows in key order, starting at `from`. `visit` returns one of:
+   * - the key that it was given, to continue with the next row;
+   * - a greater key, to skip ahead to that key;
+   * - undefined, to stop.
    */
   scan(from: string, visit: (key: string, row: number) => string | undefined): void {
     let chunkIndex = this.#chunkIndexOf(from, 0);
@@ -114,22 +120,24 @@ export class OrderedRows {
         at++;
         if (next === key) continue;
         // Skip ahead to `next`. It is usually in this chunk, so search the chunks only if a later one starts below it.
-        if ((this.#chunks[chunkIndex + 1]?.floor ?? next) < next) {
+        const followingChunk = this.#chunks[chunkIndex + 1];
+        if (followingChunk !== undefined && followingChunk.floor < next) {
           chunkIndex = this.#chunkIndexOf(next, chunkIndex + 1);
           chunk = this.#chunkAt(chunkIndex);
         }
         at = this.#lowerBound(chunk, next);
       }
       at = 0;
-      chunk = this.#chunks[++chunkIndex];
+      chunkIndex++;
+      chunk = this.#chunks[chunkIndex];
     }
   }
 
   /** Returns the index of the chunk that received the key. The search starts at chunk `from`. */
   #add(key: string, row: number, from: number): number {
+    if (this.#chunks.length === 0) this.#chunks.push(makeChunk(key, key, 0));
     let chunkIndex = this.#chunkIndexOf(key, from);
-    // An empty set has no chunk. It is treated as full, so that `#split` creates the first one.
-    if ((this.#chunks[chunkIndex]?.length ?? chunkMax) === chunkMax) {
+    if (this.#chunkAt(chunkIndex).length === chunkMax) {
       this.#split(chunkIndex, key);
       chunkIndex = this.#chunkIndexOf(key, chunkIndex);
     }
@@ -143,9 +151,10 @@ export class OrderedRows {
   #makeFit(chunk: Chunk, key: string): void {
     if (!key.startsWith(chunk.prefix)) {
       chunk.prefix = commonPrefix(chunk.prefix, key);
-      this.#refreshCachedCharacters(chunk);
+      this.#recomputeAbbreviations(chunk);
     }
-    if (chunk.length * 2 < chunk.items.length) return;
+    const capacity = chunk.items.length / 2;
+    if (chunk.length < capacity) return;
     const { items } = chunk;
     chunk.items = new Uint32Array(items.length * 2);
     chunk.items.set(items);
@@ -161,9 +170,9 @@ export class OrderedRows {
 
   /** Splits a full chunk. A key after all others gets a new chunk instead, so that ascending keys fill their chunks. */
   #split(chunkIndex: number, key: string): void {
-    const chunk = this.#chunks[chunkIndex];
-    const isLast = chunkIndex >= this.#chunks.length - 1;
-    if (chunk === undefined || (isLast && this.#lowerBound(chunk, key) === chunk.length)) {
+    const chunk = this.#chunkAt(chunkIndex);
+    const isLastChunk = chunkIndex === this.#chunks.length - 1;
+    if (isLastChunk && this.#lowerBound(chunk, key) === chunk.length) {
       this.#chunks.push(makeChunk(key, key, 0));
       return;
     }
@@ -182,10 +191,10 @@ export class OrderedRows {
     const prefix = commonPrefix(first, this.#keys.keyOf(rowAt(chunk, chunk.length - 1)));
     if (prefix.length < chunk.prefix.length + prefixGrowthMin) return;
     chunk.prefix = prefix;
-    this.#refreshCachedCharacters(chunk);
+    this.#recomputeAbbreviations(chunk);
   }
 
-  #refreshCachedCharacters(chunk: Chunk): void {
+  #recomputeAbbreviations(chunk: Chunk): void {
     const from = chunk.prefix.length;
     for (let at = 0; at < chunk.length; at++)
       chunk.items[at * 2] = this.#keys.charactersAt(rowAt(chunk, at), from);
@@ -197,18 +206,20 @@ export class OrderedRows {
     return chunk;
   }
 
-  /** The index of the chunk for a key. A galloping search from `from`, which must not be past that chunk. */
+  /** The index of the last chunk whose floor is not above the key, but at least `from`. Pass 0 as `from` to search all chunks. */
   #chunkIndexOf(key: string, from: number): number {
     let low = from;
     let high = this.#chunks.length;
-    // With a starting hint, narrow the range in doubling steps. A binary search does the rest.
-    for (let step = 1; low > 0 && low + step < high; step *= 2) {
-      if ((this.#chunks[low + step]?.floor ?? '') > key) high = low + step;
-      else low += step;
+    if (from > 0) {
+      // The chunk is probably close to `from`, so narrow the range in doubling steps before the binary search.
+      for (let step = 1; low + step < high; step *= 2) {
+        if (this.#chunkAt(low + step).floor > key) high = low + step;
+        else low += step;
+      }
     }
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#chunks[middle]?.floor ?? '') <= key) low = middle + 1;
+      if (this.#chunkAt(middle).floor <= key) low = middle + 1;
       else high = middle;
     }
     return Math.max(from, low - 1);
@@ -216,18 +227,18 @@ export class OrderedRows {
 
   /** The first place in the chunk whose key is not below `key`. */
   #lowerBound(chunk: Chunk, key: string): number {
-    const { prefix, items, length } = chunk;
+    const { prefix, length } = chunk;
     if (!key.startsWith(prefix)) return key < prefix ? 0 : length;
-    const characters = charactersAt(key, prefix.length);
+    const abbreviation = charactersAt(key, prefix.length);
     let low = 0;
     let high = length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const found = items[middle * 2] ?? 0;
+      const middleAbbreviation = abbreviationAt(chunk, middle);
       const isBelow =
-        found === characters
-          ? this.#keys.compare(items[middle * 2 + 1] ?? 0, key, prefix.length) < 0
-          : found < characters;
+        middleAbbreviation === abbreviation
+          ? this.#keys.compare(rowAt(chunk, middle), key, prefix.length) < 0
+          : middleAbbreviation < abbreviation;
       if (isBelow) low = middle + 1;
       else high = middle;
     }
@@ -235,17 +246,20 @@ export class OrderedRows {
   }
 
   /** The row's index in the chunk, or -1. Reads no keys. */
-  #indexOf({ prefix, items, length }: Chunk, key: string, row: number): number {
-    const characters = charactersAt(key, prefix.length);
+  #indexOf(chunk: Chunk, key: string, row: number): number {
+    const { prefix, length } = chunk;
+    const abbreviation = charactersAt(key, prefix.length);
     let low = 0;
     let high = length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((items[middle * 2] ?? 0) < characters) low = middle + 1;
+      if (abbreviationAt(chunk, middle) < abbreviation) low = middle + 1;
       else high = middle;
     }
-    while (low < length && items[low * 2] === characters && items[low * 2 + 1] !== row) low++;
-    return low < length && items[low * 2 + 1] === row ? low : -1;
+    // Several keys can have the same abbreviation. Look for the row among them.
+    let at = low;
+    while (at < length && abbreviationAt(chunk, at) === abbreviation && rowAt(chunk, at) !== row) at++;
+    return at < length && rowAt(chunk, at) === row ? at : -1;
   }
 
   #mergeSparse(chunkIndex: number, chunk: Chunk): void {
@@ -263,7 +277,7 @@ export class OrderedRows {
     const merged = makeChunk(one.floor, commonPrefix(one.prefix, other.prefix), one.length + other.length);
     merged.items.set(one.items.subarray(0, one.length * 2));
     merged.items.set(other.items.subarray(0, other.length * 2), one.length * 2);
-    if (one.prefix !== merged.prefix || other.prefix !== merged.prefix) this.#refreshCachedCharacters(merged);
+    if (one.prefix !== merged.prefix || other.prefix !== merged.prefix) this.#recomputeAbbreviations(merged);
     this.#chunks.splice(chunkIndex, 2, merged);
   }
 }
