@@ -27,11 +27,22 @@ export interface ConsoleToken {
 const timeoutMs = 30_000;
 const answerLengthMax = 1024 * 1024;
 
+const loopbackHttpOrigin = /^http:\/\/(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/;
+
 /** Whether this is an https origin, or an http origin on loopback. The secret must not leave this machine without TLS. */
 export const isConsoleUrl = (url: string): boolean =>
   URL.canParse(url) &&
   new URL(url).origin === url &&
-  /^(https:|http:\/\/(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$)/.test(url);
+  (url.startsWith('https:') || loopbackHttpOrigin.test(url));
+
+/** A suffix for the message about a failed connection. */
+const connectionAdvice = (problem: string, url: string, proxy: string | undefined): string => {
+  if (/certificate/i.test(problem))
+    return '. If your site has its own CA, pass it to futurestore login with --ca';
+  if (proxy === undefined && url.startsWith('https:'))
+    return '. If you need a proxy, pass it to futurestore login with --proxy';
+  return '';
+};
 
 const post = async (
   { url, secret, ...route }: ConsoleLogin,
@@ -43,8 +54,9 @@ const post = async (
       method: 'POST',
       headers: { authorization: `Bearer ${secret}`, 'user-agent': 'futurestore' },
     };
+    const request = url.startsWith('https:') ? httpsRequest : httpRequest;
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-      (url.startsWith('https:') ? httpsRequest : httpRequest)(url + path, options, resolve)
+      request(url + path, options, resolve)
         .on('error', reject)
         .end();
     });
@@ -56,17 +68,14 @@ const post = async (
     return { status: answer.statusCode ?? 0, text };
   } catch (cause) {
     const why = errorMessage(cause);
-    const advice = /certificate/i.test(why)
-      ? '. If your site has its own CA, pass it to futurestore login with --ca'
-      : route.proxy === undefined && url.startsWith('https:')
-        ? '. If you need a proxy, pass it to futurestore login with --proxy'
-        : '';
+    const advice = connectionAdvice(why, url, route.proxy);
     throw new FuturestoreError('UNAVAILABLE', `cannot reach the console at ${url}: ${why}${advice}`, {
       cause,
     });
   }
 };
 
+/** Parses a response. A console's errors always have a `detail`, so an error without one comes from some other server. */
 const fieldsIn = (text: string): Partial<ConsoleToken & { readonly detail: string }> => {
   try {
     return (JSON.parse(text) as object | null) ?? {};

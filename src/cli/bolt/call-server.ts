@@ -30,8 +30,9 @@ async function* framesOf(socket: Socket): AsyncGenerator<Buffer, undefined> {
   for await (const chunk of socket.iterator({ destroyOnReturn: false })) {
     buffered = Buffer.concat([buffered, chunk as Buffer]);
     while (buffered.length >= lengthBytes) {
-      const end = lengthBytes + buffered.readUInt32BE();
-      if (end === lengthBytes) return;
+      const length = buffered.readUInt32BE();
+      if (length === 0) return;
+      const end = lengthBytes + length;
       if (buffered.length < end) break;
       yield buffered.subarray(lengthBytes, end);
       buffered = buffered.subarray(end);
@@ -41,7 +42,8 @@ async function* framesOf(socket: Socket): AsyncGenerator<Buffer, undefined> {
 }
 
 const send = (socket: Socket, kind: number, lengthOrExitCode: number, bytes: Uint8Array): Promise<void> => {
-  const header = Buffer.alloc(1 + lengthBytes, kind);
+  const header = Buffer.alloc(1 + lengthBytes);
+  header.writeUInt8(kind, 0);
   header.writeUInt32BE(lengthOrExitCode, 1);
   return new Promise((resolve) => void socket.write(Buffer.concat([header, bytes]), () => resolve()));
 };
@@ -57,17 +59,16 @@ const argumentsIn = (frame: Buffer | undefined): readonly string[] => {
 const serveCall = async (socket: Socket, handle: CallHandler): Promise<void> => {
   const disconnected = new AbortController();
   socket.on('error', () => undefined).on('close', () => disconnected.abort());
-  const output = (kind: number) => (bytes: Uint8Array) => send(socket, kind, bytes.length, bytes);
-  const stdin = framesOf(socket);
+  const stdout = (bytes: Uint8Array): Promise<void> => send(socket, replyKinds.stdout, bytes.length, bytes);
+  const stderr = (bytes: Uint8Array): Promise<void> => send(socket, replyKinds.stderr, bytes.length, bytes);
+  const frames = framesOf(socket);
   let exitCode = transportFailureExitCode;
   try {
-    const args = argumentsIn((await stdin.next()).value);
-    const [stdout, stderr] = [output(replyKinds.stdout), output(replyKinds.stderr)];
-    exitCode = await handle(args, { stdin, stdout, stderr, signal: disconnected.signal });
+    const firstFrame = await frames.next();
+    const args = argumentsIn(firstFrame.value);
+    exitCode = await handle(args, { stdin: frames, stdout, stderr, signal: disconnected.signal });
   } catch (error) {
-    await output(replyKinds.stderr)(
-      Buffer.from(`futurestore: ${describeError(error, /* withAdvice */ false).line}\n`),
-    );
+    await stderr(Buffer.from(`futurestore: ${describeError(error, /* withAdvice */ false).line}\n`));
   }
   await send(socket, replyKinds.exit, exitCode, new Uint8Array());
   socket.destroy();

@@ -14,17 +14,25 @@ export interface PuppetCa {
   readonly server: string | undefined;
 }
 
-/** `listFile` defaults to the CA's own revocation list, next to its certificate. An agent's copy becomes stale. */
+const readRevocationList = (file: string): string => {
+  const list = readText(file, "the revocation list of Puppet's CA");
+  if (list.includes('-----BEGIN X509 CRL-----')) return list;
+  throw new FuturestoreError(
+    'CONFIGURATION_INVALID',
+    `${file} is not a revocation list: specify the ca_crl.pem of Puppet's CA`,
+  );
+};
+
+/** The CA keeps its own revocation list next to its certificate. A Puppet agent's copy is not used, because it becomes stale. */
+const findDefaultListFile = (certificateFile: string): string | undefined => {
+  const file = join(dirname(certificateFile), 'ca_crl.pem');
+  return existsSync(file) ? file : undefined;
+};
+
 export const readPuppetCa = (file: string, listFile?: string): PuppetCa => {
   const authorities = readPemFile(file, "the certificate of Puppet's CA", 'certificate');
-  const beside = join(dirname(file), 'ca_crl.pem');
-  const found = listFile ?? (existsSync(beside) ? beside : undefined);
-  const list = found === undefined ? undefined : readText(found, "the revocation list of Puppet's CA");
-  if (list?.includes('-----BEGIN X509 CRL-----') === false)
-    throw new FuturestoreError(
-      'CONFIGURATION_INVALID',
-      `${found} is not a revocation list: specify the ca_crl.pem of Puppet's CA`,
-    );
+  const listPath = listFile ?? findDefaultListFile(file);
+  const list = listPath === undefined ? undefined : readRevocationList(listPath);
   const server = /^CN=Puppet CA: ([a-z0-9._-]+)$/m.exec(new X509Certificate(authorities).subject)?.[1];
   return { authorities, list, server };
 };

@@ -8,6 +8,50 @@ import { failed, findingOfError, ok, warning, type Finding } from './findings.ts
 /** A connected relay sends a write at once, so one that is this old is stuck. */
 const queuedMsMax = 60_000;
 
+const checkStatus = (
+  socket: string,
+  status: RelayStatus,
+  directConnection: Connection | undefined,
+): readonly Finding[] => {
+  const { connected, principal, server, queue, cluster_id: clusterId, last_error: error } = status;
+  const findings: Finding[] = [];
+  if (connected) {
+    findings.push(ok(`the relay at ${socket} is connected to ${server} as ${principal}`));
+    const expected = directConnection?.server;
+    if (expected !== undefined && (expected.principal !== principal || expected.clusterId !== clusterId))
+      findings.push(
+        failed(
+          `the profile is for ${expected.principal} in cluster ${expected.clusterId}, unlike the running relay: restart the relay, or correct --relay-profile`,
+        ),
+      );
+  } else {
+    const why = error?.message ?? 'it is still trying';
+    findings.push(
+      failed(`the relay at ${socket} is not connected (${why}): see journalctl -u futurestore-relay`),
+    );
+  }
+  if (queue.oldest_ms > queuedMsMax) {
+    const seconds = Math.round(queue.oldest_ms / 1000);
+    findings.push(warning(`writes have been queued for ${seconds} s: see journalctl -u futurestore-relay`));
+  }
+  return findings;
+};
+
+const checkSocketMode = (socket: string): readonly Finding[] => {
+  const isWorldWritable = (statSync(socket).mode & 0o002) !== 0;
+  if (!isWorldWritable) return [];
+  return [warning(`every user can act as this node: run chmod o-rw ${shellWord(socket)}`)];
+};
+
+const findingOfSocketError = (socket: string, error: unknown): Finding => {
+  const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
+  if (code === 'ENOENT' || code === 'ECONNREFUSED')
+    return failed(
+      `no relay listens at ${socket}: see systemctl status futurestore-relay, or correct --socket`,
+    );
+  return findingOfError(error);
+};
+
 /** `directConnection`: the doctor's own connection with the relay's profile. The running relay should have the same identity. */
 export const checkSocket = async (
   socket: string,
@@ -15,45 +59,9 @@ export const checkSocket = async (
 ): Promise<{ readonly findings: readonly Finding[]; readonly status?: RelayStatus }> => {
   try {
     const status = await new RelayClient(socket).relayStatus();
-    const { connected, principal, server, queue, last_error: error } = status;
-    const findings = [
-      connected
-        ? ok(`the relay at ${socket} is connected to ${server} as ${principal}`)
-        : failed(
-            `the relay at ${socket} is not connected (${error?.message ?? 'it is still trying'}): see journalctl -u futurestore-relay`,
-          ),
-    ];
-    if (
-      connected &&
-      directConnection !== undefined &&
-      (directConnection.server.principal !== principal ||
-        directConnection.server.clusterId !== status.cluster_id)
-    )
-      findings.push(
-        failed(
-          `the profile is for ${directConnection.server.principal} in cluster ${directConnection.server.clusterId}, unlike the running relay: restart the relay, or correct --relay-profile`,
-        ),
-      );
-    if (queue.oldest_ms > queuedMsMax)
-      findings.push(
-        warning(
-          `writes have been queued for ${Math.round(queue.oldest_ms / 1000)} s: see journalctl -u futurestore-relay`,
-        ),
-      );
-    if ((statSync(socket).mode & 0o002) !== 0)
-      findings.push(warning(`every user can act as this node: run chmod o-rw ${shellWord(socket)}`));
+    const findings = [...checkStatus(socket, status, directConnection), ...checkSocketMode(socket)];
     return { findings, status };
   } catch (error) {
-    const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
-    const isDown = code === 'ENOENT' || code === 'ECONNREFUSED';
-    return {
-      findings: [
-        isDown
-          ? failed(
-              `no relay listens at ${socket}: see systemctl status futurestore-relay, or correct --socket`,
-            )
-          : findingOfError(error),
-      ],
-    };
+    return { findings: [findingOfSocketError(socket, error)] };
   }
 };

@@ -26,27 +26,31 @@ const dependencyText = (
   return targets.some((node) => dependency.targets.includes(node)) ? `${name} on the same node` : name;
 };
 
+const doesCell = ({ work, reboot }: Step): string =>
+  reboot === undefined ? workText(work) : `${workText(work)}, then ${workText(reboot)}`;
+
+/** For example: `install on the same node, if smoke is ok`. */
+const afterCell = (step: Step, stepsByName: ReadonlyMap<string, Step>): string => {
+  const dependencyNames = new Set([...step.require, ...step.after]);
+  const dependencies = [...dependencyNames].map((name) => dependencyText(step, stepsByName.get(name), name));
+  const conditions = step.when.map(conditionText);
+  return [...dependencies, ...conditions].join(', ') || '-';
+};
+
+/** For example: `web1, web2 (1 at a time)`. */
+const nodesCell = (step: Step): string => {
+  const { targets, turn } = step;
+  const concurrency = concurrencyOf(step);
+  const limits: string[] = [];
+  if (concurrency < targets.length) limits.push(`${concurrency} at a time`);
+  if (turn !== undefined) limits.push(`each holding turn ${turn.name}`);
+  return limits.length === 0 ? nodesText(targets) : `${nodesText(targets)} (${limits.join(', ')})`;
+};
+
 export const writePlan = (output: OutputStream, { steps }: Plan): void => {
-  const byName = new Map(steps.map((step) => [step.name, step]));
-  new Table(output, ['STEP', 'DOES', 'AFTER', 'NODES']).write(
-    steps.map((step) => {
-      const { name, work, reboot, require, after, when, targets, turn } = step;
-      const atOnce = concurrencyOf(step);
-      const limits = [
-        ...(atOnce < targets.length ? [`${atOnce} at a time`] : []),
-        ...(turn === undefined ? [] : [`each holding turn ${turn.name}`]),
-      ].join(', ');
-      return [
-        name,
-        `${workText(work)}${reboot === undefined ? '' : `, then ${workText(reboot)}`}`,
-        [
-          ...[...new Set([...require, ...after])].map((other) =>
-            dependencyText(step, byName.get(other), other),
-          ),
-          ...when.map(conditionText),
-        ].join(', ') || '-',
-        `${nodesText(targets)}${limits === '' ? '' : ` (${limits})`}`,
-      ].map(escapeForTerminal);
-    }),
+  const stepsByName = new Map(steps.map((step) => [step.name, step]));
+  const rows = steps.map((step) =>
+    [step.name, doesCell(step), afterCell(step, stepsByName), nodesCell(step)].map(escapeForTerminal),
   );
+  new Table(output, ['STEP', 'DOES', 'AFTER', 'NODES']).write(rows);
 };

@@ -19,6 +19,10 @@ export interface CallersOptions {
   readonly watchEveryMs: number;
 }
 
+/** Only the plan and run endpoints check the leader's version. WebSockets, tokens from /auth/ and page actions can act without them. */
+const skipsLeaderVersionCheck = ({ url = '', headers }: IncomingMessage): boolean =>
+  headers.upgrade !== undefined || url.startsWith('/auth/') || url.startsWith('/api/v1/actions');
+
 export class Callers {
   readonly #options: CallersOptions;
   /** The prefix of cookie names. With `__Host-`, browsers accept a cookie only from this host and over TLS. */
@@ -66,17 +70,17 @@ export class Callers {
     return id === undefined ? undefined : this.#options.sessions.find(id);
   }
 
-  async #findCiJob({ url = '', headers }: IncomingMessage, token: string): Promise<Session> {
+  async #findCiJob(request: IncomingMessage, token: string): Promise<Session> {
     const job = await this.#options.ci.verify(token);
-    // A CI job's actor is the person who triggered it. That person must not approve the job's runs, but a leader of an older release does
-    // not enforce this. Only the plan and run endpoints check the leader's version. So a job with an actor is refused the other ways to
-    // act: WebSockets, tokens from /auth/, and page actions.
-    const skipsLeaderVersionCheck = headers.upgrade !== undefined || /^\/(auth\/|api\/v1\/actions)/.test(url);
-    if (job.actor?.person === undefined || !skipsLeaderVersionCheck) return job;
-    throw new HttpError(
-      403,
-      `the CI rule ${job.name} has actors, so its jobs cannot use this path: use /api/v1/plans and /api/v1/runs`,
-    );
+    // The person who triggered a CI job (its actor) must not approve the job's runs, but a leader of an older release does not enforce
+    // this. So a job with such a person may only act through endpoints that check the leader's version.
+    const isTriggeredByPerson = job.actor?.person !== undefined;
+    if (isTriggeredByPerson && skipsLeaderVersionCheck(request))
+      throw new HttpError(
+        403,
+        `the CI rule ${job.name} has actors, so its jobs cannot use this path: use /api/v1/plans and /api/v1/runs`,
+      );
+    return job;
   }
 
   async require(request: IncomingMessage): Promise<Session> {

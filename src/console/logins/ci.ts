@@ -17,36 +17,41 @@ const skewSeconds = 30;
 
 interface Job {
   readonly repository: string;
-  /** The repository's id. */
-  readonly id: string;
+  readonly repositoryId: string;
   readonly ref: string;
   readonly environment: string;
   readonly event: string;
   /** 'REPOSITORY/PATH@REF'. */
   readonly workflow: string;
   readonly actor: string;
-  /** It runs for a pull or merge request, but its token names a branch of the repository. */
+  /** The job runs for a pull or merge request, although its `ref` looks like an ordinary branch. No rule matches such a job. */
   readonly isPullRequest: boolean;
 }
 
-/** GitLab writes 'HOST/PROJECT//PATH@REF'. An instance's URL can have a path, which follows the host. */
+/**
+ * Converts GitLab's name for a workflow to the form of `Job.workflow`. With the issuer `https://example.com/gitlab`,
+ * `example.com/gitlab/acme/shop//ci.yml@refs/heads/main` becomes `acme/shop/ci.yml@refs/heads/main`.
+ */
 const gitlabWorkflow = (uri: string, issuer: string): string => {
-  const root = new URL(issuer).pathname.replace(/\/?$/, '/');
-  const path = uri.replace(/^[^/]*/, '');
-  return path.slice(path.startsWith(root) ? root.length : 1).replace('//', '/');
+  const { pathname } = new URL(issuer);
+  const instancePath = pathname.endsWith('/') ? pathname : `${pathname}/`;
+  const withoutHost = uri.replace(/^[^/]*/, '');
+  const prefix = withoutHost.startsWith(instancePath) ? instancePath : '/';
+  return withoutHost.slice(prefix.length).replace('//', '/');
 };
 
-const providers: Readonly<
-  Record<
-    CiRule['provider'],
-    { readonly issuer: string; readonly jobOf: (claim: (name: string) => string) => Job }
-  >
-> = {
+interface Provider {
+  readonly issuer: string;
+  /** `claim` returns a claim of the token, or '' if it is missing. */
+  readonly jobOf: (claim: (name: string) => string) => Job;
+}
+
+const providers: Readonly<Record<CiRule['provider'], Provider>> = {
   github: {
     issuer: 'https://token.actions.githubusercontent.com',
     jobOf: (claim) => ({
       repository: claim('repository'),
-      id: claim('repository_id'),
+      repositoryId: claim('repository_id'),
       ref: claim('ref'),
       environment: claim('environment'),
       event: claim('event_name'),
@@ -59,7 +64,7 @@ const providers: Readonly<
     issuer: 'https://gitlab.com',
     jobOf: (claim) => ({
       repository: claim('project_path'),
-      id: claim('project_id'),
+      repositoryId: claim('project_id'),
       ref: `refs/${claim('ref_type') === 'tag' ? 'tags' : 'heads'}/${claim('ref')}`,
       environment: claim('environment'),
       event: claim('pipeline_source'),
@@ -74,7 +79,7 @@ const providers: Readonly<
 
 const issuerOf = ({ issuer, provider }: CiRule): string => issuer ?? providers[provider].issuer;
 
-const jobIn = (payload: JWTPayload, { provider }: CiRule): Job =>
+const jobIn = (payload: JWTPayload, provider: CiRule['provider']): Job =>
   providers[provider].jobOf((name) => {
     const value = payload[name];
     return typeof value === 'string' || typeof value === 'number' ? String(value) : '';
@@ -83,36 +88,50 @@ const jobIn = (payload: JWTPayload, { provider }: CiRule): Job =>
 /** The rule's settings that the job does not satisfy. */
 const mismatches = (rule: CiRule, job: Job): readonly string[] => {
   const { repository, repository_id: id, ref, environment, events, workflow } = rule;
-  return Object.entries({
+  const isMetBySetting: Readonly<Record<string, boolean>> = {
     repository: repository.toLowerCase() === job.repository.toLowerCase(),
-    repository_id: id === undefined || String(id) === job.id,
+    repository_id: id === undefined || String(id) === job.repositoryId,
     ref: ref.endsWith('*') ? job.ref.startsWith(ref.slice(0, -1)) : ref === job.ref,
     environment: environment === undefined || environment === job.environment,
     events: events === undefined || events.includes(job.event),
     workflow: workflow === undefined || job.workflow === `${job.repository}/${workflow}@${job.ref}`,
-  }).flatMap(([setting, isMet]) => (isMet ? [] : setting));
+  };
+  return Object.keys(isMetBySetting).filter((setting) => !isMetBySetting[setting]);
 };
 
 const matches = (rule: CiRule, job: Job): boolean => !job.isPullRequest && mismatches(rule, job).length === 0;
 
-const unmatchedText = ({ repository, id, ref, environment, event, workflow, isPullRequest }: Job): string =>
+const unmatchedText = ({
+  repository,
+  repositoryId,
+  ref,
+  environment,
+  event,
+  workflow,
+  isPullRequest,
+}: Job): string =>
   isPullRequest
     ? 'jobs of merge requests and of pull_request_target cannot log in'
-    : `no rule under ci matches the repository ${repository} (id ${id}), ref ${ref} and environment ${environment || '(none)'}, with event ${event || '(none)'} and workflow ${workflow || '(none)'}`;
+    : `no rule under ci matches the repository ${repository} (id ${repositoryId}), ref ${ref} and environment ${environment || '(none)'}, with event ${event || '(none)'} and workflow ${workflow || '(none)'}`;
 
-/** Maps the job's actor to a person, if the rule has `actors`. Refuses an unmapped actor, who could otherwise approve the job's runs. */
+/** The name of the person who owns a CI account, according to a rule's `actors`. Undefined if the account is not listed there. */
+const personOf = (actor: string, actors: NonNullable<CiRule['actors']>): string | undefined => {
+  const normalizedActor = accountName(actor);
+  if (actors === 'same_names') return normalizedActor;
+  for (const [account, person] of Object.entries(actors))
+    if (accountName(account) === normalizedActor) return canonicalName(person);
+  return undefined;
+};
+
+/**
+ * If the rule has `actors`, the person who triggered a job may not approve its runs. An actor who cannot be mapped to a person would escape
+ * that restriction, and is therefore refused.
+ */
 const actorOf = ({ name, provider, actors }: CiRule, { actor }: Job): CiActor | undefined => {
   const account = `${provider}:${actor}`;
   if (actors === undefined) return actor === '' ? undefined : { account };
-  const actorName = accountName(actor);
-  const person =
-    actors === 'same_names'
-      ? actorName
-      : canonicalName(
-          Object.entries(actors).find(([listed]) => accountName(listed) === actorName)?.[1] ?? '',
-        );
-  // An unmapped actor has an empty name, which is not a valid key segment.
-  if (isSegment(person)) return { account, person };
+  const person = personOf(actor, actors);
+  if (person !== undefined && isSegment(person)) return { account, person };
   throw new HttpError(
     403,
     `the job's actor ${actor || '(none)'} is not mapped to a person: add it to actors in the CI rule ${name}`,
@@ -150,35 +169,39 @@ export class CiTokens {
     const issuer = claimedIssuer(token) ?? '';
     const keys = this.#keys.get(issuer);
     const rules = this.#settings.ci.filter((rule) => issuerOf(rule) === issuer);
-    if (keys === undefined || rules[0] === undefined)
+    const [firstRule] = rules;
+    if (keys === undefined || firstRule === undefined)
       throw new HttpError(401, "the token is not from a CI system that the console's settings name");
-    const payload = await this.#verified(token, issuer, keys);
-    const rule = rules.find((one) => matches(one, jobIn(payload, one)));
+    const payload = await this.#verifyJwt(token, issuer, keys);
+    const rule = rules.find((one) => matches(one, jobIn(payload, one.provider)));
     try {
-      if (rule === undefined) throw new HttpError(403, unmatchedText(jobIn(payload, rules[0])));
-      const actor = actorOf(rule, jobIn(payload, rule));
+      if (rule === undefined) throw new HttpError(403, unmatchedText(jobIn(payload, firstRule.provider)));
+      const actor = actorOf(rule, jobIn(payload, rule.provider));
       const validUntilMs = ((payload.exp ?? 0) + skewSeconds) * 1000;
       return { name: rule.name, roles: rule.roles, validUntilMs, ...(actor && { actor }) };
     } catch (error) {
-      this.#logRefusal(rule === undefined ? rules : [rule], payload, messageWithCauses(error));
+      const relevantRules = rule === undefined ? rules : [rule];
+      this.#logRefusal(relevantRules, payload, messageWithCauses(error));
       throw error;
     }
   }
 
   /** Logs which settings to check, but only for the site's own repositories, because anyone can get a token from a public CI system. */
   #logRefusal(rules: readonly CiRule[], payload: JWTPayload, problem: string): void {
-    const check = rules
-      .flatMap((rule) => {
-        const unmet = mismatches(rule, jobIn(payload, rule));
-        const rulePath = `ci[${this.#settings.ci.indexOf(rule)}]`;
-        if (unmet.includes('repository')) return [];
-        return unmet.length === 0 ? rulePath : unmet.map((setting) => `${rulePath}.${setting}`);
-      })
-      .join(', ');
-    if (check !== '') this.#logger.warn({ step: 'CI rule', check, problem }, 'refused a login');
+    const settingPaths: string[] = [];
+    for (const rule of rules) {
+      const unmetSettings = mismatches(rule, jobIn(payload, rule.provider));
+      if (unmetSettings.includes('repository')) continue;
+      const rulePath = `ci[${this.#settings.ci.indexOf(rule)}]`;
+      // If all settings are met, the job was refused for its actor, or as a pull request.
+      if (unmetSettings.length === 0) settingPaths.push(rulePath);
+      for (const setting of unmetSettings) settingPaths.push(`${rulePath}.${setting}`);
+    }
+    if (settingPaths.length > 0)
+      this.#logger.warn({ step: 'CI rule', check: settingPaths.join(', '), problem }, 'refused a login');
   }
 
-  async #verified(token: string, issuer: string, keys: IssuerKeys): Promise<JWTPayload> {
+  async #verifyJwt(token: string, issuer: string, keys: IssuerKeys): Promise<JWTPayload> {
     const { url } = this.#settings;
     try {
       const { payload } = await jwtVerify(token, keys.keyFor, {

@@ -20,16 +20,18 @@ export function shownText(text: string): string {
   const characters = Array.from(text, (character) => character.replace(unprintable, escapeOf));
   const sizes = characters.map(bytesOf);
   if (sizes.reduce((sum, size) => sum + size, 0) <= shownBytesMax) return characters.join('');
-  const half = (shownBytesMax - bytesOf('…')) / 2;
-  return `${beginning(characters, half).join('')}…${beginning(characters.toReversed(), half).toReversed().join('')}`;
+  const halfBytes = (shownBytesMax - bytesOf('…')) / 2;
+  const head = leadingCharacters(characters, halfBytes);
+  const tail = leadingCharacters(characters.toReversed(), halfBytes).toReversed();
+  return `${head.join('')}…${tail.join('')}`;
 }
 
-/** As many characters as fit into that many bytes. */
-function beginning(characters: readonly string[], bytesMax: number): readonly string[] {
+/** As many of the first characters as fit into `bytesMax`. */
+function leadingCharacters(characters: readonly string[], bytesMax: number): readonly string[] {
   let bytes = 0;
-  const end = characters.findIndex((character) => {
+  for (const [index, character] of characters.entries()) {
     bytes += bytesOf(character);
-    return bytes > bytesMax;
-  });
-  return characters.slice(0, end);
+    if (bytes > bytesMax) return characters.slice(0, index);
+  }
+  return characters;
 }

@@ -2,8 +2,7 @@
  * Tracks which orders of this relay still have processes. An order's result cannot show this: a cancelled order may still be running. It
  * matters for turns, the permits that limit how many nodes are disrupted at once, which must not be released while such work continues.
  *
- * A runner is the process that executes an order. A leftover is an order that is still running although its result is settled. Orders are
- * identified by their keys.
+ * A runner is the process that executes an order. Orders are identified by their keys.
  */
 import { strict as assert } from 'node:assert';
 import type { RunningOrder } from '../../orchestration/processes/index.ts';
@@ -35,8 +34,11 @@ interface Dependencies {
 export class RunningWork {
   readonly #relay: Dependencies;
   /** The orders that are inside `trackWhile`. */
-  readonly #started = new Set<string>();
-  /** Only an earlier relay process can have left runners without a record. Once they have exited, orders need not search for them. */
+  readonly #trackedOrders = new Set<string>();
+  /**
+   * While this is true, the records on disk may be incomplete, so the process table must be searched too. Only an earlier relay process
+   * can have left a runner without a record, so `list` clears this once it finds none.
+   */
   #mayHaveUnrecordedRunners = true;
 
   constructor(relay: Dependencies) {
@@ -44,16 +46,19 @@ export class RunningWork {
   }
 
   /**
-   * Runs `work`, which confirms the start with the servers and then executes the orders. They count as running throughout, because a
-   * cancellation can overtake the confirmation.
+   * Treats the orders as running until `work` has finished. `work` first asks the servers to confirm the start, and then executes them.
+   * That first phase is included, because the orders can still start if a cancellation arrives before the confirmation does.
    */
   async trackWhile(orders: readonly string[], work: () => Promise<void>): Promise<void> {
-    assert(!orders.some((order) => this.#started.has(order)), `${orders.join(', ')} would run twice at once`);
-    for (const order of orders) this.#started.add(order);
+    assert(
+      !orders.some((order) => this.#trackedOrders.has(order)),
+      `${orders.join(', ')} would run twice at once`,
+    );
+    for (const order of orders) this.#trackedOrders.add(order);
     try {
       await work();
     } finally {
-      for (const order of orders) this.#started.delete(order);
+      for (const order of orders) this.#trackedOrders.delete(order);
     }
   }
 
@@ -62,15 +67,16 @@ export class RunningWork {
    * table includes a runner whose record is lost.
    */
   list(): readonly RunningOrder[] {
-    const [recorded, inProcessTable] = [this.#runningByRecords(), this.#relay.runners.list()];
+    const recorded = this.#runningByRecords();
+    const inProcessTable = this.#relay.runners.list();
     this.#mayHaveUnrecordedRunners = inProcessTable.some(({ order }) => !recorded.includes(order));
     const onlyRecorded = recorded.filter((order) => inProcessTable.every((one) => one.order !== order));
     return [...inProcessTable, ...onlyRecorded.map((order) => ({ order }))];
   }
 
   /**
-   * If the step of these orders holds a turn, waits until no leftover is running. Otherwise the step's success would release the turn while
-   * older work continues.
+   * If the step of these orders holds a turn, waits for the leftovers: earlier orders that are still running although their results are
+   * settled. Otherwise the step's success would release the turn while older work continues.
    */
   async waitForLeftovers(orders: readonly string[], signal: AbortSignal): Promise<void> {
     const { host, logger } = this.#relay;
@@ -83,18 +89,21 @@ export class RunningWork {
   #runningByRecords(): readonly string[] {
     const { records } = this.#relay;
     // 'claimed': the relay has accepted the order. 'begun': it has started the runner, or is about to.
-    return records.unfinished.flatMap(([key, { phase }]) =>
-      phase === 'begun' || (phase === 'claimed' && this.#started.has(key)) ? [key] : [],
-    );
+    return records.unfinished
+      .filter(
+        ([key, { phase }]) => phase === 'begun' || (phase === 'claimed' && this.#trackedOrders.has(key)),
+      )
+      .map(([key]) => key);
   }
 
-  /** The keys of the leftovers. `seen` is recent enough: it has the waiting order, and so every result that was settled before it. */
   async #leftovers(signal: AbortSignal): Promise<readonly string[]> {
     const { seen, changed } = this.#relay;
     const running = this.#mayHaveUnrecordedRunners
       ? this.list().map(({ order }) => order)
       : this.#runningByRecords();
-    if (running.length > 0) await until([changed], () => seen.isCurrent || undefined, signal);
+    if (running.length === 0) return [];
+    // `seen` follows a subscription. Once that has caught up, it has every result that was settled before the new orders were given.
+    await until([changed], () => (seen.isCurrent ? true : undefined), signal);
     return running.filter((order) => seen.isSettled(order));
   }
 
@@ -103,10 +112,8 @@ export class RunningWork {
     const { uplink, node } = this.#relay;
     const parsedOrders = orders.flatMap((order) => parseOrderKey(order) ?? []);
     try {
-      for await (const { value } of uplink.client.listAll(turnGrantedKey(node(), '*'), {
-        values: true,
-        signal,
-      })) {
+      const grants = uplink.client.listAll(turnGrantedKey(node(), '*'), { values: true, signal });
+      for await (const { value } of grants) {
         const holder = readPlanTurn(value);
         if (parsedOrders.some(({ run, name }) => run === holder?.run && name.startsWith(`${holder.step}.`)))
           return true;

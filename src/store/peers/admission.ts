@@ -42,29 +42,28 @@ export const admissionOf = (
       ? { kind: 'stranger', reason: 'no member has this name' }
       : { kind: 'refused', refusal: { reason, removed: false } };
   if (version < peerProtocolVersionLeast || version > peerProtocolVersion) {
-    const known = `${peerProtocolVersionLeast} to ${peerProtocolVersion}`;
-    return refuse(`this server supports protocol versions ${known}, not ${version}`);
+    const supportedRange = `${peerProtocolVersionLeast} to ${peerProtocolVersion}`;
+    return refuse(`this server supports protocol versions ${supportedRange}, not ${version}`);
   }
   if (hello.clusterId !== clusterId)
     return refuse(`this is cluster "${clusterId}", not "${hello.clusterId}"`);
   if (to !== memberId) return refuse(`this is member ${memberId} ("${memberName}"), not ${to}`);
 
   const idsWithThisName = members.named(certificateName).map(({ id }) => id);
-  const mismatch = `the certificate belongs to "${certificateName}", which is member ${idsWithThisName.join(' and ')}, not ${from}`;
+  const wrongIdReason = `the certificate belongs to "${certificateName}", which is member ${idsWithThisName.join(' and ')}, not ${from}`;
   // An unknown id passes here, because it may be a new member that `acceptPeer` lets in.
-  const claimsAnotherMembersId = (members.get(from)?.name ?? certificateName) !== certificateName;
-  if (from === memberId || claimsAnotherMembersId) return refuse(mismatch);
+  const claimedMember = members.get(from);
+  const claimsAnotherMembersId = claimedMember !== undefined && claimedMember.name !== certificateName;
+  const claimsThisServersId = from === memberId;
+  if (claimsThisServersId || claimsAnotherMembersId) return refuse(wrongIdReason);
   const refusal = acceptPeer?.(from, presenceOf(certificateName, hello));
   if (refusal !== undefined) return { kind: 'refused', refusal };
   // `acceptPeer` may have added the peer to the members.
   const peer = members.get(from);
-  return peer?.name === certificateName ? { kind: 'peer', peer } : refuse(mismatch);
+  return peer?.name === certificateName ? { kind: 'peer', peer } : refuse(wrongIdReason);
 };
 
-/**
- * Whether the peer on an open link may still take part. The server may have learned more about the peer's disk since the
- * hello.
- */
+/** Returns a refusal if the peer may no longer use its open link. The server may have learned more about its disk since the hello. */
 export const recheckPeer = (
   { acceptPeer }: LinkOptions,
   peer: PeerAddress,

@@ -8,6 +8,7 @@ import { errorMessage } from '../../../lib/values/index.ts';
 import { formatDuration, FuturestoreError, resolveTo } from '../../../protocol/index.ts';
 import type { Future, Preconditions } from '../../../protocol/index.ts';
 import { parseOrderKey } from '../../../protocol/keys/index.ts';
+import type { ParsedOrderKey } from '../../../protocol/keys/index.ts';
 import {
   attachStream,
   defaultBeginWithinMs,
@@ -41,21 +42,67 @@ export interface TransferProgress {
 export type OrderEnding = Pick<OrderResult, 'outcome' | 'cause' | 'exitCode'>;
 
 interface ServedStep {
-  readonly end: LocalEnd;
+  readonly localEnd: LocalEnd;
   readonly targets: ReadonlySet<string>;
-  /** This process does not time out the orders of offline nodes early, but leaves that to the orchestrator. */
-  readonly waitsForNodes: boolean;
+  /** Whether this process times out an order whose node stays offline, without waiting for the orchestrator to do so. */
+  readonly timesOutOfflineNodes: boolean;
   /** By node. */
   readonly progress: Map<string, Omit<TransferProgress, 'step'>>;
   /** How many of the step's orders are being served. */
   activeOrders: number;
 }
 
-const endingOf = ({ value, rejection }: Future): OrderResult => {
-  const read = value && readOrderResult(value);
-  return read?.ok === true
-    ? read.value
-    : { outcome: 'lost', cause: rejection?.message ?? 'its result is unreadable', runs: [] };
+interface ServedOrder {
+  /** Aborted when the order finishes. */
+  readonly orderFinished: AbortController;
+  readonly cleanedUp: Promise<void>;
+}
+
+const newServedStep = ({ targets, beginWithinMs, turn }: Step, localEnd: LocalEnd): ServedStep => ({
+  localEnd,
+  targets: new Set(targets),
+  // A step's own `begin_within` is respected. A step with a turn is left to the orchestrator too: only the orchestrator can record that a
+  // node never started, which releases the turn.
+  timesOutOfflineNodes: beginWithinMs === defaultBeginWithinMs && turn === undefined,
+  progress: new Map(),
+  activeOrders: 0,
+});
+
+const isTransferring = ({ localEnd, activeOrders }: ServedStep): boolean =>
+  activeOrders > 0 && (localEnd.upload !== undefined || localEnd.download !== undefined);
+
+const totalProgress = (name: string, { localEnd, targets, progress }: ServedStep): TransferProgress => {
+  // The size of an upload is known even for the nodes that have not started.
+  const nodesNotStarted = targets.size - progress.size;
+  let totalBytes = nodesNotStarted * (localEnd.upload?.bytes ?? 0);
+  let bytes = 0;
+  for (const nodeProgress of progress.values()) {
+    bytes += nodeProgress.bytes;
+    totalBytes += nodeProgress.totalBytes;
+  }
+  return { step: name, bytes, totalBytes };
+};
+
+/** Sets the node's progress to 100%, whether or not its transfer has succeeded. */
+const completeProgress = ({ localEnd, progress }: ServedStep, node: string): void => {
+  const totalBytes = progress.get(node)?.totalBytes ?? localEnd.upload?.bytes ?? 0;
+  progress.set(node, { bytes: totalBytes, totalBytes });
+};
+
+const orderResultIn = ({ value, rejection }: Future): OrderResult => {
+  const parsed = value && readOrderResult(value);
+  if (parsed?.ok === true) return parsed.value;
+  return { outcome: 'lost', cause: rejection?.message ?? 'its result is unreadable', runs: [] };
+};
+
+/** The ending to report if the run finishes before any order's result was seen. */
+const fallbackEndingOf = (runResult: Future): OrderEnding => {
+  const parsed = readPlanResult(runResult.value ?? new Uint8Array());
+  const defaultCause = 'the run has finished';
+  if (!parsed.ok) return { outcome: 'failed', cause: defaultCause };
+  const { outcome, cause = defaultCause } = parsed.value;
+  // If the run has succeeded, its order had a result, which must have been lost.
+  return { outcome: outcome === 'ok' ? 'lost' : outcome, cause };
 };
 
 const offlineText = (node: string, ms: number): string =>
@@ -98,15 +145,15 @@ export class ServedRun {
   readonly #context: OperationContext;
   readonly #steps = new Map<string, ServedStep>();
   readonly #stopping = new AbortController();
-  /** The orders served so far, by key. `orderFinished` is aborted when the order finishes, and `served` resolves after its cleanup. */
-  readonly #orders = new Map<
-    string,
-    { readonly orderFinished: AbortController; readonly served: Promise<void> }
-  >();
+  /** The orders served so far, by key. */
+  readonly #orders = new Map<string, ServedOrder>();
   /** Calls back when the node of a watched order has been offline for too long. */
   readonly #offlineWatch: OfflineNodes;
   readonly #slotWaiters: (() => void)[] = [];
   #freeSlots = transfersAtOnce;
+  /** Resolves `firstOrderEnding`, so only the first call has an effect. */
+  #reportEnding: (ending: OrderEnding) => void = () => undefined;
+  #rejectFirstOrderEnding: (error: unknown) => void = () => undefined;
 
   /** `ends` has the local end of each attached step, by the step's name. The other steps are ignored. */
   constructor(
@@ -118,51 +165,36 @@ export class ServedRun {
     this.#context = context;
     this.#offlineWatch = new OfflineNodes(context);
     void this.#offlineWatch.run(this.#stopping.signal);
-    for (const { name, targets, beginWithinMs, turn } of steps) {
-      // Orders for offline nodes normally time out early. Not if the step sets its own `begin_within`, or has a turn: only the orchestrator
-      // can record that a node never started, so that its turn is released.
-      const waitsForNodes = beginWithinMs !== defaultBeginWithinMs || turn !== undefined;
-      const end = ends.get(name);
-      if (end !== undefined)
-        this.#steps.set(name, {
-          end,
-          targets: new Set(targets),
-          waitsForNodes,
-          progress: new Map(),
-          activeOrders: 0,
-        });
+    for (const step of steps) {
+      const localEnd = ends.get(step.name);
+      if (localEnd !== undefined) this.#steps.set(step.name, newServedStep(step, localEnd));
     }
-    // `#follow` reports each order's ending, and the promise keeps the first. `following` lasts until the run has finished.
-    let following = Promise.resolve();
     this.firstOrderEnding = new Promise((resolve, reject) => {
-      following = this.#follow(address, resolve).catch(reject);
+      this.#reportEnding = resolve;
+      this.#rejectFirstOrderEnding = reject;
     });
+    // Avoids an unhandled rejection if the caller does not use this promise.
     this.firstOrderEnding.catch(() => undefined);
-    this.done = following.then(async () => {
-      this.#stopping.abort();
-      for (const { orderFinished } of this.#orders.values()) orderFinished.abort();
-      await Promise.all([...this.#orders.values()].map(({ served }) => served));
-    });
+    this.done = this.#follow(address)
+      .catch(this.#rejectFirstOrderEnding)
+      .then(async () => {
+        this.#stopping.abort();
+        for (const { orderFinished } of this.#orders.values()) orderFinished.abort();
+        await Promise.all([...this.#orders.values()].map(({ cleanedUp }) => cleanedUp));
+      });
   }
 
   /** The progress of each step that is transferring files now. */
   get progress(): readonly TransferProgress[] {
-    return [...this.#steps].flatMap(([step, { end, targets, progress, activeOrders }]) => {
-      if (activeOrders === 0 || (end.upload ?? end.download) === undefined) return [];
-      let bytes = 0;
-      let totalBytes = (targets.size - progress.size) * (end.upload?.bytes ?? 0);
-      for (const nodeProgress of progress.values()) {
-        bytes += nodeProgress.bytes;
-        totalBytes += nodeProgress.totalBytes;
-      }
-      return { step, bytes, totalBytes };
-    });
+    return [...this.#steps]
+      .filter(([, step]) => isTransferring(step))
+      .map(([name, step]) => totalProgress(name, step));
   }
 
   /** False once all attached steps have finished: the rest of the run can do without this process. */
   isNeededBy(view: PlanView | undefined): boolean {
     return [...this.#steps.keys()].some((name) => {
-      const { status = 'waiting' } = view?.steps.find((step) => step.name === name) ?? {};
+      const status = view?.steps.find((step) => step.name === name)?.status ?? 'waiting';
       return status === 'waiting' || status === 'working';
     });
   }
@@ -173,35 +205,37 @@ export class ServedRun {
     return this.done;
   }
 
-  /** Follows the run's orders, and serves each one once its node has claimed it by declaring its result. */
-  async #follow({ plan, run }: RunAddress, onEnding: (ending: OrderEnding) => void): Promise<void> {
+  /** Follows the run's orders and their results, until the run has finished. */
+  async #follow({ plan, run }: RunAddress): Promise<void> {
     const runResultKey = planResultKey(plan, run);
     const patterns = [ordersOfRunPattern(run), runResultKey];
     const { signal } = this.#stopping;
-    let [isCaughtUp, runEnding]: [boolean, OrderEnding | undefined] = [false, undefined];
+    let isCaughtUp = false;
+    let runResult: Future | undefined;
     for await (const event of this.#context.client.subscribe(patterns, { from: 'present', signal })) {
-      if (event.kind === 'reset' || event.kind === 'caught_up') isCaughtUp = event.kind === 'caught_up';
-      const future = event.kind === 'future' ? event.future : undefined;
-      const part = future && parseOrderKey(future.key);
-      if (part?.kind === 'order') this.#timeOutIfNodeStaysOffline(part.order, part.node, part.name);
-      else if (future !== undefined && part?.kind === 'order_result') {
-        if (future.state === 'pending') this.#startServing(part.order, part.node, part.name);
-        else {
-          this.#orders.get(part.order)?.orderFinished.abort();
-          this.#offlineWatch.forget(part.order);
-          const ending = endingOf(future);
-          // An order that was taken back before it started is issued again, so this is not the end.
-          if (!isWithdrawn(ending)) onEnding(ending);
-        }
-      } else if (future?.key === runResultKey && future?.state !== 'pending') {
-        const read = readPlanResult(future?.value ?? new Uint8Array());
-        const { outcome = 'failed', cause = 'the run has finished' } = read.ok ? read.value : {};
-        // The fallback for `firstOrderEnding`, if no order's result was seen. If the run succeeded, that result must have been lost.
-        runEnding = { outcome: outcome === 'ok' ? 'lost' : outcome, cause };
+      if (event.kind === 'reset') isCaughtUp = false;
+      else if (event.kind === 'caught_up') isCaughtUp = true;
+      else if (event.kind === 'future') {
+        const { future } = event;
+        const parsedKey = parseOrderKey(future.key);
+        if (parsedKey?.kind === 'order') this.#timeOutIfNodeStaysOffline(parsedKey);
+        else if (parsedKey?.kind === 'order_result') this.#onOrderResult(parsedKey, future);
+        else if (future.key === runResultKey && future.state !== 'pending') runResult = future;
       }
-      if (isCaughtUp && runEnding !== undefined) return onEnding(runEnding);
+      // Until the subscription has caught up, an order's result can still arrive after the run's.
+      if (isCaughtUp && runResult !== undefined) return this.#reportEnding(fallbackEndingOf(runResult));
     }
     throw new FuturestoreError('CONNECTION_CLOSED', `the client was closed before run ${run} finished`);
+  }
+
+  #onOrderResult(parsedKey: ParsedOrderKey, future: Future): void {
+    // A node claims an order by declaring its result.
+    if (future.state === 'pending') return this.#startServing(parsedKey);
+    this.#orders.get(parsedKey.order)?.orderFinished.abort();
+    this.#offlineWatch.forget(parsedKey.order);
+    const result = orderResultIn(future);
+    // An order that was withdrawn before it started is issued again, so this is not the end.
+    if (!isWithdrawn(result)) this.#reportEnding(result);
   }
 
   /** Anyone who may give orders can add one to this run, but only the step's own targets are served. */
@@ -211,23 +245,24 @@ export class ServedRun {
     return step?.targets.has(node) === true ? step : undefined;
   }
 
-  #timeOutIfNodeStaysOffline(order: string, node: string, name: string): void {
+  #timeOutIfNodeStaysOffline({ order, node, name }: ParsedOrderKey): void {
     const step = this.#stepOf(node, name);
-    if (step === undefined || step.waitsForNodes || this.#orders.has(order)) return;
-    const { offlineMsMax = disconnectedMsMax } = step.end;
+    if (step === undefined || !step.timesOutOfflineNodes || this.#orders.has(order)) return;
+    const { offlineMsMax = disconnectedMsMax } = step.localEnd;
     const cause = `${offlineText(node, offlineMsMax)}, so the order did not start: see futurestore nodes`;
     const onOffline = () => this.#endOrder(order, { outcome: 'timed_out', cause }, { ifAbsent: true });
     this.#offlineWatch.watch(order, { node, offlineMsMax, onOffline });
   }
 
-  #startServing(order: string, node: string, name: string): void {
+  #startServing({ order, node, name }: ParsedOrderKey): void {
     const step = this.#stepOf(node, name);
     if (step === undefined || this.#orders.has(order)) return;
     const cause = `${offlineText(node, disconnectedMsMax)}, and the order may have run: see futurestore nodes`;
     const onOffline = () => this.#endOrder(order, { outcome: 'failed', cause });
     this.#offlineWatch.watch(order, { node, offlineMsMax: disconnectedMsMax, onOffline });
     const orderFinished = new AbortController();
-    this.#orders.set(order, { orderFinished, served: this.#serve(order, node, step, orderFinished) });
+    const cleanedUp = this.#serve(order, node, step, orderFinished);
+    this.#orders.set(order, { orderFinished, cleanedUp });
   }
 
   /** Opens the order's stream and runs the exchange. A local error fails the order. Cleans up once the order has a result. */
@@ -235,12 +270,19 @@ export class ServedRun {
     const { signal } = orderFinished;
     let failureWrite: Promise<void> | undefined;
     const fail = (reason: unknown): void => {
-      if (!signal.aborted && !(reason instanceof StreamEnded))
-        failureWrite ??= this.#endOrder(order, { outcome: 'failed', cause: errorMessage(reason) }).finally(
-          () => orderFinished.abort(),
-        );
+      if (signal.aborted || failureWrite !== undefined) return;
+      // If the node has closed the stream, the node writes the result.
+      if (reason instanceof StreamEnded) return;
+      const ending: OrderEnding = { outcome: 'failed', cause: errorMessage(reason) };
+      failureWrite = this.#endOrder(order, ending).finally(() => orderFinished.abort());
     };
-    let slot: Promise<void> | undefined;
+    let slotRequest: Promise<void> | undefined;
+    const waitForTransferSlot = async (): Promise<void> => {
+      slotRequest ??= this.#acquireSlot();
+      await Promise.race([slotRequest, whenAborted(signal)]);
+      signal.throwIfAborted();
+    };
+
     let stream: Stream | undefined;
     step.activeOrders += 1;
     try {
@@ -248,25 +290,23 @@ export class ServedRun {
       stream = await this.#context.client.openStream?.(request);
       if (stream === undefined) throw new FuturestoreError('INVALID_ARGUMENT', 'this client has no streams');
       stream.finished.catch(fail);
-      await exchangeWithNode(step.end, {
+      await exchangeWithNode(step.localEnd, {
         node,
         channel: channelOver(stream, signal),
-        waitForTransferSlot: async () => {
-          await Promise.race([(slot ??= this.#acquireSlot()), whenAborted(signal)]);
-          signal.throwIfAborted();
-        },
+        waitForTransferSlot,
         reportProgress: (bytes, totalBytes) => step.progress.set(node, { bytes, totalBytes }),
         fail,
       });
     } catch (error) {
       fail(error);
     }
+
     // The stream must stay open until the order has a result.
     await whenAborted(signal);
     stream?.close();
-    void slot?.then(() => this.#releaseSlot());
-    const totalBytes = step.progress.get(node)?.totalBytes ?? step.end.upload?.bytes ?? 0;
-    step.progress.set(node, { bytes: totalBytes, totalBytes });
+    // A request that is still queued releases its slot as soon as it gets one.
+    void slotRequest?.then(() => this.#releaseSlot());
+    completeProgress(step, node);
     step.activeOrders -= 1;
     await failureWrite;
   }

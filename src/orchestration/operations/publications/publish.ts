@@ -4,10 +4,10 @@
  */
 import { deleteOperation } from '../../../client/index.ts';
 import { resolveTo } from '../../../protocol/index.ts';
-import type { Future } from '../../../protocol/index.ts';
+import type { Future, Operation } from '../../../protocol/index.ts';
 import { planOfPublication, publicationKey } from '../../../protocol/keys/index.ts';
 import { planProblemText, readPlanHeader, recordContentType, writePublication } from '../../plans/index.ts';
-import type { PlanProof, PlanSignature } from '../../plans/index.ts';
+import type { PlanProof, PlanSignature, Publication } from '../../plans/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { clusterTime, ownPrincipal, warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
@@ -54,13 +54,15 @@ export interface PublishOutcome {
 }
 
 interface ReadyPublication extends PreparedPublication {
+  /** Undefined if the request has no signing key. */
   readonly signed: PreparedSignature | undefined;
 }
 
 /** Whether the plan has the `publish` keyword. Throws for an invalid file, so that a syntax error never gets a plan pruned. */
 const hasPublishKeyword = (opened: OpenedPlan): boolean => {
   const file = opened.read(opened.name);
-  const { problems = [], publish } = (file && readPlanHeader(file)) ?? {};
+  if (file === undefined) return false;
+  const { problems, publish } = readPlanHeader(file);
   if (problems.length > 0) throw new InvalidPlanError(problems.map(planProblemText));
   return publish !== undefined;
 };
@@ -68,25 +70,28 @@ const hasPublishKeyword = (opened: OpenedPlan): boolean => {
 /** The plans to publish: the named one, or those in the named directory that have the `publish` keyword. */
 const plansOf = ({ source }: OperationContext, request: PublishRequest): readonly OpenedPlan[] => {
   const { plan, fixed = {}, nodes, prune } = request;
-  const files = source.plansIn?.(plan);
+  const directoryFiles = source.plansIn?.(plan);
   const refuse = (problem: string): never => {
     throw new OrchestrationError('invalid_request', problem);
   };
-  if (files === undefined)
-    return prune === true
-      ? refuse(`${plan} is not a directory, so nothing can be pruned`)
-      : [source.open(plan)];
+  if (directoryFiles === undefined) {
+    if (prune === true) refuse(`${plan} is not a directory, so nothing can be pruned`);
+    return [source.open(plan)];
+  }
   if (nodes !== undefined || Object.keys(fixed).length > 0)
     refuse(`${plan} is a directory: write the nodes and fixed parameters under publish in each plan`);
-  const marked = files.map((file) => source.open(file)).filter(hasPublishKeyword);
-  const duplicate = marked.find(({ name }, at) => marked.findIndex((other) => other.name === name) < at);
-  if (duplicate !== undefined) refuse(`${plan} has two files for the plan ${duplicate.name}: remove one`);
+  const publishable = directoryFiles.map((file) => source.open(file)).filter(hasPublishKeyword);
+  const names = new Set<string>();
+  for (const { name } of publishable) {
+    if (names.has(name)) refuse(`${plan} has two files for the plan ${name}: remove one`);
+    names.add(name);
+  }
   // This is an error even with `prune`, because a wrong path must not withdraw everything.
-  if (marked.length === 0)
+  if (publishable.length === 0)
     refuse(
       `no plan in ${plan} has the keyword publish: add publish: true to each plan that is to be published`,
     );
-  return marked;
+  return publishable;
 };
 
 /** Compiles, analyses and signs the plans without writing anything. Throws the mistakes of all plans together. */
@@ -117,58 +122,88 @@ const prepareAll = async (
 const signatureLines = (mark: '-' | '+', signature: PlanSignature | undefined): readonly string[] =>
   signature === undefined ? [] : [`${mark} key ${signature.key}, until ${shownSignature(signature).until}`];
 
+const signatureDifference = (
+  before: PlanSignature | undefined,
+  after: PlanSignature | undefined,
+): Difference => ({
+  what: 'signature',
+  lines: [...signatureLines('-', before), ...signatureLines('+', after)],
+});
+
+/** How the publisher and the content differ from the published version, `before`. */
+const differencesFrom = (
+  before: Future | undefined,
+  publication: Publication,
+  publisher: string,
+): Difference[] => {
+  const changes: Difference[] = [];
+  if (before !== undefined && before.producer !== publisher)
+    changes.push({
+      what: 'publisher',
+      lines: [`- ${principalDisplayName(before.producer)}`, `+ ${principalDisplayName(publisher)}`],
+    });
+  return [...changes, ...differences(publicationIn(before), publication)];
+};
+
+/** The write of the next version. It fails if anyone has published the plan since `before` was read. */
+const publicationWrite = (
+  { publication, signed }: ReadyPublication,
+  before: Future | undefined,
+): Operation => {
+  const record = signed === undefined ? publication : { ...publication, signature: signed.signature };
+  return resolveTo(publicationKey(publication.plan), writePublication(record), {
+    contentType: recordContentType,
+    supersede: true,
+    preconditions: before === undefined ? { ifAbsent: true } : { ifRevision: before.revision },
+  });
+};
+
 /** Compares the plan with its published version, and writes it if its content, its publisher or its signature differs. */
 const publishOne = async (
   context: OperationContext,
-  { publication, proof, signed }: ReadyPublication,
+  ready: ReadyPublication,
   { force, dryRun }: PublishRequest,
 ): Promise<PublishOutcome> => {
   const { client, timeoutMs } = context;
+  const { publication, proof, signed } = ready;
   const { plan } = publication;
-  const key = publicationKey(plan);
-  const before = await client.get(key, { timeoutMs });
-  const changes = [...differences(publicationIn(before), publication)];
-  const caller = await ownPrincipal(context);
-  if (before !== undefined && before.producer !== caller)
-    changes.unshift({
-      what: 'publisher',
-      lines: [`- ${principalDisplayName(before.producer)}`, `+ ${principalDisplayName(caller)}`],
-    });
-  const [oldSignature, newSignature] = [publicationIn(before)?.signature, signed?.signature];
-  const isSignatureUnchanged =
-    oldSignature && newSignature
-      ? await canKeepSignature(context, oldSignature, newSignature)
-      : oldSignature === newSignature;
-  if (!isSignatureUnchanged)
-    changes.push({
-      what: 'signature',
-      lines: [...signatureLines('-', oldSignature), ...signatureLines('+', newSignature)],
-    });
+  const before = await client.get(publicationKey(plan), { timeoutMs });
+  const changes = differencesFrom(before, publication, await ownPrincipal(context));
+
+  const oldSignature = publicationIn(before)?.signature;
+  const newSignature = signed?.signature;
+  const staysUnsigned = oldSignature === undefined && newSignature === undefined;
+  const keepsSignature =
+    oldSignature !== undefined &&
+    newSignature !== undefined &&
+    (await canKeepSignature(context, oldSignature, newSignature));
+  if (!staysUnsigned && !keepsSignature) changes.push(signatureDifference(oldSignature, newSignature));
   if (oldSignature !== undefined && newSignature === undefined)
     warn(
       context,
       `${plan} was signed with the key ${oldSignature.key}, but the new version is not, so it cannot run on nodes that demand signatures: add --key`,
     );
-  const isSame = changes.length === 0 && force !== true;
-  const change = isSame ? 'unchanged' : before === undefined ? 'added' : 'replaced';
-  const signature = isSame ? oldSignature : newSignature;
-  const outcome = {
+
+  const outcomeOf = (
+    change: PublishOutcome['change'],
+    signature: PlanSignature | undefined,
+    version: number | undefined,
+  ): PublishOutcome => ({
     plan,
     change,
     differences: changes,
     proof,
-    ...(signature && { signature: shownSignature(signature) }),
-  } as const;
-  if (isSame || dryRun === true) return { ...outcome, ...(before && { version: before.generation }) };
+    ...(signature !== undefined && { signature: shownSignature(signature) }),
+    ...(version !== undefined && { version }),
+  });
+  if (changes.length === 0 && force !== true) return outcomeOf('unchanged', oldSignature, before?.generation);
+  const addedOrReplaced = before === undefined ? 'added' : 'replaced';
+  if (dryRun === true) return outcomeOf(addedOrReplaced, newSignature, before?.generation);
+
   // The signed copy for the nodes is stored first, because the publication refers to it.
   await signed?.store();
-  const operation = resolveTo(key, writePublication({ ...publication, ...(signature && { signature }) }), {
-    contentType: recordContentType,
-    supersede: true,
-    preconditions: before === undefined ? { ifAbsent: true } : { ifRevision: before.revision },
-  });
-  const { results } = await client.batch([operation], { timeoutMs });
-  return { ...outcome, version: results[0]?.generation ?? 0 };
+  const { results } = await client.batch([publicationWrite(ready, before)], { timeoutMs });
+  return outcomeOf(addedOrReplaced, newSignature, results[0]?.generation ?? 0);
 };
 
 const withdraw = async (context: OperationContext, plan: string, future: Future): Promise<void> => {
@@ -187,10 +222,10 @@ export const publishPlans = async (
     outcomes.push(await publishOne(context, item, request));
   if (request.prune !== true) return outcomes;
   const caller = await ownPrincipal(context);
-  const kept = new Set(outcomes.map(({ plan }) => plan));
+  const plansInDirectory = new Set(outcomes.map(({ plan }) => plan));
   for (const future of await publicationFutures(context)) {
     const plan = planOfPublication(future.key) ?? '';
-    if (future.producer !== caller || kept.has(plan)) continue;
+    if (future.producer !== caller || plansInDirectory.has(plan)) continue;
     if (request.dryRun !== true) await withdraw(context, plan, future);
     outcomes.push({ plan, change: 'withdrawn', differences: [] });
   }

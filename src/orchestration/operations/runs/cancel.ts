@@ -28,18 +28,25 @@ const causeOf = (client: StoreClient, reason: string | undefined): string => {
   return reason === undefined ? by : `${by}: ${reason}`;
 };
 
-/** Writes a result, and returns false if another writer was first. `lost` is a result rejected with PRODUCER_LOST, which is replaced. */
+/** The order's relay was offline for too long. Its work may still be running, and stops when the relay sees a cancellation. */
+const isLost = (result: Future | undefined): boolean => result?.rejection?.code === 'PRODUCER_LOST';
+
+const canBeCancelled = (result: Future | undefined): boolean =>
+  result === undefined || result.state === 'pending' || isLost(result);
+
+/** Writes a result, and returns false if another writer was first. It replaces `currentResult` only if that is lost. */
 const resolveUnlessSettled = async (
   client: StoreClient,
   key: string,
   value: Uint8Array,
   timeoutMs: number,
-  lost?: Future,
+  currentResult?: Future,
 ): Promise<boolean> => {
-  const operation = resolveTo(key, value, {
-    contentType: recordContentType,
-    ...(lost !== undefined && { preconditions: { ifRevision: lost.revision }, supersede: true }),
-  });
+  const replacement =
+    currentResult !== undefined && isLost(currentResult)
+      ? { preconditions: { ifRevision: currentResult.revision }, supersede: true }
+      : {};
+  const operation = resolveTo(key, value, { contentType: recordContentType, ...replacement });
   try {
     await client.batch([operation], { timeoutMs });
     return true;
@@ -68,11 +75,15 @@ export const cancelRun = async (
     throw new OrchestrationError('not_found', `there is no run ${run} that this version can read`);
   if (facts.result !== undefined) return { plan, run, cancelled: false };
   const result = writePlanResult(cancelledResult(facts, causeOf(client, reason)));
-  const cancelling = resolveUnlessSettled(client, planResultKey(plan, run), result, timeoutMs);
-  // For a run of a published plan, a denied write gives undefined instead of an error.
-  const cancelled = await (facts.run.publication === undefined ? cancelling : ifAllowed(cancelling));
-  if (cancelled !== undefined) return { plan, run, cancelled };
-  // The write was denied, so ask the servers to cancel. Requesters may not write results, which could claim that steps succeeded.
+  const resultWrite = resolveUnlessSettled(client, planResultKey(plan, run), result, timeoutMs);
+  const isOfPublishedPlan = facts.run.publication !== undefined;
+  if (!isOfPublishedPlan) return { plan, run, cancelled: await resultWrite };
+
+  // A user who may only start a published plan may not write its result, which could claim that steps succeeded. If the write is denied,
+  // the servers are asked to cancel the run instead.
+  const cancelled = await ifAllowed(resultWrite);
+  const wasAllowed = cancelled !== undefined;
+  if (wasAllowed) return { plan, run, cancelled };
   const answer = await sendRequest(context, plan, {
     kind: 'cancel',
     run,
@@ -81,7 +92,7 @@ export const cancelRun = async (
   return { plan, run, cancelled: answer.cancelled === true };
 };
 
-/** Throws if a name that matches no node is a plan or a run. That run is not cancelled, because the user may mean a deleted node. */
+/** Throws if the user has named a plan or a run instead of a node. Cancelling that run would be wrong if a deleted node was meant. */
 const refusePlanAndRunNames = async (
   client: StoreClient,
   names: readonly string[],
@@ -107,10 +118,10 @@ export const nodesToCancel = async (
   selectors: readonly string[],
 ): Promise<readonly string[]> => {
   const { client, timeoutMs } = context;
-  const known = await knownNodes(client, timeoutMs);
-  const unknown = selectors.filter((selector) => !known.some(({ name }) => name === selector));
-  await refusePlanAndRunNames(client, unknown, timeoutMs);
-  return selectAmong(context, selectors, known);
+  const nodes = await knownNodes(client, timeoutMs);
+  const notNodeNames = selectors.filter((selector) => !nodes.some(({ name }) => name === selector));
+  await refusePlanAndRunNames(client, notNodeNames, timeoutMs);
+  return selectAmong(context, selectors, nodes);
 };
 
 /** Cancels the node's running and queued orders, and returns their number. */
@@ -124,17 +135,13 @@ export const cancelOrders = async (
     listAll(client, pattern, { timeoutMs }),
     listAll(client, orderResultKey(pattern), { timeoutMs }),
   ]);
-  // A lost order's relay was offline for too long. Its work may still be running, and stops when the relay sees the cancellation.
-  const lost = new Map(
-    results.filter(({ rejection }) => rejection?.code === 'PRODUCER_LOST').map((one) => [one.key, one]),
-  );
-  const ended = new Set(
-    results.filter(({ key, state }) => state !== 'pending' && !lost.has(key)).map(({ key }) => key),
-  );
-  const open = orders.map(({ key }) => orderResultKey(key)).filter((key) => !ended.has(key));
+  const resultsByKey = new Map(results.map((result) => [result.key, result]));
+  const keysToWrite = orders
+    .map((order) => orderResultKey(order.key))
+    .filter((key) => canBeCancelled(resultsByKey.get(key)));
   const value = writeOrderResult({ outcome: 'cancelled', cause: causeOf(client, reason), runs: [] });
   const cancelled = await Promise.all(
-    open.map((key) => resolveUnlessSettled(client, key, value, timeoutMs, lost.get(key))),
+    keysToWrite.map((key) => resolveUnlessSettled(client, key, value, timeoutMs, resultsByKey.get(key))),
   );
   return cancelled.filter(Boolean).length;
 };

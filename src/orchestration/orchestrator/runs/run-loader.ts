@@ -4,8 +4,6 @@
  *
  * A new leader first calls `buildIndex`. The runs in the load queue are then read one at a time. Both steps list the store while the job's
  * subscription keeps reporting changes, so both use a `Listing`, which tells whether a key's state is the newest seen so far.
- *
- * An entry's `records.run` is the future with the run's plan, and `records.result` the one with its outcome.
  */
 import assert from 'node:assert/strict';
 import type { Change, Future } from '../../../protocol/index.ts';
@@ -27,7 +25,7 @@ import { closesOrder, RunIndex, type IndexedRun } from './run-index.ts';
 
 interface RunLoaderOptions extends Pick<JobContext, 'driver' | 'store'> {
   readonly createRun: () => ActiveRun;
-  /** While this is true, runs without orders stay in the queue. Call `continueLoading` when it may have become false. */
+  /** While this is true, runs that have not started stay in the queue. Call `continueLoading` when it may have become false. */
   readonly mustDelayNewRuns: () => boolean;
   readonly onLoaded: (run: ActiveRun) => void;
 }
@@ -38,8 +36,20 @@ interface Loading {
   readonly listing: Listing;
 }
 
-/** A run's result is declared together with its first order. */
-const hasNoOrders = (entry: IndexedRun | undefined): boolean => entry?.records.result === undefined;
+/** Whether the run's own future, which holds its plan, exists. A deleted run keeps its entry while any of its other keys remain. */
+const runExists = (entry: IndexedRun | undefined): boolean => entry?.records.run !== undefined;
+
+/** Whether the run has given an order. Its result is declared together with its first order. */
+const hasStarted = (entry: IndexedRun | undefined): boolean => entry?.records.result !== undefined;
+
+/** Started runs come first, then the oldest. So a new leader admits the same runs as the previous one. */
+const compareForLoading = (one: IndexedRun, other: IndexedRun): number => {
+  if (hasStarted(one) !== hasStarted(other)) return hasStarted(one) ? -1 : 1;
+  return (one.records.run?.revision ?? 0) - (other.records.run?.revision ?? 0);
+};
+
+/** A time that is past every retention period. */
+const longAgoMs = 0;
 
 export class RunLoader {
   readonly index = new RunIndex();
@@ -76,8 +86,10 @@ export class RunLoader {
 
   /** Whether `runs` has every run in progress. */
   get hasAllRunsInProgress(): boolean {
-    const notLoadedYet = [...this.#idsToLoad, this.#loading?.id ?? ''];
-    return this.hasIndex && !notLoadedYet.some((id) => this.index.get(id)?.isInProgress === true);
+    if (!this.hasIndex) return false;
+    const notLoadedYet = [...this.#idsToLoad];
+    if (this.#loading !== undefined) notLoadedYet.push(this.#loading.id);
+    return !notLoadedYet.some((id) => this.index.get(id)?.isInProgress === true);
   }
 
   /** Whether the run is in memory, or will be. */
@@ -86,14 +98,14 @@ export class RunLoader {
   }
 
   enqueue(id: string): void {
-    if (!this.isLoadedOrQueued(id) && this.index.get(id)?.records.run !== undefined) this.#idsToLoad.add(id);
+    if (!this.isLoadedOrQueued(id) && runExists(this.index.get(id))) this.#idsToLoad.add(id);
   }
 
   unload(id: string): void {
     this.#runs.delete(id);
   }
 
-  /** False if `buildIndex` has already seen a newer state of the key. */
+  /** Returns false for a change to ignore: `buildIndex` is running and has already listed this state of the key or a newer one. */
   recordIfNewer(state: Pick<Future, 'key' | 'revision'>): boolean {
     return this.#indexListing?.recordIfNewer(state) ?? true;
   }
@@ -104,27 +116,41 @@ export class RunLoader {
   changed(parsedKey: ParsedPlanOrOrderKey, change: Change): ActiveRun | undefined {
     const future = futureAfter(change);
     const entry = this.index.getOrAdd(parsedKey.run);
-    if ('order' in parsedKey) this.#orderChanged(entry, parsedKey.kind, future);
+    if (parsedKey.kind === 'order') this.#indexOrder(entry, future);
+    else if (parsedKey.kind === 'order_result') this.#indexOrderResult(entry, future);
     else if (this.recordIfNewer(change)) {
+      // The key is one of the run's own records: its plan, its result or an approval.
       entry.setRecord(parsedKey, change.key, future);
       if (this.hasIndex && entry.isInProgress) this.enqueue(entry.id);
     }
+
     const loading = this.#loading;
     if (loading?.id === parsedKey.run && loading.listing.recordIfNewer(change))
       loading.run.changed(parsedKey, future, change.revision);
+
     const run = this.#runs.get(parsedKey.run);
     run?.changed(parsedKey, future, change.revision);
     return run;
   }
 
-  #orderChanged(entry: IndexedRun, kind: 'order' | 'order_result', future: Future | undefined): void {
-    if (future !== undefined) entry.addToOrderTotals(future);
-    // An order of a deleted run was deleted too, but its result may remain. Date the entry as very old, so that the next cleanup checks.
-    else if (kind === 'order' && entry.records.run === undefined) entry.oldestOrderAtMs ??= 0;
-    // If an order is open again, its run is loaded even if it has finished, so that it cancels the order.
-    const isOpen = kind === 'order' ? future !== undefined : !closesOrder(future);
+  /** `order` is undefined if it was deleted. */
+  #indexOrder(entry: IndexedRun, order: Future | undefined): void {
+    if (order !== undefined) {
+      entry.addToOrderTotals(order);
+      // Even a finished run is loaded for an open order, because the run must cancel it.
+      this.enqueue(entry.id);
+    } else if (!runExists(entry)) {
+      // The run and the order are deleted, but the order's result may remain. The cleanup looks for such results in old entries.
+      entry.oldestOrderAtMs ??= longAgoMs;
+    }
+  }
+
+  /** `result` is undefined if it was deleted, which reopens its order if that still exists. */
+  #indexOrderResult(entry: IndexedRun, result: Future | undefined): void {
+    if (result !== undefined) entry.addToOrderTotals(result);
+    if (closesOrder(result)) return;
     const hasStoredOrders = entry.oldestOrderAtMs !== undefined;
-    if (isOpen && hasStoredOrders) this.enqueue(entry.id);
+    if (hasStoredOrders) this.enqueue(entry.id);
   }
 
   /** Call it after each batch of changes. */
@@ -154,17 +180,16 @@ export class RunLoader {
       if (parseTurnKey(future.key) !== undefined && listing.recordIfNewer(future))
         turns.set(future.key, future);
     });
-    yield* this.#progress.until(() => listing.isCoveredBy(this.#subscriptionRevision));
+    yield* this.#waitForSubscription(listing);
     this.#indexListing = undefined;
 
-    // Runs with orders come first, then the oldest. So a new leader admits the same runs as the previous one.
     const inProgress = this.index.all().filter((entry) => entry.isInProgress);
-    const revisionOf = ({ records }: IndexedRun): number => records.run?.revision ?? 0;
-    inProgress.sort(
-      (one, other) =>
-        Number(hasNoOrders(one)) - Number(hasNoOrders(other)) || revisionOf(one) - revisionOf(other),
-    );
-    for (const { id } of inProgress) this.enqueue(id);
+    for (const { id } of inProgress.toSorted(compareForLoading)) this.enqueue(id);
+  }
+
+  /** A scan can see newer states than the subscription has reported. Its `Listing` is needed until the subscription has caught up. */
+  *#waitForSubscription(listing: Listing): Coroutine {
+    yield* this.#progress.until(() => listing.isCoveredBy(this.#subscriptionRevision));
   }
 
   /** Returns when all queued runs are loaded or delayed. */
@@ -175,8 +200,8 @@ export class RunLoader {
 
   /** Adds the sizes of all runs to the index, and loads the runs that an earlier leader may not have cleaned up. */
   *surveyFinishedRuns(): Coroutine {
-    for (const id of yield* this.index.measureStoredRuns(this.#options.store, this.#takeoverRevision))
-      this.enqueue(id);
+    const idsToCleanUp = yield* this.index.measureStoredRuns(this.#options.store, this.#takeoverRevision);
+    for (const id of idsToCleanUp) this.enqueue(id);
     this.continueLoading();
   }
 
@@ -192,8 +217,9 @@ export class RunLoader {
   }
 
   #nextToLoad(): string | undefined {
-    const delaysNew = this.#idsToLoad.size > 0 && this.#options.mustDelayNewRuns();
-    for (const id of this.#idsToLoad) if (!delaysNew || !hasNoOrders(this.index.get(id))) return id;
+    if (this.#idsToLoad.size === 0) return undefined;
+    const mayLoadNewRuns = !this.#options.mustDelayNewRuns();
+    for (const id of this.#idsToLoad) if (mayLoadNewRuns || hasStarted(this.index.get(id))) return id;
     return undefined;
   }
 
@@ -204,21 +230,19 @@ export class RunLoader {
       const run = createRun();
       const listing = new Listing();
       this.#loading = { id, run, listing };
-      // The run comes first, because its plan determines whether the output of its orders must be kept.
-      yield* store.scan(
-        [runPattern, `${runPattern}/**`, ordersOfRunPattern(id)],
-        { values: true },
-        (future) => {
-          const parsedKey = parsePlanOrOrderKey(future.key);
-          if (parsedKey !== undefined && listing.recordIfNewer(future))
-            run.changed(parsedKey, future, future.revision);
-        },
-      );
-      // Start again if the run was deleted during the scan: without its result, it would look like a new run.
-      const key = run.records.run?.key;
-      const existing = yield* store.collect([runPattern], { values: false });
-      if (key !== undefined && !existing.has(key)) continue;
-      yield* this.#progress.until(() => listing.isCoveredBy(this.#subscriptionRevision));
+      // The run's own key comes first, because its plan determines whether the output of its orders must be kept.
+      const patterns = [runPattern, `${runPattern}/**`, ordersOfRunPattern(id)];
+      yield* store.scan(patterns, { values: true }, (future) => {
+        const parsedKey = parsePlanOrOrderKey(future.key);
+        if (parsedKey !== undefined && listing.recordIfNewer(future))
+          run.changed(parsedKey, future, future.revision);
+      });
+      const scannedRunKey = run.records.run?.key;
+      const currentRuns = yield* store.collect([runPattern], { values: false });
+      const wasDeletedDuringScan = scannedRunKey !== undefined && !currentRuns.has(scannedRunKey);
+      // The scan may then have seen the plan but not the result, which would look like a new run. So scan again.
+      if (wasDeletedDuringScan) continue;
+      yield* this.#waitForSubscription(listing);
       this.#loading = undefined;
       return run;
     }

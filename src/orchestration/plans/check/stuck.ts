@@ -41,18 +41,26 @@ export const explainStuck = (simulation: Simulation, snapshot: Snapshot): StuckE
     sentences.push(next.text);
     current = next.job;
   }
-  const steps = new Set([...visited].map(({ step }) => step.name));
-  for (const name of steps) {
+  const stepNames = [...visited].map(({ step }) => step.name);
+  return { sentences, steps: withTransitiveDependencies(simulation, stepNames) };
+};
+
+const withTransitiveDependencies = (
+  simulation: Simulation,
+  stepNames: readonly string[],
+): ReadonlySet<string> => {
+  const names = new Set(stepNames);
+  // The loop also visits the names that it adds.
+  for (const name of names) {
     const step = simulation.jobsOf(name)[0]?.step;
-    if (step !== undefined) for (const earlier of dependenciesOf(step)) steps.add(earlier);
+    if (step !== undefined) for (const earlier of dependenciesOf(step)) names.add(earlier);
   }
-  return { sentences, steps };
+  return names;
 };
 
 class StuckRun {
   readonly #simulation: Simulation;
   readonly #snapshot: Snapshot;
-  /** The unfinished jobs. */
   readonly #unfinished: readonly Job[];
 
   constructor(simulation: Simulation, snapshot: Snapshot) {

@@ -1,318 +1,231 @@
 /**
  * Builds one step's part of a plan's Petri net: its targets start, each reaches an outcome, and the step finishes when all have.
  *
- * Later steps ask yes/no questions about this one, such as `ok` or `changed`, and its transitions output tokens as answers (see
- * `step-report.ts`). A gate decides whether the step or a target starts. A slot is a token that lets one target run under a concurrency
- * limit.
+ *     gate ─▶ (web1 running) ─▶ [web1 ok] or [web1 failed] ─▶ (counters) ─▶ [step ended] ─▶ the gates of later steps
  *
- * A step with several targets counts their outcomes as tokens in places such as `ok` and `failed`. The place `not failed` starts with one
- * token per target, because a Petri net can test "at most N have failed" only as "enough have not". `Tokens` are `[place, count]`.
- *
- * A gate is `open`, `closed` (a required step failed, so targets are `skipped`) or `out` (a condition is false, so they are `left out`). A
- * transition consumes its `inputs`, but only tests its `needs`.
+ * A gate reads the outcomes of earlier steps, and decides whether the step or one target starts. A transition consumes its `inputs`,
+ * produces its `outputs`, and only tests its `needs`. These are lists of `Tokens`: `[place, count]`.
  */
-import { limitsOf } from '../engine/rules.ts';
-import { silentEvent } from './events.ts';
 import { addGateTransitions } from './gates.ts';
 import type { Gates, GateState } from './gates.ts';
 import type { NetBuilder, PlannedTransition, Tokens } from './net-builder.ts';
+import { StepCounters } from './step-counters.ts';
 import { isSuccess, StepParts } from './step-parts.ts';
 import type { TargetOutcome } from './step-parts.ts';
 import { approvalPlaceholderTarget } from './step-report.ts';
 import type { StepReport } from './step-report.ts';
+import { schedulingOf } from './step-scheduling.ts';
+import type { Scheduling } from './step-scheduling.ts';
 
-/** The additional arcs of a transition that finishes a target. */
-interface Arcs extends Pick<PlannedTransition, 'inputs' | 'outputs'> {
+/** What happens to the step or target behind a gate. */
+const effectOfGate = {
+  open: 'begins',
+  /** A required step has failed. */
+  closed: 'skipped',
+  /** The step's `when` condition is false. */
+  out: 'left out',
+} as const;
+
+/** The arcs of a transition that finishes a target, apart from the one that consumes its running token. */
+interface FinishArcs extends Pick<PlannedTransition, 'inputs' | 'outputs'> {
   /** The targets that are skipped as a result. */
   readonly skips?: readonly string[];
 }
 
-/** The most targets in a chain (see `#isChain`). Each failure has arcs for all later targets, so its size grows quadratically. */
-const chainLengthMax = 50;
-
-/** Questions about a whole step that are answered by counting its targets. `failed itself` distinguishes a failure from being skipped. */
-const countedQuestions = ['changed', 'failed itself'] as const;
-
 export class StepNet {
-  /** Creates this step's places and transitions. Its `isAsked` says whether a later step needs the answer to a question. */
+  /** Creates this step's places and transitions. */
   readonly #parts: StepParts;
-  /** Whether each target has its own gate, because it starts as soon as it has finished the earlier steps itself. */
-  readonly #isPerTarget: boolean;
-  /** How many targets may work at the same time. */
-  readonly #concurrency: number;
-  /** With more failed targets than this, no further target starts. */
-  readonly #failuresMaxToContinue: number;
-  /** Whether the failure limit can be exceeded before the last target starts. */
-  readonly #canStopEarly: boolean;
-  /** Whether the step is a chain: its targets run one at a time, and the first failure ends it. */
-  readonly #isChain: boolean;
-  /** Whether concurrency is modelled with slot tokens, which finishing targets return. */
-  readonly #usesSlots: boolean;
+  /** Whether each target starts as soon as it has finished the earlier steps itself. Otherwise all targets share one gate. */
+  readonly #hasGatePerTarget: boolean;
+  /** How the targets run: 'all at once', 'one by one', one by one 'until first failure', or limited by 'slots'. */
+  readonly #scheduling: Scheduling;
+  readonly #counters: StepCounters;
 
   constructor(builder: NetBuilder, report: StepReport, gates: Gates) {
-    const parts = new StepParts(builder, report);
-    const { step, targets } = parts;
-    const count = targets.length;
-    this.#parts = parts;
-    this.#isPerTarget = gates.isPerTarget(step);
-    const { atOnce, failuresMaxToContinue } = limitsOf(step);
-    this.#concurrency = Math.min(atOnce, count);
-    this.#failuresMaxToContinue = failuresMaxToContinue;
-    // If all targets start at once, no failure can keep one from starting.
-    this.#canStopEarly =
-      failuresMaxToContinue < count - 1 && (this.#isPerTarget || this.#concurrency < count);
-    this.#isChain =
-      this.#canStopEarly &&
-      !this.#isPerTarget &&
-      this.#concurrency === 1 &&
-      count <= chainLengthMax &&
-      failuresMaxToContinue === 0 &&
-      parts.failuresMax === 0 &&
-      !parts.isAsked('changed');
-    // No slots are needed if all targets can run at once, or if each one simply starts the next.
-    this.#usesSlots =
-      this.#concurrency < count &&
-      !this.#isChain &&
-      (this.#isPerTarget || this.#concurrency > 1 || this.#canStopEarly);
+    this.#parts = new StepParts(builder, report);
+    this.#hasGatePerTarget = gates.isPerTarget(this.#parts.step);
+    this.#scheduling = schedulingOf(this.#parts, this.#hasGatePerTarget);
+    this.#counters = new StepCounters(this.#parts, this.#scheduling);
   }
 
   /** Adds the step to the net. Returns the tokens that the plan's start must produce (`begin`) and that its end consumes (`over`). */
   add(gates: Gates): { readonly begin: readonly Tokens[]; readonly over: readonly Tokens[] } {
-    const { step, targets, planEndTokens, builder } = this.#parts;
-    for (const index of targets.keys()) this.#addTarget(index);
-    if (targets.length > 1 && !this.#isChain) this.#addEnd();
-    if (this.#isPerTarget) {
-      for (const index of targets.keys()) this.#addTargetGate(gates, index);
-      if (step.when.length > 0) this.#addExclusion();
-      return { begin: this.#limitTokens, over: planEndTokens };
+    const { targets, planEndTokens } = this.#parts;
+    const { concurrency } = this.#scheduling;
+    for (const index of targets.keys()) {
+      this.#addFinishTransitions(index);
+      if (this.#hasQueue && index >= concurrency) this.#addStartFromQueue(index);
     }
-    const [firstTarget] = step.targets;
-    const gate = gates.gateOf(step, targets.length === 1 ? firstTarget : undefined);
-    // A step that depends on nothing starts with the plan.
-    if (gate.facts.length === 0) return { begin: this.#initialTokens, over: planEndTokens };
-    addGateTransitions(builder, gate, (state) => [this.#sharedGateTransition(state)]);
-    return { begin: [], over: planEndTokens };
+    if (this.#usesCounters) this.#counters.addEndTransitions(this.#slotTokens(concurrency));
+    const begin = this.#hasGatePerTarget ? this.#addTargetGates(gates) : this.#addSharedGate(gates);
+    return { begin, over: planEndTokens };
+  }
+
+  /** Behind a shared gate, the targets that get no slot at first wait in a queue, so that they start in order. */
+  get #hasQueue(): boolean {
+    return this.#scheduling.kind === 'slots' && !this.#hasGatePerTarget;
+  }
+
+  /** No counters are needed if the last target to run decides the step's outcome. */
+  get #usesCounters(): boolean {
+    return this.#parts.targets.length > 1 && this.#scheduling.kind !== 'until first failure';
   }
 
   #targetAt(index: number): string {
     return this.#parts.targets[index] ?? approvalPlaceholderTarget;
   }
 
-  /** One token of the place that holds the free slots, or nothing if the step uses no slots. */
-  get #slotToken(): readonly Tokens[] {
-    return this.#usesSlots ? [[this.#parts.place('free turns'), 1]] : [];
+  /** A slot lets one target run. Empty if the step uses no slots. */
+  #slotTokens(count: number): readonly Tokens[] {
+    return this.#scheduling.kind === 'slots' ? [[this.#parts.place('free turns'), count]] : [];
   }
 
-  /** The initial tokens for free slots, and for the count of targets that have not failed. The step's end consumes what is left. */
-  get #limitTokens(): readonly Tokens[] {
-    const { targets } = this.#parts;
-    return [
-      ...this.#slotToken.map(([place]): Tokens => [place, this.#concurrency]),
-      ...(this.#canStopEarly && !this.#isChain
-        ? [[this.#parts.place('not failed'), targets.length] as const]
-        : []),
-    ];
-  }
-
-  /** The tokens that start the step. As many targets as allowed begin at once, so no slot is free. */
-  get #initialTokens(): readonly Tokens[] {
-    const [slot] = this.#slotToken;
-    return [
-      ...this.#parts.targets.slice(0, this.#concurrency).map((node) => this.#parts.runningToken(node)),
-      ...(this.#usesSlots ? [this.#nextInQueueToken(this.#concurrency)] : []),
-      ...this.#limitTokens.filter(([place]) => place !== slot?.[0]),
-    ];
-  }
-
-  /** The token that makes this target the next to start, which keeps queued targets in order. */
-  #nextInQueueToken(index: number): Tokens {
+  #headOfQueueToken(index: number): Tokens {
     return [this.#parts.place(`next is ${this.#targetAt(index)}`), 1];
   }
 
-  /** Adds a transition for each outcome of the target and, if it has to queue for a slot, those that start it. */
-  #addTarget(index: number): void {
-    const { targets } = this.#parts;
-    // An approval never counts as a change.
-    const successes: readonly TargetOutcome[] = !this.#parts.isAsked('changed')
-      ? ['ok']
-      : this.#targetAt(index) === approvalPlaceholderTarget
-        ? ['unchanged']
-        : ['changed', 'unchanged'];
-    const node = this.#targetAt(index);
-    for (const outcome of [...successes, 'failed' as const]) {
-      const { inputs, outputs, skips } = this.#finishArcs(index, outcome);
-      const change = { inputs: [this.#parts.runningToken(node), ...inputs], outputs };
-      this.#parts.builder.addTransition(this.#parts.targetTransition(node, outcome, change, skips));
-    }
-    // These targets are started elsewhere: by their own gate, by the preceding target, or together with the step.
-    if (this.#isPerTarget || !this.#usesSlots || index < this.#concurrency) return;
-    const nextTargetTokens = index + 1 < targets.length ? [this.#nextInQueueToken(index + 1)] : [];
-    for (const { inputs, ...rest } of this.#startTransitions(index, index, nextTargetTokens))
-      this.#parts.builder.addTransition({ ...rest, inputs: [this.#nextInQueueToken(index), ...inputs] });
+  // ---- gates ----
+
+  /** Returns the tokens that the plan's start must produce. */
+  #addSharedGate(gates: Gates): readonly Tokens[] {
+    const { step, targets, builder } = this.#parts;
+    const onlyTarget = targets.length === 1 ? step.targets[0] : undefined;
+    const gate = gates.gateOf(step, onlyTarget);
+    const dependsOnNothing = gate.facts.length === 0;
+    if (dependsOnNothing) return this.#stepStartTokens();
+    addGateTransitions(builder, gate, (state) => [this.#sharedGateTransition(state)]);
+    return [];
   }
 
-  /**
-   * The transitions that start the target, or skip it if too many have failed. Both also produce `outputs`. `finishedBeforeMax` is how many
-   * targets can have finished before this one starts.
-   */
-  #startTransitions(
-    index: number,
-    finishedBeforeMax: number,
-    outputs: readonly Tokens[],
-  ): readonly PlannedTransition[] {
-    const { targets } = this.#parts;
-    const node = this.#targetAt(index);
-    const begin = [this.#parts.runningToken(node), ...outputs];
-    const enoughNotFailed: readonly Tokens[] = this.#canStopEarly
-      ? [[this.#parts.place('not failed'), targets.length - this.#failuresMaxToContinue]]
-      : [];
-    const begins = this.#parts.targetTransition(node, 'begins', {
-      inputs: this.#slotToken,
-      outputs: begin,
-      needs: enoughNotFailed,
-    });
-    if (!this.#canStopEarly || finishedBeforeMax <= this.#failuresMaxToContinue) return [begins];
-    const ended = this.#countingArcs(index, 'skipped');
-    const tooManyFailed: Tokens = [this.#parts.place('failed'), this.#failuresMaxToContinue + 1];
-    const skipped = { inputs: ended.inputs, outputs: [...ended.outputs, ...outputs], needs: [tooManyFailed] };
-    return [begins, this.#parts.targetTransition(node, 'skipped', skipped)];
-  }
-
-  /** The arcs for a started target that finishes with this outcome. */
-  #finishArcs(index: number, outcome: TargetOutcome): Arcs {
-    const { targets } = this.#parts;
-    if (targets.length === 1) {
-      const outputs = [
-        ...this.#parts.targetOutcomeOutputs(this.#targetAt(index), outcome),
-        ...this.#parts.stepOutcomeOutputs(outcome),
-      ];
-      return { inputs: [], outputs };
-    }
-    const next = targets[index + 1];
-    const nextTargetTokens = next === undefined ? [] : [this.#parts.runningToken(next)];
-    if (this.#isChain) return this.#finishArcsInChain(index, outcome, nextTargetTokens);
-    const { inputs, outputs } = this.#countingArcs(index, outcome);
-    const isOneByOne = this.#concurrency === 1 && !this.#usesSlots;
-    return { inputs, outputs: [...outputs, ...this.#slotToken, ...(isOneByOne ? nextTargetTokens : [])] };
-  }
-
-  /** In a chain, a success starts the next target, and a failure skips all remaining ones and finishes the step. */
-  #finishArcsInChain(index: number, outcome: TargetOutcome, nextTargetTokens: readonly Tokens[]): Arcs {
-    const { targets } = this.#parts;
-    const targetAnswers = this.#parts.targetOutcomeOutputs(this.#targetAt(index), outcome);
-    const isLast = index === targets.length - 1;
-    if (isSuccess(outcome))
-      return {
-        inputs: [],
-        outputs: [...targetAnswers, ...(isLast ? this.#parts.stepOutcomeOutputs(outcome) : nextTargetTokens)],
-      };
-    const skips = targets.slice(index + 1);
-    const skipped = skips.flatMap((node) => this.#parts.targetOutcomeOutputs(node, 'skipped'));
-    return {
-      inputs: [],
-      outputs: [...targetAnswers, ...skipped, ...this.#parts.stepOutcomeOutputs(outcome)],
-      skips,
-    };
-  }
-
-  /** The arcs that add a target's outcome to the step's counters, which `#addEnd` and `#addExclusion` consume. */
-  #countingArcs(index: number, outcome: TargetOutcome): Arcs {
-    const parts = this.#parts;
-    const targetAnswers = parts.targetOutcomeOutputs(this.#targetAt(index), outcome);
-    if (outcome === 'left out')
-      return { inputs: [], outputs: [...targetAnswers, [parts.place('targets left out'), 1]] };
-    const isTrue = { changed: outcome === 'changed', 'failed itself': outcome === 'failed' };
-    const counts = countedQuestions
-      .filter((question) => parts.isAsked(question))
-      .map((question): Tokens => [parts.place(`${question}: ${isTrue[question] ? 'yes' : 'no'}`), 1]);
-    const hasFailed = !isSuccess(outcome);
-    const counter = !this.#countsFailures ? 'ended' : hasFailed ? 'failed' : 'ok';
-    return {
-      inputs: hasFailed && this.#canStopEarly ? [[parts.place('not failed'), 1]] : [],
-      outputs: [...targetAnswers, ...counts, [parts.place(counter), 1]],
-    };
-  }
-
-  get #countsFailures(): boolean {
-    return this.#canStopEarly || this.#parts.isAsked('ok');
-  }
-
-  /** Adds the transitions that finish the step once all its targets have finished. */
-  #addEnd(): void {
-    const parts = this.#parts;
-    const count = parts.targets.length;
-    const slots = this.#limitTokens.filter(([place]) => this.#slotToken.some(([slot]) => slot === place));
-    const addEndTransition = (failures: number, inputs: readonly Tokens[]): void =>
-      parts.builder.addTransition({
-        id: parts.id('ended', String(failures)),
-        name: `${parts.step.name} ${failures === 0 ? 'ended' : `failed on ${failures} of ${count}`}`,
-        event: silentEvent,
-        inputs: [...slots, ...inputs],
-        outputs: [
-          ...parts.answerOutputs('ended', 'yes'),
-          ...parts.answerOutputs('ok', failures <= parts.failuresMax ? 'yes' : 'no'),
-          ...parts.planEndTokens,
-        ],
-      });
-    // An arc has a fixed weight, so each possible count needs its own transition.
-    if (this.#countsFailures)
-      for (let failures = 0; failures <= count; failures += 1)
-        addEndTransition(failures, [
-          [parts.place('failed'), failures],
-          [parts.place('ok'), count - failures],
-          ...(this.#canStopEarly ? [[parts.place('not failed'), count - failures] as const] : []),
-        ]);
-    else addEndTransition(0, [[parts.place('ended'), count]]);
-    for (const question of countedQuestions)
-      if (parts.isAsked(question))
-        for (let yesCount = 0; yesCount <= count; yesCount += 1)
-          parts.builder.addTransition({
-            id: parts.id(question, String(yesCount)),
-            name: `${parts.step.name} ${question} on ${yesCount}`,
-            event: silentEvent,
-            inputs: [
-              [parts.place(`${question}: yes`), yesCount],
-              [parts.place(`${question}: no`), count - yesCount],
-            ],
-            outputs: parts.answerOutputs(question, yesCount > 0 ? 'yes' : 'no'),
-          });
-  }
-
-  /** The transition for a gate that all targets pass together. */
   #sharedGateTransition(state: GateState): PlannedTransition {
-    const { step } = this.#parts;
-    const what = ({ open: 'begins', closed: 'skipped', out: 'left out' } as const)[state];
-    const rest = {
-      id: this.#parts.id(what),
-      name: `${step.name} ${what}`,
-      event: { kind: 'step', what, step: step.name },
+    const parts = this.#parts;
+    const effect = effectOfGate[state];
+    const transition = {
+      id: parts.id(effect),
+      name: `${parts.step.name} ${effect}`,
+      event: { kind: 'step', what: effect, step: parts.step.name },
       inputs: [],
     } as const;
-    if (what === 'begins') return { ...rest, outputs: this.#initialTokens };
-    const targetAnswers = this.#parts.targets.flatMap((node) => this.#parts.targetOutcomeOutputs(node, what));
-    return { ...rest, outputs: [...targetAnswers, ...this.#parts.stepOutcomeOutputs(what)] };
+    if (effect === 'begins') return { ...transition, outputs: this.#stepStartTokens() };
+    const targetOutputs = parts.targets.flatMap((node) => parts.targetOutcomeOutputs(node, effect));
+    return { ...transition, outputs: [...targetOutputs, ...parts.stepOutcomeOutputs(effect)] };
   }
 
-  /** Adds a gate that opens when this target has finished the earlier steps. */
-  #addTargetGate(gates: Gates, index: number): void {
+  /** The tokens that start a step with a shared gate. As many targets as allowed start at once, so no slot is free. */
+  #stepStartTokens(): readonly Tokens[] {
+    const { concurrency } = this.#scheduling;
+    const tokens = this.#parts.targets.slice(0, concurrency).map((node) => this.#parts.runningToken(node));
+    if (this.#hasQueue) tokens.push(this.#headOfQueueToken(concurrency));
+    if (this.#usesCounters) tokens.push(...this.#counters.initialTokens());
+    return tokens;
+  }
+
+  /** Returns the tokens that the plan's start must produce: the step has no start of its own that could fill its slots and counters. */
+  #addTargetGates(gates: Gates): readonly Tokens[] {
+    const { step, targets, builder } = this.#parts;
+    for (const node of targets)
+      addGateTransitions(builder, gates.gateOf(step, node), (state) =>
+        this.#targetGateTransitions(node, state),
+      );
+    const initialTokens = [
+      ...this.#slotTokens(this.#scheduling.concurrency),
+      ...this.#counters.initialTokens(),
+    ];
+    if (step.when.length > 0) this.#counters.addLeftOutTransition(initialTokens);
+    return initialTokens;
+  }
+
+  #targetGateTransitions(node: string, state: GateState): readonly PlannedTransition[] {
+    const parts = this.#parts;
+    const effect = effectOfGate[state];
+    if (effect === 'begins')
+      return this.#startOrSkipTransitions(node, {
+        earlierTargetsMax: parts.targets.length - 1,
+        extraOutputs: [],
+      });
+    const transition = parts.targetTransition(node, effect, this.#counters.arcsFor(node, effect));
+    return [{ ...transition, id: parts.id(node, 'before', effect) }];
+  }
+
+  // ---- starting a target ----
+
+  /** The target leaves the head of the queue, and the next one moves up. */
+  #addStartFromQueue(index: number): void {
+    const { targets, builder } = this.#parts;
+    const isLast = index === targets.length - 1;
+    const transitions = this.#startOrSkipTransitions(this.#targetAt(index), {
+      earlierTargetsMax: index,
+      extraOutputs: isLast ? [] : [this.#headOfQueueToken(index + 1)],
+    });
+    for (const transition of transitions)
+      builder.addTransition({ ...transition, inputs: [this.#headOfQueueToken(index), ...transition.inputs] });
+  }
+
+  /** The transition that starts the target and, if too many earlier targets can have failed by then, the one that skips it instead. */
+  #startOrSkipTransitions(
+    node: string,
+    { earlierTargetsMax, extraOutputs }: { earlierTargetsMax: number; extraOutputs: readonly Tokens[] },
+  ): readonly PlannedTransition[] {
+    const parts = this.#parts;
+    const start = parts.targetTransition(node, 'begins', {
+      inputs: this.#slotTokens(1),
+      outputs: [parts.runningToken(node), ...extraOutputs],
+      needs: this.#counters.withinFailureLimit(),
+    });
+    const { canStopEarly, failuresMaxToContinue } = this.#scheduling;
+    const canBeSkipped = canStopEarly && earlierTargetsMax > failuresMaxToContinue;
+    if (!canBeSkipped) return [start];
+    const { inputs, outputs } = this.#counters.arcsFor(node, 'skipped');
+    const skip = parts.targetTransition(node, 'skipped', {
+      inputs,
+      outputs: [...outputs, ...extraOutputs],
+      needs: this.#counters.overFailureLimit(),
+    });
+    return [start, skip];
+  }
+
+  // ---- finishing a target ----
+
+  #addFinishTransitions(index: number): void {
+    const parts = this.#parts;
     const node = this.#targetAt(index);
-    addGateTransitions(this.#parts.builder, gates.gateOf(this.#parts.step, node), (state) => {
-      if (state === 'open') return this.#startTransitions(index, this.#parts.targets.length - 1, []);
-      const outcome = state === 'out' ? 'left out' : 'skipped';
-      const transition = this.#parts.targetTransition(node, outcome, this.#countingArcs(index, outcome));
-      return [{ ...transition, id: this.#parts.id(node, 'before', outcome) }];
-    });
+    for (const outcome of this.#possibleOutcomes(node)) {
+      const { inputs, outputs, skips } = this.#finishArcs(index, outcome);
+      const arcs = { inputs: [parts.runningToken(node), ...inputs], outputs };
+      parts.builder.addTransition(parts.targetTransition(node, outcome, arcs, skips));
+    }
   }
 
-  /** Adds the transition that excludes the step once all its targets are excluded. */
-  #addExclusion(): void {
-    const { step, targets } = this.#parts;
-    this.#parts.builder.addTransition({
-      id: this.#parts.id('left out'),
-      name: `${step.name} left out`,
-      event: silentEvent,
-      inputs: [[this.#parts.place('targets left out'), targets.length], ...this.#limitTokens],
-      outputs: this.#parts.stepOutcomeOutputs('left out'),
-    });
+  #possibleOutcomes(node: string): readonly TargetOutcome[] {
+    // Successes are told apart only if a later step asks whether this one has changed anything.
+    if (!this.#parts.isAsked('changed')) return ['ok', 'failed'];
+    // An approval step has one placeholder target, and never changes anything.
+    if (node === approvalPlaceholderTarget) return ['unchanged', 'failed'];
+    return ['changed', 'unchanged', 'failed'];
+  }
+
+  #finishArcs(index: number, outcome: TargetOutcome): FinishArcs {
+    const nextNode = this.#parts.targets[index + 1];
+    const nextRunning = nextNode === undefined ? [] : [this.#parts.runningToken(nextNode)];
+    if (!this.#usesCounters) return this.#finishArcsWithoutCounters(index, outcome, nextRunning);
+    const { inputs, outputs } = this.#counters.arcsFor(this.#targetAt(index), outcome);
+    if (this.#scheduling.kind === 'one by one') return { inputs, outputs: [...outputs, ...nextRunning] };
+    return { inputs, outputs: [...outputs, ...this.#slotTokens(1)] };
+  }
+
+  /** A success starts the next target, if there is one. Otherwise the step finishes with this outcome, and skips any later targets. */
+  #finishArcsWithoutCounters(
+    index: number,
+    outcome: TargetOutcome,
+    nextRunning: readonly Tokens[],
+  ): FinishArcs {
+    const parts = this.#parts;
+    const ownOutputs = parts.targetOutcomeOutputs(this.#targetAt(index), outcome);
+    const laterTargets = parts.targets.slice(index + 1);
+    if (isSuccess(outcome) && laterTargets.length > 0)
+      return { inputs: [], outputs: [...ownOutputs, ...nextRunning] };
+    const skippedOutputs = laterTargets.flatMap((node) => parts.targetOutcomeOutputs(node, 'skipped'));
+    const outputs = [...ownOutputs, ...skippedOutputs, ...parts.stepOutcomeOutputs(outcome)];
+    return { inputs: [], outputs, skips: laterTargets };
   }
 }

@@ -1,11 +1,11 @@
 /**
  * Compiles a plan with nested sub-plans to one flat list of steps.
  *
- * An item is an entry in a plan file's list of steps: a step, a sub-plan, or 'nothing', a step whose command is an optional parameter
- * without a value. Each item becomes a block of zero or more steps, and its siblings refer only to that block. So `require`, `when` and
- * `catch_errors` mean the same for all three.
+ * Each item in a plan file's list of steps becomes a block of zero or more steps. For example, a sub-plan `db` with the steps `stop` and
+ * `migrate` becomes the block `db.stop`, `db.migrate`. Other items refer only to the whole block, so `require`, `when` and `catch_errors`
+ * mean the same for a step and for a sub-plan.
  *
- * Needs are dependencies on earlier steps, by name. Each such step must be `ok`, or merely have `ended`.
+ * `Needs` are dependencies: they map the name of an earlier step to whether it must be `ok`, or merely have `ended`.
  */
 import type { Needs } from '../engine/needs.ts';
 import { minimalNeeds } from '../engine/needs.ts';
@@ -21,7 +21,7 @@ interface Block {
   /** The steps whose failure is a failure of the block. */
   readonly critical: readonly string[];
   /** What a step that requires the block waits for. */
-  readonly needs: Needs;
+  readonly needsOfDependents: Needs;
 }
 
 /** What an item inherits from the sub-plans around it. */
@@ -47,41 +47,53 @@ const mergeNeeds = (lists: readonly Needs[]): Needs => {
 const needsToHaveEnded = (steps: Iterable<string>): Needs =>
   new Map([...steps].map((name) => [name, 'ended']));
 
+const emptyBlock: Block = { steps: [], critical: [], needsOfDependents: new Map() };
+
 const blockOfStep = (name: string): Block => ({
   steps: [name],
   critical: [name],
-  needs: new Map([[name, 'ok']]),
+  needsOfDependents: new Map([[name, 'ok']]),
 });
 
-/** Combines the blocks of a sub-plan's items. A step without a command is treated as an empty sub-plan. */
+/** Combines the blocks of a sub-plan's items. */
 const joinBlocks = (blocks: readonly Block[]): Block => ({
   steps: blocks.flatMap(({ steps }) => steps),
   critical: blocks.flatMap(({ critical }) => critical),
-  needs: mergeNeeds(blocks.map(({ needs }) => needs)),
+  needsOfDependents: mergeNeeds(blocks.map(({ needsOfDependents }) => needsOfDependents)),
 });
 
-/** `catch_errors`: its failure stops no later step, and is no failure of the plan around it. */
-const withErrorsCaught = (block: Block): Block =>
-  block.steps.length === 0 ? block : { ...block, critical: [], needs: needsToHaveEnded(block.needs.keys()) };
+/** Applies `catch_errors`: the block's failure stops no later step, and does not fail the plan around it. */
+const withErrorsCaught = (block: Block): Block => {
+  if (block.steps.length === 0) return block;
+  return { ...block, critical: [], needsOfDependents: needsToHaveEnded(block.needsOfDependents.keys()) };
+};
 
-/** A block that cannot fail passes on what it waits for. Otherwise it would hide the failure of a step that it requires. */
-const withInheritedNeeds = (block: Block, required: Needs, when: readonly Condition[]): Block => {
-  if (block.critical.length > 0) return block;
-  // An empty block has no step that could wait for the steps in its conditions, so these are passed on too.
+/**
+ * Suppose that C requires B, and B requires A. If A fails, B normally does not succeed, which stops C. But B cannot stop C if B is empty,
+ * or if all its steps catch their errors. Such a block therefore forwards its own needs, so that C requires A directly.
+ */
+const withNeedsForwarded = (block: Block, ownNeeds: Needs, when: readonly Condition[]): Block => {
+  const canFail = block.critical.length > 0;
+  if (canFail) return block;
+  // An empty block has no step that could wait for the steps in its conditions, so these are forwarded too.
   const testedSteps = block.steps.length === 0 ? when.flatMap(({ steps }) => steps) : [];
-  return { ...block, needs: mergeNeeds([block.needs, required, needsToHaveEnded(testedSteps)]) };
+  const needsOfDependents = mergeNeeds([block.needsOfDependents, ownNeeds, needsToHaveEnded(testedSteps)]);
+  return { ...block, needsOfDependents };
 };
 
-/** A condition waits for the whole block, and sees its failure even if that is caught outside the block. */
+/** A condition such as `when: db.failed`. It waits for all steps of the block, but ignores failures that are caught inside the block. */
 const conditionOn = ({ steps, critical }: Block, is: Condition['is']): Condition => {
-  const ignored = is === 'ok' || is === 'failed' ? steps.filter((name) => !critical.includes(name)) : [];
-  return { steps, is, ...(ignored.length > 0 && { caught: ignored }) };
+  const dependsOnFailures = is === 'ok' || is === 'failed';
+  if (!dependsOnFailures) return { steps, is };
+  const caught = steps.filter((name) => !critical.includes(name));
+  return caught.length > 0 ? { steps, is, caught } : { steps, is };
 };
 
-const catchesErrors = ({ content }: Item): boolean =>
-  content?.kind === 'step'
-    ? content.draft.catchErrors
-    : content?.kind === 'plan' && content.group.catchErrors;
+const catchesErrors = ({ content }: Item): boolean => {
+  if (content?.kind === 'step') return content.draft.catchErrors;
+  if (content?.kind === 'plan') return content.group.catchErrors;
+  return false;
+};
 
 /** Each step comes after those that it needs. */
 export const flatten = (plan: readonly Item[]): readonly Step[] => {
@@ -89,30 +101,29 @@ export const flatten = (plan: readonly Item[]): readonly Step[] => {
 
   /** Adds the steps of one plan or sub-plan, and returns their combined block. */
   const addPlan = (items: readonly Item[], outerScope: Scope): Block => {
-    // Each item's block by name. Conditions test it before the item's own `catch_errors` is applied, and `require` after that.
-    const [uncaughtBlocks, effectiveBlocks] = [new Map<string, Block>(), new Map<string, Block>()];
+    // The blocks so far, by item name. An item's `catch_errors` hides its failure from `require`, but `when` can still test for it.
+    const blocksForRequire = new Map<string, Block>();
+    const blocksForWhen = new Map<string, Block>();
     for (const item of items) {
-      const required = mergeNeeds(
-        requiredBy(item, items).flatMap((name) => effectiveBlocks.get(name)?.needs ?? []),
-      );
-      const when = item.when.map(({ step, is }) =>
-        conditionOn(uncaughtBlocks.get(step) ?? joinBlocks([]), is),
-      );
+      const requiredBlocks = requiredBy(item, items).map((name) => blocksForRequire.get(name) ?? emptyBlock);
+      const ownNeeds = mergeNeeds(requiredBlocks.map(({ needsOfDependents }) => needsOfDependents));
+      const when = item.when.map(({ step, is }) => conditionOn(blocksForWhen.get(step) ?? emptyBlock, is));
       const scope = {
         ...outerScope,
-        needs: mergeNeeds([outerScope.needs, required]),
+        needs: mergeNeeds([outerScope.needs, ownNeeds]),
         when: [...outerScope.when, ...when],
         catchErrors: outerScope.catchErrors || catchesErrors(item),
       };
-      const block = withInheritedNeeds(addItem(item, scope), required, when);
-      uncaughtBlocks.set(item.name, block);
-      effectiveBlocks.set(item.name, catchesErrors(item) ? withErrorsCaught(block) : block);
+      const block = withNeedsForwarded(addItem(item, scope), ownNeeds, when);
+      blocksForWhen.set(item.name, block);
+      blocksForRequire.set(item.name, catchesErrors(item) ? withErrorsCaught(block) : block);
     }
-    return joinBlocks([...effectiveBlocks.values()]);
+    return joinBlocks([...blocksForRequire.values()]);
   };
 
   const addItem = ({ name, content, only }: Item, scope: Scope): Block => {
-    if (content === undefined || content.kind === 'nothing') return joinBlocks([]);
+    // An invalid step has no content. 'nothing' is a step whose command is an optional parameter without a value.
+    if (content === undefined || content.kind === 'nothing') return emptyBlock;
     if (content.kind === 'step') return addStep(name, content.draft, only, scope);
     const { items, noop, timeoutMs = Infinity } = content.group;
     return addPlan(items, {
@@ -125,17 +136,19 @@ export const flatten = (plan: readonly Item[]): readonly Step[] => {
 
   const addStep = (ownName: string, draft: StepDraft, only: Item['only'], scope: Scope): Block => {
     const name = scope.prefix + ownName;
-    const inScope = <T extends ValuePath>(paths: readonly T[]): readonly T[] =>
+    const withPrefix = <T extends ValuePath>(paths: readonly T[]): readonly T[] =>
       paths.map((path) => ({ ...path, step: scope.prefix + path.step }));
     // Comparisons (`only`) and parameters (`values`) refer to the results of sibling steps, whose names need the prefix too.
     const resultReferences = {
-      ...(only.length > 0 && { only: inScope(only) }),
-      ...(draft.values !== undefined && { values: inScope(draft.values) }),
+      ...(only.length > 0 && { only: withPrefix(only) }),
+      ...(draft.values !== undefined && { values: withPrefix(draft.values) }),
     };
+    // Omits the needs that other needs imply.
+    const dependencies = minimalNeeds(scope.needs, { ...draft, ...resultReferences }, steps);
     steps.set(name, {
       name,
       ...draft,
-      ...minimalNeeds(scope.needs, { ...draft, ...resultReferences }, steps),
+      ...dependencies,
       when: scope.when,
       ...resultReferences,
       timeoutMs: Math.min(scope.timeoutMs, draft.timeoutMs),

@@ -1,11 +1,9 @@
 /**
  * Checks that the requester of a published plan cannot use its parameters to choose what code a step runs.
  *
- * The plan has been compiled with a placeholder for each parameter. This file examines where they have ended up in a step's work.
- * - A parameter's domain is the set of values that its type allows.
- * - A parameter is listed if the plan's author has written all its values, as in an `Enum`. Otherwise it is open.
- * - A fault is an unsafe use of a parameter, for which the plan is refused.
- * - A handover is a use that is allowed but recorded: the value is passed to code that cannot be analysed.
+ * The plan has been compiled with a placeholder for each parameter. This file examines where the open parameters have ended up in a step's
+ * work: those whose values the plan's author has not all listed, such as a `String`, unlike an `Enum`. An unsafe use, such as in
+ * `LD_PRELOAD`, is a fault, for which the plan is refused.
  */
 import { isList, isMap } from '../language/parts.ts';
 import type { YamlPart } from '../language/parts.ts';
@@ -15,39 +13,49 @@ import type { CommandWork, ProgramSettings, ScriptWork, Work } from '../orders/w
 import { checkShellLine, optionFaults, wordFault } from './command-checks.ts';
 import type { Fault } from './command-checks.ts';
 import { isNumber } from './domains.ts';
+import type { Domain } from './domains.ts';
 import { hasPlaceholder, parametersIn, placeholderOf } from './placeholders.ts';
 import { enumAdvice } from './review.ts';
 import type { ProofFindings } from './review.ts';
 import { isCodeModule, isCodeParameter, isCodeVariable } from './runners.ts';
 
+/** The open parameters whose placeholders occur anywhere in `value`. A parameter's domain is the set of values that its type allows. */
 const openParametersIn = (value: unknown, findings: ProofFindings): readonly string[] =>
   parametersIn(value).filter((parameter) => !findings.domainOf(parameter).isListed);
 
+/** Records that open parameters are passed to code that cannot be analysed, such as a script. That is allowed. */
 const recordHandovers = (receiver: string, value: unknown, findings: ProofFindings): void => {
   for (const parameter of openParametersIn(value, findings)) findings.handovers.push({ receiver, parameter });
 };
 
-const variableFaults = ({ envVars = {} }: ProgramSettings, findings: ProofFindings): readonly Fault[] =>
-  Object.entries(envVars).flatMap(([name, value]) =>
-    (isCodeVariable(name) ? openParametersIn(value, findings) : []).map((parameter) => ({
-      parameter,
-      problem: `sets ${name}, which decides what code a program runs`,
-      fix: enumAdvice,
-    })),
-  );
+const variableFaults = ({ envVars = {} }: ProgramSettings, findings: ProofFindings): readonly Fault[] => {
+  const faults: Fault[] = [];
+  for (const [name, value] of Object.entries(envVars)) {
+    if (!isCodeVariable(name)) continue;
+    const problem = `sets ${name}, which decides what code a program runs`;
+    for (const parameter of openParametersIn(value, findings))
+      faults.push({ parameter, problem, fix: enumAdvice });
+  }
+  return faults;
+};
 
-const commandFaults = (work: CommandWork, findings: ProofFindings): readonly Fault[] => {
+/** Whether the parameter has only a few possible values (`choices`), which could be programs or options. */
+const choosesProgramOrOption = (domain: Domain): boolean => {
+  if (domain.choices === undefined) return false;
+  const canStartWithDash = domain.text.first.has('-');
+  return canStartWithDash || !isNumber(domain);
+};
+
+const checkCommand = (work: CommandWork, findings: ProofFindings): readonly Fault[] => {
   const { command, envVars = {} } = work;
   if (openParametersIn([command, envVars], findings).length === 0) return [];
-  // A listed value can be a program or an option, and so change what an open one means. In that case, ask for the plan to be compiled and
-  // checked again once for each value (a variant).
-  const listed = parametersIn([command, envVars]).find((parameter) => {
-    const domain = findings.domainOf(parameter);
-    const isNonNegativeNumber = isNumber(domain) && !domain.text.first.has('-');
-    return domain.choices !== undefined && !isNonNegativeNumber;
-  });
-  if (listed !== undefined) {
-    findings.requestVariants(listed);
+  // In `$tool $name`, an open `$name` may be safe with one tool and unsafe with another. So the check is postponed: the plan is compiled
+  // and checked again for each choice of `$tool`.
+  const choiceParameter = parametersIn([command, envVars]).find((parameter) =>
+    choosesProgramOrOption(findings.domainOf(parameter)),
+  );
+  if (choiceParameter !== undefined) {
+    findings.requestVariants(choiceParameter);
     return [];
   }
   const variables = new Map(Object.entries(envVars).filter(([, value]) => hasPlaceholder(value)));
@@ -61,73 +69,88 @@ const commandFaults = (work: CommandWork, findings: ProofFindings): readonly Fau
  * Open values in a script's arguments must have no shell syntax (`wordFault`), since most scripts pass them to a shell. Nor may they be
  * able to form an option (`optionFaults`).
  */
-const scriptFaults = (work: ScriptWork, findings: ProofFindings): readonly Fault[] => {
-  recordHandovers(`the script ${work.name}`, [work.arguments, work.envVars], findings);
-  const open = openParametersIn(work.arguments, findings);
-  const wordFaults = open.flatMap((parameter) => wordFault(parameter, findings.domainOf(parameter)) ?? []);
-  const faults =
-    wordFaults.length > 0
-      ? wordFaults
-      : work.arguments.flatMap((argument) => optionFaults(argument, findings));
-  return [
-    ...variableFaults(work, findings),
-    ...faults
-      .filter(({ parameter }) => open.includes(parameter))
-      .map((fault) => ({ ...fault, problem: `is an argument of a script, and ${fault.problem}` })),
-  ];
+const scriptArgumentFaults = (args: readonly string[], findings: ProofFindings): readonly Fault[] => {
+  const openParameters = openParametersIn(args, findings);
+  const wordFaults = openParameters.flatMap(
+    (parameter) => wordFault(parameter, findings.domainOf(parameter)) ?? [],
+  );
+  // `optionFaults` assumes that the values are plain words.
+  if (wordFaults.length > 0) return wordFaults;
+  return args
+    .flatMap((argument) => optionFaults(argument, findings))
+    .filter(({ parameter }) => openParameters.includes(parameter));
 };
 
-/**
- * Whether the value may be executed, judging by names. `owner` is the class or task, and `path` its parameter with the keys inside it. In
- * modules such as `exec` and `package`, that applies to every parameter except `version`.
- */
-const mayBeExecuted = (owner: string, path: readonly string[]): boolean =>
-  path.some(isCodeParameter) || (isCodeModule(owner) && path.join() !== 'version');
+const checkScript = (work: ScriptWork, findings: ProofFindings): readonly Fault[] => {
+  recordHandovers(`the script ${work.name}`, [work.arguments, work.envVars], findings);
+  const argumentFaults = scriptArgumentFaults(work.arguments, findings).map((fault) => ({
+    ...fault,
+    problem: `is an argument of a script, and ${fault.problem}`,
+  }));
+  return [...variableFaults(work, findings), ...argumentFaults];
+};
 
-/** Checks the parameters of a class or task, recursively. `owner` and `path` are as above. */
-const valueFaults = (
-  owner: string,
-  path: readonly string[],
-  value: unknown,
+/** A place in the input of a Puppet class or task, such as `['settings', 'port']` of `profile::shop`. */
+interface InputPlace {
+  readonly classOrTask: string;
+  readonly path: readonly string[];
+}
+
+/** Judges by names: a key such as `command` may be executed, and so may any input but `version` of a module such as `exec` or `package`. */
+const mayBeExecuted = ({ classOrTask, path }: InputPlace): boolean =>
+  path.some(isCodeParameter) || (isCodeModule(classOrTask) && path.join() !== 'version');
+
+/** Checks an open parameter whose placeholder occurs in `text`, at this place. */
+const placeholderFault = (
+  parameter: string,
+  text: string,
+  { classOrTask, path }: InputPlace,
   findings: ProofFindings,
-): readonly Fault[] => {
-  if (isList(value)) return value.flatMap((item) => valueFaults(owner, path, item, findings));
+): Fault | undefined => {
+  const domain = findings.domainOf(parameter);
+  const where = `${forMessage(path.join('.'))} of ${classOrTask}`;
+  // If the parameter's value can be a map, the keys of that map extend the path. They are undefined if the requester chooses them.
+  const mapKeys = domain.keys;
+  if (mapKeys === undefined)
+    return {
+      parameter,
+      problem: `can be a map with any keys in ${where}`,
+      fix: 'declare a type such as String or Struct',
+    };
+  if (mayBeExecuted({ classOrTask, path: [...path, ...mapKeys] }) && !isNumber(domain))
+    return { parameter, problem: `could choose what runs, through ${where}`, fix: enumAdvice };
+  if (!isCodeModule(classOrTask)) return undefined;
+  // For a module such as `package`, even a version or a number must be safe on a command line.
+  return wordFault(parameter, domain) ?? optionFaults(text, findings)[0];
+};
+
+/** Checks the input of a class or task, recursively. */
+const inputFaults = (value: unknown, place: InputPlace, findings: ProofFindings): readonly Fault[] => {
+  if (isList(value)) return value.flatMap((item) => inputFaults(item, place, findings));
   if (isMap(value))
     return Object.entries(value).flatMap(([key, member]) =>
-      valueFaults(owner, [...path, key], member, findings),
+      inputFaults(member, { ...place, path: [...place.path, key] }, findings),
     );
-  return openParametersIn(value, findings).flatMap((parameter): readonly Fault[] => {
-    const domain = findings.domainOf(parameter);
-    const place = `${forMessage(path.join('.'))} of ${owner}`;
-    if (domain.keys === undefined)
-      return [
-        {
-          parameter,
-          problem: `can be a map with any keys in ${place}`,
-          fix: 'declare a type such as String or Struct',
-        },
-      ];
-    if (mayBeExecuted(owner, [...path, ...domain.keys]) && !isNumber(domain))
-      return [{ parameter, problem: `could choose what runs, through ${place}`, fix: enumAdvice }];
-    const fault = wordFault(parameter, domain) ?? optionFaults(String(value), findings)[0];
-    return isCodeModule(owner) && fault !== undefined ? [fault] : [];
-  });
+  return openParametersIn(value, findings).flatMap(
+    (parameter) => placeholderFault(parameter, String(value), place, findings) ?? [],
+  );
 };
 
-const faultsOf = (work: Work, findings: ProofFindings): readonly Fault[] => {
+/** Returns the faults of the work, and records its handovers in `findings`. */
+const checkByKind = (work: Work, findings: ProofFindings): readonly Fault[] => {
   switch (work.kind) {
     case 'command':
-      return commandFaults(work, findings);
+      return checkCommand(work, findings);
     case 'script':
-      return scriptFaults(work, findings);
+      return checkScript(work, findings);
     case 'task':
       recordHandovers(`the task ${work.name}`, work.parameters, findings);
-      return valueFaults(work.name, [], work.parameters, findings);
+      return inputFaults(work.parameters, { classOrTask: work.name, path: [] }, findings);
     case 'apply':
       return work.sections.flatMap((section) => {
         if (section.kind !== 'class') return [];
         recordHandovers(`the class ${section.name}`, section.parameters, findings);
-        return valueFaults(section.name, [], section.parameters, findings);
+        return inputFaults(section.parameters, { classOrTask: section.name, path: [] }, findings);
       });
     // `keyword-rules.ts` lets no placeholder into these, except the message of a reboot.
     case 'agent':
@@ -141,47 +164,52 @@ const faultsOf = (work: Work, findings: ProofFindings): readonly Fault[] => {
   }
 };
 
+/** The task or class to which a step can pass the results of earlier steps. */
+const resultReceiverOf = (
+  work: StepDraft['work'],
+): { readonly kind: 'task' | 'class'; readonly name: string } | undefined => {
+  if (work.kind === 'task') return { kind: 'task', name: work.name };
+  if (work.kind !== 'apply') return undefined;
+  // Results are passed in `parameters`, which the compiler allows only with a single class.
+  const [section] = work.sections;
+  return section?.kind === 'class' ? { kind: 'class', name: section.name } : undefined;
+};
+
 /**
- * Checks the parameters that come from earlier steps' results. If the plan has any open parameter, these count as the requester's values: a
- * program can print such a value, or leave it on the node for a later one.
+ * Checks the inputs that come from earlier steps' results. If the plan has any open parameter, the requester may control those results: a
+ * program can print the parameter's value, or leave it on the node for a later program.
  */
-const checkResults = (step: YamlPart, { work, values = [] }: StepDraft, findings: ProofFindings): void => {
-  const [open] = findings.openParameters;
-  const section = work.kind === 'apply' ? work.sections[0] : undefined;
-  const owner = work.kind === 'task' ? work.name : section?.kind === 'class' ? section.name : undefined;
-  if (open === undefined || owner === undefined) return;
-  for (const { parameter, step: source } of values) {
-    if (!isCodeModule(owner) && !isCodeParameter(parameter))
-      findings.handovers.push({
-        receiver: `the ${section?.kind ?? 'task'} ${owner}`,
-        parameter: source,
-        isResult: true,
-      });
-    else
-      findings.refuse(
-        step.field('parameters') ?? step,
-        open,
-        `could shape the result of step ${source}, and so choose what runs, through ${parameter} of ${owner}`,
-        enumAdvice,
-      );
+const checkInputsFromResults = (step: YamlPart, draft: StepDraft, findings: ProofFindings): void => {
+  const { work, values: inputsFromResults = [] } = draft;
+  const [anyOpenParameter] = findings.openParameters;
+  const receiver = resultReceiverOf(work);
+  if (anyOpenParameter === undefined || receiver === undefined) return;
+  const { kind, name } = receiver;
+  for (const { parameter: inputName, step: sourceStep } of inputsFromResults) {
+    if (isCodeModule(name) || isCodeParameter(inputName)) {
+      const problem = `could shape the result of step ${sourceStep}, and so choose what runs, through ${inputName} of ${name}`;
+      findings.refuse(step.field('parameters') ?? step, anyOpenParameter, problem, enumAdvice);
+    } else {
+      // With `isResult`, `parameter` holds the name of a step.
+      findings.handovers.push({ receiver: `the ${kind} ${name}`, parameter: sourceStep, isResult: true });
+    }
   }
 };
 
-/** Checks the compiled step, `draft`. Problems are reported at `step`, its place in the plan file. */
+/** Reports each fault of the work at the field of `part` that mentions the parameter. */
+const reportFaults = (part: YamlPart, work: Work, findings: ProofFindings): void => {
+  const workFields = ['command', 'arguments', 'parameters', 'apply', 'env_vars']
+    .map((keyword) => part.field(keyword))
+    .filter((field) => field !== undefined);
+  for (const { parameter, problem, fix } of checkByKind(work, findings)) {
+    const faultyField = workFields.find(({ raw }) => parametersIn(raw).includes(parameter));
+    findings.refuse(faultyField ?? part, parameter, problem, fix);
+  }
+};
+
+/** Checks the compiled step, `draft`, and its health check. Problems are reported at `step`, its place in the plan file. */
 export const checkWork = (step: YamlPart, draft: StepDraft, findings: ProofFindings): void => {
-  const report = (part: YamlPart, work: Work): void => {
-    const workFields = ['command', 'arguments', 'parameters', 'apply', 'env_vars']
-      .map((keyword) => part.field(keyword))
-      .filter((field) => field !== undefined);
-    for (const { parameter, problem, fix } of faultsOf(work, findings))
-      findings.refuse(
-        workFields.find(({ raw }) => parametersIn(raw).includes(parameter)) ?? part,
-        parameter,
-        problem,
-        fix,
-      );
-  };
-  if (draft.work.kind !== 'approve') report(step, draft.work);
-  if (draft.check !== undefined) report(step.field('check') ?? step, draft.check.work);
-  checkResults(step, draft, findings);
+  if (draft.work.kind !== 'approve') reportFaults(step, draft.work, findings);
+  if (draft.check !== undefined) reportFaults(step.field('check') ?? step, draft.check.work, findings);
+  checkInputsFromResults(step, draft, findings);
 };

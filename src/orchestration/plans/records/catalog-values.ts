@@ -25,6 +25,7 @@ const resourceLocation = { what: optional(text), file: optional(text), line: opt
 const commonWaitFields = { atLeast: optional(integerFromOne), ...resourceLocation };
 const pattern = matching((candidate) => parsePattern(candidate).ok, 'a key pattern');
 
+/** A wait for listed keys, such as `{ "sets": [["a", "b"], ["c"]] }`. The JSON has no `kind`, so that is added here. */
 const setsWait = converted(
   object({ sets: list(list(futureKey, 1), 1), ...commonWaitFields }),
   (wait): Wait => ({
@@ -39,12 +40,14 @@ const patternWait = converted(object({ pattern, ...commonWaitFields }), (wait): 
 
 export const catalogValues: Schema<CatalogValues> = checked(
   object({
-    waits: list(byMember('pattern', (given) => (given === undefined ? setsWait : patternWait))),
+    waits: list(byMember('pattern', (patternField) => (patternField === undefined ? setsWait : patternWait))),
     owes: list(object({ key: futureKey, after: list(integerFromZero), ...resourceLocation })),
     unknown: list(object(resourceLocation)),
   }),
   ({ waits, owes }) => {
     const invalidIndex = owes.findIndex(({ after }) => after.some((index) => index >= waits.length));
-    return invalidIndex < 0 ? undefined : [['owes', invalidIndex], 'must refer to existing waits'];
+    if (invalidIndex < 0) return undefined;
+    const pathInJson = ['owes', invalidIndex] as const;
+    return [pathInJson, 'must refer to existing waits'];
   },
 );

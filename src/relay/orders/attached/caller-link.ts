@@ -24,6 +24,31 @@ const callerGone = (): TransferError =>
     `the machine that gave the order was not connected for ${disconnectedMsMax / 1000} s: keep its command running until the order finishes`,
   );
 
+/** A ring buffer of the output sent most recently. Offsets count from the start of the whole output. */
+class ReplayBuffer {
+  /** Its pages use no memory until they are written. */
+  readonly #ring = Buffer.allocUnsafeSlow(replayBufferBytes);
+  #endOffset = 0;
+
+  append(bytes: Uint8Array): void {
+    const start = this.#endOffset % replayBufferBytes;
+    const lengthBeforeWrap = replayBufferBytes - start;
+    this.#ring.set(bytes.subarray(0, lengthBeforeWrap), start);
+    this.#ring.set(bytes.subarray(lengthBeforeWrap), 0);
+    this.#endOffset += bytes.length;
+  }
+
+  /** A copy of the output from `offset` on. Undefined if that offset has not been reached, or is already overwritten. */
+  bytesFrom(offset: number): Buffer | undefined {
+    const length = this.#endOffset - offset;
+    if (length < 0 || length > replayBufferBytes) return undefined;
+    const start = offset % replayBufferBytes;
+    const beforeWrap = this.#ring.subarray(start, start + length);
+    const afterWrap = this.#ring.subarray(0, length - beforeWrap.length);
+    return Buffer.concat([beforeWrap, afterWrap]);
+  }
+}
+
 export class CallerLink implements ByteStream {
   /** Aborted when the order is stopped, or the caller is gone. Reads and writes then throw its reason. */
   readonly failed: AbortSignal;
@@ -37,9 +62,8 @@ export class CallerLink implements ByteStream {
   #input: Socket | undefined;
   /** Connections for input that wait until the one before them is drained. */
   readonly #nextInputs: Socket[] = [];
-  /** A ring buffer of the output sent most recently. Its pages use no memory until they are written. */
-  readonly #replayBuffer = Buffer.allocUnsafeSlow(replayBufferBytes);
-  #sentBytes = 0;
+  readonly #replayBuffer = new ReplayBuffer();
+  /** Undefined while the caller is disconnected. */
   #output: Socket | undefined;
   #cancelDisconnectTimer: () => void;
 
@@ -47,16 +71,10 @@ export class CallerLink implements ByteStream {
     this.failed = AbortSignal.any([stop, this.#failure.signal]);
     this.#directoryFd = openSync(directory, 'r');
     this.#cancelDisconnectTimer = this.#startDisconnectTimer();
-    this.#servers = (['input', 'output'] as const).map((direction) =>
-      createServer((socket) => {
-        this.#sockets.add(socket);
-        socket.on('error', () => undefined).once('close', () => this.#sockets.delete(socket));
-        if (direction === 'input') this.#queueInput(socket);
-        else void this.#acceptOutput(socket);
-      })
-        .on('error', (error) => this.fail(error))
-        .listen(socketPath(this.#directoryFd, direction)),
-    );
+    this.#servers = [
+      this.#listen('input', (socket) => this.#queueInput(socket)),
+      this.#listen('output', (socket) => void this.#acceptOutput(socket)),
+    ];
   }
 
   fail(reason: unknown): void {
@@ -78,11 +96,7 @@ export class CallerLink implements ByteStream {
   async write(bytes: Uint8Array): Promise<void> {
     while (this.#output === undefined) await this.connected();
     this.failed.throwIfAborted();
-    // Copy into the ring buffer. What does not fit at its end wraps around to its start.
-    const at = this.#sentBytes % replayBufferBytes;
-    this.#replayBuffer.set(bytes.subarray(0, replayBufferBytes - at), at);
-    this.#replayBuffer.set(bytes.subarray(replayBufferBytes - at), 0);
-    this.#sentBytes += bytes.length;
+    this.#replayBuffer.append(bytes);
     const socket = this.#output;
     // A caller that does not read must not delay the end of a stopped order.
     const drop = (): void => void socket.destroy();
@@ -100,6 +114,16 @@ export class CallerLink implements ByteStream {
     closeSync(this.#directoryFd);
   }
 
+  #listen(direction: 'input' | 'output', onConnection: (socket: Socket) => void): Server {
+    const server = createServer((socket) => {
+      this.#sockets.add(socket);
+      socket.on('error', () => undefined).once('close', () => this.#sockets.delete(socket));
+      onConnection(socket);
+    });
+    server.on('error', (error) => this.fail(error));
+    return server.listen(socketPath(this.#directoryFd, direction));
+  }
+
   #startDisconnectTimer(): () => void {
     return after(disconnectedMsMax, () => this.fail(callerGone()));
   }
@@ -113,15 +137,17 @@ export class CallerLink implements ByteStream {
 
   /** Switches to the next open input connection, and tells the relay from which byte to continue. */
   #acceptNextInput(): void {
-    do this.#input = this.#nextInputs.shift();
-    while (this.#input?.destroyed === true);
-    const socket = this.#input;
+    while (this.#nextInputs[0]?.destroyed === true) this.#nextInputs.shift();
+    const socket = this.#nextInputs.shift();
+    this.#input = socket;
     if (socket === undefined) return;
     writeOffset(socket, this.#receivedBytes);
     socket.once('close', () => this.#acceptNextInput());
     socket.on('data', (bytes) => {
       this.#receivedBytes += bytes.length;
-      if (this.#unread.push(bytes) >= unreadChunksMax && this.#nextInputs.length === 0) socket.pause();
+      this.#unread.push(bytes);
+      const mustDrainForNextInput = this.#nextInputs.length > 0;
+      if (this.#unread.length >= unreadChunksMax && !mustDrainForNextInput) socket.pause();
       this.#changed.notify();
     });
   }
@@ -130,11 +156,10 @@ export class CallerLink implements ByteStream {
   async #acceptOutput(socket: Socket): Promise<void> {
     const offset = await readOffset(socket);
     if (offset === undefined || socket.destroyed) return;
-    if (offset > this.#sentBytes || offset < this.#sentBytes - replayBufferBytes)
+    const missedBytes = this.#replayBuffer.bytesFrom(offset);
+    if (missedBytes === undefined)
       return this.fail(new TransferError(`the caller resumed at byte ${offset}, which is not available`));
-    const [start, length] = [offset % replayBufferBytes, this.#sentBytes - offset];
-    const head = this.#replayBuffer.subarray(start, start + length);
-    if (length > 0) socket.write(Buffer.concat([head, this.#replayBuffer.subarray(0, length - head.length)]));
+    if (missedBytes.length > 0) socket.write(missedBytes);
     this.#cancelDisconnectTimer();
     this.#output?.destroy();
     this.#output = socket;

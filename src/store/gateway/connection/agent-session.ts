@@ -17,15 +17,17 @@ export type SessionStatus =
   | { readonly kind: 'opened'; readonly session: string };
 
 export class AgentSession {
-  #id: string | undefined;
+  /** The session that the client has asked to open. Undefined once it is closed or has expired. */
+  #requestedId: string | undefined;
+  /** `open_session` has failed, but may have reached the log nevertheless. The client may open the same session again. */
+  #hasOpenFailed = false;
   /** Increases with each session of this connection. */
   #tag = firstSessionTag;
-  #idToDetach: string | undefined;
   #mustRetryOpen = false;
 
-  /** Undefined if there is none: then requests that need a session are refused. */
+  /** The session that requests can use, even while it is being opened. Without one, requests that need a session are refused. */
   get id(): string | undefined {
-    return this.#id;
+    return this.#hasOpenFailed ? undefined : this.#requestedId;
   }
 
   /** Tags the session's in-flight requests. */
@@ -33,9 +35,9 @@ export class AgentSession {
     return this.#tag;
   }
 
-  /** The session to detach when the connection ends. Also set if its opening failed, because it may have happened. */
+  /** The session to detach when the connection ends, even if `open_session` has failed. */
   get idToDetach(): string | undefined {
-    return this.#idToDetach;
+    return this.#requestedId;
   }
 
   /** The client was asked to retry opening its session, so requests that it had already sent for it are not protocol errors. */
@@ -49,50 +51,43 @@ export class AgentSession {
 
   /** Why this session cannot be opened; undefined if it can. */
   refusalToOpen(session: string): string | undefined {
-    if (this.#id !== undefined)
+    if (this.id !== undefined)
       return 'this connection already has a session: close it first (close_session), or reconnect';
-    if (this.#idToDetach !== undefined && this.#idToDetach !== session)
+    if (this.#requestedId !== undefined && this.#requestedId !== session)
       return 'it is not known whether the previous session was opened: open the same one again, or reconnect';
     return undefined;
   }
 
-  /** `isOpening`: there is no answer to the request that opens it yet. */
+  /** `isOpening`: an `open_session` request is in flight. */
   status(isOpening: boolean): SessionStatus {
-    if (this.#idToDetach === undefined) return { kind: 'none' };
-    const isInDoubt = isOpening || this.#id === undefined;
-    return isInDoubt ? { kind: 'opening' } : { kind: 'opened', session: this.#idToDetach };
+    if (this.#requestedId === undefined) return { kind: 'none' };
+    const isInDoubt = isOpening || this.#hasOpenFailed;
+    return isInDoubt ? { kind: 'opening' } : { kind: 'opened', session: this.#requestedId };
   }
 
   /** Records that the client has requested this session. */
   open(session: string): void {
     this.#mustRetryOpen = false;
-    this.#id = session;
-    this.#idToDetach = session;
+    this.#hasOpenFailed = false;
+    this.#requestedId = session;
     this.#tag += 1;
   }
 
   /** The server has closed a session. `tag`: the tag of the close request. */
   closed(tag: number): void {
-    if (tag === this.#tag) this.#forget();
+    if (tag === this.#tag) this.#requestedId = undefined;
   }
 
-  /**
-   * Updates what is known about the session after the request with this tag has failed. `isOpening`: the session is still being opened.
-   * Then only the failure of the opening itself counts, not that of a write that was answered earlier.
-   */
+  /** The request with this tag has failed. `isOpening`: an `open_session` request is in flight. */
   failed(tag: number, code: ErrorCode, isOpening: boolean): void {
-    const isOfCurrentSession = tag === this.#tag && !isOpening;
-    if (code === 'SESSION_EXPIRED' && (isOfCurrentSession || tag === requestTags.opening)) {
-      this.#forget();
-    } else if (tag === requestTags.opening) {
-      // The session may have been opened nevertheless, so it is still detached in the end. The client may open it
-      // again.
-      this.#id = undefined;
+    const hasExpired = code === 'SESSION_EXPIRED';
+    if (tag === requestTags.opening) {
+      if (hasExpired) this.#requestedId = undefined;
+      else this.#hasOpenFailed = true;
+      return;
     }
-  }
-
-  #forget(): void {
-    this.#id = undefined;
-    this.#idToDetach = undefined;
+    // A write can be answered before `open_session` is. Only the answer to `open_session` then decides about the session.
+    if (isOpening) return;
+    if (hasExpired && tag === this.#tag) this.#requestedId = undefined;
   }
 }

@@ -24,6 +24,11 @@ interface ReportedStatus {
   readonly cutOff: boolean;
 }
 
+const isSameLeadership = (one: LocalStatus['leading'], other: LocalStatus['leading']): boolean => {
+  if (one === undefined || other === undefined) return one === other;
+  return one.olderMember === other.olderMember;
+};
+
 export class GatewayStatus {
   readonly #options: GatewayStatusOptions;
   #reported: ReportedStatus | undefined;
@@ -59,23 +64,22 @@ export class GatewayStatus {
 
   /** Returns undefined if nothing has changed since the last call. */
   takeChanged(): LocalStatus | undefined {
-    if (this.#options.leaderlessSinceMs() === undefined) this.#hadLeader = true;
+    const hasLeader = this.#options.leaderlessSinceMs() === undefined;
+    if (hasLeader) this.#hadLeader = true;
     const status = this.now();
     const { revision, identity, leading, cutOff } = status;
     const { epoch, endpoints } = identity;
     const leaderlessSinceMs = this.#options.leaderlessSinceMs();
     const reported = this.#reported;
-    if (
+    const isUnchanged =
       reported?.revision === revision &&
       reported.epoch === epoch &&
       reported.leaderlessSinceMs === leaderlessSinceMs &&
-      (reported.leading === undefined) === (leading === undefined) &&
-      reported.leading?.olderMember === leading?.olderMember &&
+      isSameLeadership(reported.leading, leading) &&
       reported.cutOff === cutOff &&
       reported.endpoints.length === endpoints.length &&
-      reported.endpoints.every((url, index) => url === endpoints[index])
-    )
-      return undefined;
+      reported.endpoints.every((url, index) => url === endpoints[index]);
+    if (isUnchanged) return undefined;
     this.#reported = { revision, epoch, endpoints, leaderlessSinceMs, leading, cutOff };
     return status;
   }
