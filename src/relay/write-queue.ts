@@ -20,7 +20,7 @@ const outcomePrefix = 'outcome/';
 const nextIdRecordName = 'next';
 
 /** Sixteen digits hold every safe integer, so the names sort like the numbers. */
-const numberName = (number: number): string => String(number).padStart(16, '0');
+const paddedId = (id: number): string => String(id).padStart(16, '0');
 
 /** The approximate memory of an entry, excluding its key and value. */
 const overheadBytes = 512;
@@ -28,12 +28,11 @@ const overheadBytes = 512;
 const bytesOf = (operation: Operation): number =>
   overheadBytes + operation.key.length + (operation.kind === 'resolve' ? operation.value.length : 0);
 
-/**
- * Identifies a write by the program's `request_id`. The id is hashed so that it is not on disk. The content is an HMAC keyed with
- * the id, so that a short secret cannot be guessed from it.
- */
+/** Recognises a write that a program repeats with the same `request_id`. */
 interface RequestDigest {
+  /** A hash of the `request_id`, which itself is never stored. */
   readonly id: string;
+  /** An HMAC of the operation, keyed with the `request_id`, so that a short secret in the value cannot be guessed from it. */
   readonly content: string;
 }
 
@@ -44,6 +43,14 @@ const requestDigest = (requestId: string, operation: Operation): RequestDigest =
     .digest('hex'),
 });
 
+/** The extra state of a volatile write: one that is kept only in memory, and does not survive a restart. */
+interface VolatileWrite {
+  /** The operations after the first, which are part of the same atomic write. */
+  readonly rest: readonly Operation[];
+  /** Set when the write has finished. It is not added to the queue's recent outcomes. */
+  completion?: Completion;
+}
+
 export interface QueuedWrite {
   /** Its number in the order of acceptance. */
   readonly id: number;
@@ -51,11 +58,7 @@ export interface QueuedWrite {
   readonly acceptedAt: Moment;
   readonly request: RequestDigest | undefined;
   readonly bytes: number;
-  /**
-   * Set for a write that does not survive a restart: only its number is on disk, and its outcome is not kept. `rest` has the other
-   * operations of the same atomic write.
-   */
-  readonly volatile?: { readonly rest: readonly Operation[]; completion?: Completion };
+  readonly volatile?: VolatileWrite;
   /** How often this process has sent it. */
   attempts: number;
   lastError: FuturestoreError | undefined;
@@ -87,7 +90,7 @@ interface QueueLimits {
 
 /** A write that was accepted with a request id. `accepted` resolves when it is on disk. */
 interface KnownRequest {
-  readonly number: number;
+  readonly writeId: number;
   readonly content: string;
   readonly accepted: Promise<unknown>;
 }
@@ -106,6 +109,7 @@ export class WriteQueue {
   readonly #limits: QueueLimits;
   readonly #entries = new Map<number, QueuedWrite>();
   readonly #outcomes = new Map<number, QueuedWriteOutcome>();
+  /** By `RequestDigest.id`. */
   readonly #requests = new Map<string, KnownRequest>();
   #bytes = 0;
   #revision = 0;
@@ -113,7 +117,10 @@ export class WriteQueue {
   #unsyncedCount = 0;
   #nextId = 1;
   #lastReply: Promise<unknown> = Promise.resolve();
-  /** Called before a write that finds the queue empty is synced. It will be sent at once, and the sender records that in the same sync. */
+  /**
+   * Called when a write enters an empty queue, just before the disk is synced. The sender must note on disk which write it is about to
+   * send. By doing so in this callback, it saves a second sync.
+   */
   onAcceptedIntoEmptyQueue: (id: number) => void = () => undefined;
   /** Called before any program learns of the result. */
   onCommitted: (operation: Operation, result: Committed) => void = () => undefined;
@@ -196,13 +203,16 @@ export class WriteQueue {
 
   /** Resolves when all writes accepted so far have finished. Rejects with the signal's reason. */
   async drained(signal: AbortSignal): Promise<void> {
-    const next = this.#nextId;
-    await until([this.changed], () => ((this.first?.id ?? next) >= next ? true : undefined), signal);
+    const lastAcceptedId = this.#nextId - 1;
+    const isDrained = (): boolean => this.first === undefined || this.first.id > lastAcceptedId;
+    // `until` waits for as long as its callback returns undefined.
+    await until([this.changed], () => (isDrained() ? true : undefined), signal);
   }
 
   /** Milliseconds since the write was accepted, by the clocks of this machine. */
   ageMs({ acceptedAt }: QueuedWrite): number {
     const now = this.#clock.moment();
+    // `elapsedMs` is undefined across a reboot, which leaves only the wall clock.
     return Math.max(0, elapsedMs(acceptedAt, now) ?? now.wallMs - acceptedAt.wallMs);
   }
 
@@ -222,20 +232,16 @@ export class WriteQueue {
   async accept(operation: Operation, requestId?: string, { evenIfFull = false } = {}): Promise<number> {
     checkOperation(operation);
     const request = requestId === undefined ? undefined : requestDigest(requestId, operation);
-    const known = request === undefined ? undefined : this.#requests.get(request.id);
-    if (known !== undefined) {
-      if (known.content !== request?.content) {
-        const text = `request_id was used for another write (number ${known.number}): give each write its own`;
-        throw new FuturestoreError('INVALID_ARGUMENT', text);
-      }
-      await known.accepted;
-      return known.number;
+    const original = request === undefined ? undefined : this.#findOriginal(request);
+    if (original !== undefined) {
+      await original.accepted;
+      return original.writeId;
     }
     const bytes = bytesOf(operation);
     if (!evenIfFull) this.checkRoom([operation]);
     const id = this.#nextId;
     this.#nextId += 1;
-    const accepted = this.#persist({
+    const accepted = this.#enqueue({
       id,
       operation,
       acceptedAt: this.#clock.moment(),
@@ -249,9 +255,17 @@ export class WriteQueue {
     return id;
   }
 
+  /** The earlier write with this request id, if there is one. Throws if that write had a different operation. */
+  #findOriginal(request: RequestDigest): KnownRequest | undefined {
+    const original = this.#requests.get(request.id);
+    if (original === undefined || original.content === request.content) return original;
+    const text = `request_id was used for another write (number ${original.writeId}): give each write its own`;
+    throw new FuturestoreError('INVALID_ARGUMENT', text);
+  }
+
   /**
-   * Sends the reply to a remote reader's request, such as a part of an order's output. Readers must not affect the node's own
-   * writes, so only one reply is queued at a time, as a volatile write. If it is lost, the reader asks again.
+   * Writes a reply for a remote client that has asked this node for data, such as a part of an order's output. Replies are queued one at a
+   * time, so that they cannot crowd out the node's own writes. They are volatile, because the client asks again if one is lost.
    */
   reply(operation: Operation, signal: AbortSignal): Promise<void> {
     const sent = this.#lastReply.then(() => this.volatile([operation], signal));
@@ -260,9 +274,8 @@ export class WriteQueue {
   }
 
   /**
-   * Queues the operations as one atomic write that does not survive a restart, for callers that would read the store and decide
-   * again. It is exempt from the queue's limits, because each caller waits for one such write at a time. Rejects if the write
-   * fails.
+   * Queues the operations as one atomic, volatile write, and waits for it. Rejects if the write fails. This suits callers that decide anew
+   * what to write after a restart. The queue's limits do not apply, because each caller has only one such write at a time.
    */
   async volatile(operations: readonly Operation[], signal: AbortSignal): Promise<void> {
     const [operation, ...rest] = operations;
@@ -271,9 +284,9 @@ export class WriteQueue {
     for (const one of operations) checkOperation(one);
     const id = this.#nextId;
     this.#nextId += 1;
-    const volatile: QueuedWrite['volatile'] = { rest };
+    const volatile: VolatileWrite = { rest };
     const acceptedAt = this.#clock.moment();
-    await this.#persist({
+    await this.#enqueue({
       id,
       operation,
       acceptedAt,
@@ -283,8 +296,8 @@ export class WriteQueue {
       attempts: 0,
       lastError: undefined,
     });
-    const volatileResult = await until([this.changed], () => volatile.completion, signal);
-    if (volatileResult.state === 'failed') throw volatileResult.error;
+    const completion = await until([this.changed], () => volatile.completion, signal);
+    if (completion.state === 'failed') throw completion.error;
   }
 
   /** Throws QUEUE_FULL unless there is room for all of these writes. */
@@ -302,14 +315,18 @@ export class WriteQueue {
 
   /** Removes the first write from the queue, and records its outcome. */
   end(entry: QueuedWrite, completion: Completion): void {
-    const { id, operation, request } = entry;
-    assert(entry === this.first, `write ${id} has ended before write ${this.first?.id}`);
-    if (entry.volatile !== undefined) {
+    assert(entry === this.first, `write ${entry.id} has ended before write ${this.first?.id}`);
+    if (entry.volatile === undefined) {
+      this.#replaceWithOutcome(entry, completion);
+      this.#evictOldestOutcomes();
+    } else {
       entry.volatile.completion = completion;
-      this.#entries.delete(id);
-      this.changed.notify();
-      return;
+      this.#entries.delete(entry.id);
     }
+    this.changed.notify();
+  }
+
+  #replaceWithOutcome({ id, operation, request, bytes }: QueuedWrite, completion: Completion): void {
     const { kind, key } = operation;
     const outcome: QueuedWriteOutcome = {
       id,
@@ -323,28 +340,32 @@ export class WriteQueue {
       this.onCommitted(operation, outcome.result);
     }
     this.#entries.delete(id);
-    this.#bytes -= entry.bytes;
-    this.#state.remove(entryPrefix + numberName(id));
+    this.#bytes -= bytes;
+    this.#state.remove(entryPrefix + paddedId(id));
     // Not synced: if this is lost, the next process resends the write with the same session and number, and gets the same answer.
-    this.#state.put(outcomePrefix + numberName(id), outcomeToRecord(outcome));
+    this.#state.put(outcomePrefix + paddedId(id), outcomeToRecord(outcome));
     this.#outcomes.set(id, outcome);
-    for (const [old, { request: oldRequest }] of this.#outcomes) {
-      if (this.#outcomes.size <= this.#limits.outcomesMax) break;
-      this.#outcomes.delete(old);
-      if (oldRequest !== undefined) this.#requests.delete(oldRequest.id);
-      this.#state.remove(outcomePrefix + numberName(old));
-    }
-    this.changed.notify();
   }
 
-  async #persist(entry: QueuedWrite): Promise<void> {
+  #evictOldestOutcomes(): void {
+    for (const [id, { request }] of this.#outcomes) {
+      if (this.#outcomes.size <= this.#limits.outcomesMax) break;
+      this.#outcomes.delete(id);
+      if (request !== undefined) this.#requests.delete(request.id);
+      this.#state.remove(outcomePrefix + paddedId(id));
+    }
+  }
+
+  /** Saves the write, and then adds it to the queue. For a volatile write only the next id is saved, so that no id is ever reused. */
+  async #enqueue(entry: QueuedWrite): Promise<void> {
     const { id, operation, acceptedAt, request, bytes } = entry;
+    const wasEmpty = this.#entries.size === 0 && this.#unsyncedCount === 0;
     this.#bytes += bytes;
     this.#unsyncedCount += 1;
     const record = { operation: operationToRecord(operation), acceptedAt, request };
-    if (entry.volatile === undefined) this.#state.put(entryPrefix + numberName(id), record);
+    if (entry.volatile === undefined) this.#state.put(entryPrefix + paddedId(id), record);
     this.#state.put(nextIdRecordName, this.#nextId);
-    if (this.#unsyncedCount === 1 && this.#entries.size === 0) this.onAcceptedIntoEmptyQueue(id);
+    if (wasEmpty) this.onAcceptedIntoEmptyQueue(id);
     await this.#state.synced();
     // Entries are added in the order of their numbers, because calls of `synced` resolve in order.
     this.#unsyncedCount -= 1;
@@ -352,8 +373,9 @@ export class WriteQueue {
     this.changed.notify();
   }
 
-  #rememberRequest(request: RequestDigest | undefined, number: number, accepted: Promise<unknown>): void {
-    if (request !== undefined) this.#requests.set(request.id, { number, content: request.content, accepted });
+  #rememberRequest(request: RequestDigest | undefined, writeId: number, accepted: Promise<unknown>): void {
+    if (request !== undefined)
+      this.#requests.set(request.id, { writeId, content: request.content, accepted });
   }
 
   #loadEntry(id: number, record: unknown): void {

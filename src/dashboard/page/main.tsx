@@ -1,7 +1,7 @@
 /** The dashboard's entry point. Renders the page that the URL names, and updates it when the cluster changes. */
 import { render } from 'preact';
 import type { JSX } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useCallback, useEffect, useMemo, useState } from 'preact/hooks';
 import type { Action } from '../models/index.ts';
 import { PageContext, useConnections, useTopic, ViewerContext, type PageServices } from './parts/context.ts';
 import { ConnectionNotice, Refused } from './parts/frame.tsx';
@@ -94,6 +94,8 @@ function PageOf({ route }: { readonly route: Route }): JSX.Element {
   }
 }
 
+const activeIncidentsRoute: Route = { kind: 'now' };
+
 function Dashboard(): JSX.Element {
   const [requestedRoute, setRoute] = useState(() => routeOf(location.hash));
   useEffect(() => {
@@ -105,11 +107,11 @@ function Dashboard(): JSX.Element {
   const viewerState = useTopic({ kind: 'viewer' });
   if (serverConnection.kind === 'refused') return <Refused {...serverConnection} />;
   const viewer = viewerState.kind === 'view' ? viewerState.view : undefined;
-  // Only a local dashboard has a restart command.
+  // This page is served by a team's console or by a local dashboard. Only the latter has a command that the user can run to restart it.
   const isConsole = restartCommand === '';
-  // Permissions can be slow to load during an outage. Until then, a local dashboard shows the incidents (`now`) instead of the home page.
-  const hasHome = viewer?.areas.includes('home') ?? isConsole;
-  const route: Route = requestedRoute.kind === 'home' && !hasHome ? { kind: 'now' } : requestedRoute;
+  // The viewer's permitted areas can be slow to load during an outage. Until then, assume that only a console has a home page.
+  const hasHome = viewer === undefined ? isConsole : viewer.areas.includes('home');
+  const route = requestedRoute.kind === 'home' && !hasHome ? activeIncidentsRoute : requestedRoute;
   return (
     <ViewerContext.Provider value={viewer}>
       <Header route={route} />
@@ -124,11 +126,11 @@ function Dashboard(): JSX.Element {
 /** Provides the connection to all components, and shows the confirmation dialog of the action that the user has chosen. */
 function Root(): JSX.Element {
   const [action, setAction] = useState<Action | undefined>(undefined);
-  const page = useMemo<PageServices>(() => ({ live, openActionDialog: setAction }), []);
+  const services = useMemo<PageServices>(() => ({ live, openActionDialog: setAction }), []);
   // The context holds a getter, so that its default can throw if there is no provider.
-  const getPage = useMemo(() => () => page, [page]);
+  const getServices = useCallback(() => services, [services]);
   return (
-    <PageContext.Provider value={getPage}>
+    <PageContext.Provider value={getServices}>
       <Dashboard />
       {action !== undefined && <ActionDialog action={action} close={() => setAction(undefined)} />}
     </PageContext.Provider>

@@ -6,14 +6,17 @@
  *
  * key → gate (the waits that its producer must finish first) → wait → set of keys → key
  *
- * Nodes are integers, and 0 means none; variables named `wait`, `gate` and `set` hold nodes. `subjects[node]` is the key (`NamedKey`) or
- * waiting record (`KnownRecord`) that a node belongs to. `label[node]` is stuck if fewer than `needed[node]` of its inputs can ever be
- * satisfied, and live otherwise.
+ * Each node needs a certain number of its inputs. It is labelled live if that many can still be satisfied, and stuck otherwise. A node's
+ * subject is the key (`NamedKey`) or the waiting record (`KnownRecord`) that it belongs to.
  */
 import { labels } from './dependencies.ts';
 import { KnownRecord, NamedKey } from './graph-subjects.ts';
 import type { WaitLocation } from '../../protocol/waiting/index.ts';
 import type { WaitFacts } from './wait-facts.ts';
+
+/** An index into the graph's arrays. */
+type GraphNode = number;
+const noNode: GraphNode = 0;
 
 /** The facts behind the decision to fail a wait. The decision is correct if they were all true at the same revision. */
 export interface Evidence {
@@ -49,9 +52,20 @@ export interface CycleStep {
 
 /** Something that a wait lacks: a key or, if `key` is absent, matches for its pattern. */
 interface Missing {
-  readonly wait: number;
+  readonly wait: GraphNode;
   readonly key?: NamedKey;
 }
+
+/** A record's `places` are source locations: first one for each of its waits, and then one for each of its owed keys. */
+const waitLocation = (waiter: KnownRecord, wait: GraphNode): WaitLocation =>
+  waiter.places.at(waiter.waitNodes.indexOf(wait));
+
+const publishLocation = (producer: KnownRecord, key: NamedKey, gate: GraphNode): WaitLocation => {
+  const owedIndex = producer.owedKeys.findIndex(
+    (owed, index) => owed === key && producer.gates[index] === gate,
+  );
+  return producer.places.at(producer.waitNodes.length + owedIndex);
+};
 
 /** Reads the graph, and changes nothing. The labels must be up to date. */
 export class Explanations {
@@ -62,172 +76,197 @@ export class Explanations {
   }
 
   /** A small set of facts that proves the wait stuck, so that a caller need not verify everything that is stuck with it. */
-  evidenceFor(start: number): Evidence {
-    const { label, needed } = this.#facts.graph;
+  evidenceFor(start: GraphNode): Evidence {
+    if (!this.#isStuck(start)) return { records: [], keys: [] };
     const records = new Set<string>();
     const keys = new Set<string>();
-    const proofNodes = new Set(label[start] === labels.stuck ? [start, ...this.#cycleThrough(start)] : []);
-    // The set grows while it is visited.
-    for (const node of proofNodes) {
+    const proof = new Set([start, ...this.#cycleThrough(start)]);
+    // The loop also visits the nodes that it adds to the proof.
+    for (const node of proof) {
       const subject = this.#facts.subjects[node];
       if (subject instanceof NamedKey) keys.add(subject.name);
       else if (subject !== undefined) records.add(subject.key);
-      const inputs = this.#facts.graph.inputsOf(node);
-      // The node is stuck if this many inputs are, regardless of the others.
-      let stuckInputsToFind = inputs.length - (needed[node] ?? 0) + 1;
-      for (const input of inputs) if (proofNodes.has(input)) stuckInputsToFind -= 1;
-      // Add just enough stuck inputs. One that is listed several times counts each time.
-      const addedInputs = new Set<number>();
-      for (const input of inputs) {
-        // A set with a rejected key is ruled out only while the key stays rejected, so that key is evidence too.
-        if (label[input] !== labels.stuck) for (const key of this.#rejectedIn(input)) keys.add(key.name);
-        else if (addedInputs.has(input) || (stuckInputsToFind > 0 && !proofNodes.has(input))) {
-          addedInputs.add(input);
-          stuckInputsToFind -= 1;
-        }
-      }
-      for (const input of addedInputs) proofNodes.add(input);
+      // A set with a rejected key is ruled out only while the key stays rejected, so that key is evidence too.
+      for (const key of this.#rejectedKeysInLiveInputs(node)) keys.add(key.name);
+      for (const input of this.#inputsToProveStuck(node, proof)) proof.add(input);
     }
     return { records: [...records], keys: [...keys] };
   }
 
+  #isStuck(node: GraphNode): boolean {
+    return this.#facts.graph.label[node] === labels.stuck;
+  }
+
+  /** Just enough stuck inputs to show that the node is stuck, in addition to those that the proof already has. */
+  #inputsToProveStuck(node: GraphNode, proof: ReadonlySet<GraphNode>): ReadonlySet<GraphNode> {
+    const { graph } = this.#facts;
+    const inputs = graph.inputsOf(node);
+    // For example, a node that needs 2 of its 5 inputs is stuck as soon as 4 of them are.
+    const stuckCountRequired = inputs.length - (graph.needed[node] ?? 0) + 1;
+    let stuckCount = inputs.filter((input) => proof.has(input)).length;
+    const additions = new Set<GraphNode>();
+    for (const input of inputs) {
+      if (stuckCount >= stuckCountRequired) break;
+      if (proof.has(input) || !this.#isStuck(input)) continue;
+      // An input that is listed several times counts each time.
+      additions.add(input);
+      stuckCount += 1;
+    }
+    return additions;
+  }
+
+  *#rejectedKeysInLiveInputs(node: GraphNode): Generator<NamedKey> {
+    const { graph, subjects } = this.#facts;
+    for (const keySet of graph.inputsOf(node)) {
+      if (this.#isStuck(keySet)) continue;
+      for (const member of graph.inputsOf(keySet)) {
+        const subject = subjects[member];
+        if (subject instanceof NamedKey && subject.state === 'rejected') yield subject;
+      }
+    }
+  }
+
   /**
-   * Yields each thing that the key's producer is waiting for, separately, because any one may be enough. Yields nothing if the
+   * Yields one delay for each key or pattern that the key's producer is waiting for; any one may be enough. Yields nothing if the
    * producer is not known to wait. For a stuck key every path leads to a deadlock, so only the first is yielded.
    */
   *delaysOf(name: string): Generator<Delay> {
     const { graph } = this.#facts;
     const key = this.#facts.keys.get(name);
     if (key === undefined) return;
-    // Only gates with the key's own label explain it: a live key is not held up by a stuck gate.
-    const gates = graph.inputsOf(key.node).filter((gate) => graph.label[gate] === graph.label[key.node]);
-    const missing = gates.map((gate) => this.#missingFor(gate, 0));
-    // If any gate lacks nothing, the producer can publish the key, so there is no delay.
-    if (missing.some((all) => all.length === 0)) return;
-    for (const [index, gate] of gates.entries())
-      for (const lacking of missing[index] ?? []) {
-        yield this.#delay(key, gate, lacking);
-        if (graph.label[gate] === labels.stuck) return;
+    // A key has one gate for each record that owes it. Only those with the key's label explain it: no stuck gate delays a live key.
+    const gates = graph
+      .inputsOf(key.node)
+      .filter((gate) => graph.label[gate] === graph.label[key.node])
+      .map((gate) => ({ gate, allMissing: this.#missingFor(gate, noNode) }));
+    const canBePublished = gates.some(({ allMissing }) => allMissing.length === 0);
+    if (canBePublished) return;
+    for (const { gate, allMissing } of gates)
+      for (const missing of allMissing) {
+        yield this.#delay(key, gate, missing);
+        if (this.#isStuck(gate)) return;
       }
   }
 
-  #delay(key: NamedKey, gate: number, missing: Missing): Delay {
+  #delay(key: NamedKey, gate: GraphNode, missing: Missing): Delay {
     const producer = this.#facts.recordOf(gate);
-    const pattern = this.#facts.patternWaits.get(missing.wait);
     return {
       principal: producer.principal,
-      by: this.#publishPlace(producer, key, gate),
-      at: producer.places.at(producer.waitNodes.indexOf(missing.wait)),
-      awaits:
-        missing.key === undefined
-          ? { kind: 'pattern', pattern: pattern?.pattern ?? '', atLeast: pattern?.atLeast ?? 1 }
-          : {
-              kind: 'key',
-              key: missing.key.name,
-              leastGeneration: this.#facts.waitOptions.get(missing.wait)?.leastGeneration ?? 0,
-            },
+      by: publishLocation(producer, key, gate),
+      at: waitLocation(producer, missing.wait),
+      awaits: this.#describeMissing(missing),
     };
   }
 
-  /** What a record's node still lacks. For a stuck node, only the inputs that are stuck too. `wait` is the enclosing wait, or 0. */
-  #missingFor(node: number, wait: number): readonly Missing[] {
-    const subject = this.#facts.subjects[node];
-    if (subject instanceof NamedKey) {
-      const { leastGeneration = 0 } = this.#facts.waitOptions.get(wait) ?? {};
-      const isAvailable = subject.state === 'resolved' && subject.generation >= leastGeneration;
-      return isAvailable ? [] : [{ wait, key: subject }];
-    }
-    const enclosingWait = subject?.waitNodes.includes(node) === true ? node : wait;
-    if (this.#facts.patternWaits.has(node)) return [{ wait: enclosingWait }];
-    const { label, needed } = this.#facts.graph;
-    let satisfied = 0;
-    const all: Missing[] = [];
-    for (const input of this.#facts.graph.inputsOf(node)) {
-      const missing = this.#missingFor(input, enclosingWait);
-      if (missing.length === 0) satisfied += 1;
-      else if (label[input] === label[node]) all.push(...missing);
-    }
-    return satisfied >= (needed[node] ?? 0) ? [] : all;
+  #describeMissing({ wait, key }: Missing): Delay['awaits'] {
+    if (key !== undefined)
+      return { kind: 'key', key: key.name, leastGeneration: this.#leastGenerationOf(wait) };
+    const patternWait = this.#facts.patternWaits.get(wait);
+    return { kind: 'pattern', pattern: patternWait?.pattern ?? '', atLeast: patternWait?.atLeast ?? 1 };
   }
 
-  /** The rejected keys of a set. */
-  #rejectedIn(set: number): readonly NamedKey[] {
-    return this.#facts.graph
-      .inputsOf(set)
-      .map((input) => this.#facts.subjects[input])
-      .filter(
-        (subject) => subject instanceof NamedKey && subject.state === 'rejected',
-      ) as readonly NamedKey[];
+  #leastGenerationOf(wait: GraphNode): number {
+    return this.#facts.waitOptions.get(wait)?.leastGeneration ?? 0;
+  }
+
+  #isWait(node: GraphNode): boolean {
+    const subject = this.#facts.subjects[node];
+    return subject instanceof KnownRecord && subject.waitNodes.includes(node);
+  }
+
+  /**
+   * Descends from a gate through its waits to their keys, and returns what the node still lacks: nothing if it is satisfied.
+   * `waitAbove` is the wait that the descent has passed through, or `noNode` until it reaches one.
+   */
+  #missingFor(node: GraphNode, waitAbove: GraphNode): readonly Missing[] {
+    const { graph, subjects, patternWaits } = this.#facts;
+    const wait = this.#isWait(node) ? node : waitAbove;
+    const subject = subjects[node];
+    if (subject instanceof NamedKey) {
+      const isAvailable = subject.state === 'resolved' && subject.generation >= this.#leastGenerationOf(wait);
+      return isAvailable ? [] : [{ wait, key: subject }];
+    }
+    if (patternWaits.has(node)) return [{ wait }];
+
+    let satisfiedCount = 0;
+    const allMissing: Missing[] = [];
+    for (const input of graph.inputsOf(node)) {
+      const missing = this.#missingFor(input, wait);
+      // A stuck node is explained by its stuck inputs, and a live node by its live ones.
+      const explainsNode = graph.label[input] === graph.label[node];
+      if (missing.length === 0) satisfiedCount += 1;
+      else if (explainsNode) allMissing.push(...missing);
+    }
+    return satisfiedCount >= (graph.needed[node] ?? 0) ? [] : allMissing;
   }
 
   /** The shortest cycle through the wait, starting at the wait. Empty if there is none. */
-  cycleOf(wait: number): readonly CycleStep[] {
+  cycleOf(wait: GraphNode): readonly CycleStep[] {
     return this.#stepsOf(this.#cycleThrough(wait));
   }
 
-  /** Breadth-first search for the shortest cycle through `start`. Each node is an input of the one before. Empty if there is none. */
-  #cycleThrough(start: number): readonly number[] {
-    const { label, nodeNumberLimit, firstInput, nextInput, source } = this.#facts.graph;
-    if (label[start] !== labels.stuck) return [];
-    /** For each node that was found: the node that depends on it. */
-    const dependents = new Int32Array(nodeNumberLimit);
+  /** The shortest cycle of stuck nodes, as `[start, …, start]`. Each node is an input of the one before. Empty if there is none. */
+  #cycleThrough(start: GraphNode): readonly GraphNode[] {
+    if (!this.#isStuck(start)) return [];
+    const reachedFrom = this.#searchStuckInputs(start);
+    let node = reachedFrom[start] ?? noNode;
+    if (node === noNode) return [];
+    const backwards: GraphNode[] = [];
+    while (node !== start) {
+      backwards.push(node);
+      node = reachedFrom[node] ?? start;
+    }
+    return [start, ...backwards.reverse(), start];
+  }
+
+  /** Searches breadth-first until it is back at `start`. Returns, for each node, the node from which it was reached, or `noNode`. */
+  #searchStuckInputs(start: GraphNode): Int32Array {
+    const { nodeNumberLimit, firstInput, nextInput, source } = this.#facts.graph;
+    const reachedFrom = new Int32Array(nodeNumberLimit);
+    const isReached = (node: GraphNode): boolean => reachedFrom[node] !== noNode;
     const queue = [start];
-    // The list grows while it is visited.
+    // The loop also visits the nodes that it adds to the queue.
     for (const node of queue) {
-      if (dependents[start] !== 0) break;
-      // A node's input edges form a linked list, and `source[edge]` is the input.
+      if (isReached(start)) break;
+      // Like `inputsOf`, without allocating an array: a node's input edges form a linked list that ends with 0.
       for (let edge = firstInput[node] ?? 0; edge !== 0; edge = nextInput[edge] ?? 0) {
-        const input = source[edge] ?? 0;
-        if (label[input] !== labels.stuck || dependents[input] !== 0) continue;
-        dependents[input] = node;
+        const input = source[edge] ?? noNode;
+        if (!this.#isStuck(input) || isReached(input)) continue;
+        reachedFrom[input] = node;
         queue.push(input);
       }
     }
-    if (dependents[start] === 0) return [];
-    const path = [start];
-    for (let node = dependents[start] ?? start; node !== start; node = dependents[node] ?? start)
-      path.push(node);
-    path.push(start);
-    return path.reverse();
+    return reachedFrom;
   }
 
-  #stepsOf(path: readonly number[]): readonly CycleStep[] {
+  /** One step for each key in the cycle. The last wait before a key awaits it, and the node after it is its producer's gate. */
+  #stepsOf(cycle: readonly GraphNode[]): readonly CycleStep[] {
     const steps: CycleStep[] = [];
-    let wait = path[0] ?? 0;
-    for (const [index, node] of path.entries()) {
+    let lastWait = cycle[0] ?? noNode;
+    for (const [index, node] of cycle.entries()) {
+      if (this.#isWait(node)) lastWait = node;
       const subject = this.#facts.subjects[node];
-      const gate = path[index + 1] ?? 0;
+      if (!(subject instanceof NamedKey)) continue;
+      const gate = cycle[index + 1] ?? noNode;
       const producer = this.#facts.subjects[gate];
-      if (subject instanceof KnownRecord && subject.waitNodes.includes(node)) wait = node;
-      if (subject instanceof NamedKey && producer instanceof KnownRecord) {
-        steps.push(this.#step(wait, subject, producer, gate));
-      }
+      if (producer instanceof KnownRecord) steps.push(this.#step(lastWait, subject, producer, gate));
     }
     return steps;
   }
 
-  #step(wait: number, key: NamedKey, producer: KnownRecord, gate: number): CycleStep {
+  #step(wait: GraphNode, key: NamedKey, producer: KnownRecord, gate: GraphNode): CycleStep {
     const waiter = this.#facts.recordOf(wait);
-    const publishPlace = (): WaitLocation => this.#publishPlace(producer, key, gate);
     return {
       record: waiter.key,
       principal: waiter.principal,
       key: key.name,
       // Lazy, because a cycle can have ten thousand steps and the message shows only a few.
       get at() {
-        return waiter.places.at(waiter.waitNodes.indexOf(wait));
+        return waitLocation(waiter, wait);
       },
       get by() {
-        return publishPlace();
+        return publishLocation(producer, key, gate);
       },
     };
-  }
-
-  #publishPlace(producer: KnownRecord, key: NamedKey, gate: number): WaitLocation {
-    const owedIndex = producer.owedKeys.findIndex(
-      (owed, index) => owed === key && producer.gates[index] === gate,
-    );
-    // `places` has the source locations of the waits first, and then those of the keys to publish.
-    return producer.places.at(producer.waitNodes.length + owedIndex);
   }
 }

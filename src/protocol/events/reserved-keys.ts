@@ -1,8 +1,9 @@
 /**
  * Writes that no policy can allow a client. The gateway checks them after the policies.
  *
- * Reserved for the servers are audit events, the answers to requests for published plans, and questions: the futures in which the
- * orchestrator tracks approvals. A person's answer to an approval is reserved for that person, whom its key names (`by`).
+ * - Only the servers write audit events, and accept or refuse requests for published plans.
+ * - An approval has a question key, in which the orchestrator tracks it, and an answer key for each person who responds. Only the servers
+ *   write the question, and only the person whom an answer key names (`by`) resolves that answer.
  */
 import type { Operation, Refusal } from '../index.ts';
 import {
@@ -14,33 +15,37 @@ import {
 } from '../keys/index.ts';
 import { lastEventKey } from './event.ts';
 
-const isRequestAnswer = (operation: Operation): boolean =>
+const acceptsOrRefusesRequest = (operation: Operation): boolean =>
   operation.kind === 'resolve' &&
   (operation.contentType === acceptedContentType || operation.contentType === refusedContentType) &&
   parseRequestKey(operation.key) !== undefined;
 
+/** `lastEventKey` holds the number of the last event, and the events themselves are at `lastEventKey/NUMBER`. */
+const eventKeyPrefix = `${lastEventKey}/`;
+
+/** Why the operation is refused, or undefined if it is allowed. */
 const problemOf = (
   operation: Operation,
   operationsOfWrite: readonly Operation[],
   principal: string,
 ): string | undefined => {
   const { kind, key } = operation;
-  if (isRequestAnswer(operation)) return 'only the servers answer requests';
-  // The events are stored below `lastEventKey`.
-  const isEventKey =
-    key.startsWith(lastEventKey) && (key.length === lastEventKey.length || key[lastEventKey.length] === '/');
-  if (isEventKey) return 'only the servers write events';
-  const parsedKey = key.startsWith('plans/') ? parsePlanKey(key) : undefined;
-  if (parsedKey?.kind !== 'question' && parsedKey?.kind !== 'answer') return undefined;
-  const runKey = planRunKey(parsedKey.plan, parsedKey.run);
-  if (kind === 'delete')
-    return operationsOfWrite.some((one) => one.kind === 'delete' && one.key === runKey)
-      ? undefined
-      : 'questions and answers can be deleted only together with their run';
-  if (parsedKey.kind !== 'answer') return 'only the servers write questions';
-  return kind === 'resolve' && parsedKey.by === principal
-    ? undefined
-    : `only ${parsedKey.by} can resolve this answer`;
+  if (acceptsOrRefusesRequest(operation)) return 'only the servers answer requests';
+  if (key === lastEventKey || key.startsWith(eventKeyPrefix)) return 'only the servers write events';
+
+  if (!key.startsWith('plans/')) return undefined;
+  const planKey = parsePlanKey(key);
+  if (planKey?.kind !== 'question' && planKey?.kind !== 'answer') return undefined;
+  if (kind === 'delete') {
+    const runKey = planRunKey(planKey.plan, planKey.run);
+    const deletesRunToo = operationsOfWrite.some((other) => other.kind === 'delete' && other.key === runKey);
+    return deletesRunToo ? undefined : 'questions and answers can be deleted only together with their run';
+  }
+  if (planKey.kind === 'answer') {
+    const resolvesOwnAnswer = kind === 'resolve' && planKey.by === principal;
+    return resolvesOwnAnswer ? undefined : `only ${planKey.by} can resolve this answer`;
+  }
+  return 'only the servers write questions';
 };
 
 export const reservedKeyRefusal = (

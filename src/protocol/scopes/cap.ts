@@ -25,22 +25,30 @@ const parsePatterns = (texts: readonly string[]): readonly Pattern[] =>
   });
 
 /** The keys that the cap allows for a write verb. A run's result is excluded: a forged one would make a resumed run skip steps. */
-const writablePatterns = ({ realm, name }: Principal, verb: KeyVerb): readonly Pattern[] =>
-  parsePatterns([
-    'incidents/**',
-    ...(name === consoleName ? [`${consolePrefix}/**`] : []),
-    ...(verb === 'resolve' || verb === 'delete' ? [`plans/*/requests/${realm}/${name}/*`] : []),
-    ...(verb === 'resolve' || verb === 'reject' ? ['plans/*/runs/*/approvals/**'] : []),
-    // Pauses or resumes a schedule.
-    ...(verb === 'resolve' ? ['schedules/*/state'] : []),
-    // Releasing a turn takes these two writes.
-    ...(verb === 'reject' ? ['nodes/*/turns/*/granted'] : []),
-    ...(verb === 'delete' ? ['nodes/*/turns/*/at_work'] : []),
-  ]);
+const writablePatterns = ({ realm, name }: Principal, verb: KeyVerb): readonly Pattern[] => {
+  const texts = ['incidents/**'];
+  if (name === consoleName) texts.push(`${consolePrefix}/**`);
+  if (verb === 'resolve' || verb === 'delete') texts.push(`plans/*/requests/${realm}/${name}/*`);
+  if (verb === 'resolve' || verb === 'reject') texts.push('plans/*/runs/*/approvals/**');
+  // Pauses or resumes a schedule.
+  if (verb === 'resolve') texts.push('schedules/*/state');
+  // Releasing a turn takes these two writes.
+  if (verb === 'reject') texts.push('nodes/*/turns/*/granted');
+  if (verb === 'delete') texts.push('nodes/*/turns/*/at_work');
+  return parsePatterns(texts);
+};
 
-/** The pattern of the keys that match both. They must overlap. */
+/** False if `inner` is a string that is not a valid pattern. */
+const containsPatternOrText = (outer: Pattern, inner: Pattern | string): boolean => {
+  if (typeof inner !== 'string') return contains(outer, inner);
+  const parsed = parsePattern(inner);
+  return parsed.ok && contains(outer, parsed.pattern);
+};
+
+/** The pattern of the keys that match both patterns, which must overlap. For `plans/**` and `plans/web/*`, it is `plans/web/*`. */
 export const patternIntersection = (one: Pattern, other: Pattern): string => {
-  const [left, right] = [one.text.split('/'), other.text.split('/')];
+  const left = one.text.split('/');
+  const right = other.text.split('/');
   const common: string[] = [];
   for (const [index, segment] of left.entries()) {
     if (segment === '**') return [...common, ...right.slice(index)].join('/');
@@ -52,15 +60,15 @@ export const patternIntersection = (one: Pattern, other: Pattern): string => {
 
 /** Wraps a principal's permissions (`scope`), so that a request must be allowed by both the policies and the cap. */
 export const cappedScope = (scope: Scope, principal: Principal): Scope => {
-  const capAllows = (verb: Verb, test: (cap: Pattern) => boolean): boolean =>
-    isKeyVerb(verb)
-      ? readVerbs.has(verb) || writablePatterns(principal, verb).some(test)
-      : clusterReadVerbs.has(verb);
-  const capAllowsKey = (verb: Verb, key: string): boolean => capAllows(verb, (cap) => matches(cap, key));
-  const capAllowsPattern = (verb: Verb, asked: Pattern | string): boolean =>
-    capAllows(verb, (cap) =>
-      (typeof asked === 'string' ? parsePatterns([asked]) : [asked]).some((one) => contains(cap, one)),
-    );
+  const capAllows = (verb: Verb, coversRequest: (writable: Pattern) => boolean): boolean => {
+    if (!isKeyVerb(verb)) return clusterReadVerbs.has(verb);
+    if (readVerbs.has(verb)) return true;
+    return writablePatterns(principal, verb).some(coversRequest);
+  };
+  const capAllowsKey = (verb: Verb, key: string): boolean =>
+    capAllows(verb, (writable) => matches(writable, key));
+  const capAllowsPattern = (verb: Verb, pattern: Pattern | string): boolean =>
+    capAllows(verb, (writable) => containsPatternOrText(writable, pattern));
   return {
     limits: scope.limits,
     // The narrower permissions for sensitive values, if there are any, are capped too.
@@ -69,7 +77,7 @@ export const cappedScope = (scope: Scope, principal: Principal): Scope => {
     hidesSensitive: (key) => principal.name !== consoleName || !key.startsWith(`${consolePrefix}/`),
     allows: (verb, key) => capAllowsKey(verb, key) && scope.allows(verb, key),
     allowsPattern: (verb, pattern) => capAllowsPattern(verb, pattern) && scope.allowsPattern(verb, pattern),
-    // The allow rule's pattern that contains `pattern`. The cap leaves it intact only for reads.
+    // An allowance is the whole pattern of the rule that allows `pattern`. For a write it could exceed the cap, so none is returned.
     allowanceOf: (verb, pattern) => (readVerbs.has(verb) ? scope.allowanceOf(verb, pattern) : undefined),
     valueBytesMax: (verb, key) => (capAllowsKey(verb, key) ? scope.valueBytesMax(verb, key) : 0),
     ttlMaxMs: (verb, key) => (capAllowsKey(verb, key) ? scope.ttlMaxMs(verb, key) : 0),
@@ -79,9 +87,10 @@ export const cappedScope = (scope: Scope, principal: Principal): Scope => {
     patternsOf: (verb) => {
       const { allow, deny } = scope.patternsOf(verb);
       if (readVerbs.has(verb)) return { allow, deny };
-      const cappedAllows = writablePatterns(principal, verb).flatMap((cap) =>
-        allow.filter((one) => overlaps(one, cap)).map((one) => patternIntersection(one, cap)),
-      );
+      const cappedAllows: string[] = [];
+      for (const writable of writablePatterns(principal, verb))
+        for (const allowed of allow)
+          if (overlaps(allowed, writable)) cappedAllows.push(patternIntersection(allowed, writable));
       return { allow: parsePatterns(cappedAllows), deny };
     },
   };

@@ -28,6 +28,9 @@ const keepAliveMs = 30_000;
 const socketMode = 0o660;
 /** The Linux limit for socket paths. Node.js silently truncates a longer one. */
 const pathBytesMax = 108;
+const unchangedOwner = -1;
+/** Only for metrics: nginx's status for a client that disconnected before the response. */
+const clientClosedStatus = 499;
 
 export class LocalServer {
   readonly #relay: RelayServices;
@@ -68,17 +71,19 @@ export class LocalServer {
     const previousUmask = process.umask(0o777 & ~socketMode);
     try {
       await new Promise<void>((resolve, reject) => {
-        // Later errors concern single connections, and must not end the process.
+        // This listener stays attached, so that later errors, which concern single connections, do not crash the process.
         this.#server.on('error', (error) => reject(notListening(path, error)));
         this.#server.listen(path, resolve);
+        // `listen` creates the socket synchronously. Restore the process-wide umask before other code can create a file.
         process.umask(previousUmask);
       });
     } finally {
+      // In case `listen` has thrown.
       process.umask(previousUmask);
     }
     this.#listening = true;
     try {
-      if (groupId !== undefined) chownSync(path, -1, groupId);
+      if (groupId !== undefined) chownSync(path, unchangedOwner, groupId);
       chmodSync(path, socketMode);
     } catch (error) {
       await this.close();
@@ -101,22 +106,25 @@ export class LocalServer {
       if (!response.writableFinished)
         disconnected.abort(new FuturestoreError('CANCELLED', 'the program closed the connection'));
     });
-    let name = 'none';
+    let routeLabel = 'none';
     try {
       const { path, query } = targetOf(request);
       const { route, rest } = findRoute(request.method ?? '', path, query);
-      name = route.path;
+      routeLabel = route.path;
       if (this.#options.readOnly && !route.isReadOnly) {
         const text = `this socket is read-only: send ${route.path} to the relay's main socket`;
         throw new FuturestoreError('PERMISSION_DENIED', text);
       }
-      // Finds out within seconds if the servers have stopped answering, so that the request can do without them.
+      // Probe the servers in the background. If they have stopped answering, the route can switch to working offline within seconds.
       void this.#relay.uplink.check();
       await route.serve(this.#relay, { request, response, rest, query, signal: disconnected.signal });
     } catch (error) {
       if (!disconnected.signal.aborted) this.#respondWithError(response, error);
     }
-    this.#relay.metrics.requested(name, disconnected.signal.aborted ? 499 : response.statusCode);
+    this.#relay.metrics.requested(
+      routeLabel,
+      disconnected.signal.aborted ? clientClosedStatus : response.statusCode,
+    );
     this.#finish(request, response);
   }
 
@@ -130,10 +138,12 @@ export class LocalServer {
     }
   }
 
-  /** The rest of a body that was not read would be taken for the next request, so the connection is closed. */
+  /** Cleans up after a route that has sent no response, or has not read the whole request. */
   #finish(request: IncomingMessage, response: ServerResponse): void {
-    if (!response.headersSent && !response.destroyed) answerWith(response, 500, 'application/json', '{}\n');
+    const isUnanswered = !response.headersSent && !response.destroyed;
+    if (isUnanswered) answerWith(response, 500, 'application/json', '{}\n');
     if (request.complete || request.destroyed) return;
+    // The rest of the body would be mistaken for the next request, so discard it, and close the connection after the response.
     request.resume();
     response.once('finish', () => request.destroy());
   }
@@ -185,6 +195,7 @@ const removeStaleSocket = async (path: string): Promise<void> => {
 
 const groupIdOf = (group: string): number => {
   if (/^[0-9]{1,10}$/.test(group)) return Number(group);
+  // Each line is name:password:id:members.
   const line = readFileSync('/etc/group', 'utf8')
     .split('\n')
     .find((candidate) => candidate.startsWith(`${group}:`));

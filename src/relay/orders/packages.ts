@@ -44,16 +44,17 @@ export const runPreparation = async (
 ): Promise<OrderResult | undefined> => {
   const timeout = new AbortController();
   const cancelTimeout = timers.after(timeoutMs, () => timeout.abort());
-  const unwanted = new AbortController();
-  const stopPolling = timers.every(pollMs, () => isWanted() || unwanted.abort());
+  const cancellation = new AbortController();
+  const stopPolling = timers.every(pollMs, () => {
+    if (!isWanted()) cancellation.abort();
+  });
   try {
-    return (await work(AbortSignal.any([stopping, timeout.signal, unwanted.signal])))
-      ? undefined
-      : cancelledBeforeStart;
+    const isPrepared = await work(AbortSignal.any([stopping, timeout.signal, cancellation.signal]));
+    return isPrepared ? undefined : cancelledBeforeStart;
   } catch (error) {
     // If the relay is stopping, the order gets no result: the next relay process prepares it again.
     stopping.throwIfAborted();
-    if (unwanted.signal.aborted) return cancelledBeforeStart;
+    if (cancellation.signal.aborted) return cancelledBeforeStart;
     if (timeout.signal.aborted)
       return { outcome: 'timed_out', cause: `timed out after ${timeoutMs / 1000} s`, runs: [] };
     return { outcome: 'failed', cause: errorMessage(error), runs: [] };
@@ -65,7 +66,7 @@ export const runPreparation = async (
 
 interface FetchOptions extends Pick<PreparationLimits, 'isWanted'> {
   readonly signal: AbortSignal;
-  /** Default: no limit, for what an operator has signed. */
+  /** Omitted for a package that an operator has signed, which may have any size. */
   readonly bytesMax?: number;
 }
 

@@ -4,10 +4,8 @@
  * A program only states what it wants; the relay records that on disk and makes the changes in the store. The turn therefore ends as the
  * program requested even if the servers are unreachable or the relay restarts, and it lasts as long as the program's processes.
  *
- * - A holder is one program's use of a turn, from its request on. It runs a loop that brings the store in line with its record on disk.
- * - An attempt is one iteration of that loop. `holder.wake()` asks for a new attempt, and returns its number.
- * - An ending is how the program has asked to finish: release the turn, keep it after a failure, or leave.
- * - A lease is a connection that the program keeps open to the relay, to show that it is alive. `lifeline` is its id.
+ * Each program's use of a turn, from its request on, is a `Holder`. It runs a loop that brings the store in line with its record on disk.
+ * The methods here change that record, wake the loop, and wait for the result of its next iteration, called an attempt.
  */
 import { strict as assert } from 'node:assert';
 import { FutureRejectedError, isTransient, readNodeTurn, turnRetryMs, whyBusy } from '../../client/index.ts';
@@ -21,6 +19,7 @@ import type {
   NodeTurn,
   TurnEnding,
   TurnGrant,
+  TurnOutcome,
   TurnProcesses,
   TurnRequest,
 } from '../../protocol/waiting/index.ts';
@@ -38,7 +37,7 @@ export interface TurnsOptions {
   readonly state: StateDirectory;
   /** Writes to the store. */
   readonly write: (operations: readonly Operation[]) => Promise<void>;
-  /** Whether the lease is still open. */
+  /** Whether the lease with this id is open. A lease is a connection that a program keeps to the relay, to show that it is alive. */
   readonly isOpen: (lifeline: string) => boolean;
   readonly runningOrders: HolderDependencies['runningOrders'];
   readonly host: Host;
@@ -57,6 +56,7 @@ export interface Acquisition extends HolderName {
   readonly request: TurnRequest;
   /** The program is running as long as one of these is, or its lease is open. */
   readonly processes: readonly ProcessId[];
+  /** The id of the program's lease. */
   readonly lifeline?: string | undefined;
 }
 
@@ -72,6 +72,37 @@ const firstAttemptMs = 3000;
 const endingMs = 10_000;
 
 const diskKeyOf = ({ turn, id }: HolderName): string => `${diskKeyPrefix}${turn}/${id}`;
+
+/** Asks the holder's loop for a new attempt. Returns a getter for the latest attempt, which is undefined until a new one has finished. */
+const requestAttempt = (holder: Holder): (() => Attempt | undefined) => {
+  const requestedNumber = holder.wake();
+  return () => {
+    const { lastAttempt } = holder;
+    return lastAttempt !== undefined && lastAttempt.number >= requestedNumber ? lastAttempt : undefined;
+  };
+};
+
+/** Throws the attempt's error if it is permanent. Undefined without an attempt, or after a transient error, which the loop retries. */
+const outcomeOrThrow = (attempt: Attempt | undefined): TurnOutcome | undefined => {
+  if (attempt === undefined) return undefined;
+  if ('outcome' in attempt) return attempt.outcome;
+  if (isTransient(attempt.error)) return undefined;
+  throw attempt.error;
+};
+
+/** A timer for use with `until`, which polls a function after each notification until it returns something other than undefined. */
+class Deadline {
+  hasPassed: boolean;
+  readonly cancel: () => void;
+
+  constructor(host: Host, delayMs: number, notifier: Notifier) {
+    this.hasPassed = delayMs === 0;
+    this.cancel = host.after(delayMs, () => {
+      this.hasPassed = true;
+      notifier.notify();
+    });
+  }
+}
 
 export class Turns {
   readonly #options: TurnsOptions;
@@ -101,26 +132,26 @@ export class Turns {
     const records: HolderRecord[] = [];
     for await (const [, record] of this.#options.state.readAll(diskKeyPrefix))
       records.push(record as HolderRecord);
-    for (const record of records) this.#add(record, /* isLoaded */ true);
+    for (const record of records) this.#startHolder(record, 'recovered');
     void this.#adoptForgotten();
   }
 
   /**
    * Recreates the holders that are in the store but not on disk, because the state directory was lost or restored from a copy. Nothing else
-   * would end them while their session lasts.
+   * would end them while their session with the servers lasts.
    */
   async #adoptForgotten(): Promise<void> {
     const { uplink, host, logger, stopping } = this.#options;
     while (!stopping.aborted) {
       try {
         const node = await this.#holderDependencies.node();
-        for await (const { key } of uplink.client.listAll(turnKey(node, '*'), { signal: stopping }))
-          this.#adopt(
-            await readNodeTurn(this.#holderDependencies.store, { node, turn: parseTurnKey(key)?.turn ?? '' }),
-          );
+        for await (const { key } of uplink.client.listAll(turnKey(node, '*'), { signal: stopping })) {
+          const turn = parseTurnKey(key)?.turn ?? '';
+          this.#adopt(await readNodeTurn(this.#holderDependencies.store, { node, turn }));
+        }
         return;
       } catch (error) {
-        // Without the right to list turns, the node has none.
+        // Give up after a permanent error: a node that is not permitted to list turns has none to adopt.
         if (!isTransient(error)) return logger.debug({ err: error }, 'failed to list earlier turns');
         await host.sleep(turnRetryMs, stopping).catch(() => undefined);
       }
@@ -134,14 +165,15 @@ export class Turns {
     const { id, processes, phase } = holder;
     const record = { turn: view.turn, id, request: readTurnRequest(view.request?.value) };
     if (this.#holders.has(diskKeyOf(record))) return;
-    // A holder that was only waiting gets no processes, so it leaves the queue. If its program still waits, its next request rejoins.
-    const progress =
-      phase === 'started'
-        ? { processes, grant: grantOf(view, holder) }
-        : { processes: this.#asWatchedByRelay([]) };
-    this.#add({ ...record, ...progress }, /* isLoaded */ true);
+    if (phase === 'started') {
+      this.#startHolder({ ...record, processes, grant: grantOf(view, holder) }, 'recovered');
+    } else {
+      // The holder was only waiting. Without processes it counts as exited, and leaves the queue. Its program's next request rejoins.
+      this.#startHolder({ ...record, processes: this.#asWatchedByRelay([]) }, 'recovered');
+    }
   }
 
+  /** The stored form of the processes. `isRelayed` marks the holder as one that a relay manages. */
   #asWatchedByRelay(processes: readonly ProcessId[]): TurnProcesses {
     return { ...this.#holderDependencies.processes.recordOf(processes), isRelayed: true };
   }
@@ -161,18 +193,19 @@ export class Turns {
   /** Waits up to `timeoutMs` for the turn. The call can be repeated, and the program stays in the queue between two calls. */
   async acquire(acquisition: Acquisition, timeoutMs: number, signal: AbortSignal): Promise<Acquired> {
     const record = { ...acquisition, processes: this.#asWatchedByRelay(acquisition.processes) };
-    const holder = this.#holders.get(diskKeyOf(acquisition)) ?? this.#add(record, /* isLoaded */ false);
+    const holder = this.#holders.get(diskKeyOf(acquisition)) ?? this.#startHolder(record, 'new');
     if (holder.record.ending !== undefined) {
       const message = `holder ${acquisition.id} has already finished with the turn ${acquisition.turn}: acquire it with a new holder`;
       throw new FuturestoreError('INVALID_ARGUMENT', message);
     }
+    // The holder's loop takes up a grant only while a request is waiting for it.
     holder.waitingRequests += 1;
     try {
       await this.#save(holder, record);
       const grant = holder.record.grant ?? (await this.#grantWithin(holder, timeoutMs, signal));
       if (grant === undefined) return this.#waitingResponse(holder);
       signal.throwIfAborted();
-      // From here on the work may have started, also if the relay is killed.
+      // Save the grant before responding, so that a restarted relay knows that the work may have started.
       await this.#save(holder, { grant });
       return { state: 'held', grant, owes: turnAtWorkKey(this.#node, acquisition.turn) };
     } finally {
@@ -181,78 +214,65 @@ export class Turns {
   }
 
   /**
-   * Finishes a holder's use of a turn, even if the holder's record was lost with the state directory. Returns false if the ending is on
-   * disk, but not yet in the store.
+   * Finishes a holder's use of a turn. The `ending` says how: release the turn, keep it after a failure, or leave the queue. With
+   * `afterReboot`, the turn stays held until the next boot. Returns false if the ending is on disk, but not yet in the store.
    */
   async end(name: HolderName, ending: TurnEnding, afterReboot: boolean): Promise<boolean> {
     const { uplink, host, stopping } = this.#options;
-    // Stands in for a lost record. It only carries the ending, so its request is arbitrary.
-    const placeholder = { ...name, request: { atMost: 1 }, processes: this.#asWatchedByRelay([]) };
-    const holder =
-      this.#holders.get(diskKeyOf(name)) ?? this.#add({ ...placeholder, ending }, /* isLoaded */ true);
-    const processes = { ...holder.record.processes, ...(afterReboot && { untilReboot: true }) };
+    // If the holder's record was lost with the state directory, a placeholder carries the ending. Its request is arbitrary.
+    const placeholder = { ...name, request: { atMost: 1 }, processes: this.#asWatchedByRelay([]), ending };
+    const holder = this.#holders.get(diskKeyOf(name)) ?? this.#startHolder(placeholder, 'recovered');
+    const processes = { ...holder.record.processes };
+    if (afterReboot) processes.untilReboot = true;
+    // `#save` changes the record at once, so the attempt can start while the disk is syncing.
     const saved = this.#save(holder, { ending, processes });
-    const attemptNumber = holder.wake();
+    const newAttempt = requestAttempt(holder);
     await saved;
-    const check = (): true | undefined => {
-      const attempt = attemptSince(holder, attemptNumber);
-      if (attempt !== undefined && 'error' in attempt && !isTransient(attempt.error)) throw attempt.error;
-      // An ending that is deferred until a reboot leaves the turn held, so there is nothing more to wait for.
-      const isHeld = attempt !== undefined && 'outcome' in attempt && attempt.outcome.kind === 'held';
-      const shouldStopWaiting = holder.isDone || isHeld || uplink.connected === undefined;
-      return shouldStopWaiting ? true : undefined;
+
+    const pollEnding = (): 'stop waiting' | undefined => {
+      const isHeldUntilReboot = outcomeOrThrow(newAttempt())?.kind === 'held';
+      return holder.isDone || isHeldUntilReboot || this.#isOffline ? 'stop waiting' : undefined;
     };
     const timeout = new AbortController();
-    const cancel = host.after(endingMs, () => timeout.abort());
-    await until([holder.changed, uplink.changed], check, AbortSignal.any([timeout.signal, stopping]))
+    const cancelTimeout = host.after(endingMs, () => timeout.abort());
+    const signal = AbortSignal.any([timeout.signal, stopping]);
+    await until([holder.changed, uplink.changed], pollEnding, signal)
       .catch((error: unknown) => {
-        if (!timeout.signal.aborted && !stopping.aborted) throw error;
+        if (!signal.aborted) throw error;
       })
-      .finally(cancel);
+      .finally(cancelTimeout);
     return holder.isDone;
   }
 
+  /** Undefined if the turn is not granted in time. Throws if the servers refuse this relay, or refuse the turn. */
   async #grantWithin(holder: Holder, timeoutMs: number, signal: AbortSignal): Promise<TurnGrant | undefined> {
     const { host, uplink } = this.#options;
-    const attemptNumber = holder.wake();
-    // After the program's timeout, the wait continues only until the first attempt has finished or is overdue.
-    const time = { isTimeoutOver: timeoutMs === 0, isFirstAttemptOverdue: false, changed: new Notifier() };
-    const set = (name: 'isTimeoutOver' | 'isFirstAttemptOverdue') => (): void => {
-      time[name] = true;
-      time.changed.notify();
-    };
-    const cancels = [
-      host.after(timeoutMs, set('isTimeoutOver')),
-      host.after(Math.max(timeoutMs, firstAttemptMs), set('isFirstAttemptOverdue')),
-    ];
-    // Undefined keeps waiting. An empty object ends the wait without a grant.
-    const check = (): { readonly grant?: TurnGrant } | undefined => {
+    const newAttempt = requestAttempt(holder);
+    const timerFired = new Notifier();
+    const timeout = new Deadline(host, timeoutMs, timerFired);
+    const firstAttemptTimeout = new Deadline(host, Math.max(timeoutMs, firstAttemptMs), timerFired);
+
+    const pollGrant = (): TurnGrant | 'not granted' | undefined => {
       if (uplink.refusal !== undefined) throw uplink.refusal;
-      const attempt = attemptSince(holder, attemptNumber);
-      const grant = attempt && this.#grantOf(holder, attempt);
-      if (grant !== undefined) return { grant };
-      const isAnswered = attempt !== undefined || uplink.connected === undefined;
-      return holder.isDone || time.isFirstAttemptOverdue || (time.isTimeoutOver && isAnswered)
-        ? {}
-        : undefined;
+      const attempt = newAttempt();
+      const outcome = outcomeOrThrow(attempt);
+      if (outcome?.kind === 'held') return outcome.grant;
+      if (outcome?.kind === 'refused') {
+        const key = turnGrantedKey(this.#node, holder.record.turn);
+        throw new FutureRejectedError(key, outcome.rejection, outcome.generation);
+      }
+      if (holder.isDone || firstAttemptTimeout.hasPassed) return 'not granted';
+      // The program's own timeout does not interrupt the first attempt.
+      const isFirstAttemptRunning = attempt === undefined && !this.#isOffline;
+      return timeout.hasPassed && !isFirstAttemptRunning ? 'not granted' : undefined;
     };
     try {
-      return (await until([holder.changed, uplink.changed, time.changed], check, signal)).grant;
+      const result = await until([holder.changed, uplink.changed, timerFired], pollGrant, signal);
+      return result === 'not granted' ? undefined : result;
     } finally {
-      for (const cancel of cancels) cancel();
+      timeout.cancel();
+      firstAttemptTimeout.cancel();
     }
-  }
-
-  /** Throws if the program will not get the turn. */
-  #grantOf(holder: Holder, attempt: Attempt): TurnGrant | undefined {
-    if ('error' in attempt) {
-      if (isTransient(attempt.error)) return undefined;
-      throw attempt.error;
-    }
-    const { outcome } = attempt;
-    if (outcome.kind !== 'refused') return outcome.kind === 'held' ? outcome.grant : undefined;
-    const key = turnGrantedKey(this.#node, holder.record.turn);
-    throw new FutureRejectedError(key, outcome.rejection, outcome.generation);
   }
 
   #waitingResponse({ lastAttempt, record: { turn } }: Holder): Acquired {
@@ -262,39 +282,44 @@ export class Turns {
       awaited,
       why,
     });
-    if (this.#options.uplink.connected === undefined) return waiting(this.#whyOffline());
+    if (this.#isOffline) return waiting(this.#whyOffline());
     if (lastAttempt === undefined || 'error' in lastAttempt)
       return waiting('no majority of the servers has responded yet');
     // 'busy': other work on this node is using the turn, so the program waits for that work instead of a grant.
-    if (lastAttempt.outcome.kind !== 'busy') return waiting(lastAttempt.why ?? `${node} is next`);
-    return waiting(whyBusy(node, lastAttempt.outcome.order), turnAtWorkKey(node, turn));
+    if (lastAttempt.outcome.kind === 'busy')
+      return waiting(whyBusy(node, lastAttempt.outcome.order), turnAtWorkKey(node, turn));
+    return waiting(lastAttempt.why ?? `${node} is next`);
   }
 
-  /** Starts a holder's loop. `isLoaded`: the holder is not new, so the store may already know it, and the limit does not apply. */
-  #add(record: HolderRecord, isLoaded: boolean): Holder {
+  /** Starts a holder's loop. A `recovered` holder may already be in the store, and is exempt from the limit. */
+  #startHolder(record: HolderRecord, origin: 'new' | 'recovered'): Holder {
     const { holdersMax, state } = this.#options;
-    if (!isLoaded && this.#holders.size >= holdersMax) {
+    if (origin === 'new' && this.#holders.size >= holdersMax) {
       const message = `${this.#holders.size} programs hold or await turns, and the limit is ${holdersMax}: let some of them finish`;
       throw new FuturestoreError('TOO_MANY_REQUESTS', message);
     }
     const name = diskKeyOf(record);
     assert(!this.#holders.has(name), `${name} has two loops`);
-    const holder = new Holder(record, this.#holderDependencies, { isLoaded });
+    const holder = new Holder(record, this.#holderDependencies, { isLoaded: origin === 'recovered' });
     this.#holders.set(name, holder);
-    void holder.run(() => {
+    const removeWhenDone = (): void => {
       assert(this.#holders.get(name) === holder, `${name} was replaced while its loop was running`);
       this.#holders.delete(name);
       state.remove(name);
-    });
+    };
+    void holder.run(removeWhenDone);
     return holder;
   }
 
+  /** Changes the holder's record, in memory and on disk. */
   async #save(holder: Holder, change: Partial<HolderRecord>): Promise<void> {
     const { state } = this.#options;
     const record = { ...holder.record, ...change };
-    const needsWrite =
-      holder.lastAttempt === undefined || JSON.stringify(record) !== JSON.stringify(holder.record);
+    // `#startHolder` writes nothing, so a holder that has just started may not be on disk yet.
+    const hasJustStarted = holder.lastAttempt === undefined;
+    const needsWrite = hasJustStarted || JSON.stringify(record) !== JSON.stringify(holder.record);
     holder.record = record;
+    // A finished holder's record has been removed from disk, and must not reappear.
     if (holder.isDone) return;
     if (needsWrite) state.put(diskKeyOf(record), record);
     // A grant or an ending must be on disk before the response, even if an earlier, identical request started the write.
@@ -310,12 +335,12 @@ export class Turns {
     return nodeOf(this.#options.uplink.identity?.principal ?? 'NODE');
   }
 
+  get #isOffline(): boolean {
+    return this.#options.uplink.connected === undefined;
+  }
+
   #whyOffline(): string {
     const { lastError } = this.#options.uplink;
     return `no server can be reached${lastError === undefined ? '' : `: ${lastError.message}`}`;
   }
 }
-
-/** The last attempt, unless it began before the one with this number. */
-const attemptSince = ({ lastAttempt }: Holder, attemptNumber: number): Attempt | undefined =>
-  lastAttempt !== undefined && lastAttempt.number >= attemptNumber ? lastAttempt : undefined;

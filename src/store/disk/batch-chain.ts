@@ -35,12 +35,12 @@ export class BatchChain {
     return this.#number;
   }
 
-  /** A number stored with the last batch: the last log index for `writes`, and the number of the snapshot's key prefix for `staging`. */
+  /** The caller's data, stored with the last batch. For `writes` it is the last log index, and for `staging` the snapshot's generation. */
   get note(): number {
     return this.#note;
   }
 
-  /** Makes this batch the next one of its lane. Each batch of a lane must be written before the next one is linked. */
+  /** Adds the chain's record to the batch, and returns the batch's number. Each batch must be written before the next one is linked. */
   link(batch: EngineBatch, note: number): number {
     const number = this.#number + 1;
     const key = batchKey(this.#lane, number);
@@ -53,15 +53,16 @@ export class BatchChain {
 
   static async recover(engine: Engine, lane: Lane): Promise<BatchChain> {
     const rows = await allRows(engine, batchRange(lane));
-    const links = rows.map(([key, value]) => decodeRecord(engine.where, key, value, decodePair));
-    const [first, second] = links;
-    if (first !== undefined && second !== undefined) {
+    const [oldestRecord, ...laterRecords] = rows.map(([key, value]) =>
+      decodeRecord(engine.where, key, value, decodePair),
+    );
+    if (oldestRecord === undefined) return new BatchChain(lane, 0, 0);
+    const [number, note] = oldestRecord;
+    if (laterRecords.length > 0)
       throw damaged(
         engine.where,
-        `the batch after number ${first[0]} of the ${lane} is missing, but later batches exist`,
+        `the batch after number ${number} of the ${lane} is missing, but later batches exist`,
       );
-    }
-    const [number, note] = first ?? [0, 0];
     return new BatchChain(lane, number, note);
   }
 }

@@ -1,9 +1,6 @@
 /**
- * The feed's interface to the server. The source is the replicated state. A push is a message with changes for one subscription. An
- * await lists alternatives: sets of keys, of which one (or `atLeast`) must have all its values.
- *
- * A connection is identified by its gateway's number and its `id`. A request's `within` is a wider pattern to which the search is
- * restricted, so that its duration reveals no hidden keys.
+ * The feed's interface to the server. The feed reads the replicated state (its `source`), and produces answers to awaits, and pushes:
+ * messages with changes for a subscription.
  */
 import assert from 'node:assert/strict';
 import { encodeChange, type Change, type Failure } from '../../protocol/index.ts';
@@ -13,7 +10,13 @@ import { Encodings } from './encodings.ts';
 import { Notices } from './notices.ts';
 import { PatternWait } from './tally.ts';
 import { PatternWaits, type PatternQuery } from './pattern-waits.ts';
-import { originOf, Subscription, type Connection, type FeedRequest } from './subscription.ts';
+import {
+  originOf,
+  Subscription,
+  type Connection,
+  type FeedRequest,
+  type SubscribedPatterns,
+} from './subscription.ts';
 import { Subscriptions } from './subscriptions.ts';
 import type {
   AwaitRequest,
@@ -33,6 +36,23 @@ const invalidPattern = (text: string, problem: string): Failure => ({
   code: 'INVALID_KEY',
   message: `The pattern ${JSON.stringify(text)} ${problem}`,
 });
+
+/** Removes duplicate patterns, and converts them to the form in which a subscription stores them. */
+const subscribedPatternsOf = (
+  patterns: SubscribeRequest['patterns'],
+  within: SubscribeRequest['within'],
+): SubscribedPatterns => {
+  // `within[i]` is a wider pattern to which the search for `patterns[i]` is restricted, so that its duration reveals no hidden keys.
+  const unrestricted = '';
+  const withinByPattern = new Map(patterns.map((text, index) => [text, within?.[index] ?? unrestricted]));
+  const texts = [...withinByPattern.keys()];
+  // A single pattern is stored without an array, to save memory.
+  const onlyText = texts.length === 1 ? texts[0] : undefined;
+  return {
+    texts: onlyText ?? texts,
+    within: within === undefined ? undefined : [...withinByPattern.values()],
+  };
+};
 
 /** An admission queues one change for one subscription, and takes 0.1–0.3 µs. This limit keeps an iteration to a few milliseconds. */
 const defaultAdmissionsPerIteration = 16_384;
@@ -78,32 +98,34 @@ export class Feed {
   }
 
   /**
-   * Registers an await. It is answered by a `take`, as soon as at that moment all keys of one alternative are resolved and not expired
-   * (with all their futures), or any key is rejected (with that future alone). States between two `take`s are not seen. With `atLeast`,
-   * a rejection ends the await only if the number can no longer be reached, and the answer has the futures of all complete alternatives,
-   * or all resolved futures that match the pattern.
+   * Registers an await, either for a `pattern` or for `alternatives`, which are sets of keys. An alternative is complete when all its keys
+   * are resolved and not expired. A later `take` answers the await, judging only by the state at that moment:
    *
-   * The caller handles timeouts and cancels the await. If the connection waits for too many keys already, the answer is LIMIT_EXCEEDED,
-   * and the method returns `undefined`.
+   * - By default, with the futures of one complete alternative, or with a single rejected future.
+   * - With `atLeast`, when that many alternatives are complete, or that many matching keys are resolved, with all of their futures. A
+   *   rejection ends such an await only if the number can no longer be reached.
+   *
+   * Returns undefined, and queues a failure as the answer, if the pattern is invalid or the connection waits for too many keys. The caller
+   * handles timeouts, by cancelling the await.
    */
   await(awaitRequest: AwaitRequest, nowMs: number): Waiting | undefined {
     const {
       gateway,
-      connection: id,
+      connection: connectionId,
       request,
       alternatives,
       leastGeneration = 0,
       atLeast,
       pattern,
     } = awaitRequest;
-    const connection = this.#connections.findOrMake(gateway, id);
+    const connection = this.#connections.findOrMake(gateway, connectionId);
     if (pattern !== undefined) {
       const query = { within: awaitRequest.within, leastGeneration, atLeast: atLeast ?? 1, nowMs };
       return this.#awaitPattern(connection, request, pattern, query);
     }
     assert(
       alternatives.length > 0 && alternatives.every((keys) => keys.length > 0),
-      `request ${request} of connection ${id} awaits no alternative, or one without keys: the gateway must refuse it`,
+      `request ${request} of connection ${connectionId} awaits no alternative, or one without keys: the gateway must refuse it`,
     );
     const wait = new Wait(connection, request, alternatives, leastGeneration, atLeast, nowMs);
     if (!this.#checkKeyLimit(connection, request, wait.keyCount)) return undefined;
@@ -115,15 +137,15 @@ export class Feed {
     connection: Connection,
     request: number,
     text: string,
-    awaitRequest: Omit<PatternQuery, 'pattern'>,
+    query: Omit<PatternQuery, 'pattern'>,
   ): Waiting | undefined {
     const parsed = parsePattern(text);
     if (!parsed.ok) {
       this.#refuse(connection, request, invalidPattern(text, parsed.problem));
       return undefined;
     }
-    if (!this.#checkKeyLimit(connection, request, awaitRequest.atLeast)) return undefined;
-    return this.#patternWaits.add(connection, request, { ...awaitRequest, pattern: parsed.pattern });
+    if (!this.#checkKeyLimit(connection, request, query.atLeast)) return undefined;
+    return this.#patternWaits.add(connection, request, { ...query, pattern: parsed.pattern });
   }
 
   /** Whether the connection may wait for so many more keys. If not, the request is refused. */
@@ -141,30 +163,25 @@ export class Feed {
   /**
    * Registers a subscription. The answer is the position at which the subscription starts. Pushes follow until it is cancelled or ended.
    */
-  subscribe({ gateway, connection: id, request, patterns, within, start }: SubscribeRequest): void {
-    const connection = this.#connections.findOrMake(gateway, id);
+  subscribe({ gateway, connection: connectionId, request, patterns, within, start }: SubscribeRequest): void {
+    const connection = this.#connections.findOrMake(gateway, connectionId);
     for (const text of patterns) {
       const parsed = parsePattern(text);
-      if (parsed.ok) continue;
-      this.#refuse(connection, request, invalidPattern(text, parsed.problem));
-      return;
+      if (!parsed.ok) {
+        this.#refuse(connection, request, invalidPattern(text, parsed.problem));
+        return;
+      }
     }
-    assert(patterns.length > 0, `subscription ${request} of connection ${id} has no pattern`);
-    // The map removes duplicate patterns. '' means that the search is unrestricted.
-    const withinByPattern = new Map(patterns.map((text, index) => [text, within?.[index] ?? '']));
-    // There is at least one pattern, so the default is never used.
-    const [text = '', ...others] = withinByPattern.keys();
-    // A single pattern is stored without an array, to save memory.
-    const texts = others.length === 0 ? text : [text, ...others];
-    const subscribed = { texts, within: within === undefined ? undefined : [...withinByPattern.values()] };
+    assert(patterns.length > 0, `subscription ${request} of connection ${connectionId} has no pattern`);
+    const subscribed = subscribedPatternsOf(patterns, within);
     this.#subscriptions.add(connection, request, subscribed, originOf(start, this.#source), this.#source);
   }
 
   /**
    * Ends the request without an answer. Unknown requests are ignored, because the request may just have been answered.
    */
-  cancel(gateway: number, id: number, request: number): void {
-    const connection = this.#connections.find(gateway, id);
+  cancel(gateway: number, connectionId: number, request: number): void {
+    const connection = this.#connections.find(gateway, connectionId);
     const entry = connection?.find(request);
     if (connection === undefined || entry === undefined) return;
     this.#remove(entry);
@@ -172,16 +189,16 @@ export class Feed {
   }
 
   /** Ends all requests of the connection. */
-  closed(gateway: number, id: number): void {
-    const connection = this.#connections.find(gateway, id);
+  closed(gateway: number, connectionId: number): void {
+    const connection = this.#connections.find(gateway, connectionId);
     if (connection === undefined) return;
     for (const entry of connection.requests()) this.#remove(entry);
     this.#connections.remove(connection);
   }
 
   /** Call it when the connection's socket has taken this many bytes of pushes. */
-  delivered(gateway: number, id: number, bytes: number): void {
-    const connection = this.#connections.find(gateway, id);
+  delivered(gateway: number, connectionId: number, bytes: number): void {
+    const connection = this.#connections.find(gateway, connectionId);
     if (connection === undefined) return;
     this.#subscriptions.delivered(connection, bytes);
     this.#connections.removeIfIdle(connection);
@@ -209,7 +226,7 @@ export class Feed {
     // `work` collects the events to send, and tracks the remaining budget.
     const work = new Work(nowMs, visitsMax, this.#bytesPerTakeMax);
     this.#notices.take(work);
-    // Each step leaves half of the remaining budget to the later ones, so that none is starved.
+    // So that no step is starved, `reserveHalf` withholds half of the remaining budget for the later steps, until `useReserve`.
     if (this.#patternWaits.pending || this.#subscriptions.pending) work.reserveHalf();
     this.#waits.take(work, this.#source);
     work.useReserve();
@@ -231,8 +248,8 @@ export class Feed {
   }
 
   /**
-   * Call it after a snapshot was installed: the state has changed without single changes. All awaits are checked again.
-   * Subscriptions read on from their cursors, or are ended with UNAVAILABLE if they would miss something.
+   * Call it after a snapshot was installed: the whole state was replaced, with no call of `changed`. All awaits are checked again.
+   * Subscriptions continue from their cursors, or are ended with UNAVAILABLE if they would miss something.
    */
   replaceSource(source: FeedSource): void {
     const sameHistory = source.clusterId === this.#source.clusterId && source.epoch === this.#source.epoch;
@@ -243,21 +260,21 @@ export class Feed {
   }
 
   /** Whether the feed has changes for a subscription of the connection that were not taken yet. */
-  behind(gateway: number, id: number): boolean {
-    const flow = this.#connections.find(gateway, id)?.flow;
+  behind(gateway: number, connectionId: number): boolean {
+    const flow = this.#connections.find(gateway, connectionId)?.flow;
     // `flushing` has the subscriptions with queued changes, and `lagging` those that are still catching up.
     return flow !== undefined && flow.flushing.length + flow.lagging.length > 0;
   }
 
   /**
-   * For the connection's heartbeat: the revision up to which all its subscriptions have received everything with the
-   * events taken so far. `undefined` if one of them is behind.
+   * For the heartbeat of connection `id`: the revision up to which `take` has returned every change for its subscriptions.
+   * Undefined if one of them is behind.
    */
   progress(gateway: number, id: number): number | undefined {
     return this.behind(gateway, id) ? undefined : this.#subscriptions.revision;
   }
 
-  /** Lists open awaits for operators. The caller does the steps of the search, each within an iteration. */
+  /** Lists open awaits for operators. The caller advances the search in steps, each short enough for one iteration. */
   searchWaits(query: WaitSearchQuery): WaitSearch {
     return new WaitSearch(this.#connections, query);
   }

@@ -17,7 +17,7 @@ export interface TlsTransportOptions {
   /** Where peers reach this server: 'host:port'. It is sent to peers that may not know this server yet. */
   readonly address: string;
   readonly clusterId: string;
-  /** The number of this life of the server's process. */
+  /** Identifies this start of the server's process. */
   readonly incarnation: number;
   /** 16 bytes. */
   readonly diskId: Uint8Array;
@@ -66,8 +66,8 @@ export interface PeerTimes {
   /** The longest time from an incoming connection to its hello, and from an attempt to connect to the peer's answer. */
   readonly helloMax: number;
   /**
-   * The delay before reconnecting a link that had been up for a while. It is short, because a refused connection shows that the peer's
-   * process has ended.
+   * The delay before reconnecting a link that had been up for a while. It is short in order to detect a dead peer quickly: if the
+   * peer's process has exited, the new connection is refused.
    */
   readonly reconnectFirst: number;
   readonly reconnectMin: number;
@@ -91,11 +91,14 @@ export const defaultTimes: PeerTimes = {
 
 export const silentLogger: PeerLogger = { info() {}, warn() {} };
 
+/** Matches '[::1]:7420' or 'server1.example.com:7420'. */
+const addressPattern = /^(?:\[(?<ipv6>[^\]]+)\]|(?<nameOrIpv4>[^:[\]]+)):(?<port>\d{1,5})$/;
+
 /** Throws CONFIGURATION_INVALID. */
 export const parseAddress = (address: string): { readonly host: string; readonly port: number } => {
-  const match = /^(?:\[([^\]]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(address);
-  const host = match?.[1] ?? match?.[2];
-  const port = Number(match?.[3]);
+  const groups = addressPattern.exec(address)?.groups;
+  const host = groups?.['ipv6'] ?? groups?.['nameOrIpv4'];
+  const port = Number(groups?.['port']);
   if (host === undefined || port < 1 || port > 65_535) {
     throw new FuturestoreError(
       'CONFIGURATION_INVALID',

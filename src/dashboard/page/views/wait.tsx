@@ -1,7 +1,7 @@
 /** Explains why a key has no value: the chain of waits that leads to the cause, and who is waiting. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ChainLink, WaitView } from '../../models/index.ts';
+import type { ChainLink } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
 import { Heading, WhenLoaded } from '../parts/notices.tsx';
 import { Actions } from '../parts/action-dialog.tsx';
@@ -15,7 +15,7 @@ export function WaitPage({ waitKey }: { readonly waitKey: string }): JSX.Element
   const shown = useTopic({ kind: 'wait', key: waitKey, window: visibleRows });
   return (
     <WhenLoaded shown={shown} title={waitKey}>
-      {({ key, story: whyMissing, advice, isStalled, waiters, actions, ...chainProps }) => (
+      {({ key, story: whyMissing, advice, isStalled, waiters, actions, chain, closes }) => (
         <>
           <header class="summary">
             <p class="above">
@@ -35,7 +35,7 @@ export function WaitPage({ waitKey }: { readonly waitKey: string }): JSX.Element
               <PageLink to={{ kind: 'future', key }}>View this future</PageLink>
             </p>
           </header>
-          <Chain {...chainProps} />
+          <Chain chain={chain} cycleKey={closes} />
           <Waiters waiters={waiters} onWindowChange={onWindowChange} />
         </>
       )}
@@ -43,27 +43,37 @@ export function WaitPage({ waitKey }: { readonly waitKey: string }): JSX.Element
   );
 }
 
-/** The chain of waits, with the cause at the bottom. In a deadlock, `closes` is the earlier key that the last link waits for. */
-function Chain({ chain, closes }: Pick<WaitView, 'chain' | 'closes'>): JSX.Element | null {
+interface ChainProps {
+  readonly chain: readonly ChainLink[];
+  /** Only in a deadlock: the earlier key of the chain that its last link waits for. */
+  readonly cycleKey: string | undefined;
+}
+
+/** The chain of waits, with the cause at the bottom. */
+function Chain({ chain, cycleKey }: ChainProps): JSX.Element | null {
   if (chain.length === 0) return null;
-  const cycleStart = closes === undefined ? chain.length : chain.findIndex(({ key }) => key === closes);
+  const isDeadlock = cycleKey !== undefined;
+  const cycleStart = chain.findIndex(({ key }) => key === cycleKey);
+  const isInCycle = (index: number): boolean => isDeadlock && index >= cycleStart;
+  const classOf = (index: number): string => {
+    if (!isInCycle(index)) return '';
+    return index === cycleStart ? 'in-circle closes' : 'in-circle';
+  };
   return (
     <section>
       <h2>Chain of waits</h2>
       <ol class="chain">
         {chain.map((link, index) => (
-          <li
-            key={link.id}
-            class={[index >= cycleStart && 'in-circle', index === cycleStart && 'closes']
-              .filter(Boolean)
-              .join(' ')}
-          >
-            {index >= cycleStart && <span class="loop" />}
-            <LinkText link={link} isLast={index === chain.length - 1} closes={closes} />
+          <li key={link.id} class={classOf(index)}>
+            {isInCycle(index) && <span class="loop" />}
+            <p class="stop">
+              <FutureLink futureKey={link.key} />
+            </p>
+            <ProducerSentence link={link} isLast={index === chain.length - 1} cycleKey={cycleKey} />
           </li>
         ))}
       </ol>
-      {closes !== undefined && (
+      {isDeadlock && (
         <p class="circle-text">
           The chain leads back to an earlier key. <strong>This is a deadlock</strong>: waiting longer will not
           help.
@@ -73,57 +83,45 @@ function Chain({ chain, closes }: Pick<WaitView, 'chain' | 'closes'>): JSX.Eleme
   );
 }
 
-interface LinkTextProps {
+interface ProducerSentenceProps extends Pick<ChainProps, 'cycleKey'> {
   readonly link: ChainLink;
   readonly isLast: boolean;
-  readonly closes: string | undefined;
 }
 
-/**
- * One link of the chain: 'NODE publishes it with RESOURCE, but first waits at RESOURCE for'. The next link's key completes the sentence, or
- * `closes` does at the end of a deadlock. Otherwise a last link that waits for nothing only names the producer.
- */
-const LinkText = ({
-  link: { key, who: producer, publishedBy, waitsAt },
-  isLast,
-  closes,
-}: LinkTextProps): JSX.Element => (
-  <>
-    <p class="stop">
-      <FutureLink futureKey={key} />
-    </p>
+/** Such as 'db1 publishes it with Exec[init], but first waits at File[config] for'. The next link's key then completes the sentence. */
+function ProducerSentence({ link, isLast, cycleKey }: ProducerSentenceProps): JSX.Element {
+  const { who: producer, publishedBy, waitsAt } = link;
+  if (producer === undefined) return <p>No producer is known for this key.</p>;
+  const isWaiting = waitsAt !== undefined;
+  const closesCycle = isLast && cycleKey !== undefined;
+  if (isLast && !isWaiting && !closesCycle)
+    return (
+      <p>
+        Its producer is <NodeLink node={producer} />.
+      </p>
+    );
+  return (
     <p>
-      {producer === undefined ? (
-        'No producer is known for this key.'
-      ) : isLast && closes === undefined && waitsAt === undefined ? (
+      <NodeLink node={producer} /> publishes it
+      {publishedBy !== undefined && (
         <>
-          Its producer is <NodeLink node={producer} />.
+          {' with '}
+          <bdi class="resource">{publishedBy}</bdi>
         </>
-      ) : (
+      )}
+      {isWaiting && (
         <>
-          <NodeLink node={producer} /> publishes it
-          {publishedBy !== undefined && (
-            <>
-              {' with '}
-              <bdi class="resource">{publishedBy}</bdi>
-            </>
-          )}
-          {waitsAt !== undefined && (
-            <>
-              {', but first waits at '}
-              <bdi class="resource">{waitsAt}</bdi>
-            </>
-          )}
-          {isLast
-            ? closes !== undefined && (
-                <>
-                  {' '}
-                  for <Key text={closes} />
-                </>
-              )
-            : waitsAt !== undefined && ' for'}
+          {', but first waits at '}
+          <bdi class="resource">{waitsAt}</bdi>
+        </>
+      )}
+      {isWaiting && !isLast && ' for'}
+      {closesCycle && (
+        <>
+          {' for '}
+          <Key text={cycleKey} />
         </>
       )}
     </p>
-  </>
-);
+  );
+}

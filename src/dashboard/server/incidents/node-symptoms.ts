@@ -1,11 +1,8 @@
 /**
  * Symptoms for offline nodes, and for nodes whose last Puppet run failed (one per cause).
  *
- * A symptom is one observed problem with a `subject`. It has a headline (`what`), advice (`next`) and a link (`more`). `because` lists the
- * subjects that could be its root cause, `broken` the failed nodes, and `blocked` the sets of waiting clients. `weight` is its severity,
- * and `moment` the word before its time. The dashboard groups related symptoms into incidents.
- *
- * The node status `away` and the wait cause `gone` both mean offline.
+ * A symptom is one observed problem, with a headline (`what`), advice (`next`) and a link (`more`). The dashboard groups symptoms into
+ * incidents by their `subject`, and by the subjects that could be their root cause (`because`).
  */
 import type { NodeState } from '../../../orchestration/waits/index.ts';
 import { nodeOfKey } from '../../../protocol/keys/index.ts';
@@ -49,6 +46,7 @@ const wordingFor = (status: string): Wording =>
 
 type Inputs = Pick<Snapshot, 'nodes' | 'waits' | 'plans' | 'facts'>;
 
+const offlineStatus = 'away';
 /** A node that has been offline for longer was probably decommissioned. The node list still shows it. */
 const offlineShownMs = 24 * 3600 * 1000;
 /** The rows that a link to the node list shows. */
@@ -61,46 +59,51 @@ export const nodeSymptoms = (inputs: Inputs): readonly Symptom[] => [
 
 /** Each offline node that others wait for gets its own symptom. The remaining offline nodes share one. */
 const offlineSymptoms = ({ nodes, waits, plans, facts }: Inputs): readonly Symptom[] => {
-  /** Has an entry for each node that a stuck wait depends on: true if a wait symptom already reports the node as offline. */
-  const isReportedByWaits = new Map(
-    waits.causes.flatMap(({ missing: { cause, isStalled, node } }) =>
-      isStalled && node !== undefined ? [[node, cause === 'gone'] as const] : [],
-    ),
-  );
+  const stuckCauseByNode = new Map<string, string>();
+  for (const { missing } of waits.causes)
+    if (missing.isStalled && missing.node !== undefined) stuckCauseByNode.set(missing.node, missing.cause);
+  const isAwaited = ({ node }: NodeState): boolean => stuckCauseByNode.has(node);
+  // A stuck wait with the cause `gone` has its own symptom, which already says that the node is offline.
+  const isReportedByWait = ({ node }: NodeState): boolean => stuckCauseByNode.get(node) === 'gone';
+  const isRecent = ({ sinceMs = 0 }: NodeState): boolean => sinceMs > facts.nowMs - offlineShownMs;
+
   const offline = nodes.sorted.filter(
-    ({ node, status, sinceMs = 0 }) =>
-      status === 'away' && (isReportedByWaits.has(node) || sinceMs > facts.nowMs - offlineShownMs),
+    (state) => state.status === offlineStatus && (isAwaited(state) || isRecent(state)),
   );
-  const rebooting = offline.length === 0 ? new Set() : rebootingNodes(plans);
-  const unexpected = offline.filter(({ node }) => !rebooting.has(node));
-  const awaitedButUnreported = unexpected.filter(({ node }) => isReportedByWaits.get(node) === false);
+  if (offline.length === 0) return [];
+  const rebooting = rebootingNodes(plans);
+  const toReport = offline.filter((state) => !rebooting.has(state.node) && !isReportedByWait(state));
   return [
-    ...awaitedButUnreported.map(({ node, sinceMs }): Symptom => ({
-      subject: `node ${node}`,
-      weight: 'bad',
-      because: [],
-      broken: [node],
-      blocked: [],
-      what: `${node} is offline`,
-      moment: 'since',
-      ...(sinceMs !== undefined && { sinceMs }),
-      effect: '',
-      next: `Start ${node} or its relay (the dashboard cannot do this), then run Puppet on it.`,
-      more: { text: `View ${node}`, topic: { kind: 'node', node } },
-    })),
-    ...offlineWithoutWaiters(unexpected.filter(({ node }) => !isReportedByWaits.has(node))),
+    ...toReport.filter(isAwaited).map(offlineWithWaiters),
+    ...offlineWithoutWaiters(toReport.filter((state) => !isAwaited(state))),
   ];
 };
 
 /** The nodes that a plan is rebooting. The plan reports any that do not return. */
 const rebootingNodes = ({ runs }: Inputs['plans']): ReadonlySet<string> => {
   const nodes = new Set<string>();
-  for (const { facts } of runs)
-    for (const [key, { order, begunAtMs, result }] of facts.result === undefined ? facts.orders : [])
-      if (order?.work.kind === 'reboot' && begunAtMs !== undefined && result === undefined)
-        nodes.add(nodeOfKey(key) ?? '');
+  const unfinishedRuns = runs.filter((run) => run.facts.result === undefined);
+  for (const run of unfinishedRuns)
+    for (const [key, { order, begunAtMs, result }] of run.facts.orders) {
+      const isInProgress = begunAtMs !== undefined && result === undefined;
+      if (order?.work.kind === 'reboot' && isInProgress) nodes.add(nodeOfKey(key) ?? '');
+    }
   return nodes;
 };
+
+const offlineWithWaiters = ({ node, sinceMs }: NodeState): Symptom => ({
+  subject: `node ${node}`,
+  weight: 'bad',
+  because: [],
+  broken: [node],
+  blocked: [],
+  what: `${node} is offline`,
+  moment: 'since',
+  ...(sinceMs !== undefined && { sinceMs }),
+  effect: '',
+  next: `Start ${node} or its relay (the dashboard cannot do this), then run Puppet on it.`,
+  more: { text: `View ${node}`, topic: { kind: 'node', node } },
+});
 
 /** One warning for all offline nodes that no client waits for. */
 const offlineWithoutWaiters = (offline: readonly NodeState[]): readonly Symptom[] => {
@@ -122,16 +125,17 @@ const offlineWithoutWaiters = (offline: readonly NodeState[]): readonly Symptom[
       more:
         names.length === 1
           ? { text: `View ${first.node}`, topic: { kind: 'node', node: first.node } }
-          : { text: 'All offline nodes', topic: { kind: 'nodes', filter: 'away', window: firstRows } },
+          : { text: 'All offline nodes', topic: { kind: 'nodes', filter: offlineStatus, window: firstRows } },
       actions: (offers) => (names.length === 1 ? offers.toForget(first.node) : []),
     },
   ];
 };
 
-/** The start of an active incident in the history, or Infinity. A node keeps too few runs to date a long incident. */
-const recordedStartMs = ({ history }: Inputs['facts'], id: string): number => {
-  const latest = history.records.get(id)?.times[0];
-  return latest === undefined || latest.untilMs !== undefined ? Infinity : latest.sinceMs;
+/** Moves `sinceMs` back to the start that the incident history has recorded, if the incident is still active there. */
+const earliestStartMs = ({ history }: Inputs['facts'], incidentId: string, sinceMs: number): number => {
+  const lastOccurrence = history.records.get(incidentId)?.times[0];
+  const isActive = lastOccurrence !== undefined && lastOccurrence.untilMs === undefined;
+  return isActive ? Math.min(sinceMs, lastOccurrence.sinceMs) : sinceMs;
 };
 
 /** One symptom for each cause of failed Puppet runs. */
@@ -143,9 +147,13 @@ const failureSymptoms = ({ nodes, plans, facts }: Inputs): readonly Symptom[] =>
     plans.runs,
     unresolvedFailedRuns(plans, facts.nowMs),
   );
-  const failing = failingNodes(nodes.sorted, (node) => failed.has(node) && !reportedByPlanSymptoms.has(node));
-  return failing.map(({ cause, runs, sinceMs, wasOverBefore: isStartKnown }): Symptom => {
+  const failuresByCause = failingNodes(
+    nodes.sorted,
+    (node) => failed.has(node) && !reportedByPlanSymptoms.has(node),
+  );
+  return failuresByCause.map(({ cause, runs, sinceMs, wasOverBefore: isStartKnown }): Symptom => {
     const subject = `failure ${cause}` as const;
+    // `runs` has the last run of each node. They failed for the same cause, so the first describes them all.
     const [{ status, detail }] = runs;
     const names = runs.map(({ node }) => node);
     const [firstName = ''] = names;
@@ -158,8 +166,8 @@ const failureSymptoms = ({ nodes, plans, facts }: Inputs): readonly Symptom[] =>
       blocked: [],
       what: `${nameRangesText(names)} ${what}`,
       moment: 'at',
-      // If the failures may have started before the oldest stored run, the incident history can have an earlier start.
-      sinceMs: isStartKnown ? sinceMs : Math.min(sinceMs, recordedStartMs(facts, incidentIdOf(subject))),
+      // The start is unknown if the failures reach back to the oldest of the few runs that a node keeps.
+      sinceMs: isStartKnown ? sinceMs : earliestStartMs(facts, incidentIdOf(subject), sinceMs),
       wasOverBefore: isStartKnown,
       effect: detail === '' ? `Outcome of the last Puppet run: ${status}.` : detail,
       next: next(names.length === 1 ? firstName : 'these nodes'),

@@ -35,7 +35,7 @@ export interface PublishedPlan {
   readonly parameters: readonly DeclaredParameter[];
   /** The parameter values that the publisher has set, and no request can change. */
   readonly fixed: Parameters;
-  /** The selectors of the nodes that it may use. Absent: its own targets. */
+  /** The selectors of the nodes that it may use. If absent, it may use the targets that the plan itself names. */
   readonly nodes?: readonly string[];
   readonly signature?: ShownSignature;
 }
@@ -51,7 +51,7 @@ export const checkPublishedName = (plan: string): void => {
 export const notPublished = (plan: string): Error =>
   new OrchestrationError('not_found', `no plan ${plan} is published: see futurestore plan published`);
 
-/** Undefined if this version cannot read it. */
+/** Undefined if the future has no value, or one that this version of futurestore cannot read. */
 export const publicationIn = (future: Future | undefined): Publication | undefined => {
   const read = future?.value && readPublication(future.value);
   return read?.ok === true ? read.value : undefined;
@@ -94,20 +94,36 @@ export const showPublication = async (context: OperationContext, plan: string): 
   return publishedPlan(future, publication);
 };
 
+/** The plans whose publication key, `plans/PLAN/published`, appears in a rule of these policies. Sorted, without duplicates. */
+const plansNamedIn = ({ policies }: PolicyDocument): readonly string[] => {
+  const rules = Object.values(policies).flat();
+  const patterns = rules.flatMap((rule) => rule.on ?? []);
+  const plans = new Set<string>();
+  for (const pattern of patterns) {
+    // A rule for `plans/PLAN/**` also covers the publication key.
+    const key = pattern.replace(/\*\*$/, 'published');
+    const plan = planOfPublication(key);
+    if (plan !== undefined) plans.add(plan);
+  }
+  return [...plans].toSorted();
+};
+
 /** The plan names to list: `*`, or, if the caller may not list all published plans, the names found in the caller's policy rules. */
 export const planNamesToList = async ({
   client,
   timeoutMs,
 }: OperationContext): Promise<readonly string[]> => {
-  const listOfAllPlans = await ifAllowed(client.list(publicationKey('*'), { timeoutMs, limit: 1 }));
-  const rights = listOfAllPlans === undefined ? await client.rights?.({ timeoutMs }) : undefined;
-  if (rights === undefined) return ['*'];
-  const { policies } = JSON.parse(new TextDecoder().decode(rights.document)) as PolicyDocument;
-  const patterns = Object.values(policies).flatMap((rules) => rules.flatMap(({ on = [] }) => on));
-  // A rule for `plans/PLAN/**` also covers the key `plans/PLAN/published`.
-  const plans = patterns.flatMap((pattern) => planOfPublication(pattern.replace(/\*\*$/, 'published')) ?? []);
-  // If no rule names a plan, listing `*` gives the caller the servers' refusal.
-  return plans.length === 0 ? ['*'] : [...new Set(plans)].toSorted();
+  const probe = await ifAllowed(client.list(publicationKey('*'), { timeoutMs, limit: 1 }));
+  const mayListAll = probe !== undefined;
+  if (mayListAll) return ['*'];
+  // A relay's client cannot report the caller's rights.
+  const rights = await client.rights?.({ timeoutMs });
+  if (rights !== undefined) {
+    const plans = plansNamedIn(JSON.parse(new TextDecoder().decode(rights.document)) as PolicyDocument);
+    if (plans.length > 0) return plans;
+  }
+  // No plan is known to be permitted. Listing `*` will fail, and so show the caller the servers' own error.
+  return ['*'];
 };
 
 export const publicationFutures = async (context: OperationContext): Promise<readonly Future[]> => {
@@ -122,6 +138,7 @@ export const publicationFutures = async (context: OperationContext): Promise<rea
 export const listPublications = async (context: OperationContext): Promise<readonly PublishedPlan[]> =>
   (await publicationFutures(context)).flatMap((future) => {
     const publication = publicationIn(future);
-    if (publication === undefined) warn(context, `${future.key} cannot be read, so it is not listed`);
-    return publication === undefined ? [] : [publishedPlan(future, publication)];
+    if (publication !== undefined) return [publishedPlan(future, publication)];
+    warn(context, `${future.key} cannot be read, so it is not listed`);
+    return [];
   });

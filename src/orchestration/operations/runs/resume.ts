@@ -9,7 +9,7 @@ import {
   resumedRun,
   unfitNodesProblem,
 } from '../../plans/index.ts';
-import type { NodeRecords, Step } from '../../plans/index.ts';
+import type { NodeRecords, PlanRun, Step } from '../../plans/index.ts';
 import { principalDisplayName } from '../../waits/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
@@ -48,23 +48,36 @@ export interface ResumeRequest {
   readonly confirm?: (preview: ResumePreview) => Promise<void> | void;
 }
 
-/** For a front end that offers to resume a run. `resumeRun` also requires `canRepeat` for its steps. */
+/** Whether the run's result allows resuming it. A front end that offers to resume it should also check its steps with `canRepeat`. */
 export const isResumable = (
   run: string,
   runFuture: Future | undefined,
   resultFuture: Future | undefined,
 ): boolean => !('problem' in resumableRun(run, runFuture, resultFuture));
 
-const includesValueSources = (steps: readonly Step[]): boolean =>
-  steps
-    .flatMap(({ only = [], values = [] }) => [...only, ...values])
-    .every(({ step }) => steps.some(({ name }) => name === step));
+/** Whether every step whose results these steps use, in a comparison (`only`) or a parameter (`values`), is itself among them. */
+const includesValueSources = (steps: readonly Step[]): boolean => {
+  const stepNames = new Set(steps.map(({ name }) => name));
+  const references = steps.flatMap(({ only = [], values = [] }) => [...only, ...values]);
+  return references.every((reference) => stepNames.has(reference.step));
+};
 
 /** Whether the stored steps can run again as they are: none needs a new signature or a connected caller, and their nodes accept them. */
 export const canRepeat = (steps: readonly Step[], records: NodeRecords): boolean =>
   !steps.some((step) => isSigned(step) || needsCaller(step.work)) &&
   includesValueSources(steps) &&
   unfitNodesProblem(steps, records) === undefined;
+
+/** The steps that a resumed run has yet to do, each without the targets that earlier runs have completed. */
+const remainingSteps = ({ plan, skip, resumes }: PlanRun): readonly Step[] =>
+  plan.steps.flatMap((step) => {
+    if (skip.includes(step.name)) return [];
+    const completedNodes = new Set(resumes?.done[step.name]);
+    const targets = step.targets.filter((node) => !completedNodes.has(node));
+    // A step that never had targets, such as an approval, remains.
+    const isComplete = step.targets.length > 0 && targets.length === 0;
+    return isComplete ? [] : [{ ...step, targets }];
+  });
 
 export const resumeRun = async (
   context: OperationContext,
@@ -85,17 +98,11 @@ export const resumeRun = async (
       `run ${run} is not a run of a published plan, so it cannot be resumed with an idempotency key: omit the key`,
     );
   refuseSigned(earlierRun.plan.steps);
-  const resumed = resumedRun(earlierRun, run, result, producer);
-  const remainingSteps = earlierRun.plan.steps.flatMap((step) => {
-    const completedNodes = new Set(resumed.resumes?.done[step.name]);
-    const targets = step.targets.filter((node) => !completedNodes.has(node));
-    if (earlierRun.skip.includes(step.name) || (targets.length === 0 && step.targets.length > 0)) return [];
-    return [{ ...step, targets }];
-  });
+  const newRun = resumedRun(earlierRun, run, result, producer);
   const preview = {
     startedBy: principalDisplayName(producer),
     isOwn: producer === client.state.server?.principal,
-    left: remainingSteps,
+    left: remainingSteps(newRun),
   };
   const warning = await readNewerRunsWarning(context, {
     plan,
@@ -110,6 +117,6 @@ export const resumeRun = async (
     const request = { kind: 'resume', run, ...(windowMs !== undefined && { windowMs }) } as const;
     return requestedRun(plan, await sendRequest(context, plan, request, idempotencyKey));
   }
-  const known = await knownNodes(client, timeoutMs);
-  return launchRun(context, resumed, { known, windowMs, beforeStart: () => confirm?.(preview) });
+  const nodes = await knownNodes(client, timeoutMs);
+  return launchRun(context, newRun, { known: nodes, windowMs, beforeStart: () => confirm?.(preview) });
 };

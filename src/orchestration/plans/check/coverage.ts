@@ -9,7 +9,7 @@ import type { Keyword } from '../language/keywords.ts';
 import type { Plan, Step } from '../plan.ts';
 
 interface Unchecked {
-  /** What is not checked. It follows the keyword and its steps in a message. */
+  /** The aspect of the keyword that is not checked, as a phrase for the report. */
   readonly aspect: string;
   readonly isUsedBy: (step: Step) => boolean;
   /** Whether a catalog of the step can wait or publish in a way that the model does not know. */
@@ -111,7 +111,10 @@ export const uncheckedKeywords = (plan: Plan): readonly UncheckedKeyword[] =>
     return { keyword, steps: steps.map(({ name }) => name), aspect, hidesWaits: steps.some(hidesWaits) };
   });
 
-/** A `simulated` field is passed to the engine unchanged. Any other field is removed, and names the keyword above that accounts for it. */
+/**
+ * A `simulated` field is passed to the engine unchanged, and all others are removed. For a removed field, the value only documents which
+ * entry of `coverageByKeyword` covers it.
+ */
 const stepFieldHandling: Readonly<Record<keyof Step, 'simulated' | Keyword>> = {
   name: 'simulated',
   line: 'simulated',
@@ -140,8 +143,10 @@ const stepFieldHandling: Readonly<Record<keyof Step, 'simulated' | Keyword>> = {
 
 /** The step as the engine gets it from `plan check`. */
 export const simulatedStep = (step: Step): Step => {
+  // `withTurnAsLimit` converts the step's `turn` into the equivalent `concurrency`.
   const kept = Object.entries(withTurnAsLimit(step)).filter(
     ([name]) => stepFieldHandling[name as keyof Step] === 'simulated',
   );
+  // Every step must have `tries`. One is enough, because retries are modelled as part of the work.
   return { ...(Object.fromEntries(kept) as Omit<Step, 'tries'>), tries: 1 };
 };

@@ -2,11 +2,11 @@
  * Builds gates: the parts of a plan's Petri net that decide whether a step, or one of its targets, may start. A gate is open if the step's
  * conditions (`when`) hold and its needs, the dependencies on earlier steps, are met.
  *
- * - A fact is a value that the net determines once per run, such as whether a step succeeded. `derive` computes one fact from others.
- * - A decision lists some `facts`. Its function `from` takes their values (answers), and returns a result, or undefined for an impossible
- *   combination.
- * - A step's report supplies the facts about how it ended. `report.decide` turns a function of that outcome into a decision.
- * - A vote is how one step's outcome counts towards a condition: for, against or neither.
+ * A gate reads facts: values that the net determines once per run, such as whether a step succeeded. It is a `Decision`: a list of `facts`,
+ * and a function `from` that maps their values (answers) to a result, or to undefined if that combination is impossible. For example, a
+ * step that requires `db` has this gate:
+ *
+ *   facts: [db/ok]     from('yes') = 'open'     from('no') = 'closed'
  */
 import {
   advancesPerTarget,
@@ -15,6 +15,7 @@ import {
   limitsOf,
   needsOf,
   voteOf,
+  type StepEnd,
   type Vote,
 } from '../engine/rules.ts';
 import type { Condition, Step } from '../plan.ts';
@@ -31,6 +32,7 @@ export interface Gate extends Decision<GateState> {
 
 /** A dependency on an earlier step. With `ok` that step must have succeeded, and otherwise only have finished. */
 interface StepNeed {
+  /** Supplies the facts about the earlier step. `report.decide` turns a function of its outcome into a `Decision`. */
   readonly report: StepReport;
   readonly ok: boolean;
 }
@@ -47,6 +49,24 @@ const conditionsText = ({ when }: Step): string => [...new Set(when.map(conditio
 
 const yesOrNo = (isTrue: boolean): string => (isTrue ? 'yes' : 'no');
 
+/** Only `no` blocks: a fact about an excluded step has the third value `out`. */
+const yesUnlessAnyNo = (...answers: readonly string[]): string => yesOrNo(!answers.includes('no'));
+
+const canBeExcluded = (step: Step): boolean => step.when.length > 0;
+
+/** A vote is how one step's outcome counts towards a condition. Returns the one vote that has the same effect as all of these. */
+const combinedVote = (votes: readonly Vote[]): Vote => {
+  if (votes.includes('against')) return 'against';
+  return votes.includes('for') ? 'for' : 'neither';
+};
+
+const alwaysOpen: Decision<GateState> = { facts: [], from: () => 'open' };
+
+const excludedUnless = (fact: Fact): Decision<GateState> => ({
+  facts: [fact],
+  from: (answer) => (answer === 'yes' ? 'open' : 'out'),
+});
+
 export class Gates {
   readonly #builder: NetBuilder;
   readonly #reports: ReadonlyMap<string, StepReport>;
@@ -58,190 +78,211 @@ export class Gates {
     this.#reports = reports;
   }
 
-  /** The earlier steps that this one waits for, each once. */
-  #needsOf(step: Step): readonly StepNeed[] {
-    // A condition already waits for its steps to finish, so those needs are dropped.
-    const stepsInConditions = new Set(step.when.flatMap(({ steps }) => steps));
-    const needs = new Map<string, boolean>();
-    for (const need of needsOf(step))
-      if (need.ok || !stepsInConditions.has(need.step))
-        needs.set(need.step, need.ok || needs.get(need.step) === true);
-    return [...needs].flatMap(([name, ok]) => {
-      const report = this.#reports.get(name);
-      return report === undefined ? [] : [{ report, ok }];
-    });
-  }
-
-  /** Whether each target of the step can begin at another time, because an earlier step has the same target. */
-  isPerTarget(step: Step): boolean {
-    if (step.targets.length < 2 || !advancesPerTarget(step)) return false;
-    const targets = new Set(step.targets);
-    const sharesTargets = (one: Step): boolean =>
-      this.#needsOf(one).some(({ report: { step: earlier } }) => {
-        // A single target is equivalent to the whole step, unless the step tolerates its failure.
-        const isWhole = earlier.targets.length === 1 && limitsOf(earlier).failuresMaxToSucceed === 0;
-        const isShared = !isWhole && earlier.targets.some((node) => targets.has(node));
-        // A step with conditions may be excluded. Its own needs then apply instead, so they count too.
-        return isShared || (earlier.when.length > 0 && sharesTargets(earlier));
-      });
-    return sharesTargets(step);
-  }
-
   /** The gate of one target or, without `target`, of the whole step. */
   gateOf(step: Step, target?: string): Gate {
+    // With a `node`, needs refer to that node's outcome in the earlier steps. Without one, they refer to those steps as a whole.
     const node = advancesPerTarget(step) ? target : undefined;
-    const conditions = conditionsText(step);
+    // A sibling is a needed step with the same conditions. It is excluded exactly when this step is, so one fact about its outcome
+    // decides both the conditions and that need.
+    const isSibling = ({ report }: StepNeed): boolean =>
+      canBeExcluded(step) && conditionsText(report.step) === conditionsText(step);
     const needs = this.#needsOf(step);
-    // Steps with the same conditions are excluded together. So if this step needs such a step, its state replaces the conditions.
-    const needsWithSameConditions =
-      conditions === '' ? [] : needs.filter(({ report }) => conditionsText(report.step) === conditions);
-    const otherNeedFacts = needs
-      .filter((need) => !needsWithSameConditions.includes(need))
-      .map((need) => this.#needMetFact(need, node));
-    const condition =
-      needsWithSameConditions.length === 0 && conditions !== ''
-        ? this.#decisionFromConditions(step)
-        : this.#decisionFromSameConditions(needsWithSameConditions, node);
-    const leadingFactCount = condition.facts.length;
+    const siblings = needs.filter(isSibling);
+    const otherNeeds = needs.filter((need) => !isSibling(need));
+
+    const factPerNeed = otherNeeds.map((need) => this.#needMetFact(need, node));
+    const conditions =
+      siblings.length > 0 ? this.#decisionFromSiblings(siblings, node) : this.#decisionFromConditions(step);
+    const needFacts =
+      factPerNeed.length > factsMax ? [this.#conjunction(step, factPerNeed, node)] : factPerNeed;
     return {
-      reader: [step.name, ...(target === undefined ? [] : [target])].join('/'),
-      facts: [
-        ...condition.facts,
-        ...(otherNeedFacts.length > factsMax
-          ? [this.#conjunction(step, otherNeedFacts, node)]
-          : otherNeedFacts),
-      ],
+      reader: target === undefined ? step.name : `${step.name}/${target}`,
+      facts: [...conditions.facts, ...needFacts],
       from: (...answers) => {
-        // The answers come in the order of `facts`: first those for the condition, then a yes or no for the other needs.
-        const state = condition.from(...answers.slice(0, leadingFactCount));
-        return state === 'open' && answers.slice(leadingFactCount).includes('no') ? 'closed' : state;
+        const conditionAnswers = answers.slice(0, conditions.facts.length);
+        const needAnswers = answers.slice(conditions.facts.length);
+        const state = conditions.from(...conditionAnswers);
+        return state === 'open' && needAnswers.includes('no') ? 'closed' : state;
       },
     };
   }
 
-  /** Whether an earlier step lets this one begin. */
-  #decisionFromNeed({ report, ok }: StepNeed, node: string | undefined): Decision<GateState> {
-    const isShared = node !== undefined && targetsOf(report.step).includes(node);
-    return report.decide(
-      ({ outcome, isExcluded }) => (isExcluded ? 'out' : isMetBy({ ok }, outcome) ? 'open' : 'closed'),
-      isShared ? node : undefined,
-    );
+  /** Whether the step's targets can start at different times, because each waits for its own part of an earlier step. */
+  isPerTarget(step: Step): boolean {
+    if (step.targets.length < 2 || !advancesPerTarget(step)) return false;
+    return this.#needsStepOnAnyOf(step, new Set(step.targets));
   }
 
-  /** The gate's state according to needed steps that have this step's conditions. Without any, the gate is open. */
-  #decisionFromSameConditions(
-    needsWithSameConditions: readonly StepNeed[],
-    node: string | undefined,
-  ): Decision<GateState> {
-    const decisions = needsWithSameConditions.map((need) => this.#decisionFromNeed(need, node));
+  /** Whether the step needs an earlier step in which one of the `nodes` has an outcome of its own. */
+  #needsStepOnAnyOf(step: Step, nodes: ReadonlySet<string>): boolean {
+    for (const need of this.#needsOf(step)) {
+      const earlier = need.report.step;
+      // A step's only target has the same outcome as the whole step, unless the step tolerates its failure.
+      const hasSingleOutcome = earlier.targets.length === 1 && limitsOf(earlier).failuresMaxToSucceed === 0;
+      if (!hasSingleOutcome && earlier.targets.some((node) => nodes.has(node))) return true;
+      // If the earlier step is excluded, its own needs apply instead.
+      if (canBeExcluded(earlier) && this.#needsStepOnAnyOf(earlier, nodes)) return true;
+    }
+    return false;
+  }
+
+  /** The earlier steps that this one waits for, each once. */
+  #needsOf(step: Step): readonly StepNeed[] {
+    const stepsInConditions = new Set(step.when.flatMap(({ steps }) => steps));
+    const needsByStep = new Map<string, StepNeed>();
+    for (const { step: name, ok } of needsOf(step)) {
+      const report = this.#reports.get(name);
+      if (report === undefined) continue;
+      // A need without `ok` only waits for the step to finish, as a condition on that step or another need already does.
+      const isAlreadyAwaited = stepsInConditions.has(name) || needsByStep.has(name);
+      if (ok || !isAlreadyAwaited) needsByStep.set(name, { report, ok });
+    }
+    return [...needsByStep.values()];
+  }
+
+  /** Whether the needed step meets the need (`open`), fails it (`closed`) or is excluded (`out`). The decision has exactly one fact. */
+  #decisionFromNeed({ report, ok }: StepNeed, node: string | undefined): Decision<GateState> {
+    const stateAfter = ({ outcome, isExcluded }: StepEnd): GateState => {
+      if (isExcluded) return 'out';
+      return isMetBy({ ok }, outcome) ? 'open' : 'closed';
+    };
+    const runsOnNode = node !== undefined && targetsOf(report.step).includes(node);
+    return runsOnNode ? report.decide(stateAfter, node) : report.decide(stateAfter);
+  }
+
+  #decisionFromSiblings(siblings: readonly StepNeed[], node: string | undefined): Decision<GateState> {
+    const decisions = siblings.map((need) => this.#decisionFromNeed(need, node));
     return {
       facts: decisions.flatMap(({ facts }) => facts),
       from: (...answers) => {
         const states = decisions.map(({ from }, index) => from(answers[index] ?? ''));
-        const isOut = states.includes('out');
-        // Impossible: either all of these steps are excluded, or none is.
-        if (isOut && states.some((state) => state !== 'out')) return undefined;
-        return isOut ? 'out' : states.includes('closed') ? 'closed' : 'open';
+        if (states.every((state) => state === 'out')) return 'out';
+        // Impossible: either all siblings are excluded, or none is.
+        if (states.includes('out')) return undefined;
+        return states.includes('closed') ? 'closed' : 'open';
       },
     };
   }
 
-  /** A fact that is `no` if the need cannot be met. If the needed step is excluded, that step's own needs apply instead. */
+  /** A fact that is `no` if the need cannot be met. If the needed step is excluded, that step's own needs are inherited instead. */
   #needMetFact(need: StepNeed, node: string | undefined): Fact {
-    const { facts, from } = this.#decisionFromNeed(need, node);
-    const [direct] = facts;
-    if (direct === undefined) throw new Error('a need asks one question');
+    const direct = this.#decisionFromNeed(need, node);
+    const [directFact] = direct.facts;
+    if (directFact === undefined) throw new Error('a need asks one question');
     const { step } = need.report;
-    const inherited = step.when.length === 0 ? [] : this.#needsOf(step);
-    if (inherited.length === 0) return direct;
-    const id = `${direct.id}/or instead${node === undefined ? '' : ` for ${node}`}`;
-    return this.#sharedFact(id, `${step.name} or before: ok`, `${step.name} or before: not ok`, (fact) => {
-      const earlier = inherited.map((one) => this.#needMetFact({ ...one, ok: one.ok && need.ok }, node));
-      this.#builder.derive(fact, [direct, ...earlier], (answer = '', ...before) => {
-        const state = from(answer);
-        return yesOrNo(state === 'out' ? !before.includes('no') : state === 'open');
-      });
+    const inheritedNeeds = canBeExcluded(step) ? this.#needsOf(step) : [];
+    if (inheritedNeeds.length === 0) return directFact;
+
+    const id = node === undefined ? `${directFact.id}/or instead` : `${directFact.id}/or instead for ${node}`;
+    const labels = { yes: `${step.name} or before: ok`, no: `${step.name} or before: not ok` };
+    return this.#sharedFact(id, labels, (fact) => {
+      // An inherited need requires success only if the direct need does too.
+      const inheritedFacts = inheritedNeeds.map(({ report, ok }) =>
+        this.#needMetFact({ report, ok: ok && need.ok }, node),
+      );
+      this.#builder.derive(
+        fact,
+        [directFact, ...inheritedFacts],
+        (directAnswer = '', ...inheritedAnswers) => {
+          const state = direct.from(directAnswer);
+          return state === 'out' ? yesUnlessAnyNo(...inheritedAnswers) : yesOrNo(state === 'open');
+        },
+      );
     });
   }
 
   /** Combines the facts pairwise into one that is `yes` unless any of them is `no`. */
   #conjunction(step: Step, facts: readonly Fact[], node: string | undefined): Fact {
-    const id = `${step.name}${node === undefined ? '' : `/${node}`}/all before`;
+    const idPrefix = node === undefined ? step.name : `${step.name}/${node}`;
+    const labels = { yes: `before ${step.name}: ok`, no: `before ${step.name}: not ok` };
     return facts.reduce((accumulated, next, index) => {
-      const fact = this.#builder.fact(`${id}/${index}`, {
-        yes: `before ${step.name}: ok`,
-        no: `before ${step.name}: not ok`,
-      });
-      return this.#builder.derive(fact, [accumulated, next], (...answers) =>
-        yesOrNo(!answers.includes('no')),
-      );
+      const fact = this.#builder.fact(`${idPrefix}/all before/${index}`, labels);
+      return this.#builder.derive(fact, [accumulated, next], yesUnlessAnyNo);
     });
   }
 
-  /** Whether the conditions of a step hold. */
+  /** `open` if all conditions of the step hold, and otherwise `out`. */
   #decisionFromConditions(step: Step): Decision<GateState> {
-    const distinctConditions = new Map(step.when.map((condition) => [conditionText(condition), condition]));
-    const [onlyCondition] = distinctConditions.size === 1 ? distinctConditions.values() : [];
-    // A single condition on a single step reads that step's facts directly. All other cases derive one fact first.
-    if (onlyCondition?.steps.length === 1) {
-      const [vote] = this.#votes(onlyCondition);
-      if (vote !== undefined)
-        return {
-          facts: vote.facts,
-          from: (...answers) => {
-            const cast = vote.from(...answers);
-            return cast && (conditionHolds([cast]) ? 'open' : 'out');
-          },
-        };
-    }
+    const conditionsByText = new Map(step.when.map((condition) => [conditionText(condition), condition]));
+    const conditions = [...conditionsByText.values()];
+    const [first] = conditions;
+    if (first === undefined) return alwaysOpen;
+    if (conditions.length === 1) return this.#decisionFromCondition(first);
+
     const text = conditionsText(step);
-    const facts = [...distinctConditions.values()].map((condition) => this.#conditionFact(condition));
-    const [first] = facts;
-    const all =
-      first !== undefined && facts.length === 1
-        ? first
-        : this.#sharedFact(`when/${text}`, text, `not ${text}`, (fact) =>
-            this.#builder.derive(fact, facts, (...answers) => yesOrNo(!answers.includes('no'))),
-          );
-    return { facts: [all], from: (answer) => (answer === 'yes' ? 'open' : 'out') };
+    const facts = conditions.map((condition) => this.#conditionFact(condition));
+    const allHold = this.#sharedFact(`when/${text}`, { yes: text, no: `not ${text}` }, (fact) =>
+      this.#builder.derive(fact, facts, yesUnlessAnyNo),
+    );
+    return excludedUnless(allHold);
   }
 
-  #votes(condition: Condition): readonly Decision<Vote>[] {
+  #decisionFromCondition(condition: Condition): Decision<GateState> {
+    const onlyVoter = condition.steps.length === 1 ? this.#votersOf(condition)[0] : undefined;
+    if (onlyVoter === undefined) return excludedUnless(this.#conditionFact(condition));
+    // A condition on a single step needs no derived fact: the gate reads that step's facts directly.
+    return {
+      facts: onlyVoter.facts,
+      from: (...answers) => {
+        const vote = onlyVoter.from(...answers);
+        if (vote === undefined) return undefined;
+        return conditionHolds([vote]) ? 'open' : 'out';
+      },
+    };
+  }
+
+  /** One decision for each step that the condition tests, which gives that step's vote. */
+  #votersOf(condition: Condition): readonly Decision<Vote>[] {
     return condition.steps.flatMap((name) => {
       const report = this.#reports.get(name);
       return report === undefined ? [] : [report.decide((end) => voteOf(condition, report.step, end))];
     });
   }
 
-  /** A fact that says whether the condition holds. Votes are combined one at a time, so that the net grows linearly with their number. */
+  /**
+   * A fact that says whether the condition holds. Votes are added to a running tally one at a time, so that the net grows linearly with
+   * their number. For three steps: a → tally 0; tally 0 and b → tally 1; tally 1 and c → the result.
+   */
   #conditionFact(condition: Condition): Fact {
     const text = conditionText(condition);
-    return this.#sharedFact(`when/${text}`, text, `not ${text}`, (all) => {
-      const votes = this.#votes(condition);
-      let before: Fact[] = [];
-      for (const [index, { facts, from }] of votes.entries()) {
-        const isLast = index === votes.length - 1;
-        const accumulated = isLast
-          ? all
-          : this.#builder.fact(`${all.id}/${index}`, { neither: text, for: text, against: text });
-        const leadingFactCount = before.length;
-        this.#builder.derive(accumulated, [...before, ...facts], (...answers) => {
-          const stepVote = from(...answers.slice(leadingFactCount));
-          if (stepVote === undefined) return undefined;
-          const cast = [stepVote, ...(answers.slice(0, leadingFactCount) as Vote[])];
-          if (isLast) return yesOrNo(conditionHolds(cast));
-          return cast.find((vote) => vote === 'against') ?? cast.find((vote) => vote === 'for') ?? 'neither';
+    return this.#sharedFact(`when/${text}`, { yes: text, no: `not ${text}` }, (result) => {
+      const voters = this.#votersOf(condition);
+      const lastVoter = voters.at(-1);
+      if (lastVoter === undefined) return;
+      let tally: Fact | undefined;
+      for (const [index, voter] of voters.slice(0, -1).entries()) {
+        const nextTally = this.#builder.fact(`${result.id}/${index}`, {
+          neither: text,
+          for: text,
+          against: text,
         });
-        before = [accumulated];
+        this.#deriveFromVotes(nextTally, tally, voter, combinedVote);
+        tally = nextTally;
       }
+      this.#deriveFromVotes(result, tally, lastVoter, (votes) => yesOrNo(conditionHolds(votes)));
     });
   }
 
-  /** The yes/no fact with this id. `yes` and `no` are its labels, and `define` adds its transitions on first use. */
-  #sharedFact(id: string, yes: string, no: string, define: (fact: Fact) => void): Fact {
+  /** Derives `fact` from one step's vote and, unless that step is the first, the tally of the earlier votes. */
+  #deriveFromVotes(
+    fact: Fact,
+    tally: Fact | undefined,
+    voter: Decision<Vote>,
+    valueOf: (votes: readonly Vote[]) => string,
+  ): void {
+    const tallyFacts = tally === undefined ? [] : [tally];
+    this.#builder.derive(fact, [...tallyFacts, ...voter.facts], (...answers) => {
+      const earlierVotes = answers.slice(0, tallyFacts.length) as Vote[];
+      const vote = voter.from(...answers.slice(tallyFacts.length));
+      return vote === undefined ? undefined : valueOf([vote, ...earlierVotes]);
+    });
+  }
+
+  /** The yes/no fact with this id. `define` adds its transitions on first use. */
+  #sharedFact(id: string, labels: Record<'yes' | 'no', string>, define: (fact: Fact) => void): Fact {
     const cached = this.#derived.get(id);
     if (cached !== undefined) return cached;
-    const fact = this.#builder.fact(id, { yes, no });
+    const fact = this.#builder.fact(id, labels);
     this.#derived.set(id, fact);
     define(fact);
     return fact;

@@ -9,6 +9,7 @@ export type PlanHolder = 'a schedule' | 'a published plan';
 export const noScripts = (holder: PlanHolder): string =>
   `${holder} cannot store scripts, because they can contain secrets: use a task from a module that the nodes have`;
 
+/** `script` and `task` report a failure by returning its message as a string. */
 export const storedSources = ({ files, tasks }: StoredPlan, holder: PlanHolder): PlanSources => ({
   read: (plan) => {
     const found = Object.hasOwn(files, plan) ? files[plan] : undefined;
@@ -17,7 +18,8 @@ export const storedSources = ({ files, tasks }: StoredPlan, holder: PlanHolder):
   script: () => noScripts(holder),
   task: (name) => {
     const found = Object.hasOwn(tasks, name) ? tasks[name] : undefined;
-    // `slice` drops the article: 'a schedule' becomes 'the schedule'.
-    return found === undefined ? `the${holder.slice(1)} has no task ${name}` : knownTaskOf(name, found);
+    if (found !== undefined) return knownTaskOf(name, found);
+    const theHolder = holder === 'a schedule' ? 'the schedule' : 'the published plan';
+    return `${theHolder} has no task ${name}`;
   },
 });

@@ -2,8 +2,7 @@
  * The JSON schemas of work: what an order or a plan's step does on a node. An unknown field is refused, because it could be a restriction
  * from a newer version.
  *
- * A `flag` is true or absent. With `parallel`, the order runs beside the node's other orders. With `onlyCompile`, Puppet compiles the
- * catalog but applies nothing. `attached` work exchanges data with its caller, the client that sent it. A `sum` is a checksum.
+ * A `flag` is a field that is true or absent.
  */
 import {
   byKind,
@@ -57,8 +56,10 @@ const dictionaryWithNames = <T>(
     return wrong === undefined ? undefined : problem(JSON.stringify(wrong.slice(0, 80)));
   });
 
-const aModuleFile = 'a module file, such as package/tasks/init.rb';
-const moduleFile = matching(isModuleFile, aModuleFile);
+const nonEmptyList = <T>(item: Schema<T>): Schema<readonly T[]> => list(item, 1);
+
+const moduleFileDescription = 'a module file, such as package/tasks/init.rb';
+const moduleFile = matching(isModuleFile, moduleFileDescription);
 /** A NUL character would truncate a program's argument. */
 const argument = matching((candidate) => !candidate.includes('\0'), 'a string without NUL characters');
 const digest = matching(
@@ -66,6 +67,10 @@ const digest = matching(
   'a SHA-256 in 64 hexadecimal digits',
 );
 const environment = optional(matching(isEnvironment, 'a Puppet environment name'));
+/** The order runs beside the node's other orders. */
+const parallel = flag;
+/** Puppet compiles the catalog, but applies nothing. */
+const onlyCompile = flag;
 const runAs = optional(matching(isUserName, 'a user name'));
 const envVars = optional(
   dictionaryWithNames(argument, isVariableName, () => 'must have valid environment variable names'),
@@ -109,11 +114,12 @@ const taskProgram = strictObject({
   files: list(moduleFile),
 });
 
-/** The caller's public key, by which the node authenticates the stream. */
+/** `attached` work streams data to and from its caller, the client that sent it. The node authenticates the caller by this public key. */
 const caller = matching((candidate) => /^[\w+/=-]{1,200}$/.test(candidate), 'a caller key');
 const nodePath = matching(isNodePath, nodePathDescription);
+const isRealName = (segment: string): boolean => !['', '.', '..'].includes(segment);
 const entryName = matching(
-  (candidate) => /^(?!\.{1,2}$)[^/\0]+$/.test(candidate),
+  (candidate) => isRealName(candidate) && !candidate.includes('/') && !candidate.includes('\0'),
   'a file name without directories',
 );
 const fileContent = strictObject({
@@ -132,12 +138,12 @@ const scriptStreams = strictObject({
   download: optional(argument),
 });
 
-const transferFields = { parallel: flag, attached: optional(strictObject({ caller })), signed };
+const transferFields = { parallel, attached: optional(strictObject({ caller })), signed };
 const upload = strictObject({
   kind: oneOf(['file']),
   action: oneOf(['upload']),
   source: matching(
-    (candidate) => !candidate.includes('\0') && !['', '.', '..'].includes(lastPathSegment(candidate)),
+    (candidate) => !candidate.includes('\0') && isRealName(lastPathSegment(candidate)),
     'a path that ends with a name',
   ),
   destination: nodePath,
@@ -157,12 +163,12 @@ const download = strictObject({
 
 /** Do not reorder the fields of a command, a script or a task: an operator signs them in this order. */
 export const work = byKind<Work>({
-  apply: strictObject({ kind: oneOf(['apply']), sections: list(section, 1), environment, onlyCompile: flag }),
+  apply: strictObject({ kind: oneOf(['apply']), sections: nonEmptyList(section), environment, onlyCompile }),
   agent: strictObject({
     kind: oneOf(['agent']),
     tags: list(matching(isTag, 'a Puppet tag')),
     environment,
-    onlyCompile: flag,
+    onlyCompile,
   }),
   restart: strictObject({
     kind: oneOf(['restart']),
@@ -180,7 +186,7 @@ export const work = byKind<Work>({
     command: argument,
     runAs,
     envVars,
-    parallel: flag,
+    parallel,
     attached: optional(strictObject(programStreams)),
     signed,
   }),
@@ -193,7 +199,7 @@ export const work = byKind<Work>({
     envVars,
     sent,
     label: optional(argument),
-    parallel: flag,
+    parallel,
     attached: optional(scriptStreams),
     signed,
   }),
@@ -201,12 +207,12 @@ export const work = byKind<Work>({
     kind: oneOf(['task']),
     name: matching(isTaskName, 'a task name, such as package or service::linux'),
     parameters: taskParameters,
-    programs: list(taskProgram, 1),
-    sums: dictionaryWithNames(digest, isModuleFile, () => `must be ${aModuleFile}`),
+    programs: nonEmptyList(taskProgram),
+    sums: dictionaryWithNames(digest, isModuleFile, () => `must be ${moduleFileDescription}`),
     runAs,
     supportsNoop: flag,
     sent,
-    parallel: flag,
+    parallel,
     signed,
   }),
   file: byMember<FileWork>('action', (action) => (action === 'download' ? download : upload)),

@@ -128,13 +128,15 @@ export function invalidPolicyFile(fileName: string, problems: readonly string[])
 }
 
 function describeIssue(issue: v.BaseIssue<unknown>, located: YamlFile['located']): string {
-  const steps = issue.path ?? [];
-  const place = located(placeOfPath(steps.map(({ key }) => (typeof key === 'number' ? key : String(key)))));
-  const last = steps.at(-1)?.key;
-  const name = typeof last === 'string' ? last : '';
+  const path = issue.path ?? [];
+  const keys = path.map(({ key }) => (typeof key === 'number' ? key : String(key)));
+  const place = located(placeOfPath(keys));
   if (issue.type !== 'strict_object') return `${place}: ${describeValue(issue)}`;
-  // This is how valibot reports an unknown key.
-  if (issue.expected === 'never') {
+  // Valibot uses this one type of issue for an unknown key, a missing key, and a value that is not an object.
+  const isUnknownKey = issue.expected === 'never';
+  if (isUnknownKey) {
+    const lastKey = path.at(-1)?.key;
+    const name = typeof lastKey === 'string' ? lastKey : '';
     const nearest = nearestName(name, knownNames);
     const suggestion = nearest === undefined ? '' : `; did you mean '${nearest}'?`;
     return `${place}: unknown setting '${name}'${suggestion}`;
@@ -144,13 +146,15 @@ function describeIssue(issue: v.BaseIssue<unknown>, located: YamlFile['located']
 }
 
 function describeValue(issue: v.BaseIssue<unknown>): string {
-  const expected: Readonly<Record<string, string>> = {
+  const wordsByType: Readonly<Record<string, string>> = {
     string: 'a string',
     number: 'a number',
     boolean: 'true or false',
     Array: 'a list',
     Object: 'a mapping',
   };
-  if (issue.type === 'non_empty' || issue.type === 'union') return issue.message;
-  return `must be ${expected[issue.expected ?? ''] ?? issue.expected ?? 'something else'}, not ${issue.received}`;
+  const hasCustomMessage = issue.type === 'non_empty' || issue.type === 'union';
+  if (hasCustomMessage) return issue.message;
+  const expected = issue.expected ?? 'something else';
+  return `must be ${wordsByType[expected] ?? expected}, not ${issue.received}`;
 }

@@ -5,6 +5,9 @@
  * - `Greeting` handles the first message, the hello. The agent is then greeted.
  * - `Requests` and `ConnectionStreams` check what the agent sends against its scope (its permissions), and pass it to the server.
  * - `Outbox` queues answers and pushes (changes for subscriptions) until the socket has room.
+ *
+ * A connection ends in one of two ways. `close` sends a close frame, after the data that is already in the socket's buffer. `#destroy`
+ * discards that data, which is necessary if the agent has lost the permission to read it.
  */
 import type { RawData } from 'ws';
 import { FuturestoreError, closeCodes, reasonWithRetryAfter } from '../../../protocol/index.ts';
@@ -38,6 +41,11 @@ import {
 } from './client-levels.ts';
 import type { ConnectionLimits } from './welcome.ts';
 import type { GatewaySetup } from '../setup.ts';
+
+/** The reason in the close frame, and in the log. */
+export const revokedProblem = 'the credential is revoked';
+
+const internalErrorCloseCode = 1011;
 
 /** What a connection needs from its gateway. */
 export interface ConnectionOwner extends RequestsOwner {
@@ -86,6 +94,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   readonly #setup: GatewaySetup;
   readonly #owner: ConnectionOwner;
   readonly #audit: Audit;
+  /** Reports a refusal of this connection to the log and the metrics. */
   readonly #identityRefusal: IdentityRefusal;
   readonly #memory: HeldMemory;
   readonly #outbox: Outbox;
@@ -93,10 +102,9 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   readonly #greeting: Greeting;
   /** Created when the first stream packet arrives. */
   #streams: ConnectionStreams | undefined;
-  /** Set once the connection has ended. */
-  #closeCode: number | undefined;
-  #heardAtMs: number;
-  #paused = false;
+  #ended = false;
+  #lastHeardAtMs: number;
+  #isReadingPaused = false;
   #isCongested = false;
   #wasAskedToLeave = false;
   /** The deadline that `goaway` gave the agent for reconnecting. */
@@ -108,7 +116,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.id = id;
     this.level = level;
     this.acceptedAtMs = nowMs;
-    this.#heardAtMs = nowMs;
+    this.#lastHeardAtMs = nowMs;
     this.#ws = ws;
     this.#socket = socket;
     this.#codec = codec;
@@ -150,30 +158,103 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   }
 
   get ended(): boolean {
-    return this.#closeCode !== undefined;
+    return this.#ended;
   }
 
   get greeted(): boolean {
     return this.#greeting.isDone;
   }
 
-  get localStatus(): LocalStatus {
-    return this.#owner.status;
+  /** Whether it counts among the connections of its principal. */
+  get admitted(): boolean {
+    return this.#admitted;
   }
 
-  get limits(): ConnectionLimits {
-    return this.#requests;
+  get identity(): Identity | undefined {
+    return this.#authentication.identity;
   }
 
-  saidHello(): void {
-    this.#owner.saidHello(this);
+  /** 'realm:name', or 'nobody' before the agent is identified. */
+  get principal(): string {
+    return this.#authentication.principal;
+  }
+
+  /** From the hello; '' before it. */
+  get clientName(): string {
+    return this.#greeting.clientName;
+  }
+
+  get status(): SessionStatus {
+    return this.#requests.sessionStatus;
+  }
+
+  /** Whether the socket's buffer has data that is not sent yet. */
+  get unsent(): boolean {
+    return this.#outbox.unsent;
+  }
+
+  // Receiving from the agent.
+
+  #addSocketListeners(): void {
+    this.#ws.on('message', (data, isBinary) => {
+      try {
+        this.#handleMessage(data, isBinary);
+      } catch (error) {
+        this.#closeAfterBug(error);
+      }
+    });
+    this.#ws.on('pong', () => {
+      this.#lastHeardAtMs = this.#setup.clock.nowMs();
+    });
+    this.#ws.on('close', (code) => {
+      this.#end(code);
+      this.#owner.socketClosed(this);
+    });
+    this.#ws.on('error', (error) => {
+      // Only log it: ws closes the connection itself.
+      this.#setup.logger.info(
+        { connection: this.id, principal: this.principal, problem: error.message },
+        'a connection violated the WebSocket protocol or was lost',
+      );
+    });
+    this.#socket.on('drain', () => this.flush());
+    this.#greeting.listen();
+  }
+
+  #handleMessage(data: RawData, isBinary: boolean): void {
+    if (!this.recheckAccess()) return;
+    this.#lastHeardAtMs = this.#setup.clock.nowMs();
+    const bytes = asBuffer(data);
+    if (isBinary !== this.#codec.binary) {
+      const expectedType = this.#codec.binary ? 'binary' : 'text';
+      this.violated(`${this.#codec.subprotocol} allows only ${expectedType} messages`);
+      return;
+    }
+    if (!this.#greeting.checkSize(bytes.length)) return;
+    const frame = this.#decode(bytes);
+    if (frame === undefined || !this.#greeting.acceptFrame(frame)) return;
+    this.handle(frame);
+    this.flush();
+  }
+
+  #decode(bytes: Buffer): ReceivedClientFrame | undefined {
+    try {
+      return this.#codec.decodeClientFrame(bytes);
+    } catch (error) {
+      if (!(error instanceof FuturestoreError)) throw error;
+      this.violated(error.message);
+      return undefined;
+    }
   }
 
   handle(frame: ReceivedClientFrame): void {
     this.#requests.handle(frame);
     if (frame.streams === undefined) return;
-    for (const packet of frame.streams)
-      if (!this.ended) (this.#streams ??= this.#makeStreams()).fromClient(packet);
+    for (const packet of frame.streams) {
+      if (this.ended) return;
+      this.#streams ??= this.#makeStreams();
+      this.#streams.fromClient(packet);
+    }
   }
 
   #makeStreams(): ConnectionStreams {
@@ -193,41 +274,76 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     });
   }
 
-  /** 'realm:name', or 'nobody' before the agent is identified. */
-  get principal(): string {
-    return this.#authentication.principal;
+  // Sending to the agent.
+
+  /** Takes an answer, a change or a stream packet from the server. `flush` sends it. */
+  handleServerEvent(event: ConnectionEvent | StreamMessage): void {
+    if (!this.recheckAccess()) return;
+    if (event.kind === 'stream') return this.#streams?.fromServer(event.packet);
+    if (event.kind !== 'answer') return this.#requests.handleServerEvent(event);
+    // Remove the fields that an older client does not know. The event is copied only if that changes the answer.
+    const body = answerForLevel(event.body, this.level);
+    this.#requests.handleServerEvent(body === event.body ? event : { ...event, body });
   }
 
-  /** From the hello; '' before it. */
-  get clientName(): string {
-    return this.#greeting.clientName;
+  /** Queues the message that all subscriptions have received everything up to this revision. */
+  queueProgress(revision: number): void {
+    if (this.recheckAccess() && this.#requests.subscriptions.size > 0)
+      this.#outbox.add({ kind: 'progress', revision });
   }
 
-  get identity(): Identity | undefined {
-    return this.#authentication.identity;
+  /** Sends what the socket has room for, and pauses or resumes reading. */
+  flush(): void {
+    if (!this.recheckAccess()) return;
+    try {
+      this.#outbox.flush();
+      // Pages of `list` answers count against the principal's budget until the socket's buffer has drained.
+      if (!this.#outbox.congested) this.#requests.releaseSentPages();
+      this.#streams?.flush();
+      this.#trackCongestion();
+      this.#applyBackpressure();
+    } catch (error) {
+      this.#closeAfterBug(error);
+    }
   }
 
-  /** Whether it counts among the connections of its principal. */
-  get admitted(): boolean {
-    return this.#admitted;
+  #trackCongestion(): void {
+    const congested = this.#outbox.congested;
+    if (congested === this.#isCongested) return;
+    this.#isCongested = congested;
+    if (congested) {
+      this.#outbox.watchFrom(this.#setup.clock.nowMs());
+      this.#owner.congested(this);
+    } else {
+      this.#owner.congestionEnded(this);
+    }
   }
 
-  /** The gateway must ask whether the principal may have one more connection. Frames wait until `admit`. */
-  awaitAdmission(): void {
-    this.#greeting.awaitAdmission();
+  #applyBackpressure(): void {
+    const pause = this.#outbox.full || this.#requests.writeBytes > this.#setup.limits.writeBytesInFlightMax;
+    if (pause === this.#isReadingPaused) return;
+    this.#isReadingPaused = pause;
+    if (pause) {
+      this.#ws.pause();
+    } else {
+      // No pong could be read during the pause, so restart the silence timeout.
+      this.#lastHeardAtMs = this.#setup.clock.nowMs();
+      this.#ws.resume();
+    }
   }
 
-  /** Called after `setIdentity`. `memory` counts the memory that the principal uses. */
-  admit(memory: PrincipalMemory): void {
-    this.#memory.chargeTo(memory);
-    this.#admitted = true;
-    // Process any frames that arrived while admission was pending.
-    if (this.#greeting.markAdmitted()) this.runIfOpen(() => this.#greeting.releaseHeldFrames());
+  /** Runs work that was waiting for a promise, then flushes. Does nothing if the connection has ended. */
+  runIfOpen(work: () => void): void {
+    if (this.ended) return;
+    try {
+      work();
+      this.flush();
+    } catch (error) {
+      this.#closeAfterBug(error);
+    }
   }
 
-  get status(): SessionStatus {
-    return this.#requests.sessionStatus;
-  }
+  // Identity and permissions.
 
   /** Sets the agent's identity and rights, the first time and whenever they change. */
   setIdentity(identity: Identity, scope: Scope): void {
@@ -239,25 +355,50 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.#appliedAccess = this.#owner.access;
     if (identityBefore === undefined) return;
     this.#requests.accessChanged(identityBefore, identity, scope);
-    // If the agent has lost read permissions, destroy the socket (1006: abnormal closure). Nothing else stops data that it has buffered.
+    // If the agent has lost read permissions, the socket's buffer may hold data that it must not get. 1006 means abnormal closure.
     if (this.#outbox.unsent && scopeBefore !== undefined && readsLess(scopeBefore, scope))
       this.#destroy(1006);
     if (!this.ended) this.#streams?.permit(scope);
   }
 
-  /** Whether the socket's buffer has data that is not sent yet. */
-  get unsent(): boolean {
-    return this.#outbox.unsent;
+  /** Holds back the agent's frames until `admit`, while the gateway finds out whether the principal may have one more connection. */
+  awaitAdmission(): void {
+    this.#greeting.awaitAdmission();
+  }
+
+  /** Called after `setIdentity`. `memory` counts the memory that the principal uses. */
+  admit(memory: PrincipalMemory): void {
+    this.#memory.chargeTo(memory);
+    this.#admitted = true;
+    const wasHoldingFrames = this.#greeting.markAdmitted();
+    if (wasHoldingFrames) this.runIfOpen(() => this.#greeting.releaseHeldFrames());
   }
 
   /**
-   * For a closed connection whose socket still holds data: cuts it if the agent may no longer read that. Returns
-   * whether there is still something to watch.
+   * Call it before sending or receiving anything. It applies changed policies, revocations and realms, and returns whether the
+   * connection is still open.
+   */
+  recheckAccess(): boolean {
+    if (this.ended) return false;
+    // This ends the connection if the agent's credential is no longer accepted.
+    this.#authentication.recheck();
+    if (this.ended) return false;
+    const { identity } = this;
+    const hasAccessChanged = this.#appliedAccess !== this.#owner.access;
+    // The gateway responds by calling `setIdentity` with a new scope, or by closing the connection.
+    if (identity !== undefined && hasAccessChanged) this.#owner.identified(this, identity);
+    return !this.ended;
+  }
+
+  /**
+   * For a closed connection whose socket still holds data: destroys the socket if the agent may no longer read that data. Returns
+   * whether data remains, in which case the gateway calls this again at the next change of access.
    */
   recheckUnsent(): boolean {
     const { scope } = this.#requests;
-    // An agent that was never let in was sent nothing.
+    // An agent without a scope was never identified, so it was sent no data.
     if (!this.unsent || scope === undefined) return false;
+    // Undefined if the identity has lost its rights since the connection was closed.
     const identity = this.#authentication.identityNow;
     const { policies, revocations } = this.#owner.access;
     const mayRead =
@@ -273,100 +414,22 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     return false;
   }
 
-  /**
-   * Call it before sending or receiving anything. It applies changed policies, revocations and realms, and returns whether the
-   * connection is still open.
-   */
-  recheckAccess(): boolean {
-    if (this.#closeCode !== undefined) return false;
-    this.#authentication.recheck();
-    const { identity } = this;
-    if (this.ended) return false;
-    // If policies or revocations have changed, the gateway computes the scope again.
-    if (identity !== undefined && this.#appliedAccess !== this.#owner.access)
-      this.#owner.identified(this, identity);
-    return !this.ended;
-  }
+  // Periodic checks, which the gateway calls.
 
-  /**
-   * The credential is no longer valid. Data that the socket holds cannot be taken back, so the connection is cut if
-   * there is any.
-   */
-  revoke(code: number = closeCodes.revoked, problem = revokedProblem): void {
-    if (this.#closeCode !== undefined) return;
-    this.#identityRefusal.report(code, problem);
-    if (this.#outbox.unsent) this.#destroy(code);
-    else this.close(code, problem);
-  }
-
-  /** Closes the connection because of its identity. `principal`: 'realm:name', if that much was verified. */
-  closeForIdentity(code: number, problem: string, principal?: string): void {
-    if (this.#closeCode !== undefined) return;
-    this.#identityRefusal.report(code, problem, principal);
-    this.close(code, problem);
-  }
-
-  /** Closes the connection if the replicated log says that its session has no connection. The client then reconnects and resumes it. */
-  sessionDetached(session: string): void {
-    const { status } = this;
-    // A session that is still being opened needs nothing, because opening attaches it again.
-    if (status.kind === 'opened' && status.session === session)
-      this.close(
-        closeCodes.sessionDetached,
-        'another connection has detached the session: reconnect and resume it',
-      );
-  }
-
-  /** Closes the connection because its principal has reached the connection limit. */
-  closeForConnectionLimit(problem: string): void {
-    const code = closeCodes.tooManyConnections;
-    this.#identityRefusal.refuse('capacity', code, problem, this.principal);
-    this.close(code, reasonWithRetryAfter(this.#setup.limits.retryAfterMs, problem));
-  }
-
-  /** Destroys the socket, so that not even the data in it leaves. */
-  #destroy(code: number): void {
-    this.#end(code);
-    this.#ws.terminate();
-  }
-
-  /** Takes an answer, a change or a stream packet from the server. `flush` sends it. */
-  handleServerEvent(event: ConnectionEvent | StreamMessage): void {
-    if (!this.recheckAccess()) return;
-    if (event.kind === 'stream') return this.#streams?.fromServer(event.packet);
-    if (event.kind !== 'answer') return this.#requests.handleServerEvent(event);
-    const body = answerForLevel(event.body, this.level);
-    this.#requests.handleServerEvent(body === event.body ? event : { ...event, body });
-  }
-
-  /** Sends what the socket has room for, and pauses or resumes reading. */
-  flush(): void {
-    if (!this.recheckAccess()) return;
-    try {
-      this.#outbox.flush();
-      if (!this.#outbox.congested) this.#requests.releaseSentPages();
-      this.#streams?.flush();
-      this.#trackCongestion();
-      this.#applyBackpressure();
-    } catch (error) {
-      this.#closeAfterBug(error);
-    }
+  checkHello(nowMs: number): void {
+    this.#greeting.checkTimeout(nowMs, this.acceptedAtMs);
   }
 
   /** Called once a second while the connection is congested. */
   checkStalled(nowMs: number): void {
     this.flush();
-    if (this.#closeCode !== undefined || !this.#outbox.stalled(nowMs)) return;
+    if (this.ended || !this.#outbox.stalled(nowMs)) return;
     const seconds = Math.round((nowMs - this.#outbox.progressAtMs) / 1000);
-    const resume =
+    const advice =
       this.#requests.subscriptions.size === 0
         ? 'reconnect and read faster'
         : `resume from revision ${this.#requests.subscriptions.sentRevision}`;
-    this.close(closeCodes.slowConsumer, `slow consumer: nothing was read for ${seconds} s; ${resume}`);
-  }
-
-  checkHello(nowMs: number): void {
-    this.#greeting.checkTimeout(nowMs, this.acceptedAtMs);
+    this.close(closeCodes.slowConsumer, `slow consumer: nothing was read for ${seconds} s; ${advice}`);
   }
 
   /** Checks for expiry and silence, and pings the agent. Returns whether to ask the server for the progress of its subscriptions. */
@@ -377,8 +440,8 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     this.flush();
     if (this.ended) return false;
     // An agent that reads its data is alive too. While reading is paused, no pong can be seen, so silence is ignored.
-    const aliveAtMs = Math.max(this.#heardAtMs, this.#outbox.progressAtMs);
-    if (!this.#paused && nowMs - aliveAtMs >= this.#setup.limits.silenceMs) {
+    const aliveAtMs = Math.max(this.#lastHeardAtMs, this.#outbox.progressAtMs);
+    if (!this.#isReadingPaused && nowMs - aliveAtMs >= this.#setup.limits.silenceMs) {
       this.close(closeCodes.noPong, `no pong for ${Math.round((nowMs - aliveAtMs) / 1000)} s`);
       return false;
     }
@@ -391,52 +454,47 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
     return this.#requests.subscriptions.size > 0;
   }
 
-  /** Queues the message that all subscriptions have received everything up to this revision. */
-  queueProgress(revision: number): void {
-    if (this.recheckAccess() && this.#requests.subscriptions.size > 0)
-      this.#outbox.add({ kind: 'progress', revision });
+  // Asking the agent to reconnect.
+
+  /** Asks the agent to reconnect within `graceMs`. `endpoints` suggests servers, and `here` allows this one. Older clients get neither. */
+  goaway(graceMs: number, reason: string, where: Pick<Goaway, 'endpoints' | 'here'> = {}): void {
+    if (this.ended || !this.greeted) return;
+    this.#wasAskedToLeave = true;
+    this.#leavesByMs = this.#setup.clock.nowMs() + graceMs;
+    const { endpoints = [], here } = where;
+    let goaway: Goaway = { graceMs, reason };
+    if (endpoints.length > 0 && this.level >= firstLevelWithDraining) goaway = { ...goaway, endpoints };
+    if (here && this.level >= firstLevelWithReconnectHere) goaway = { ...goaway, here };
+    this.#outbox.sendNow({ answers: [], pushes: [], goaway });
   }
 
-  /** It has been asked to connect to another server. */
+  /** Whether `goaway` has asked the agent to reconnect. */
   get sentAway(): boolean {
     return this.#wasAskedToLeave;
   }
 
-  /** Whether this agent's own `rebalance` request is open. It must not be moved meanwhile, because it would repeat the request. */
-  get asksToRebalance(): boolean {
-    return this.#requests.asksToRebalance;
-  }
-
-  /** It has been asked to leave, and has time left. */
+  /** Whether the grace period of a `goaway` is still running. */
   isLeaving(nowMs: number): boolean {
     return nowMs < this.#leavesByMs;
   }
 
-  /** Asks the agent to reconnect within `graceMs`. `endpoints` suggests servers, and `here` allows this one. Older clients get neither. */
-  goaway(graceMs: number, reason: string, where: Pick<Goaway, 'endpoints' | 'here'> = {}): void {
-    if (this.#closeCode !== undefined || !this.greeted) return;
-    this.#wasAskedToLeave = true;
-    this.#leavesByMs = this.#setup.clock.nowMs() + graceMs;
-    const { endpoints = [], here } = where;
-    const goaway: Goaway = {
-      graceMs,
-      reason,
-      ...(endpoints.length > 0 && this.level >= firstLevelWithDraining && { endpoints }),
-      ...(here && this.level >= firstLevelWithReconnectHere && { here }),
-    };
-    this.#outbox.sendNow({ answers: [], pushes: [], goaway });
+  /** Whether the agent has a `rebalance` request in flight. If it were asked to reconnect now, it would repeat that request. */
+  get asksToRebalance(): boolean {
+    return this.#requests.asksToRebalance;
   }
 
-  /** Closes the connection with a close frame. Messages that wait are dropped. */
+  // Ending the connection.
+
+  /** Closes the connection with a close frame. Messages that are still queued in the outbox are dropped. */
   close(code: number, reason: string): void {
-    if (this.#closeCode !== undefined) return;
+    if (this.ended) return;
     this.#setup.logger.info(
       { connection: this.id, principal: this.principal, code, reason },
       'closing a connection',
     );
     // Check before closing, so that the close frame does not count as unsent data.
     const { unsent } = this;
-    // The other side's close frame must be read.
+    // Reading may be paused, but the closing handshake needs the agent's close frame.
     this.#ws.resume();
     this.#ws.close(code, closeReason(reason));
     this.#end(code);
@@ -446,6 +504,96 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   /** Ends the connection without a close frame (1006: abnormal closure). */
   terminate(): void {
     this.#destroy(1006);
+  }
+
+  /** Destroys the socket, and discards the data in its buffer. */
+  #destroy(code: number): void {
+    this.#end(code);
+    this.#ws.terminate();
+  }
+
+  #end(code: number): void {
+    if (this.ended) return;
+    this.#ended = true;
+    this.#greeting.clear();
+    this.#outbox.clear();
+    this.#requests.clear();
+    this.#streams?.clear();
+    this.#memory.end();
+    this.#audit.ended();
+    if (this.greeted) {
+      this.#setup.metrics.connectionClosed(code);
+      this.#owner.notify({ kind: 'closed', connection: this.id, session: this.#requests.sessionToDetach });
+    } else if (!this.#identityRefusal.wasRefused) {
+      // It ended before its hello was accepted, and has not been counted as refused for another reason.
+      this.#setup.metrics.connectionRefused('hello');
+    }
+    this.#setup.logger.info({ connection: this.id, principal: this.principal, code }, 'a connection ended');
+    this.#owner.ended(this);
+  }
+
+  /** Ends the connection because its credential is no longer valid. The agent gets no further data. */
+  revoke(code: number = closeCodes.revoked, problem = revokedProblem): void {
+    if (this.ended) return;
+    this.#identityRefusal.report(code, problem);
+    if (this.#outbox.unsent) this.#destroy(code);
+    else this.close(code, problem);
+  }
+
+  /** Closes the connection because of its identity. `principal`: 'realm:name', if that much was verified. */
+  closeForIdentity(code: number, problem: string, principal?: string): void {
+    if (this.ended) return;
+    this.#identityRefusal.report(code, problem, principal);
+    this.close(code, problem);
+  }
+
+  /** Closes the connection because its principal has reached the connection limit. */
+  closeForConnectionLimit(problem: string): void {
+    const code = closeCodes.tooManyConnections;
+    this.#identityRefusal.refuse('capacity', code, problem, this.principal);
+    this.close(code, reasonWithRetryAfter(this.#setup.limits.retryAfterMs, problem));
+  }
+
+  /** The log has marked `session` as disconnected. If this connection uses it, closing makes the client reconnect and resume it. */
+  sessionDetached(session: string): void {
+    const { status } = this;
+    // A session that is still being opened needs nothing, because opening attaches it again.
+    if (status.kind === 'opened' && status.session === session)
+      this.close(
+        closeCodes.sessionDetached,
+        'another connection has detached the session: reconnect and resume it',
+      );
+  }
+
+  /** Closes the connection because the agent has violated the protocol. */
+  violated(problem: string): void {
+    this.#setup.metrics.refused('PROTOCOL_ERROR');
+    this.#audit.refused({ failure: { code: 'PROTOCOL_ERROR', message: problem }, verb: 'frame' });
+    this.close(closeCodes.protocolError, problem);
+  }
+
+  /** An exception is a bug. It must not end more than this connection. */
+  #closeAfterBug(error: unknown): void {
+    this.#setup.logger.error(
+      { connection: this.id, principal: this.principal, err: error },
+      'internal error while handling a connection',
+    );
+    this.close(internalErrorCloseCode, 'INTERNAL: a bug in the server, please report it');
+  }
+
+  // Callbacks of the greeting.
+
+  get localStatus(): LocalStatus {
+    return this.#owner.status;
+  }
+
+  get limits(): ConnectionLimits {
+    // `Requests` holds the limits that the agent's policies set.
+    return this.#requests;
+  }
+
+  saidHello(): void {
+    this.#owner.saidHello(this);
   }
 
   // Callbacks of the outbox.
@@ -485,132 +633,7 @@ export class AgentConnection implements OutboxOwner, AuthenticationOwner, Greeti
   refuseRenewal(request: number, failure: Failure): void {
     this.#requests.refuse(request, failure, 'authenticate');
   }
-
-  /** Runs work that was waiting for a promise, then flushes. Does nothing if the connection has ended. */
-  runIfOpen(work: () => void): void {
-    if (this.#closeCode !== undefined) return;
-    try {
-      work();
-      this.flush();
-    } catch (error) {
-      this.#closeAfterBug(error);
-    }
-  }
-
-  #addSocketListeners(): void {
-    this.#ws.on('message', (data, isBinary) => {
-      try {
-        this.#handleMessage(data, isBinary);
-      } catch (error) {
-        this.#closeAfterBug(error);
-      }
-    });
-    this.#ws.on('pong', () => {
-      this.#heardAtMs = this.#setup.clock.nowMs();
-    });
-    this.#ws.on('close', (code) => {
-      this.#end(code);
-      this.#owner.socketClosed(this);
-    });
-    this.#ws.on('error', (error) => {
-      // Only log it: ws closes the connection itself.
-      this.#setup.logger.info(
-        { connection: this.id, principal: this.principal, problem: error.message },
-        'a connection violated the WebSocket protocol or was lost',
-      );
-    });
-    this.#socket.on('drain', () => this.flush());
-    this.#greeting.listen();
-  }
-
-  #handleMessage(data: RawData, isBinary: boolean): void {
-    if (!this.recheckAccess()) return;
-    this.#heardAtMs = this.#setup.clock.nowMs();
-    const bytes = asBuffer(data);
-    if (isBinary !== this.#codec.binary) {
-      const expectedType = this.#codec.binary ? 'binary' : 'text';
-      this.violated(`${this.#codec.subprotocol} allows only ${expectedType} messages`);
-      return;
-    }
-    if (!this.#greeting.checkSize(bytes.length)) return;
-    const frame = this.#decode(bytes);
-    if (frame === undefined || !this.#greeting.acceptFrame(frame)) return;
-    this.handle(frame);
-    this.flush();
-  }
-
-  #decode(bytes: Buffer): ReceivedClientFrame | undefined {
-    try {
-      return this.#codec.decodeClientFrame(bytes);
-    } catch (error) {
-      if (!(error instanceof FuturestoreError)) throw error;
-      this.violated(error.message);
-      return undefined;
-    }
-  }
-
-  #trackCongestion(): void {
-    const congested = this.#outbox.congested;
-    if (congested === this.#isCongested) return;
-    this.#isCongested = congested;
-    if (congested) {
-      this.#outbox.watchFrom(this.#setup.clock.nowMs());
-      this.#owner.congested(this);
-    } else {
-      this.#owner.congestionEnded(this);
-    }
-  }
-
-  #applyBackpressure(): void {
-    const pause = this.#outbox.full || this.#requests.writeBytes > this.#setup.limits.writeBytesInFlightMax;
-    if (pause === this.#paused) return;
-    this.#paused = pause;
-    if (pause) {
-      this.#ws.pause();
-    } else {
-      this.#heardAtMs = this.#setup.clock.nowMs();
-      this.#ws.resume();
-    }
-  }
-
-  /** Closes the connection because the agent has violated the protocol. */
-  violated(problem: string): void {
-    this.#setup.metrics.refused('PROTOCOL_ERROR');
-    this.#audit.refused({ failure: { code: 'PROTOCOL_ERROR', message: problem }, verb: 'frame' });
-    this.close(closeCodes.protocolError, problem);
-  }
-
-  /** An exception is a bug. It must not end more than this connection. */
-  #closeAfterBug(error: unknown): void {
-    this.#setup.logger.error(
-      { connection: this.id, principal: this.principal, err: error },
-      'internal error while handling a connection',
-    );
-    this.close(1011, 'INTERNAL: a bug in the server, please report it');
-  }
-
-  #end(code: number): void {
-    if (this.#closeCode !== undefined) return;
-    this.#closeCode = code;
-    this.#greeting.clear();
-    this.#outbox.clear();
-    this.#requests.clear();
-    this.#streams?.clear();
-    this.#memory.end();
-    this.#audit.ended();
-    if (this.greeted) {
-      this.#setup.metrics.connectionClosed(code);
-      this.#owner.notify({ kind: 'closed', connection: this.id, session: this.#requests.sessionToDetach });
-    } else if (!this.#identityRefusal.wasRefused) {
-      this.#setup.metrics.connectionRefused('hello');
-    }
-    this.#setup.logger.info({ connection: this.id, principal: this.principal, code }, 'a connection ended');
-    this.#owner.ended(this);
-  }
 }
-
-/** The reason in the close frame, and in the log. */
-export const revokedProblem = 'the credential is revoked';
 
 const asBuffer = (data: RawData): Buffer => {
   if (Buffer.isBuffer(data)) return data;

@@ -31,6 +31,14 @@ const notHeardYet = 'this server has not heard from the cluster yet: try another
 
 const majorityOf = (count: number): number => Math.floor(count / 2) + 1;
 
+/** A member's role in Raft's configuration. While that is changing (joint consensus), this is the role after the change. */
+const configuredRoleOf = (member: number, configuration: Membership['configuration']): Member['standing'] => {
+  const isIn = (list: readonly number[]): boolean => list.includes(member);
+  if (isIn(configuration.voters)) return 'voter';
+  if (isIn(configuration.learners) || isIn(configuration.learnersNext)) return 'learner';
+  return isIn(configuration.votersOutgoing) ? 'leaving' : 'joining';
+};
+
 export class MemberRequests {
   readonly #options: MemberRequestsOptions;
 
@@ -38,43 +46,38 @@ export class MemberRequests {
     this.#options = options;
   }
 
+  get #hasHeardFromCluster(): boolean {
+    return this.#options.membership.configuration.voters.length > 0;
+  }
+
   /** Why the members cannot be listed. undefined if they can. */
   get problemWithList(): Failure | undefined {
-    if (this.#options.membership.configuration.voters.length > 0) return undefined;
+    if (this.#hasHeardFromCluster) return undefined;
     return { code: 'UNAVAILABLE', message: notHeardYet };
   }
 
   list(): MemberList {
-    const { membership, store, leader } = this.#options;
+    const { membership, leader } = this.#options;
     return {
-      members: membership.directory.current.map((member) =>
-        this.#describeMember(
-          member,
-          store().members.find((record) => record.member === member.id),
-        ),
-      ),
+      members: membership.directory.current.map((member) => this.#describeMember(member)),
       changePending: membership.isChanging,
       leader: leader(),
     };
   }
 
-  #describeMember(member: MemberDescription, record: MemberRecord | undefined): Member {
+  #describeMember(member: MemberDescription): Member {
     const { membership } = this.#options;
-    const { voters, votersOutgoing, learners, learnersNext } = membership.configuration;
-    const isIn = (list: readonly number[]): boolean => list.includes(member.id);
-    // During a joint change, `votersOutgoing` are the old voters, and `learnersNext` those of them that become learners.
-    const isLearner = isIn(learners) || isIn(learnersNext);
-    const isInConfiguration = isIn(voters) || isIn(votersOutgoing) || isLearner;
-    const isLeaving = record?.wanted === 'removed' || (!isIn(voters) && !isLearner);
-    const role = isIn(voters) ? 'voter' : 'learner';
+    const role = configuredRoleOf(member.id, membership.configuration);
+    const isActive = role === 'voter' || role === 'learner';
+    // A member has no record if no command has changed it. Raft's configuration then shows what is wanted.
+    const wanted = this.#recordOf(member.id)?.wanted ?? (isActive ? role : 'removed');
     return {
       id: member.id,
       name: member.name,
       peersAddress: member.peersAddress,
       agentsUrl: member.agentsUrl,
-      standing: !isInConfiguration ? 'joining' : isLeaving ? 'leaving' : role,
-      // A member has no record if no command has changed it. Its current role is then the wanted one.
-      wanted: record?.wanted ?? (isIn(voters) ? 'voter' : isLearner ? 'learner' : 'removed'),
+      standing: isActive && wanted === 'removed' ? 'leaving' : role,
+      wanted,
       reachable: membership.isReachable(member.id),
       lag: this.#lagOf(member.id),
       // A member has joined once the log records a start of it.
@@ -83,11 +86,13 @@ export class MemberRequests {
     };
   }
 
+  /** By how many log entries the member is behind. */
   #lagOf(member: number): number {
     const { self, raft, statuses } = this.#options;
     const { commit, applied } = raft.status();
-    // A member that has never told its status lacks everything.
-    return member === self ? commit - applied : (statuses.lagOf(member) ?? commit);
+    if (member === self) return commit - applied;
+    // A peer that has never reported its status is assumed to lack all committed entries.
+    return statuses.lagOf(member) ?? commit;
   }
 
   /** The command for the log, or why the request is refused. */
@@ -99,18 +104,19 @@ export class MemberRequests {
 
   #commandOf(request: MemberChangeRequest): CommandBody {
     const { membership, store } = this.#options;
-    // `access` is set once the log has policies or revocations. The requester is then checked again when the command is applied.
-    const by = requesterFields(request.by, store().access !== undefined);
-    if (request.kind !== 'member_add') return { kind: request.kind, member: request.member, ...by };
+    // If the log has policies or revocations, the requester is checked against them again when the command is applied.
+    const hasAccessRulesInLog = store().access !== undefined;
+    const requester = requesterFields(request.by, hasAccessRulesInLog);
+    if (request.kind !== 'member_add') return { kind: request.kind, member: request.member, ...requester };
     // In the command, 0 means that no member is replaced.
     const { name, peersAddress, agentsUrl, replaces = 0 } = request;
     const { current } = membership.directory;
     const lowestNewId = Math.max(0, ...current.map(({ id }) => id)) + 1;
-    return { kind: 'member_add', least: lowestNewId, name, peersAddress, agentsUrl, replaces, ...by };
+    return { kind: 'member_add', least: lowestNewId, name, peersAddress, agentsUrl, replaces, ...requester };
   }
 
   #problemWith(request: MemberChangeRequest): string | undefined {
-    if (this.#options.membership.configuration.voters.length === 0) return notHeardYet;
+    if (!this.#hasHeardFromCluster) return notHeardYet;
     switch (request.kind) {
       case 'member_add':
         return this.#problemWithAdding(request);
@@ -126,12 +132,14 @@ export class MemberRequests {
   #problemWithAdding({ name, peersAddress, agentsUrl, replaces }: AddRequest): string | undefined {
     const { membership, store } = this.#options;
     const sameName = store().members.find((record) => record.name === name && record.wanted !== 'removed');
-    const isRepeatedRequest =
+    const isIdentical =
       sameName !== undefined && sameName.peersAddress === peersAddress && sameName.agentsUrl === agentsUrl;
-    // Let a repeated request pass: the state answers it with the id that it assigned the first time.
-    if (isRepeatedRequest && sameName.member !== replaces) return undefined;
+    // A replacement may reuse the name and addresses of the member that it replaces, which is not a repetition.
+    const isRepeatedRequest = isIdentical && sameName.member !== replaces;
+    // The state machine answers a repeated request with the id that it assigned the first time.
+    if (isRepeatedRequest) return undefined;
     for (const other of membership.directory.current) {
-      if (other.id === replaces || this.#recordOf(other.id)?.wanted === 'removed') continue;
+      if (other.id === replaces || this.#isBeingRemoved(other.id)) continue;
       const advice = 'choose another one, or replace that member';
       if (other.name === name) return `the name ${name} is already used by member ${other.id}: ${advice}`;
       if (other.peersAddress === peersAddress)
@@ -144,11 +152,10 @@ export class MemberRequests {
     const { membership } = this.#options;
     const idProblem = this.#problemWithId(member);
     if (idProblem !== undefined) return idProblem;
-    if (this.#recordOf(member)?.wanted === 'removed')
-      return `member ${member} is already being removed: add a new member`;
+    if (this.#isBeingRemoved(member)) return `member ${member} is already being removed: add a new member`;
     const voters: readonly number[] = membership.configuration.voters;
     if (!voters.includes(member)) return `member ${member} is not a voter: remove it and add a new one`;
-    return this.#problemWithLosingVoter(member, /* addedVoters */ 1);
+    return this.#problemWithLosingVoter(member, { addedVoters: 1 });
   }
 
   #problemWithPromoting(member: number): string | undefined {
@@ -156,7 +163,7 @@ export class MemberRequests {
     const { learners, voters } = membership.configuration;
     const idProblem = this.#problemWithId(member);
     if (idProblem !== undefined) return idProblem;
-    if (this.#recordOf(member)?.wanted === 'removed') return `member ${member} is being removed`;
+    if (this.#isBeingRemoved(member)) return `member ${member} is being removed`;
     if (voters.some((id) => id === member)) return `member ${member} is already a voter`;
     if (!learners.some((id) => id === member))
       return `member ${member} is not a learner yet: wait until it has been added`;
@@ -172,15 +179,18 @@ export class MemberRequests {
     const idProblem = this.#problemWithId(member);
     if (idProblem !== undefined) return idProblem;
     // A repeated request, or one for a member that does not vote, is always safe.
-    if (this.#recordOf(member)?.wanted === 'removed') return undefined;
+    if (this.#isBeingRemoved(member)) return undefined;
     const { voters } = this.#options.membership.desiredMembers;
     return voters.some((id) => id === member)
-      ? this.#problemWithLosingVoter(member, /* addedVoters */ 0)
+      ? this.#problemWithLosingVoter(member, { addedVoters: 0 })
       : undefined;
   }
 
   /** Why the cluster cannot lose this voter, or undefined if a majority stays reachable. `addedVoters` new voters count as unreachable. */
-  #problemWithLosingVoter(member: number, addedVoters: number): string | undefined {
+  #problemWithLosingVoter(
+    member: number,
+    { addedVoters }: { readonly addedVoters: number },
+  ): string | undefined {
     const { membership } = this.#options;
     const remaining = membership.desiredMembers.voters.filter((id) => id !== member);
     const count = remaining.length + addedVoters;
@@ -200,6 +210,10 @@ export class MemberRequests {
     return directory.isGone(member)
       ? `member ${member} has left the cluster, or is about to`
       : `there is no member ${member}: see futurestore member list`;
+  }
+
+  #isBeingRemoved(member: number): boolean {
+    return this.#recordOf(member)?.wanted === 'removed';
   }
 
   #recordOf(member: number): MemberRecord | undefined {

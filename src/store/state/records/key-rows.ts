@@ -2,8 +2,8 @@
  * Stores all keys of the state. Each key has a row number, and one of two forms:
  *
  * - Encoded: only the bytes of its record, as on disk, outside V8's heap. Nearly all keys have this form.
- * - Decoded: a `KeyRecord` object. A key has one while a log entry changes it, and while it is tied to a session, is deleted, or has an
- *   expiry that its own disk record lacks. A key that changes often stays decoded until it is written to disk.
+ * - Decoded: a `KeyRecord` object. A key has this form while a log entry changes it and, if it changes often, until it is written to disk.
+ *   Three kinds of keys stay decoded: deleted keys, keys tied to a session, and keys whose expiry is not in their own disk record.
  *
  * The methods of `SortableKeys` let the indexes compare keys in either form.
  */
@@ -61,6 +61,7 @@ export class KeyRows implements SortableKeys {
     return decoded === undefined ? hasStoredKey(this.#encodedAt(row), key) : decoded.key === key;
   }
 
+  /** Negative if the row's key sorts before `key`, and positive if after. The first `from` characters are known to be equal. */
   compare(row: number, key: string, from: number): number {
     const decoded = this.#decodedByRow.get(row);
     return decoded === undefined
@@ -68,6 +69,7 @@ export class KeyRows implements SortableKeys {
       : compareTexts(decoded.key, key);
   }
 
+  /** Four characters of the row's key, starting at `from`, packed into a number that sorts like them. */
   charactersAt(row: number, from: number): number {
     const decoded = this.#decodedByRow.get(row);
     return decoded === undefined
@@ -119,9 +121,10 @@ export class KeyRows implements SortableKeys {
   }
 
   #takeRow(): number {
-    const row = this.#freeRows.pop() ?? this.#end;
-    if (row === this.#end) this.#end += 1;
-    return row;
+    const freeRow = this.#freeRows.pop();
+    if (freeRow !== undefined) return freeRow;
+    this.#end += 1;
+    return this.#end - 1;
   }
 
   /** Makes this object the key's state, and drops the encoded record. */
@@ -146,7 +149,8 @@ export class KeyRows implements SortableKeys {
 
   /** Forgets the key, which must be decoded. */
   forget({ key, row }: KeyRecord): void {
-    assert(this.#rowsByKey.delete(key) === row, 'a key is forgotten twice');
+    const deletedRow = this.#rowsByKey.delete(key);
+    assert(deletedRow === row, 'a key is forgotten twice');
     this.#decodedByRow.delete(row);
     this.#freeRows.push(row);
   }
