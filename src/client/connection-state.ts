@@ -2,8 +2,8 @@
  * The state of the client's connection, and what each event does in each state. These functions are pure: connection.ts
  * passes in the time and random numbers, and carries out the effects.
  *
- * Invariants: at most two links are open, and two only while connecting or moving. Only the link that the state names in
- * `link` carries requests. Only `closed` is final.
+ * Invariants: at most two links are open, and two only while connecting or moving. Only `state.link` carries requests, and it may
+ * do so while still connecting. Only `closed` is final.
  *
  * An endpoint is a server's address, and a link is one socket to it. To dial is to open a link. The link is established when the server's
  * first message, the welcome, arrives. With `goaway`, a server asks the client to move to a new connection.
@@ -17,42 +17,20 @@
  */
 import { FuturestoreError } from '../protocol/index.ts';
 import type { Welcome } from '../protocol/index.ts';
+import {
+  emptyHistory,
+  endpointsFullAt,
+  historyAfterDisconnect,
+  historyAfterFailedDial,
+  isRefusedEverywhere,
+  nextAttemptAtMs,
+} from './connection-attempts.ts';
+import type { AttemptHistory, LinkProblem, RetryInputs } from './connection-attempts.ts';
+
+export type { LinkProblem } from './connection-attempts.ts';
 
 /** The number that connection.ts gives to a socket. It is never reused. */
 export type LinkId = number;
-
-/** Why a link failed, and what that means for further attempts. */
-export type LinkProblem = {
-  /**
-   * fatal: the client must not connect again. refused: this endpoint refuses the client, but others may accept it.
-   * suspected: the endpoint either refuses the client or is overloaded.
-   */
-  readonly verdict: 'retry' | 'suspected' | 'refused' | 'fatal';
-  readonly error: FuturestoreError;
-  /** The endpoint is at capacity, and asked the client to wait this long. */
-  readonly retryAfterMs?: number | undefined;
-};
-
-/** An endpoint at capacity. It is not tried again before `untilMs`. */
-interface FullEndpoint {
-  readonly endpoint: string;
-  readonly untilMs: number;
-}
-
-/** The connection attempts since the last stable connection. */
-interface AttemptHistory {
-  /** The number of failed attempts, across all endpoints. */
-  readonly attempt: number;
-  /** Endpoints whose last attempt refused this client. When all of them have, trying again is pointless. */
-  readonly refusedBy: readonly string[];
-  /**
-   * A server has accepted this client before. So an endpoint that hangs up is overloaded, and does not refuse the
-   * client.
-   */
-  readonly wasEverAccepted: boolean;
-  /** Endpoints that are at capacity, and have asked the client to retry later. */
-  readonly fullEndpoints: readonly FullEndpoint[];
-}
 
 /** A second endpoint that is tried at the same time, because the first one's host does not answer. */
 interface ParallelDial {
@@ -68,13 +46,10 @@ interface Dialing {
   /** The socket must be open, and the welcome received, by then. */
   readonly deadlineAtMs: number;
   readonly second?: ParallelDial;
-  /** When to try a second endpoint, or another one in its place. Absent: a host has answered, or there is no other. */
+  /** When to dial `second`, or to replace it. Absent once a host has answered, or if there is no other endpoint. */
   readonly secondAtMs?: number;
   readonly history: AttemptHistory;
-  /**
-   * The departing server recommended this endpoint. It may be none of the configured ones, so a refusal there says
-   * nothing about them.
-   */
+  /** The endpoint comes from a `goaway`, not from the rotation through the configured ones. */
   readonly isRecommended?: true;
 }
 
@@ -101,6 +76,7 @@ interface Established {
  */
 interface Moving extends Established {
   readonly kind: 'moving';
+  /** The state of the new connection. The inherited fields describe the old one. */
   readonly next: Dialing | Waiting;
   /** The client may also connect to the same server again. */
   readonly here?: true;
@@ -121,11 +97,11 @@ export type ConnectionState =
   | { readonly kind: 'closed'; readonly error: FuturestoreError };
 
 export type ConnectionEvent =
-  /** The endpoint's host accepts connections. A server that is only busy does, too. */
+  /** The endpoint's host has accepted the socket, so it is alive. A busy server's welcome may still take a while. */
   | { readonly kind: 'reached'; readonly link: LinkId }
   | { readonly kind: 'welcomed'; readonly link: LinkId; readonly server: Welcome }
   | { readonly kind: 'lost'; readonly link: LinkId; readonly problem: LinkProblem }
-  /** `hint`: an endpoint that the client knows. `here`: the client may also connect to the same server again. */
+  /** `hint`: the endpoint that the server recommends. `here`: the client may also connect to the same server again. */
   | {
       readonly kind: 'goaway';
       readonly link: LinkId;
@@ -139,7 +115,7 @@ export type ConnectionEvent =
 
 export type ConnectionEffect =
   | { readonly kind: 'open'; readonly link: LinkId; readonly endpoint: string }
-  /** Close it with a closing handshake. Everything that still arrives on it is ignored, except its end while closing. */
+  /** Close the link with a handshake, which `terminate` skips. Later messages on the link are ignored. */
   | { readonly kind: 'close'; readonly link: LinkId }
   | { readonly kind: 'terminate'; readonly link: LinkId }
   /** Requests go over this link from now on. */
@@ -155,73 +131,21 @@ export interface Transition {
 }
 
 /** The inputs of a transition: time, settings and randomness. */
-export interface TransitionInputs {
-  readonly nowMs: number;
-  readonly endpointCount: number;
+export interface TransitionInputs extends RetryInputs {
   readonly connectTimeoutMs: number;
   readonly closeTimeoutMs: number;
   nextLink(): LinkId;
   /** The next endpoint in turn. Avoids the `fullEndpoints`, and the one that the client is `leaving`, if there are others. */
   nextEndpoint(leaving: string | undefined, fullEndpoints: readonly string[]): string;
-  /** How long to wait before this attempt, with jitter. */
-  backoffMs(attempt: number): number;
-  /** How long to avoid a server that asked for `retryAfterMs`: at least that long, plus jitter. */
-  stayAwayMs(retryAfterMs: number): number;
   /** How long to wait before leaving a server that stops in `graceMs`. Random, so that its clients do not all move at once. */
   spreadMs(graceMs: number): number;
 }
-
-/** After a connection that lasted this long, the waits between attempts start short again. */
-const stableAfterMs = 10_000;
 
 /**
  * How long a host may take to accept a connection before another endpoint is tried beside it. Packets to a dead host are
  * often dropped without an answer. The first repetition of a lost packet comes after one second.
  */
 const secondDialAfterMs = 1_500;
-
-const emptyHistory: AttemptHistory = { attempt: 0, refusedBy: [], wasEverAccepted: false, fullEndpoints: [] };
-
-/**
- * An endpoint that hangs up right after the handshake may refuse the client's identity, or may only be overloaded. If all
- * endpoints do this for this many rounds of attempts, which take about a second, the client's identity is considered refused.
- */
-const suspectedRoundsMin = 5;
-
-/**
- * How long to wait after this number of failed attempts in a row. The wait grows only after each full round of all endpoints.
- * So a working endpoint is found soon even if others are gone for good, and no endpoint is tried more often than a single
- * endpoint would be.
- */
-function pauseAfterFailuresMs(failedTries: number, inputs: TransitionInputs): number {
-  const roundIsOver = failedTries % inputs.endpointCount === 0;
-  return inputs.backoffMs(roundIsOver ? failedTries / inputs.endpointCount - 1 : 0);
-}
-
-/** When to try again: after the backoff. If all endpoints are full, not before the first of them allows a new attempt. */
-function retryAtMsAfter(
-  attempt: number,
-  fullEndpoints: readonly FullEndpoint[],
-  inputs: TransitionInputs,
-): number {
-  const soonestMs = inputs.nowMs + pauseAfterFailuresMs(attempt, inputs);
-  const stillFull = fullEndpoints.filter(({ untilMs }) => untilMs > soonestMs);
-  return stillFull.length < inputs.endpointCount
-    ? soonestMs
-    : Math.min(...stillFull.map(({ untilMs }) => untilMs));
-}
-
-/** The list of full endpoints, updated after a problem with this endpoint. */
-function fullEndpointsAfter(
-  { fullEndpoints }: AttemptHistory,
-  endpoint: string,
-  problem: LinkProblem,
-  inputs: TransitionInputs,
-): readonly FullEndpoint[] {
-  const others = fullEndpoints.filter((other) => other.endpoint !== endpoint && other.untilMs > inputs.nowMs);
-  if (problem.retryAfterMs === undefined) return others;
-  return [...others, { endpoint, untilMs: inputs.nowMs + inputs.stayAwayMs(problem.retryAfterMs) }];
-}
 
 export function initialTransition(inputs: TransitionInputs): Transition {
   return dial(emptyHistory, inputs);
@@ -269,26 +193,39 @@ export function transition(
   }
 }
 
+/** Stays in the same kind of state, without effects. */
 const stay = (state: ConnectionState): Transition => ({ state, effects: [] });
+
+const terminate = (link: LinkId): ConnectionEffect => ({ kind: 'terminate', link });
+
+/** Terminates the link before the transition's other effects. */
+const terminatingFirst = (link: LinkId, { state, effects }: Transition): Transition => ({
+  state,
+  effects: [terminate(link), ...effects],
+});
 
 const closed = (error: FuturestoreError, effects: readonly ConnectionEffect[] = []): Transition => ({
   state: { kind: 'closed', error },
   effects: [...effects, { kind: 'fail', error }],
 });
 
-/** Opens a link to `hint`, or else to the next endpoint. `leaving`: the endpoint that the client is moving away from. */
+interface DialOptions {
+  /** The endpoint to dial. Default: the next one in the rotation. */
+  readonly hint?: string | undefined;
+  /** While moving: the endpoint of the old connection. */
+  readonly leaving?: string;
+}
+
 function dial(
   history: AttemptHistory,
   inputs: TransitionInputs,
-  leaving?: string,
-  hint?: string,
+  { hint, leaving }: DialOptions = {},
 ): { readonly state: Dialing; readonly effects: ConnectionEffect[] } {
   const link = inputs.nextLink();
-  const fullEndpoints = history.fullEndpoints
-    .filter(({ untilMs }) => untilMs > inputs.nowMs)
-    .map((entry) => entry.endpoint);
-  const endpoint = hint ?? inputs.nextEndpoint(leaving, fullEndpoints);
+  const endpoint = hint ?? inputs.nextEndpoint(leaving, endpointsFullAt(history, inputs.nowMs));
   const deadlineAtMs = inputs.nowMs + inputs.connectTimeoutMs;
+  // A moving client still has its old connection, so it is in no hurry, and dials only one endpoint at a time.
+  const mayDialSecond = leaving === undefined && inputs.endpointCount > 1;
   return {
     state: {
       kind: 'connecting',
@@ -297,29 +234,15 @@ function dial(
       deadlineAtMs,
       history,
       ...(hint !== undefined && { isRecommended: true }),
-      // While an old connection still serves, there is no hurry.
-      ...(leaving === undefined &&
-        inputs.endpointCount > 1 && { secondAtMs: inputs.nowMs + secondDialAfterMs }),
+      ...(mayDialSecond && { secondAtMs: inputs.nowMs + secondDialAfterMs }),
     },
     effects: [{ kind: 'open', link, endpoint }],
   };
 }
 
-/** The state after a failed attempt to connect. */
-function afterFailedDial(dialing: Dialing, problem: LinkProblem, inputs: TransitionInputs): Waiting {
-  const others = dialing.history.refusedBy.filter((endpoint) => endpoint !== dialing.endpoint);
-  const { attempt: previousAttempts, wasEverAccepted } = dialing.history;
-  const refuses = problem.verdict === 'refused' || (problem.verdict === 'suspected' && !wasEverAccepted);
-  const refusedBy = refuses && dialing.isRecommended === undefined ? [...others, dialing.endpoint] : others;
-  const attempt = previousAttempts + 1;
-  const fullEndpoints = fullEndpointsAfter(dialing.history, dialing.endpoint, problem, inputs);
-  const retryAtMs = retryAtMsAfter(attempt, fullEndpoints, inputs);
-  return {
-    kind: 'waiting',
-    retryAtMs,
-    lastError: problem.error,
-    history: { attempt, refusedBy, wasEverAccepted, fullEndpoints },
-  };
+function waitingAfterFailedDial(dialing: Dialing, problem: LinkProblem, inputs: TransitionInputs): Waiting {
+  const history = historyAfterFailedDial(dialing, problem, inputs);
+  return { kind: 'waiting', retryAtMs: nextAttemptAtMs(history, inputs), lastError: problem.error, history };
 }
 
 const welcomeTimeout = (dialing: Dialing, inputs: TransitionInputs): LinkProblem => ({
@@ -330,116 +253,85 @@ const welcomeTimeout = (dialing: Dialing, inputs: TransitionInputs): LinkProblem
   ),
 });
 
-function dialingFailed(
+const withoutSecondDialTimer = ({ secondAtMs: _, ...rest }: Dialing): Dialing => rest;
+
+/** Dials another endpoint beside the first one. It replaces an earlier second dial, whose host has not answered either. */
+function dialSecond(state: Dialing, inputs: TransitionInputs): Transition {
+  const link = inputs.nextLink();
+  const endpoint = inputs.nextEndpoint(state.endpoint, endpointsFullAt(state.history, inputs.nowMs));
+  const hasNoOtherEndpoint = endpoint === state.endpoint;
+  if (hasNoOtherEndpoint) return stay(withoutSecondDialTimer(state));
+  const second = { link, endpoint, deadlineAtMs: inputs.nowMs + inputs.connectTimeoutMs };
+  const dialed: Transition = {
+    state: { ...state, second, secondAtMs: inputs.nowMs + secondDialAfterMs },
+    effects: [{ kind: 'open', link, endpoint }],
+  };
+  return state.second === undefined ? dialed : terminatingFirst(state.second.link, dialed);
+}
+
+const isDialing = (state: Dialing, link: LinkId): boolean =>
+  link === state.link || link === state.second?.link;
+
+/** Separates the dial that uses `link` from the other one, if two endpoints are being dialed at once. */
+function splitDials(state: Dialing, link: LinkId): { readonly affected: Dialing; readonly other?: Dialing } {
+  const { second, ...firstDial } = withoutSecondDialTimer(state);
+  if (second === undefined) return { affected: firstDial };
+  const secondDial: Dialing = { kind: 'connecting', ...second, history: state.history };
+  if (link === firstDial.link) return { affected: firstDial, other: secondDial };
+  return { affected: secondDial, other: firstDial };
+}
+
+/** Adopts the link that got the welcome, and abandons the other dial, if any. */
+function dialSucceeded(state: Dialing, link: LinkId, server: Welcome, inputs: TransitionInputs): Transition {
+  const { affected, other } = splitDials(state, link);
+  const { endpoint, history } = affected;
+  const connected: Transition = {
+    state: { kind: 'connected', link, endpoint, server, sinceMs: inputs.nowMs, history },
+    effects: [{ kind: 'adopt', link, server }],
+  };
+  return other === undefined ? connected : terminatingFirst(other.link, connected);
+}
+
+/** Gives up if no attempt can succeed. Otherwise continues with the other dial or, if there is none, waits for the next attempt. */
+function dialFailed(
   state: Dialing,
+  link: LinkId,
   problem: LinkProblem,
   inputs: TransitionInputs,
-  effects: readonly ConnectionEffect[],
 ): Transition {
-  if (problem.verdict === 'fatal') return closed(problem.error, effects);
-  const next = afterFailedDial(state, problem, inputs);
-  // Give up when all endpoints have refused the client. A suspected refusal must have lasted for several rounds.
-  const isConclusive =
-    problem.verdict !== 'suspected' || next.history.attempt >= suspectedRoundsMin * inputs.endpointCount;
-  if (isConclusive && next.history.refusedBy.length >= inputs.endpointCount)
-    return closed(problem.error, effects);
-  return { state: next, effects: [...effects, { kind: 'orphan' }] };
-}
+  const { affected, other } = splitDials(state, link);
+  const giveUp = (): Transition => closed(problem.error, other === undefined ? [] : [terminate(other.link)]);
+  if (problem.verdict === 'fatal') return giveUp();
+  const waiting = waitingAfterFailedDial(affected, problem, inputs);
+  const { history } = waiting;
+  if (isRefusedEverywhere(history, problem, inputs)) return giveUp();
 
-/** Tries another endpoint beside the first one. If there was a second one already, it has not answered either. */
-function dialSecond(state: Dialing, inputs: TransitionInputs): Transition {
-  const { secondAtMs: _, ...first } = state;
-  const fullEndpoints = state.history.fullEndpoints
-    .filter(({ untilMs }) => untilMs > inputs.nowMs)
-    .map((entry) => entry.endpoint);
-  const link = inputs.nextLink();
-  const endpoint = inputs.nextEndpoint(state.endpoint, fullEndpoints);
-  // No other endpoint is available, so continue without the timer for a second one.
-  if (endpoint === state.endpoint) return stay(first);
-  const second = { link, endpoint, deadlineAtMs: inputs.nowMs + inputs.connectTimeoutMs };
-  const effects: ConnectionEffect[] = [{ kind: 'open', link, endpoint }];
-  if (state.second !== undefined) effects.unshift({ kind: 'terminate', link: state.second.link });
-  return { state: { ...first, second, secondAtMs: inputs.nowMs + secondDialAfterMs }, effects };
-}
-
-/**
- * Handles an event while the client connects to two endpoints at once. The endpoint with the event is handled as if it were the
- * only one. If it failed, the client continues with the other one.
- */
-function whileConnectingToTwo(
-  state: Dialing,
-  second: ParallelDial,
-  event: Extract<ConnectionEvent, { kind: 'welcomed' | 'lost' }>,
-  inputs: TransitionInputs,
-): Transition {
-  if (event.link !== state.link && event.link !== second.link) return stay(state);
-  const { link, endpoint, deadlineAtMs, history, isRecommended } = state;
-  const first: Dialing = {
-    kind: 'connecting',
-    link,
-    endpoint,
-    deadlineAtMs,
-    history,
-    ...(isRecommended && { isRecommended }),
-  };
-  const other: Dialing = { kind: 'connecting', ...second, history };
-  const [affected, remaining] = event.link === link ? [first, other] : [other, first];
-  const outcome = whileConnecting(affected, event, inputs);
-  if (outcome.state.kind !== 'waiting')
-    return { ...outcome, effects: [{ kind: 'terminate', link: remaining.link }, ...outcome.effects] };
-  return {
-    state: { ...remaining, history: outcome.state.history, secondAtMs: inputs.nowMs + secondDialAfterMs },
-    // The only effect is `orphan`, and only the first link can have carried requests.
-    effects: affected === first ? outcome.effects : [],
-  };
+  const mayHaveCarriedRequests = link === state.link;
+  const effects: ConnectionEffect[] = mayHaveCarriedRequests ? [{ kind: 'orphan' }] : [];
+  if (other === undefined) return { state: waiting, effects };
+  return { state: { ...other, history, secondAtMs: inputs.nowMs + secondDialAfterMs }, effects };
 }
 
 function whileConnecting(state: Dialing, event: ConnectionEvent, inputs: TransitionInputs): Transition {
-  const { second } = state;
-  if (second !== undefined) {
-    if (event.kind === 'welcomed' || event.kind === 'lost')
-      return whileConnectingToTwo(state, second, event, inputs);
-    if (event.kind === 'close')
-      return closed(event.error, [
-        { kind: 'terminate', link: state.link },
-        { kind: 'terminate', link: second.link },
-      ]);
-  }
   switch (event.kind) {
-    case 'reached': {
-      if (event.link !== state.link && event.link !== second?.link) return stay(state);
-      // A host has answered, so cancel the timer for a second endpoint.
-      const { secondAtMs: _, ...rest } = state;
-      return stay(rest);
-    }
+    case 'reached':
+      if (!isDialing(state, event.link)) return stay(state);
+      return stay(withoutSecondDialTimer(state));
     case 'welcomed':
-      if (event.link !== state.link) return stay(state);
-      return {
-        state: {
-          kind: 'connected',
-          link: state.link,
-          endpoint: state.endpoint,
-          server: event.server,
-          sinceMs: inputs.nowMs,
-          history: state.history,
-        },
-        effects: [{ kind: 'adopt', link: state.link, server: event.server }],
-      };
+      if (!isDialing(state, event.link)) return stay(state);
+      return dialSucceeded(state, event.link, event.server, inputs);
     case 'lost':
-      if (event.link !== state.link) return stay(state);
-      return dialingFailed(state, event.problem, inputs, []);
+      if (!isDialing(state, event.link)) return stay(state);
+      return dialFailed(state, event.link, event.problem, inputs);
     case 'alarm': {
       // Before the deadline, the alarm can only be for `secondAtMs`.
       if (inputs.nowMs < state.deadlineAtMs) return dialSecond(state, inputs);
-      const terminate: ConnectionEffect = { kind: 'terminate', link: state.link };
-      if (second === undefined)
-        return dialingFailed(state, welcomeTimeout(state, inputs), inputs, [terminate]);
-      const lost = { kind: 'lost', link: state.link, problem: welcomeTimeout(state, inputs) } as const;
-      const next = whileConnectingToTwo(state, second, lost, inputs);
-      return { ...next, effects: [terminate, ...next.effects] };
+      const timedOut = dialFailed(state, state.link, welcomeTimeout(state, inputs), inputs);
+      return terminatingFirst(state.link, timedOut);
     }
     case 'close':
-      return closed(event.error, [{ kind: 'terminate', link: state.link }]);
+      if (state.second === undefined) return closed(event.error, [terminate(state.link)]);
+      return closed(event.error, [terminate(state.link), terminate(state.second.link)]);
     case 'goaway':
       return stay(state);
     default:
@@ -450,7 +342,7 @@ function whileConnecting(state: Dialing, event: ConnectionEvent, inputs: Transit
 function whileWaiting(state: Waiting, event: ConnectionEvent, inputs: TransitionInputs): Transition {
   switch (event.kind) {
     case 'alarm':
-      return dial(state.history, inputs, undefined, state.hint);
+      return dial(state.history, inputs, { hint: state.hint });
     case 'close':
       return closed(event.error);
     case 'reached':
@@ -463,14 +355,9 @@ function whileWaiting(state: Waiting, event: ConnectionEvent, inputs: Transition
   }
 }
 
-/** The state after an established connection has broken. */
-function afterDisconnect(state: Established, problem: LinkProblem, inputs: TransitionInputs): Waiting {
-  const previousAttempts = inputs.nowMs - state.sinceMs >= stableAfterMs ? 0 : state.history.attempt;
-  const attempt = previousAttempts + 1;
-  const fullEndpoints = fullEndpointsAfter(state.history, state.endpoint, problem, inputs);
-  const retryAtMs = retryAtMsAfter(attempt, fullEndpoints, inputs);
-  const history = { attempt, refusedBy: [], wasEverAccepted: true, fullEndpoints };
-  return { kind: 'waiting', retryAtMs, lastError: problem.error, history };
+function waitingAfterDisconnect(state: Established, problem: LinkProblem, inputs: TransitionInputs): Waiting {
+  const history = historyAfterDisconnect(state, problem, inputs);
+  return { kind: 'waiting', retryAtMs: nextAttemptAtMs(history, inputs), lastError: problem.error, history };
 }
 
 function closeEstablished(state: Established, error: FuturestoreError, inputs: TransitionInputs): Transition {
@@ -492,7 +379,7 @@ function whileConnected(
     case 'lost':
       if (event.link !== state.link) return stay(state);
       if (event.problem.verdict === 'fatal') return closed(event.problem.error);
-      return { state: afterDisconnect(state, event.problem, inputs), effects: [{ kind: 'orphan' }] };
+      return { state: waitingAfterDisconnect(state, event.problem, inputs), effects: [{ kind: 'orphan' }] };
     case 'goaway': {
       if (event.link !== state.link) return stay(state);
       const next: Waiting = {
@@ -515,29 +402,28 @@ function whileConnected(
   }
 }
 
-/**
- * The old connection has ended. While it still carried requests the client could wait, and now it connects as soon as
- * it may.
- */
+/** The state after a moving client has lost its old connection. Requests are now held up, so a long wait is cut to a normal backoff. */
 function withoutOldLink(next: Dialing | Waiting, inputs: TransitionInputs): Dialing | Waiting {
   if (next.kind !== 'waiting') return next;
-  const { attempt, fullEndpoints } = next.history;
-  const soonestMs = retryAtMsAfter(Math.max(1, attempt), fullEndpoints, inputs);
+  // If no dial has failed yet, wait as long as after the first failure.
+  const attempt = Math.max(1, next.history.attempt);
+  const soonestMs = nextAttemptAtMs({ ...next.history, attempt }, inputs);
   return soonestMs < next.retryAtMs ? { ...next, retryAtMs: soonestMs } : next;
 }
 
 /**
- * Whether the next attempt goes to the server that asked the client to leave. That happens only after all other endpoints have
- * failed.
+ * The old server's endpoint, if the next attempt should go there. A server that allows this (`here`) gets the last attempt of each round
+ * through the endpoints, unless it is full. With three endpoints, that is every third attempt.
  */
-function triesOldServer(
+function oldEndpointIfDue(
   { here, endpoint }: Moving,
-  { attempt, fullEndpoints }: AttemptHistory,
+  history: AttemptHistory,
   inputs: TransitionInputs,
-): boolean {
-  // With `here`, the old server gets the last attempt of each round through the endpoints.
-  if (here === undefined || (attempt + 1) % inputs.endpointCount !== 0) return false;
-  return !fullEndpoints.some((entry) => entry.endpoint === endpoint && entry.untilMs > inputs.nowMs);
+): string | undefined {
+  const { attempt } = history;
+  if (here === undefined || (attempt + 1) % inputs.endpointCount !== 0) return undefined;
+  const isFull = endpointsFullAt(history, inputs.nowMs).includes(endpoint);
+  return isFull ? undefined : endpoint;
 }
 
 function whileMoving(state: Moving, event: ConnectionEvent, inputs: TransitionInputs): Transition {
@@ -545,35 +431,29 @@ function whileMoving(state: Moving, event: ConnectionEvent, inputs: TransitionIn
   switch (event.kind) {
     case 'welcomed': {
       if (next.kind !== 'connecting' || event.link !== next.link) return stay(state);
-      const moved = whileConnecting(next, event, inputs);
+      const moved = dialSucceeded(next, next.link, event.server, inputs);
       return { state: moved.state, effects: [...moved.effects, { kind: 'close', link: state.link }] };
     }
     case 'lost':
-      // The server had announced the end of this connection, so the close code says nothing about the client. For
-      // example, if the new connection has already taken over the session, the old server says that the client was
-      // replaced.
+      // The old link was expected to end, so its problem is ignored, even a fatal one. For example, once the new connection has taken
+      // over the session, the old server reports that the client was replaced.
       if (event.link === state.link)
         return { state: withoutOldLink(next, inputs), effects: [{ kind: 'orphan' }] };
       if (next.kind !== 'connecting' || event.link !== next.link) return stay(state);
-      return stay({ ...state, next: afterFailedDial(next, event.problem, inputs) });
+      return stay({ ...state, next: waitingAfterFailedDial(next, event.problem, inputs) });
     case 'alarm': {
       if (next.kind === 'connecting') {
-        const failed = afterFailedDial(next, welcomeTimeout(next, inputs), inputs);
-        return { state: { ...state, next: failed }, effects: [{ kind: 'terminate', link: next.link }] };
+        const failed = waitingAfterFailedDial(next, welcomeTimeout(next, inputs), inputs);
+        return { state: { ...state, next: failed }, effects: [terminate(next.link)] };
       }
-      const retriesOldServer = next.hint === undefined && triesOldServer(state, next.history, inputs);
-      const dialed = dial(
-        next.history,
-        inputs,
-        state.endpoint,
-        retriesOldServer ? state.endpoint : next.hint,
-      );
+      const hint = next.hint ?? oldEndpointIfDue(state, next.history, inputs);
+      const dialed = dial(next.history, inputs, { hint, leaving: state.endpoint });
       return { state: { ...state, next: dialed.state }, effects: dialed.effects };
     }
     case 'close': {
       const closing = closeEstablished(state, event.error, inputs);
       if (next.kind === 'waiting') return closing;
-      return { state: closing.state, effects: [{ kind: 'terminate', link: next.link }, ...closing.effects] };
+      return terminatingFirst(next.link, closing);
     }
     case 'reached':
       return stay(state);
@@ -598,7 +478,7 @@ function whileClosing(
       if (event.link !== state.link) return stay(state);
       return { state: { kind: 'closed', error }, effects: [] };
     case 'alarm':
-      return { state: { kind: 'closed', error }, effects: [{ kind: 'terminate', link: state.link }] };
+      return { state: { kind: 'closed', error }, effects: [terminate(state.link)] };
     case 'reached':
     case 'welcomed':
     case 'goaway':

@@ -47,9 +47,10 @@ interface RejectedAlternative {
   readonly producer: string;
 }
 
-/** The indices of alternatives whose await would end at once. */
 export interface Available {
+  /** The indices of the alternatives whose await would end at once, with values or with an error. */
   readonly available: readonly number[];
+  /** Those of them that have a rejected key. */
   readonly rejected: readonly RejectedAlternative[];
 }
 
@@ -70,7 +71,7 @@ type KeyStatus =
   | { readonly kind: 'refused' }
   | { readonly kind: 'unsettled' }
   /** The servers have been asked, and have not answered yet. */
-  | { readonly kind: 'unknown' };
+  | { readonly kind: 'loading' };
 
 export class Reads {
   readonly #uplink: Uplink;
@@ -110,8 +111,7 @@ export class Reads {
       const least = leastGeneration === undefined ? {} : { leastGeneration };
       const request = client.await({ anyOf: alternatives }, { ...options, ...least });
       const awaited = await this.#evictOnFailure(alternatives.flat(), request);
-      for (const future of awaited.futures)
-        if (!this.#follower.isCurrent(future.key)) this.#cache.update(future);
+      this.#updateCache(awaited.futures);
       return { ...awaited, fromCache: false };
     });
   }
@@ -122,58 +122,76 @@ export class Reads {
     options: AwaitManyOptions,
     waitOptions: WaitOptions,
   ): Promise<AwaitedMany> {
-    const sets =
-      typeof target === 'string' ? [] : target.anyOf.map((set) => (typeof set === 'string' ? [set] : set));
-    const cached = (): AwaitedMany | undefined => this.#cachedMany(sets, options);
-    return this.#fromCacheOrServer(waitOptions, cached, async (client, limits) => {
-      const request = { ...options, ...limits };
-      const awaited =
-        typeof target === 'string'
-          ? { alternatives: undefined, futures: await client.awaitMany(target, request), fromCache: false }
-          : toAwaitedMany(
-              await this.#evictOnFailure(sets.flat(), client.awaitMany(target, request)),
-              /* fromCache */ false,
-            );
-      for (const future of awaited.futures)
-        if (!this.#follower.isCurrent(future.key)) this.#cache.update(future);
+    if (typeof target === 'string') return this.#awaitPattern(target, options, waitOptions);
+    const alternatives = target.anyOf.map((keys) => (typeof keys === 'string' ? [keys] : keys));
+    const cached = (): AwaitedMany | undefined => this.#cachedMany(alternatives, options);
+    return this.#fromCacheOrServer(waitOptions, cached, async (client, requestOptions) => {
+      const request = client.awaitMany(target, { ...options, ...requestOptions });
+      const complete = await this.#evictOnFailure(alternatives.flat(), request);
+      const awaited = toAwaitedMany(complete, { fromCache: false });
+      this.#updateCache(awaited.futures);
       return awaited;
     });
   }
 
-  /** Follows all keys that are named, and waits until an alternative is available. Empty after `timeoutMs`. */
+  #awaitPattern(pattern: string, options: AwaitManyOptions, waitOptions: WaitOptions): Promise<AwaitedMany> {
+    // The cache cannot know all keys that match a pattern.
+    const neverCached = (): undefined => undefined;
+    return this.#fromCacheOrServer<AwaitedMany>(waitOptions, neverCached, async (client, requestOptions) => {
+      const futures = await client.awaitMany(pattern, { ...options, ...requestOptions });
+      this.#updateCache(futures);
+      return { alternatives: undefined, futures, fromCache: false };
+    });
+  }
+
+  /** Caches futures from a server's answer, except those that a subscription already keeps current. */
+  #updateCache(futures: readonly Future[]): void {
+    for (const future of futures) if (!this.#follower.isCurrent(future.key)) this.#cache.update(future);
+  }
+
+  /**
+   * Follows all keys of the alternatives, and waits until one alternative is available. The result is empty after `timeoutMs`. While keys
+   * are still loading, a shorter timeout is extended to `initialLoadMs`.
+   */
   async available(
     alternatives: readonly (readonly string[])[],
     waitOptions: WaitOptions,
   ): Promise<Available> {
     this.#follower.follow(alternatives.flat());
-    const { timeoutMs } = waitOptions;
+    const { signal, timeoutMs = Infinity } = waitOptions;
+
     let hasTimedOut = timeoutMs === 0;
-    const poll = (): Available | undefined => {
-      const { found, isLoading } = this.#availability(alternatives);
-      if (found.available.length > 0) return found;
-      return hasTimedOut && !isLoading ? found : undefined;
-    };
     const timeout = new Notifier();
-    const hardDeadline = new AbortController();
-    // After the timeout, the wait continues only for keys that are still loading, and at most until the hard deadline.
-    const timers = [
-      this.#timers.after(timeoutMs ?? Infinity, () => {
-        hasTimedOut = true;
-        timeout.notify();
-      }),
-      this.#timers.after(Math.max(timeoutMs ?? Infinity, initialLoadMs), () => hardDeadline.abort()),
-    ];
-    const notifiers = [this.#cache.changed, this.#follower.changed, this.#uplink.changed, timeout];
+    const cancelTimeout = this.#timers.after(timeoutMs, () => {
+      hasTimedOut = true;
+      timeout.notify();
+    });
+    const extendedTimeout = new AbortController();
+    const cancelExtendedTimeout = this.#timers.after(Math.max(timeoutMs, initialLoadMs), () =>
+      extendedTimeout.abort(),
+    );
     // The follower stops tracking some keys unless they are requested again.
     const stopRefreshing = this.#timers.every(refreshMs, () => this.#follower.follow(alternatives.flat()));
+
+    const nothingAvailable: Available = { available: [], rejected: [] };
+    const resultIfReady = (): Available | undefined => {
+      const { found, isLoading } = this.#availability(alternatives);
+      if (found.available.length > 0) return found;
+      if (hasTimedOut && !isLoading) return nothingAvailable;
+      return undefined;
+    };
+    const notifiers = [this.#cache.changed, this.#follower.changed, this.#uplink.changed, timeout];
     try {
-      return await until(notifiers, poll, AbortSignal.any([waitOptions.signal, hardDeadline.signal]));
+      // `until` calls the function again after each notification, until it returns a result.
+      return await until(notifiers, resultIfReady, AbortSignal.any([signal, extendedTimeout.signal]));
     } catch (error) {
-      if (waitOptions.signal.aborted) throw error;
-      return { available: [], rejected: [] };
+      if (signal.aborted) throw error;
+      // The extended timeout has expired.
+      return nothingAvailable;
     } finally {
       stopRefreshing();
-      for (const cancel of timers) cancel();
+      cancelTimeout();
+      cancelExtendedTimeout();
     }
   }
 
@@ -183,13 +201,13 @@ export class Reads {
     let isLoading = false;
     alternatives.forEach((keys, index) => {
       const statuses = keys.map((key) => this.#status(key));
-      const rejection = statuses.find((status) => status.kind === 'rejected');
+      const rejectedKey = statuses.find((status) => status.kind === 'rejected');
       const wouldReturnNow =
         statuses.some(({ kind }) => kind === 'rejected' || kind === 'refused') ||
         statuses.every(({ kind }) => kind === 'resolved');
       if (wouldReturnNow) available.push(index);
-      if (rejection !== undefined) rejected.push({ index, ...rejection.rejection });
-      if (statuses.some(({ kind }) => kind === 'unknown')) isLoading = true;
+      if (rejectedKey !== undefined) rejected.push({ index, ...rejectedKey.rejection });
+      if (statuses.some(({ kind }) => kind === 'loading')) isLoading = true;
     });
     return { found: { available, rejected }, isLoading };
   }
@@ -200,14 +218,19 @@ export class Reads {
       return this.#cachedOffline(key) === undefined ? { kind: 'unsettled' } : { kind: 'resolved' };
     }
     if (this.#follower.refusal(key) !== undefined) return { kind: 'refused' };
+    // The follower tracks some keys with awaits instead of subscriptions, and keeps their rejections itself.
     const awaitedRejection = this.#follower.rejection(key);
     if (awaitedRejection !== undefined) {
       const { rejection, generation, producer } = awaitedRejection;
       return { kind: 'rejected', rejection: { key, generation, ...rejection, producer } };
     }
-    if (this.#follower.isLoading(key)) return { kind: 'unknown' };
+    if (this.#follower.isLoading(key)) return { kind: 'loading' };
+    return this.#statusInCache(key);
+  }
+
+  #statusInCache(key: string): KeyStatus {
     const future = this.#cache.fresh(key);
-    if (future !== undefined && isUsable(future)) return { kind: 'resolved' };
+    if (future !== undefined && hasReadableValue(future)) return { kind: 'resolved' };
     if (future?.state !== 'rejected') return { kind: 'unsettled' };
     const { generation, producer, rejection = { code: 'REJECTED', message: '' } } = future;
     return { kind: 'rejected', rejection: { key, generation, ...rejection, producer } };
@@ -220,6 +243,11 @@ export class Reads {
     return future?.state === 'resolved' ? { future, fromCache: true } : undefined;
   }
 
+  #mayAwaitFromCache(key: string): boolean {
+    return this.#uplink.unreachable || this.#follower.isCurrent(key);
+  }
+
+  /** The first alternative that is complete in the cache. */
   #cachedAlternative(
     alternatives: readonly (readonly string[])[],
     leastGeneration: number,
@@ -227,9 +255,9 @@ export class Reads {
     for (const [alternative, keys] of alternatives.entries()) {
       const futures: Future[] = [];
       for (const key of keys) {
-        const usable = this.#uplink.unreachable || this.#follower.isCurrent(key);
-        const future = usable ? this.#cache.fresh(key) : undefined;
-        if (future === undefined || !isUsable(future) || future.generation < leastGeneration) break;
+        if (!this.#mayAwaitFromCache(key)) break;
+        const future = this.#cache.fresh(key);
+        if (future === undefined || !satisfiesAwait(future, leastGeneration)) break;
         futures.push(future);
       }
       if (futures.length === keys.length && keys.length > 0) return { alternative, futures, fromCache: true };
@@ -237,22 +265,21 @@ export class Reads {
     return undefined;
   }
 
-  /**
-   * The response must list all complete alternatives, so every key must be current in the cache. Patterns are never served from
-   * the cache, which cannot know all matching keys.
-   */
-  #cachedMany(sets: readonly (readonly string[])[], options: AwaitManyOptions): AwaitedMany | undefined {
+  /** The response must list all complete alternatives, so the cache is used only if it may answer for every key. */
+  #cachedMany(
+    alternatives: readonly (readonly string[])[],
+    options: AwaitManyOptions,
+  ): AwaitedMany | undefined {
     const { atLeast = 1, leastGeneration = 0 } = options;
-    const mayUseCache = (key: string): boolean => this.#uplink.unreachable || this.#follower.isCurrent(key);
-    if (sets.length === 0 || !sets.flat().every(mayUseCache)) return undefined;
-    const complete = sets.flatMap((keys, alternative) => {
-      const futures = keys.flatMap((key) => this.#cache.fresh(key) ?? []);
-      const all =
-        futures.length === keys.length &&
-        futures.every((future) => isUsable(future) && future.generation >= leastGeneration);
-      return all ? [{ alternative, futures }] : [];
-    });
-    return complete.length >= atLeast ? toAwaitedMany(complete, /* fromCache */ true) : undefined;
+    if (alternatives.length === 0) return undefined;
+    if (!alternatives.flat().every((key) => this.#mayAwaitFromCache(key))) return undefined;
+    const complete: AwaitedAlternative[] = [];
+    for (const [alternative, keys] of alternatives.entries()) {
+      const cachedFutures = keys.flatMap((key) => this.#cache.fresh(key) ?? []);
+      const futures = cachedFutures.filter((future) => satisfiesAwait(future, leastGeneration));
+      if (futures.length === keys.length) complete.push({ alternative, futures });
+    }
+    return complete.length >= atLeast ? toAwaitedMany(complete, { fromCache: true }) : undefined;
   }
 
   /**
@@ -305,13 +332,21 @@ export class Reads {
 }
 
 /** A value that is sealed only for other readers does not count: an await continues until this relay can open it. */
-const isUsable = ({ state, sealed }: Future): boolean =>
+const hasReadableValue = ({ state, sealed }: Future): boolean =>
   state === 'resolved' && sealed?.problem === undefined;
 
-const toAwaitedMany = (complete: readonly AwaitedAlternative[], fromCache: boolean): AwaitedMany => ({
-  alternatives: complete.map(({ alternative }) => alternative),
-  futures: [
-    ...new Map(complete.flatMap(({ futures }) => futures).map((future) => [future.key, future])).values(),
-  ],
-  fromCache,
-});
+const satisfiesAwait = (future: Future, leastGeneration: number): boolean =>
+  hasReadableValue(future) && future.generation >= leastGeneration;
+
+const toAwaitedMany = (
+  complete: readonly AwaitedAlternative[],
+  { fromCache }: Pick<AwaitedMany, 'fromCache'>,
+): AwaitedMany => {
+  const allFutures = complete.flatMap(({ futures }) => futures);
+  const distinctByKey = new Map(allFutures.map((future) => [future.key, future]));
+  return {
+    alternatives: complete.map(({ alternative }) => alternative),
+    futures: [...distinctByKey.values()],
+    fromCache,
+  };
+};

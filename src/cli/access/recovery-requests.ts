@@ -20,6 +20,7 @@ const answerMsMax = 40_000;
 
 const pathOf = (action: RecoveryAction): string => `/policy/${action}`;
 
+/** The Authorization header: `Futurestore TIME SIGNATURE`. */
 const authorizationOf = ({ peers }: ServerConfiguration, path: string, atMs: number): string => {
   const key = readBytes(peers.key, "the server's private key");
   return `Futurestore ${atMs} ${createHmac('sha256', key).update(`${path} ${atMs}`).digest('hex')}`;
@@ -27,10 +28,11 @@ const authorizationOf = ({ peers }: ServerConfiguration, path: string, atMs: num
 
 const isSigned = (configuration: ServerConfiguration, path: string, authorization: string): boolean => {
   const atMs = Number(authorization.split(' ')[1]);
-  if (!(Math.abs(Date.now() - atMs) <= signatureValidMs)) return false;
-  const given = Buffer.from(authorization);
+  const isRecent = Math.abs(Date.now() - atMs) <= signatureValidMs;
+  if (!isRecent) return false;
+  const actual = Buffer.from(authorization);
   const expected = Buffer.from(authorizationOf(configuration, path, atMs));
-  return given.length === expected.length && timingSafeEqual(given, expected);
+  return actual.length === expected.length && timingSafeEqual(actual, expected);
 };
 
 /** The server's side. */
@@ -57,11 +59,8 @@ export const recoveryActions = (
     ]),
   );
 
-/** The command's side. */
-export const askServer = async (
-  configuration: ServerConfiguration,
-  action: RecoveryAction,
-): Promise<Recovery> => {
+/** Sends the signed request to the admin port, and returns the response's JSON text. */
+const postSigned = (configuration: ServerConfiguration, action: RecoveryAction): Promise<string> => {
   const { adminListen } = configuration;
   const path = pathOf(action);
   const headers = { authorization: authorizationOf(configuration, path, Date.now()) };
@@ -70,26 +69,30 @@ export const askServer = async (
       'UNAVAILABLE',
       `the server at ${formatHostAndPort(adminListen)} (admin.listen) ${why}`,
     );
-  const answer = await new Promise<string>((resolve, reject) => {
+  return new Promise<string>((resolve, reject) => {
     const signal = AbortSignal.timeout(answerMsMax);
-    request({ ...adminListen, path, method: 'POST', headers, signal, agent: false }, (response) => {
+    const options = { ...adminListen, path, method: 'POST', headers, signal, agent: false };
+    const outgoing = request(options, (response) => {
+      // The actions above report failures as JSON too, so the status is ignored.
       if (response.headers['content-type'] === 'application/json') return resolve(readAll(response));
       response.resume();
-      reject(
-        unavailable(
-          `returned HTTP ${String(response.statusCode)}: see its log, and restart it if it runs an older version`,
-        ),
-      );
-    })
-      .on('error', (error) =>
-        reject(
-          unavailable(
-            `does not respond (${error.message}): run this command on the server's machine, while the server is running`,
-          ),
-        ),
-      )
-      .end();
+      const why = `returned HTTP ${String(response.statusCode)}: see its log, and restart it if it runs an older version`;
+      reject(unavailable(why));
+    });
+    outgoing.on('error', (error) => {
+      const why = `does not respond (${error.message}): run this command on the server's machine, while the server is running`;
+      reject(unavailable(why));
+    });
+    outgoing.end();
   });
+};
+
+/** The command's side. */
+export const askServer = async (
+  configuration: ServerConfiguration,
+  action: RecoveryAction,
+): Promise<Recovery> => {
+  const answer = await postSigned(configuration, action);
   const body = JSON.parse(answer) as Recovery | { readonly failure: Failure };
   if ('failure' in body) throw new FuturestoreError(body.failure.code, body.failure.message);
   return body;

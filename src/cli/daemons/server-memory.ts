@@ -7,11 +7,12 @@ import { takeMemoryFrom } from '../../protocol/index.ts';
  * Environment variables for malloc, which save about 10 KiB for each agent. glibc reads them only when a process
  * starts.
  *
- * Node's TLS keeps two buffers for each connection, of 64 and 16 KiB, and a waiting agent uses little of them. By
- * default, malloc takes them from pages that handshakes have used, so they are in memory as a whole. With these
- * variables, everything above 20 KiB gets untouched pages of its own. The threshold must stay above the 17 KiB that
- * OpenSSL allocates for each read, since mapping pages costs half as much as the read itself. Linux allows a process
- * 65,530 mappings, far more than one for each connection.
+ * Node's TLS keeps two buffers for each connection, of 64 and 16 KiB, and a waiting agent uses little of them. By default, malloc reuses
+ * pages that handshakes have touched, so even the unused parts occupy RAM. With these variables, an allocation above 20 KiB is mapped to
+ * fresh pages, which occupy none until they are written.
+ *
+ * The threshold must stay above the 17 KiB that OpenSSL allocates for each read, since mapping pages costs half as much as the read
+ * itself. Linux allows a process 65,530 mappings, which is enough for one per connection.
  */
 export const serverMallocVariables: Readonly<Record<string, string>> = {
   MALLOC_MMAP_THRESHOLD_: '20480',
@@ -44,12 +45,17 @@ export const collectGarbageOfLoading = (keys: number): void => {
 };
 
 const mebibyte = 1024 * 1024;
-/** V8 starts a full collection when this much has been added in array buffers. */
-const triggerBytes = 80 * mebibyte;
+
+/** V8 starts a full collection after every 64 MiB of new array buffers, so one larger buffer causes one. Untouched, it occupies no RAM. */
+const provokeFullCollection = (): void => {
+  // This uses Buffer, because the bundler would drop an unused `new ArrayBuffer`.
+  Buffer.allocUnsafeSlow(80 * mebibyte);
+};
+
 /** Stored bytes may grow by this much, or by a quarter if that is more, before garbage is collected. */
 const growthBytesMin = 48 * mebibyte;
 /** Short, because memory grows unchecked meanwhile: by 50 MB if 200 MB of values are written each second. */
-const checkMs = 250;
+const checkDelayMs = 250;
 /** A check costs as much as a few heartbeats, so it waits until this much has been allocated. */
 const checkAfterBytes = 16 * mebibyte;
 
@@ -62,48 +68,62 @@ const storedBytes = (): number | undefined => {
   }
 };
 
-/**
- * Keeps values and log entries in shared array buffers, and decides itself when V8 collects their garbage.
- *
- * V8 starts a full collection after every 64 MiB of new array buffers, however large the heap is. With a million
- * futures, this halved the rate of writes. V8 does not count shared buffers, but then it also does not notice their
- * garbage. So this function watches their total size. When it has grown enough, it allocates one large normal buffer:
- * V8 counts that and starts a collection. Nobody touches the buffer, so it takes no real memory.
- */
-export const storeValuesInSharedBuffers = (): void => {
-  /** Allocated since the last check. */
-  let newBytes = 0;
+/** Provokes a garbage collection whenever the total size of all array buffers has grown enough. */
+class BufferGrowthWatcher {
+  #bytesSinceCheck = 0;
   /** Set only while a check is due, so that an idle server is not woken up. */
-  let timer: NodeJS.Timeout | undefined;
-  const scheduleCheck = (): void => {
-    timer ??= setTimeout(check, checkMs).unref();
-  };
-  // Install the allocator for stored bytes.
-  takeMemoryFrom((bytes) => {
-    newBytes += bytes;
-    if (newBytes >= checkAfterBytes) scheduleCheck();
-    return new SharedArrayBuffer(bytes);
-  });
-  /** The smallest size since the last collection, which frees memory little by little. */
-  let baselineBytes = Infinity;
-  // Detects garbage collections: each one that frees the registered object calls back.
-  const collections = new FinalizationRegistry<undefined>(() => {
-    baselineBytes = Infinity;
-    collections.register({}, undefined);
-  });
-  collections.register({}, undefined);
-  const check = (): void => {
-    timer = undefined;
+  #timer: NodeJS.Timeout | undefined;
+  /** Growth is measured from the smallest size seen since the last collection, because a collection frees memory gradually. */
+  #baselineBytes = Infinity;
+  /** Calls back after a garbage collection has freed the registered dummy object. */
+  readonly #collectionDetector: FinalizationRegistry<undefined>;
+
+  constructor() {
+    this.#collectionDetector = new FinalizationRegistry<undefined>(() => {
+      this.#baselineBytes = Infinity;
+      this.#detectNextCollection();
+    });
+    this.#detectNextCollection();
+  }
+
+  #detectNextCollection(): void {
+    this.#collectionDetector.register({}, undefined);
+  }
+
+  countAllocation(bytes: number): void {
+    this.#bytesSinceCheck += bytes;
+    if (this.#bytesSinceCheck >= checkAfterBytes) this.#scheduleCheck();
+  }
+
+  #scheduleCheck(): void {
+    this.#timer ??= setTimeout(() => this.#check(), checkDelayMs).unref();
+  }
+
+  #check(): void {
+    this.#timer = undefined;
     const bytes = storedBytes();
     if (bytes === undefined) {
-      scheduleCheck();
+      this.#scheduleCheck();
       return;
     }
-    newBytes = 0;
-    baselineBytes = Math.min(baselineBytes, bytes);
-    if (bytes - baselineBytes < Math.max(growthBytesMin, baselineBytes / 4)) return;
-    baselineBytes = bytes;
-    // Trigger the collection. This uses Buffer, because the bundler would drop an unused `new ArrayBuffer`.
-    Buffer.allocUnsafeSlow(triggerBytes);
-  };
+    this.#bytesSinceCheck = 0;
+    this.#baselineBytes = Math.min(this.#baselineBytes, bytes);
+    const allowedGrowthBytes = Math.max(growthBytesMin, this.#baselineBytes / 4);
+    if (bytes - this.#baselineBytes < allowedGrowthBytes) return;
+    this.#baselineBytes = bytes;
+    provokeFullCollection();
+  }
+}
+
+/**
+ * Allocates values and log entries as shared array buffers, which V8 does not count towards its 64 MiB. With normal buffers and a million
+ * futures, the frequent full collections halved the rate of writes. V8 then does not notice these buffers' garbage either, so a watcher
+ * decides when to collect it.
+ */
+export const storeValuesInSharedBuffers = (): void => {
+  const watcher = new BufferGrowthWatcher();
+  takeMemoryFrom((bytes) => {
+    watcher.countAllocation(bytes);
+    return new SharedArrayBuffer(bytes);
+  });
 };

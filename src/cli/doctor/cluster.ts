@@ -21,25 +21,27 @@ export const statusIfAllowed = ({ client, timeoutMs }: Connection): Promise<Clus
     throw error;
   });
 
+const checkMember = (member: ClusterStatus['members'][number]): readonly Finding[] => {
+  const { name, role, warnings = [] } = member;
+  const problem = problemOfServer(member);
+  const hasReported = role !== '';
+  const findings = warnings.map((text) => warning(`${name}: ${text}`));
+  if (problem !== undefined) {
+    const text = `${name}: ${problem}: run futurestore doctor there`;
+    findings.push(isDown(member) ? failed(text) : warning(text));
+  } else if (!hasReported) {
+    findings.push(unknown(`${name} has not reported its status: run futurestore doctor there`));
+  }
+  return findings;
+};
+
 export const checkStatus = (status: ClusterStatus): readonly Finding[] => {
   const leader = leaderOf(status);
-  return [
+  const leaderFinding =
     leader === undefined
       ? failed('there is no leader: start a majority of the servers, and check their peer ports')
-      : ok(`${leader.name} is the leader`),
-    ...status.members.flatMap((member) => {
-      const { name, role, warnings = [] } = member;
-      const problem = problemOfServer(member);
-      const findings = warnings.map((text) => warning(`${name}: ${text}`));
-      if (problem !== undefined)
-        findings.push(
-          (isDown(member) ? failed : warning)(`${name}: ${problem}: run futurestore doctor there`),
-        );
-      else if (role === '')
-        findings.push(unknown(`${name} has not reported its status: run futurestore doctor there`));
-      return findings;
-    }),
-  ];
+      : ok(`${leader.name} is the leader`);
+  return [leaderFinding, ...status.members.flatMap(checkMember)];
 };
 
 export const checkClock = async (
@@ -57,13 +59,15 @@ export const checkClock = async (
         'cluster time is unavailable, because no majority of the servers responds: see futurestore status',
       ),
     ];
-  // The time that the request took is not part of the difference.
-  const differenceMs = Math.max(0, beforeMs - clusterMs, clusterMs - now());
+  // The server read its clock at some point during the request, so any time from the request's start to its end is correct.
+  const aheadMs = beforeMs - clusterMs;
+  const behindMs = clusterMs - now();
+  const differenceMs = Math.max(0, aheadMs, behindMs);
   const seconds = Math.round(differenceMs / 1000);
   if (differenceMs < clockDifferenceMsMax) return [ok(`the clock differs from cluster time by ${seconds} s`)];
   return [
     failed(
-      `the clock is ${seconds} s ${beforeMs > clusterMs ? 'ahead of' : 'behind'} cluster time: check time synchronisation with timedatectl, here and on the servers`,
+      `the clock is ${seconds} s ${aheadMs > 0 ? 'ahead of' : 'behind'} cluster time: check time synchronisation with timedatectl, here and on the servers`,
     ),
   ];
 };
@@ -78,13 +82,13 @@ export const checkPermissions = async ({
   if (scope === undefined)
     return [unknown(`the server did not report the permissions of ${principal}: upgrade it`)];
   const node = nodeOf(principal);
-  const written = ['run', ...nodeWrittenKeys].map((rest) => nodeKey(node, rest));
-  const needed = [
-    ['declare', written],
-    ['resolve', written],
-    ['subscribe', [ordersOfNodePattern(node)]],
+  const writtenKeys = ['run', ...nodeWrittenKeys].map((suffix) => nodeKey(node, suffix));
+  const neededPermissions = [
+    { verb: 'declare', patterns: writtenKeys },
+    { verb: 'resolve', patterns: writtenKeys },
+    { verb: 'subscribe', patterns: [ordersOfNodePattern(node)] },
   ] as const;
-  const problems = needed.flatMap(([verb, patterns]) => {
+  const problems = neededPermissions.flatMap(({ verb, patterns }) => {
     const denied = patterns.filter((pattern) => !scope.allowsPattern(verb, pattern));
     return denied.length === 0
       ? []
@@ -119,16 +123,18 @@ export const checkOrder = async (
   profile?: string,
 ): Promise<readonly Finding[]> => {
   const record = await fetchNodeRecord(connection, node);
+  const acceptedKinds = record.takes;
   const configuredKinds = profile === undefined ? [] : (readOrderSettings(profile)?.take ?? []);
-  const missing = configuredKinds.filter((kind) => !record.takes.includes(kind));
+  const missing = configuredKinds.filter((kind) => !acceptedKinds.includes(kind));
   if (missing.length > 0)
     return [
       failed(
         `the relay does not accept ${missing.join(', ')} orders, although its profile does: check that its state directory is private, restart it, and see journalctl -u futurestore-relay`,
       ),
     ];
+  // A node without a relay runs Puppet on its own schedule.
   const hasNoRelay = record.ownSchedule !== undefined;
-  if (record.takes.length === 0 || hasNoRelay)
+  if (acceptedKinds.length === 0 || hasNoRelay)
     return [
       profile === undefined
         ? unknown(`${node} accepts no orders: if it should, run futurestore doctor there`)
@@ -142,7 +148,7 @@ export const checkOrder = async (
       return [
         ok(`${node} received an order, and answered it`),
         unknown(
-          `${node} started no process, because its profile does not allow the command true: try one of its own orders (${record.takes.join(', ')}) with --noop`,
+          `${node} started no process, because its profile does not allow the command true: try one of its own orders (${acceptedKinds.join(', ')}) with --noop`,
         ),
       ];
     case 'too_old':
@@ -168,26 +174,26 @@ interface Versions {
   readonly servers: readonly { readonly name: string; readonly version: string }[];
 }
 
+/** `newestOf` ignores invalid versions, and returns '' if none is left. */
+const isValidVersion = (version: string): boolean => newestOf([version]) !== '';
+
 export const checkVersions = ({ command, relay, servers }: Versions): readonly Finding[] => {
-  const all = [
-    { name: 'this command', version: command },
-    ...(relay === undefined ? [] : [{ name: 'the relay', version: relay }]),
-    ...servers,
-  ];
-  const newest = newestOf(all.map(({ version }) => version));
-  const problems = all.flatMap((program) => {
-    const { name, version } = program;
-    const isVersionUnknown = newestOf([version]) === '';
-    if (isVersionUnknown) return unknown(`${name} has not reported its version: check that it is running`);
-    if (relay !== undefined && servers.includes(program) && isBehind(version, relay))
+  const programs = [{ name: 'this command', version: command, isServer: false }];
+  if (relay !== undefined) programs.push({ name: 'the relay', version: relay, isServer: false });
+  for (const { name, version } of servers) programs.push({ name, version, isServer: true });
+  const newest = newestOf(programs.map(({ version }) => version));
+  const problems = programs.flatMap(({ name, version, isServer }) => {
+    if (!isValidVersion(version))
+      return unknown(`${name} has not reported its version: check that it is running`);
+    if (isServer && relay !== undefined && isBehind(version, relay))
       return warning(
         `${name} runs ${version}, but a relay (${relay}) must not be newer than its servers: upgrade ${name}`,
       );
     if (isBehind(version, newest))
       return warning(`${name} runs ${version}, which is behind ${newest}: upgrade it`);
-    return version === newest
-      ? []
-      : warning(`${name} runs ${version}, a different build than ${newest}: install the same one`);
+    if (version !== newest)
+      return warning(`${name} runs ${version}, a different build than ${newest}: install the same one`);
+    return [];
   });
-  return problemsOrOk(problems, `${newest}: ${all.map(({ name }) => name).join(', ')}`);
+  return problemsOrOk(problems, `${newest}: ${programs.map(({ name }) => name).join(', ')}`);
 };

@@ -2,7 +2,11 @@
 import type { Findings, Net, Trouble } from '../../orchestration/nets/index.ts';
 import { escapeForTerminal } from '../command/output.ts';
 
-const yesOrNo = (answer: boolean | undefined): string => (answer === undefined ? '?' : answer ? 'yes' : 'no');
+/** A finding is undefined if the analysis could not decide it. */
+const yesOrNo = (answer: boolean | undefined): string => {
+  if (answer === undefined) return '?';
+  return answer ? 'yes' : 'no';
+};
 
 /** Longer traces are cut in the middle; --json has all of it. */
 const stepsShownMax = 40;
@@ -50,32 +54,42 @@ const soundText = ({ isSound, workflow }: Findings): string =>
     ? 'no: not a workflow net (which has one source place with the only token, and one sink place)'
     : yesOrNo(isSound);
 
+const deadTransitionsText = (net: Net, { deadTransitions }: Findings): string => {
+  if (deadTransitions === undefined) return '?';
+  const names = deadTransitions.map((transition) => nameOf(net, transition)).join(', ');
+  return names === '' ? '-' : names;
+};
+
 /** `file`: what the net is called if it has no name. */
 export const reportText = (net: Net, findings: Findings, file: string): string => {
-  const { hasDeadlock, deadTransitions, trouble } = findings;
-  const deadNames = deadTransitions?.map((transition) => nameOf(net, transition)).join(', ');
-  return [
-    `${escapeForTerminal(net.name === '' ? file : net.name)}: ${count(net.places.length, 'place')}, ${count(net.transitions.length, 'transition')}, ${count(net.arcs.length, 'arc')}`,
+  const { hasDeadlock, trouble } = findings;
+  const title = escapeForTerminal(net.name === '' ? file : net.name);
+  const lines = [
+    `${title}: ${count(net.places.length, 'place')}, ${count(net.transitions.length, 'transition')}, ${count(net.arcs.length, 'arc')}`,
     `  bounded      ${boundedText(findings)}`,
     `  deadlock     ${yesOrNo(hasDeadlock)}`,
     `  sound        ${soundText(findings)}`,
-    `  never fires  ${deadNames === undefined ? '?' : deadNames === '' ? '-' : deadNames}`,
+    `  never fires  ${deadTransitionsText(net, findings)}`,
     `  states       ${statesText(findings)}`,
-    ...(net.isUntimed === true
-      ? ['', 'These results ignore timing. In the timed net, immediate transitions fire before timed ones.']
-      : []),
-    ...(trouble === undefined ? [] : ['', ...traceLines(net, trouble)]),
-    '',
-  ].join('\n');
+  ];
+  if (net.isUntimed === true)
+    lines.push(
+      '',
+      'These results ignore timing. In the timed net, immediate transitions fire before timed ones.',
+    );
+  if (trouble !== undefined) lines.push('', ...traceLines(net, trouble));
+  return `${lines.join('\n')}\n`;
 };
 
 /** The properties that affect the exit code and could not be decided. */
-export const undecidedProperties = ({ isBounded, hasDeadlock, isSound }: Findings): string[] => [
-  ...(isBounded === undefined ? ['bounded'] : []),
+export const undecidedProperties = ({ isBounded, hasDeadlock, isSound }: Findings): string[] => {
+  const undecided: string[] = [];
+  if (isBounded === undefined) undecided.push('bounded');
   // An unbounded net fails the check anyway.
-  ...(hasDeadlock === undefined && isBounded !== false ? ['deadlock'] : []),
-  ...(isSound === undefined ? ['sound'] : []),
-];
+  if (hasDeadlock === undefined && isBounded !== false) undecided.push('deadlock');
+  if (isSound === undefined) undecided.push('sound');
+  return undecided;
+};
 
 export const hasFailedCheck = ({ isBounded, hasDeadlock, isSound, workflow }: Findings): boolean =>
   isBounded === false || hasDeadlock === true || (workflow !== undefined && isSound === false);

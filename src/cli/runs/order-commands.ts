@@ -82,7 +82,7 @@ export const limitsOf = async ({ beginWithin, concurrency, timeout }: NodeOption
 interface WorkRequest {
   /** The plan name under which the run is listed. */
   readonly name: string;
-  /** Builds the work. `AttachedWork` pairs it with this machine's end of a stream for files, input or output. */
+  /** Builds the work. If it streams files, input or output, the result is `{ work, end }`, with this machine's end of the stream. */
   readonly workFor: (context: OperationContext, targets: Targets) => Work | Promise<Work | AttachedWork>;
   readonly limits: WorkLimits;
   /** Called when it is clear that the nodes accept the work. */
@@ -98,13 +98,10 @@ export const runWork = (
   { workFor, prepare, output, ...request }: WorkRequest,
 ): Promise<void> => {
   const start = async (context: OperationContext, targets: Targets): Promise<StartedRun> => {
-    const work = await workFor(context, targets);
-    return startWork(context, targets, {
-      ...request,
-      // An `AttachedWork` already has the form { work, end }.
-      ...('end' in work ? work : { work }),
-      beforeStart: () => prepare?.(context),
-    });
+    const built = await workFor(context, targets);
+    const common = { ...request, beforeStart: () => prepare?.(context) };
+    if ('end' in built) return startWork(context, targets, { ...common, work: built.work, end: built.end });
+    return startWork(context, targets, { ...common, work: built });
   };
   return runOnNodes(environment, selectors, options, start, output);
 };
@@ -120,13 +117,13 @@ interface RunOptions extends NodeOptions {
 }
 
 /** The work for --agent or --class. Unlike a signed catalog, it does not depend on the nodes. */
-const workOf = (command: CommandEnvironment, options: RunOptions): Work => {
-  const { class: classArguments, agent, tags, environment } = options;
+const agentOrClassWork = (environment: CommandEnvironment, options: RunOptions): Work => {
+  const { class: classArguments, agent, tags, environment: puppetEnvironment } = options;
   if (classArguments === undefined)
     return {
       kind: 'agent',
       tags: tags === undefined ? [] : tags.split(',').map((tag) => tag.trim()),
-      ...(environment !== undefined && { environment }),
+      ...(puppetEnvironment !== undefined && { environment: puppetEnvironment }),
     };
   if (agent === true || tags !== undefined)
     throw new UsageError(
@@ -134,8 +131,8 @@ const workOf = (command: CommandEnvironment, options: RunOptions): Work => {
     );
   return {
     kind: 'apply',
-    sections: classesOf(classArguments, warningPrinter(command)),
-    ...(environment !== undefined && { environment }),
+    sections: classesOf(classArguments, warningPrinter(environment)),
+    ...(puppetEnvironment !== undefined && { environment: puppetEnvironment }),
   };
 };
 
@@ -159,22 +156,16 @@ export const signerOf = async (
   nowMs: environment.now(),
 });
 
-const workForNodes = (
+/** The work for --catalog, which is signed for the selected nodes. */
+const signedCatalogRequest = (
   environment: CommandEnvironment,
   options: RunOptions,
 ): Pick<WorkRequest, 'workFor' | 'prepare'> => {
   const { catalog, key } = options;
-  if (catalog === undefined && key === undefined) {
-    const work = workOf(environment, options);
-    return { workFor: () => work };
-  }
   if (catalog === undefined || key === undefined)
     throw new UsageError('--catalog and --key must be used together: nodes apply only signed catalogs');
-  if (
-    options.class !== undefined ||
-    options.agent === true ||
-    (options.tags ?? options.environment) !== undefined
-  )
+  const conflictingOptions = [options.class, options.agent, options.tags, options.environment];
+  if (conflictingOptions.some((option) => option !== undefined))
     throw new UsageError('--catalog cannot be used with --class, --agent, --tags or --environment');
   // Set while the work is built, but printed only once the nodes are known to accept it.
   let warning = '';
@@ -191,19 +182,19 @@ const workForNodes = (
   };
 };
 
-const run = async (
+const runPuppet = async (
   environment: CommandEnvironment,
   selectors: readonly string[],
   options: RunOptions,
 ): Promise<void> => {
-  const limits = await limitsOf(options);
-  const workBuilder = workForNodes(environment, options);
-  await runWork(environment, selectors, options, {
-    name: 'run',
-    ...workBuilder,
-    limits,
-    noop: options.noop === true,
-  });
+  const common = { name: 'run', limits: await limitsOf(options), noop: options.noop === true };
+  if (options.catalog !== undefined || options.key !== undefined) {
+    const catalogRequest = signedCatalogRequest(environment, options);
+    await runWork(environment, selectors, options, { ...common, ...catalogRequest });
+  } else {
+    const work = agentOrClassWork(environment, options);
+    await runWork(environment, selectors, options, { ...common, workFor: () => work });
+  }
 };
 
 interface RerunOptions extends NodeOptions {
@@ -294,11 +285,14 @@ const update = async (
 ): Promise<void> => {
   const limits = await limitsOf(options);
   const { facts: packageInfo, archive } = await packOwnVersion();
+  const noop = options.noop === true;
   await runWork(environment, selectors, options, {
     name: 'update',
     workFor: async (_, { nodes }) => signedUpdate(packageInfo, nodes, await signerOf(environment, options)),
     limits,
-    ...(options.noop === true ? { noop: true } : { prepare: (context) => storePackage(context, archive) }),
+    noop,
+    // A noop run installs nothing, so the package is not uploaded.
+    prepare: (context) => (noop ? undefined : storePackage(context, archive)),
   });
 };
 
@@ -306,9 +300,14 @@ interface CancelOptions extends ClientOptions {
   readonly reason?: string;
 }
 
+const cancelledOrdersText = (count: number): string => {
+  if (count === 0) return 'nothing to cancel';
+  return count === 1 ? '1 order cancelled' : `${count} orders cancelled`;
+};
+
 const cancel = async (
   environment: CommandEnvironment,
-  selectors: readonly string[],
+  runsOrNodes: readonly string[],
   options: CancelOptions,
 ): Promise<void> => {
   const timeoutMs = await durationOption('--timeout', options.timeout ?? defaultTimeout);
@@ -316,26 +315,26 @@ const cancel = async (
   const nodes: { readonly node: string; readonly cancelledOrders: number }[] = [];
   const isJson = options.json === true;
   await withOperations(environment, options, timeoutMs, async (context) => {
-    for (const id of selectors.filter(isRunId)) {
+    for (const id of runsOrNodes.filter(isRunId)) {
       const cancelled = await cancelRun(context, await findRun(context, id), options.reason);
       runs.push(cancelled);
       if (!isJson) environment.stdout.write(cancelledLine(cancelled));
     }
-    const nodeSelectors = selectors.filter((spec) => !isRunId(spec));
+    const nodeSelectors = runsOrNodes.filter((argument) => !isRunId(argument));
     if (nodeSelectors.length === 0) return;
     for (const node of await nodesToCancel(context, nodeSelectors)) {
       const count = await cancelOrders(context, node, options.reason);
-      const what =
-        count === 0 ? 'nothing to cancel' : `${count} ${count === 1 ? 'order' : 'orders'} cancelled`;
       nodes.push({ node, cancelledOrders: count });
-      if (!isJson) environment.stdout.write(`${escapeForTerminal(node)}: ${what}\n`);
+      if (!isJson) environment.stdout.write(`${escapeForTerminal(node)}: ${cancelledOrdersText(count)}\n`);
     }
   });
   if (isJson) await writeJson(environment, { runs, nodes });
 };
 
 const nodeCommand = (program: Command, name: string): Command =>
-  withNodeOptions(clientCommand(program, name, 'work').argument('[node...]', nodesHelp));
+  withNodeOptions(
+    clientCommand(program, name, /* what --timeout limits */ 'work').argument('[node...]', nodesHelp),
+  );
 
 /** Adds the options shared by all commands that send work to nodes. */
 export const withNodeOptions = (command: Command, canDetach = true): Command => {
@@ -366,7 +365,7 @@ export const addOrderCommands = (program: Command, environment: CommandEnvironme
       'after',
       '\nName the nodes first: futurestore run web1 web2 --class profile::shop version=2.4 workers:=4',
     )
-    .action((selectors: string[], options: RunOptions) => run(environment, selectors, options));
+    .action((selectors: string[], options: RunOptions) => runPuppet(environment, selectors, options));
   nodeCommand(program, 'rerun')
     .description("repeat each node's most recent work, after showing it")
     .option('--yes', 'do not ask for confirmation')

@@ -35,9 +35,10 @@ export class Channel {
   readonly #clock: Pick<ClientEnvironment, 'now'>;
   /** The start of the current measurement of the transfer rate. It ends when a whole window has been credited. */
   #measuredFrom: { readonly atMs: number; readonly creditedBytes: number };
-  #isFastPath = false;
+  #isTransferFast = false;
   #sentBytes = 0;
   #creditedBytes = 0;
+  /** Received bytes for which this end has sent no credit yet, and the part of them that it has consumed. */
   #receivedUncreditedBytes = 0;
   #consumedUncreditedBytes = 0;
 
@@ -50,12 +51,15 @@ export class Channel {
   }
 
   /**
-   * The size for the next record. It is at most a quarter of the window, so the sender never waits for credit that the receiver is still
-   * collecting.
+   * The size for the next record: at most a quarter of the window. The receiver withholds credit until it has consumed a quarter, so a
+   * record that needs nearly the whole window could wait forever.
    */
   get recordBytes(): number {
     const { recordBytesMax, slowRecordBytes } = streamLimits;
-    return Math.min(this.#isFastPath ? recordBytesMax : slowRecordBytes, Math.floor(this.#windowBytes / 4));
+    return Math.min(
+      this.#isTransferFast ? recordBytesMax : slowRecordBytes,
+      Math.floor(this.#windowBytes / 4),
+    );
   }
 
   /** The size of all sent records, with a fixed overhead each. `creditedBytes` is the part that the other end has consumed. */
@@ -83,7 +87,8 @@ export class Channel {
     const measuredBytes = this.#creditedBytes - this.#measuredFrom.creditedBytes;
     if (measuredBytes < this.#windowBytes) return;
     const atMs = this.#clock.now();
-    this.#isFastPath = measuredBytes >= fastBytesPerMs * (atMs - this.#measuredFrom.atMs);
+    const elapsedMs = atMs - this.#measuredFrom.atMs;
+    this.#isTransferFast = measuredBytes >= fastBytesPerMs * elapsedMs;
     this.#measuredFrom = { atMs, creditedBytes: this.#creditedBytes };
   }
 

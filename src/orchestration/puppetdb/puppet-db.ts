@@ -24,12 +24,16 @@ const namesMax = 250;
 const historyLength = 20;
 /** The Schedule resources that the agent adds to every catalog. */
 const builtInSchedules = ['puppet', 'hourly', 'daily', 'weekly', 'monthly', 'never'];
+const timestampFields = ['certname', 'facts_timestamp', 'catalog_timestamp'];
+
+/** One row of a response, with typed access to its fields. */
+type Row = Parameters<typeof reportOf>[0];
 
 interface Query {
   readonly path: string;
   readonly fields: readonly string[];
   readonly where: readonly unknown[];
-  /** Their combination must be unique, so that no result appears on two pages. */
+  /** The combination of these fields must be unique, so that no result appears on two pages. */
   readonly orderBy: readonly string[];
 }
 
@@ -67,11 +71,7 @@ export class PuppetDb {
 
   /** The matching nodes, with their facts. `pattern`: a name in which `*` stands for any characters. */
   async nodes(pattern: string, signal: AbortSignal): Promise<readonly (KnownAgent & Partial<AgentFacts>)[]> {
-    const expression = pattern
-      .split('*')
-      .map((part) => part.replaceAll(/[^\w-]/g, String.raw`\$&`))
-      .join('.*');
-    const query = { where: ['~', 'certname', `^${expression}$`], orderBy: ['certname'] };
+    const query = { where: ['~', 'certname', regexOfPattern(pattern)], orderBy: ['certname'] };
     const agents = await this.#allPages({ ...query, path: '/nodes', fields: nodeFields }, agentOf, signal);
     const inventory = { ...query, path: '/inventory', fields: inventoryFields };
     const facts = new Map(
@@ -84,10 +84,9 @@ export class PuppetDb {
   async named(query: string, signal: AbortSignal): Promise<readonly string[]> {
     const { json } = await this.#connection.ask(queryPath, signal, { query });
     const names = rowsOf(json, (row) => row.optionalText('certname'));
-    const known = names.filter((name) => name !== undefined);
-    if (known.length < names.length)
+    if (!names.every((name) => name !== undefined))
       throw new PuppetDbError('the query must return certname, as in inventory[certname] { … }');
-    return [...new Set(known)];
+    return [...new Set(names)];
   }
 
   /** The reports received after a time on PuppetDB's clock, in order of arrival for each node. */
@@ -129,26 +128,18 @@ export class PuppetDb {
   ): Promise<ReadonlyMap<string, Compilation>> {
     const compilations = new Map<string, Compilation>();
     for (const where of nameConditions(nodes)) {
-      const rows = (path: string, fields: readonly string[]) =>
-        this.#allPages(
-          { path, fields, where, orderBy: ['certname'] },
-          (row) => [row.text('certname'), row] as const,
-          signal,
-        );
       // Read the timestamps first: if a catalog is replaced between the queries, the old one must not get the new one's time.
-      const times = await rows('/nodes', ['certname', 'facts_timestamp', 'catalog_timestamp']);
-      const catalogs = new Map(await rows('/catalogs', submissionFields));
-      for (const [node, row] of times) {
-        const receivedAtMs = row.optionalTime('catalog_timestamp');
-        const catalog = catalogs.get(node);
-        compilations.set(node, {
-          factsAtMs: row.optionalTime('facts_timestamp'),
-          ...(receivedAtMs !== undefined &&
-            catalog?.optionalText('transaction_uuid') !== undefined && {
-              catalog: submissionOf(catalog, receivedAtMs),
-            }),
-        });
-      }
+      const timestampRows = await this.#rowsByNode(
+        { path: '/nodes', fields: timestampFields, where },
+        signal,
+      );
+      const catalogRows = await this.#rowsByNode(
+        { path: '/catalogs', fields: submissionFields, where },
+        signal,
+      );
+      const catalogs = new Map(catalogRows);
+      for (const [node, timestamps] of timestampRows)
+        compilations.set(node, compilationOf(timestamps, catalogs.get(node)));
     }
     return compilations;
   }
@@ -198,11 +189,18 @@ export class PuppetDb {
     return rowsOf(json ?? [], errorOf).filter((line) => line !== undefined);
   }
 
-  async #allPages<T>(
-    query: Query,
-    read: Parameters<typeof rowsOf<T>>[1],
+  #rowsByNode(
+    query: Omit<Query, 'orderBy'>,
     signal: AbortSignal,
-  ): Promise<readonly T[]> {
+  ): Promise<readonly (readonly [node: string, row: Row])[]> {
+    return this.#allPages(
+      { ...query, orderBy: ['certname'] },
+      (row) => [row.text('certname'), row] as const,
+      signal,
+    );
+  }
+
+  async #allPages<T>(query: Query, read: (row: Row) => T, signal: AbortSignal): Promise<readonly T[]> {
     const found: T[] = [];
     for (;;) {
       const { json, total } = await this.#page(query, found.length, this.#pageLength, signal);
@@ -229,6 +227,21 @@ export class PuppetDb {
     });
   }
 }
+
+/** For example, `web*.example` becomes `^web.*\.example$`. */
+const regexOfPattern = (pattern: string): string => {
+  const escapedParts = pattern.split('*').map((part) => part.replaceAll(/[^\w-]/g, String.raw`\$&`));
+  return `^${escapedParts.join('.*')}$`;
+};
+
+/** Combines a node's two rows. The catalog is omitted if its time of arrival or its Puppet run (transaction) is unknown. */
+const compilationOf = (timestamps: Row, catalog: Row | undefined): Compilation => {
+  const receivedAtMs = timestamps.optionalTime('catalog_timestamp');
+  const factsAtMs = timestamps.optionalTime('facts_timestamp');
+  if (receivedAtMs === undefined || catalog === undefined) return { factsAtMs };
+  if (catalog.optionalText('transaction_uuid') === undefined) return { factsAtMs };
+  return { factsAtMs, catalog: submissionOf(catalog, receivedAtMs) };
+};
 
 /** Splits the nodes into batches of `namesMax`, and returns a query condition for each batch. */
 const nameConditions = (nodes: readonly string[]): readonly (readonly unknown[])[] =>

@@ -56,27 +56,27 @@ export class Staging {
   }
 
   /**
-   * Moves the new entry to `name` in the parent directory. A rename cannot replace an entry if either is a directory, so with `replaces`
-   * the old one is then moved away first.
+   * Moves the new entry to `name` in the parent directory. A rename replaces a file with a file by itself, but not if either entry is a
+   * directory. In that case, `replaces` allows moving the old entry aside first.
    */
   async commit(name: string, replaces: boolean): Promise<void> {
     const target = join(this.#parent, name);
     // Keep the old entry outside the staging directory, which is deleted if this process dies before the new entry is in place.
-    const old = join(this.#parent, `${this.name}.old`);
+    const asidePath = join(this.#parent, `${this.name}.old`);
     const existing = replaces ? lstatSync(target, { throwIfNoEntry: false }) : undefined;
-    const isSwapped =
+    const mustMoveAside =
       existing !== undefined && (existing.isDirectory() || lstatSync(this.path).isDirectory());
-    if (isSwapped) renameSync(target, old);
+    if (mustMoveAside) renameSync(target, asidePath);
     try {
       renameSync(this.path, target);
     } catch (error) {
-      if (isSwapped) renameSync(old, target);
+      if (mustMoveAside) renameSync(asidePath, target);
       throw error;
     }
     const parent = openSync(this.#parent, 'r');
     await flush(parent).finally(() => closeSync(parent));
-    // Now `remove` may delete the old entry.
-    if (isSwapped) renameSync(old, join(this.#directory, 'old'));
+    // The new entry is durable, so move the old one into the staging directory, where `remove` deletes it.
+    if (mustMoveAside) renameSync(asidePath, join(this.#directory, 'old'));
   }
 
   remove(): void {

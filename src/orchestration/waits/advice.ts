@@ -1,9 +1,4 @@
-/**
- * What to do about a missing value. The command, the dashboard and docs/guides/waits.md use this wording.
- *
- * The kinds of cause are public names. `circle` is a deadlock, `gone` an offline producer, `announced` and `unannounced` a declared and an
- * undeclared key, and `earlier` a value of too old a generation. A cause's `worker` is the run or program that is producing the value.
- */
+/** What to do about a missing value. The command, the dashboard and docs/guides/waits.md use this wording. */
 import { principalDisplayName } from './phrases.ts';
 import type { CanSeeKey } from './phrases.ts';
 import type { RootCause } from './diagnosis.ts';
@@ -11,26 +6,28 @@ import { turnAdvice, blockingHolder } from './turns.ts';
 
 /** `hidden`: the reader lacks permission to see the cause. */
 export const adviceFor = (rootCause: RootCause | { readonly kind: 'hidden' }, canSee: CanSeeKey): string => {
-  if ('worker' in rootCause && rootCause.worker !== undefined) return 'Nothing: the value is on its way.';
+  const isBeingProduced = 'worker' in rootCause && rootCause.worker !== undefined;
+  if (isBeingProduced) return 'Nothing: the value is on its way.';
   switch (rootCause.kind) {
-    case 'circle':
+    case 'circle': // A deadlock.
       return 'Publish one of these values before the wait, in the manifest or script.';
-    case 'gone':
+    case 'gone': // The producer is offline.
       return `Restart ${principalDisplayName(rootCause.producer)} or its relay, which cannot be done from here. If it stays offline, all waiting clients get an error.`;
     case 'abandoned':
       return `Run ${rootCause.node} again. The process that declared the value has exited, or no longer tracks it.`;
     case 'unannounced': {
-      const { nearest } = rootCause;
-      const next = publishingAdvice(rootCause);
-      return nearest !== undefined && canSee(nearest)
-        ? `If you meant ${nearest}, correct the key. Otherwise ${next}`
-        : next.charAt(0).toUpperCase() + next.slice(1);
+      // The key has not been declared, so it may be misspelled.
+      const similarKey = rootCause.nearest;
+      const advice = publishingAdvice(rootCause);
+      if (similarKey !== undefined && canSee(similarKey))
+        return `If you meant ${similarKey}, correct the key. Otherwise ${advice}`;
+      return advice.charAt(0).toUpperCase() + advice.slice(1);
     }
     case 'rejected':
       return `Fix the failure on ${rootCause.node}, and run it again.`;
     case 'expired':
       return `Run ${rootCause.node} again. The TTL must be longer than the time between two runs.`;
-    case 'earlier':
+    case 'earlier': // The waiting clients need a newer generation, or one that is encrypted (sealed) for them too.
       if (rootCause.sealedFor !== undefined)
         return `Run ${rootCause.node} again, with the waiting nodes among the readers of the value.`;
       return `Run ${rootCause.node} again: the value exists, but clients are waiting for its next generation.`;
@@ -42,7 +39,7 @@ export const adviceFor = (rootCause: RootCause | { readonly kind: 'hidden' }, ca
       return 'Ask a user who has permission to see the key: the policies hide it from you.';
     case 'pattern':
       return 'Run the nodes that publish these values.';
-    case 'announced':
+    case 'announced': // Never reached: this cause always has a `worker`.
     case 'resolved':
       return 'Nothing: the value is available.';
     default:
@@ -53,7 +50,8 @@ export const adviceFor = (rootCause: RootCause | { readonly kind: 'hidden' }, ca
 /** The advice for an undeclared key. Starts in lower case, so that it can continue a sentence. */
 const publishingAdvice = ({ node, awaySinceMs }: Extract<RootCause, { kind: 'unannounced' }>): string => {
   if (node === undefined) return 'publish the value, or run the node that does.';
-  return awaySinceMs === undefined
+  const isOnline = awaySinceMs === undefined;
+  return isOnline
     ? `run ${node}, which should publish the value.`
     : `restart ${node} or its relay, which cannot be done from here. Then run it.`;
 };

@@ -40,16 +40,17 @@ export const lookUp = async (
 ): Promise<Found> => {
   const { key, pattern = '', after } = lookup;
   const paging = { after, limit: limits.listPageFuturesMax, values: true, stale: false };
-  // Validate the key or pattern first, in a request that is never sent. A malformed one would be reported as a missing permission.
+  // Validate the key or pattern first, or the permission check would report a malformed one as denied. The validator takes a whole
+  // request, so build one with a dummy id. It is never sent.
   const problem = requestProblem({
     id: 1,
     body: key === undefined ? { kind: 'list', pattern, ...paging } : { kind: 'get', key, stale: false },
   });
   if (problem !== undefined) throw new FuturestoreError(problem.code, problem.message);
   await checkPermission(client, lookup, options);
-  if (key !== undefined) return { futures: withValues([await client.get(key, options)]) };
+  if (key !== undefined) return { futures: resolvedFutures([await client.get(key, options)]) };
   const { futures, next } = await client.list(pattern, { ...options, ...paging });
-  return { futures: withValues(futures), ...(next !== undefined && { next }) };
+  return { futures: resolvedFutures(futures), ...(next !== undefined && { next }) };
 };
 
 /** Throws unless the node may do this lookup. The reads use the relay's identity, so the node's policies are evaluated here. */
@@ -61,6 +62,7 @@ const checkPermission = async (
   const { node, extensions, key, pattern = '' } = lookup;
   const { document } = await client.rightsOf(node, extensions, options);
   const policies = JSON.parse(new TextDecoder().decode(document)) as OwnPolicies;
+  // The document describes only this node, so its only realm is the node's.
   const [realm = ''] = Object.keys(policies.realms);
   const scope = ownScope(policies, { realm, name: node });
   const verbs = key === undefined ? (['list', 'get'] as const) : (['get'] as const);
@@ -70,8 +72,8 @@ const checkPermission = async (
   throw new FuturestoreError(code, message);
 };
 
-/** Throws instead of omitting a value, because the result would look complete. */
-const withValues = (futures: readonly (Future | undefined)[]): readonly Future[] =>
+/** The resolved futures. Throws if one of their values cannot be returned, because a result without it would look complete. */
+const resolvedFutures = (futures: readonly (Future | undefined)[]): readonly Future[] =>
   futures.flatMap((future) => {
     if (future?.state !== 'resolved') return [];
     const { key } = future;

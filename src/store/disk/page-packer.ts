@@ -2,11 +2,11 @@
 import { packedHeaderBytes, PackedRecords } from '../../protocol/index.ts';
 import type { Cursor } from './engine.ts';
 
-/** Large enough that a page costs little, and small enough that a slow reader holds little. */
+/** A page is full at this size: large enough to keep the overhead per page low, and small enough that a slow reader holds little memory. */
 const fullBytes = 256 * 1024;
 const pageBytesMin = 4096;
 
-/** Packs rows one after the other. */
+/** Packs rows one after the other. Each is the key's length (2 bytes), the record's length (4 bytes), the key, and the record. */
 export class PagePacker {
   #page: Buffer = Buffer.alloc(0);
   #end = 0;
@@ -20,22 +20,29 @@ export class PagePacker {
     return this.#rows === 0;
   }
 
-  /** Adds a row whose key and value are ranges of these buffers. */
-  add(key: Buffer, keyFrom: number, keyTo: number, bytes: Buffer, from: number, to: number): void {
-    let at = this.#addHeader(keyTo - keyFrom, to - from);
+  /** Adds a row whose key and record are ranges of these buffers. */
+  add(
+    key: Buffer,
+    keyFrom: number,
+    keyTo: number,
+    record: Buffer,
+    recordFrom: number,
+    recordTo: number,
+  ): void {
+    let at = this.#reserveRow(keyTo - keyFrom, recordTo - recordFrom);
     const page = this.#page;
     for (let index = keyFrom; index < keyTo; index += 1) page[at++] = key[index] ?? 0;
-    bytes.copy(page, at, from, to);
+    record.copy(page, at, recordFrom, recordTo);
   }
 
   addRow(key: string, record: Buffer): void {
-    const at = this.#addHeader(key.length, record.length);
+    const at = this.#reserveRow(key.length, record.length);
     this.#page.write(key, at, 'latin1');
     this.#page.set(record, at + key.length);
   }
 
-  /** Returns where the key begins. */
-  #addHeader(keyBytes: number, recordBytes: number): number {
+  /** Makes room for a whole row, and writes the two lengths. Returns the offset for the key. */
+  #reserveRow(keyBytes: number, recordBytes: number): number {
     const at = this.#end;
     const keyAt = at + packedHeaderBytes;
     this.#end = keyAt + keyBytes + recordBytes;

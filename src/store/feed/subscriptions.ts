@@ -2,7 +2,7 @@
  * Turns changes of the source (the replicated state) into pushes to subscribers. A subscription is in one of two states:
  *
  * - Live: each change is admitted, that is, queued in `subscription.pending`, and later flushed as part of a push.
- * - Lagging: `subscription.reading` is set, and it scans the source from its cursor, the last revision that it has received.
+ * - Lagging: the subscription scans the source from its cursor, the last revision that it has received.
  *
  * A connection's `flow` lists its subscriptions that await a flush (`flushing`) or a scan (`lagging`). The server collects the pushes by
  * calling `take` in each iteration of its loop.
@@ -34,8 +34,23 @@ interface SubscriptionsOptions {
   /** How many undelivered bytes a connection may have. */
   readonly windowBytes: number;
   readonly revision: number;
+  /** How many changes may be admitted in one iteration. Beyond that, subscriptions start to lag. */
   readonly admissionsPerIteration: number;
 }
+
+/** Only a lagging subscription has `reading`, the progress of its scan. */
+const isLive = (subscription: Subscription): boolean => subscription.reading === undefined;
+
+/**
+ * The revision up to which all of the subscription's changes have been admitted. Live subscriptions advance together, with `liveRevision`,
+ * and their own cursors are not updated. Such a cursor can still be the newer of the two, just after a scan.
+ */
+const admittedUpTo = (subscription: Subscription, liveRevision: number): number =>
+  isLive(subscription) ? Math.max(subscription.cursor, liveRevision) : subscription.cursor;
+
+/** Whether the subscription's cursor, or the revision that it is catching up to, is newer than the source. */
+const isAheadOf = ({ cursor, reading }: Subscription, source: FeedSource): boolean =>
+  Math.max(cursor, reading?.target ?? 0) > source.revision;
 
 const compactedFailure = (cursor: number, source: FeedSource): Failure => ({
   code: 'UNAVAILABLE',
@@ -136,25 +151,22 @@ export class Subscriptions {
   }
 
   /**
-   * The state was replaced. Each subscription reads on from its cursor, or is ended if its position is not in the new
-   * history.
+   * A snapshot has replaced the state. Each subscription catches up from its cursor, or is ended if the new state does not include that
+   * position. `sameHistory` is false if the new state is of another cluster or epoch, which ends all subscriptions.
    */
   sourceReplaced(source: FeedSource, sameHistory: boolean): void {
     if (!sameHistory) this.#encodings.clear();
-    const liveRevision = this.#live.revision;
+    const oldRevision = this.#live.revision;
     this.#live.resetRevision(source.revision);
     for (const connection of this.#connections.all()) {
-      for (const entry of connection.requests()) {
-        if (!(entry instanceof Subscription)) continue;
-        if (entry.reading === undefined) {
-          entry.cursor = Math.max(entry.cursor, liveRevision);
-          this.#live.fallBehind(entry);
+      for (const request of connection.requests()) {
+        if (!(request instanceof Subscription)) continue;
+        if (isLive(request)) {
+          request.cursor = admittedUpTo(request, oldRevision);
+          this.#live.fallBehind(request);
         }
-        // A subscription cannot continue if its cursor, or the revision that it is catching up to, is beyond the new state.
-        const target = entry.reading?.target ?? 0;
-        if (!sameHistory || Math.max(entry.cursor, target) > source.revision) {
-          this.#end(entry, stateReplacedFailure(entry.cursor, source));
-        }
+        if (!sameHistory || isAheadOf(request, source))
+          this.#end(request, stateReplacedFailure(request.cursor, source));
       }
     }
   }
@@ -185,9 +197,9 @@ export class Subscriptions {
       const admitted = subscription.pending?.changes;
       subscription.pending = undefined;
       assert(admitted !== undefined && admitted.length > 0, 'nothing was admitted that could be flushed');
-      const isLive = subscription.reading === undefined;
-      const revision = isLive ? Math.max(subscription.cursor, this.#live.revision) : subscription.cursor;
+      const revision = admittedUpTo(subscription, this.#live.revision);
       const bytes = this.#dropExpiredValues(admitted, connection, work, source);
+      // The push and each of its changes cost one unit of the budget.
       work.spend(1 + admitted.length, bytes);
       work.events.push({
         kind: 'push',
@@ -196,6 +208,7 @@ export class Subscriptions {
         subscription: subscription.request,
         changes: admitted,
         revision,
+        // Only the push that completes a subscription's first scan sets this flag.
         caughtUp: false,
         bytes,
       });
@@ -203,7 +216,7 @@ export class Subscriptions {
     flow.flushing.splice(0, flushed);
   }
 
-  /** Removes values whose TTL has ended since they were admitted. Returns the size of all changes. */
+  /** Removes, in place, the values that have expired since they were admitted. Returns the new size of all changes. */
   #dropExpiredValues(
     admitted: SharedChange[],
     connection: Connection,
@@ -215,25 +228,29 @@ export class Subscriptions {
     let at = 0;
     for (const shared of admitted) {
       admittedBytes += shared.encoded.length;
-      const { change } = shared;
-      // `fresh` returns the same object unless the future has expired.
-      const freshFuture = change.kind === 'future' ? source.fresh(change.future, work.nowMs) : undefined;
-      if (change.kind === 'future' && freshFuture !== change.future) {
-        const withoutValue = this.#encodings.of(change, freshFuture);
-        admitted[at] = withoutValue;
-        bytes += withoutValue.encoded.length;
-      } else bytes += shared.encoded.length;
+      const current = this.#withoutExpiredValue(shared, source, work.nowMs);
+      admitted[at] = current;
+      bytes += current.encoded.length;
       at += 1;
     }
+    // The connection's window was charged with the original size.
     if (bytes !== admittedBytes) this.#scheduler.release(connection, admittedBytes - bytes);
     return bytes;
   }
 
-  /** Lets the first of the connection's lagging subscriptions read a slice. */
+  #withoutExpiredValue(shared: SharedChange, source: FeedSource, nowMs: number): SharedChange {
+    const { change } = shared;
+    if (change.kind !== 'future') return shared;
+    // `fresh` returns the same object unless the future has expired.
+    const futureNow = source.fresh(change.future, nowMs);
+    return futureNow === change.future ? shared : this.#encodings.of(change, futureNow);
+  }
+
+  /** Lets the first of the connection's lagging subscriptions scan a slice. If it still lags, it moves to the end of the queue. */
   #catchUpNext(flow: Flow, work: Work, source: FeedSource): void {
     const subscription = flow.lagging[0];
-    // `needed` is above 0 while the connection waits for room in its window.
-    if (subscription === undefined || flow.needed > 0) return;
+    const isWaitingForRoom = flow.needed > 0;
+    if (subscription === undefined || isWaitingForRoom) return;
     if (subscription.needsCompactedDeletions(source)) {
       work.spend(1, 0);
       this.#end(subscription, compactedFailure(subscription.cursor, source));
@@ -241,7 +258,7 @@ export class Subscriptions {
     }
     this.#catchUp.advance(subscription, work, source);
     flow.lagging.shift();
-    if (subscription.reading !== undefined) flow.lagging.push(subscription);
+    if (!isLive(subscription)) flow.lagging.push(subscription);
   }
 
   #end(subscription: Subscription, failure: Failure): void {

@@ -6,7 +6,7 @@
  * yet, or 'gone' if the node has no data for it.
  */
 import { ifAllowed, type StoreClient } from '../../../orchestration/operations/index.ts';
-import { OutputReader } from '../../../orchestration/outputs/index.ts';
+import { OutputReader, type OutputPiece } from '../../../orchestration/outputs/index.ts';
 import { nodesIn } from '../../../orchestration/plans/index.ts';
 import { FuturestoreError, hasErrorCode } from '../../../protocol/index.ts';
 import { connectionKey, nodeRecordKey } from '../../../protocol/keys/index.ts';
@@ -25,30 +25,79 @@ const timeoutMs = 10_000;
 /** Limits the time spent on one node, because a cancelled order may keep printing indefinitely. */
 const readMsMax = 60_000;
 
-/** Disables the fallback of `OutputReader` for relays without streams. That writes requests to the store, which no console may do. */
+/** Disables the fallback of `OutputReader` for relays without streams. It writes requests to the store, which a console may not do. */
 const refuseWrite = (): Promise<never> =>
   Promise.reject(
     new FuturestoreError('VERSION_NOT_SUPPORTED', 'the relay or a server is too old for streams'),
   );
 
-/** Why the node cannot respond. Knowing this saves a timeout. */
-const nodeProblem = async (client: FetchClient, node: string): Promise<OrderProblem | undefined> => {
+/** A reader that uses only streams. */
+const readerFor = (client: FetchClient): OutputReader => {
+  const reads: FetchClient = {
+    get: (key, options) => client.get(key, options),
+    openStream: (request) => client.openStream(request),
+  };
+  return new OutputReader({ ...reads, batch: refuseWrite, await: refuseWrite }, timeoutMs);
+};
+
+/** Why the node cannot respond, if the store shows a reason. Knowing this saves a timeout. */
+const findNodeProblem = async (client: FetchClient, node: string): Promise<OrderProblem | undefined> => {
   const [record, connection] = await Promise.all(
     [nodeRecordKey(node), connectionKey(node)].map((key) => ifAllowed(client.get(key, { timeoutMs }))),
   );
-  // Only the record of a node without a relay has `ownSchedule`.
-  if (record !== undefined && nodesIn([record])[0]?.nodeRecord?.ownSchedule !== undefined) return 'no_relay';
+  if (record !== undefined) {
+    const [knownNode] = nodesIn([record]);
+    // Only the record of a node without a relay has `ownSchedule`.
+    if (knownNode?.nodeRecord?.ownSchedule !== undefined) return 'no_relay';
+  }
   if (connection === undefined) return undefined;
   // A relay keeps this future pending for as long as its session lasts.
-  return connection.state === 'pending' && connection.producerGoneSinceMs === undefined
-    ? undefined
-    : 'offline';
+  const isConnected = connection.state === 'pending' && connection.producerGoneSinceMs === undefined;
+  return isConnected ? undefined : 'offline';
 };
 
 const problemOf = (error: unknown): OrderProblem => {
   if (hasErrorCode(error, 'PERMISSION_DENIED')) return 'denied';
   return hasErrorCode(error, 'VERSION_NOT_SUPPORTED') ? 'too_old' : 'offline';
 };
+
+/** The latest contiguous bytes received of an output. Older chunks are dropped once the newer ones add up to `bytesMax`. */
+class ReceivedTail {
+  /** The chunks hold the output's bytes from `startOffset` up to `endOffset`. */
+  chunks: Uint8Array[] = [];
+  startOffset: number;
+  endOffset: number;
+  readonly #bytesMax: number;
+
+  constructor(offset: number, bytesMax: number) {
+    this.startOffset = offset;
+    this.endOffset = offset;
+    this.#bytesMax = bytesMax;
+  }
+
+  get byteLength(): number {
+    return this.endOffset - this.startOffset;
+  }
+
+  add({ omittedBytes: gapBytes, bytes, offset: offsetAfterPiece }: OutputPiece): void {
+    if (gapBytes > 0) {
+      this.chunks = [];
+      this.startOffset = this.endOffset + gapBytes;
+    }
+    this.chunks.push(Buffer.from(bytes));
+    this.endOffset = offsetAfterPiece;
+    this.#dropSurplusChunks();
+  }
+
+  #dropSurplusChunks(): void {
+    for (;;) {
+      const [oldest] = this.chunks;
+      if (oldest === undefined || this.byteLength - oldest.length < this.#bytesMax) return;
+      this.chunks.shift();
+      this.startOffset += oldest.length;
+    }
+  }
+}
 
 /** Fetches the last `bytesMax` bytes of an order's output. Keeps the text in `archived` if the node delivers less. */
 const fetchOrder = async (
@@ -58,32 +107,36 @@ const fetchOrder = async (
 ): Promise<ArchivedOutput> => {
   const { order, printedBytes = 0 } = archived;
   const from = Math.max(0, printedBytes - bytesMax);
-  // The pieces hold the bytes from `start` to `end`.
-  let pieces: Uint8Array[] = [];
-  let [start, end] = [from, from];
+  const received = new ReceivedTail(from, bytesMax);
   let problem: OrderProblem | undefined;
   try {
     const signal = AbortSignal.timeout(readMsMax);
     for await (const piece of reader.read({ order, from, isRunning: () => false, signal })) {
-      // After a gap, start over, so that the bytes are contiguous.
-      if (piece.omittedBytes > 0) [pieces, start] = [[], end + piece.omittedBytes];
-      pieces.push(Buffer.from(piece.bytes));
-      end = piece.offset;
-      // Drop the oldest pieces while the rest still fills the limit.
-      while (end - start - (pieces[0]?.length ?? Infinity) >= bytesMax) start += pieces.shift()?.length ?? 0;
+      received.add(piece);
       if (piece.end === 'gone' || piece.end === 'offline') problem = piece.end;
     }
   } catch (error) {
     problem = problemOf(error);
   }
-  // The node did not deliver the end of the output, so keep the tail from the order's result.
-  if (end < printedBytes) return { ...archived, problem: problem ?? 'gone' };
-  if (problem !== undefined && end - start <= Buffer.byteLength(archived.text))
-    return { ...archived, problem };
-  const tail = tailOf(Buffer.concat(pieces), start, bytesMax);
-  const wasCutByLimit = tail.omittedBytes > 0 && end - start >= bytesMax;
+  const isEndMissing = received.endOffset < printedBytes;
+  if (isEndMissing) return { ...archived, problem: problem ?? 'gone' };
+  const hasNothingNew = received.byteLength <= Buffer.byteLength(archived.text);
+  if (problem !== undefined && hasNothingNew) return { ...archived, problem };
+  const tail = tailOf(Buffer.concat(received.chunks), received.startOffset, bytesMax);
+  const wasCutByLimit = tail.omittedBytes > 0 && received.byteLength >= bytesMax;
   return { ...archived, ...tail, isLimited: wasCutByLimit, problem };
 };
+
+/** Neither the node nor the history has any trace of the order. `isExpected` marks an order that is known to have run. */
+const probablyNeverRan = ({ problem, text, isExpected }: ArchivedOutput): boolean =>
+  problem === 'gone' && text === '' && isExpected !== true;
+
+/**
+ * If the servers had already deleted a step's orders, only the node knows how many attempts there were. The record then has `attemptsMax`,
+ * and the node is asked for one attempt after another, until one is missing.
+ */
+const mayHaveUnlistedNextAttempt = ({ problem, attempt, attemptsMax = 0 }: ArchivedOutput): boolean =>
+  problem === undefined && attempt < attemptsMax;
 
 /** An empty record for the step's next attempt, which may not exist. An order's key ends with its attempt number. */
 const nextAttempt = ({ step, phase, attempt, attemptsMax = 0, order }: ArchivedOutput): ArchivedOutput => ({
@@ -100,30 +153,22 @@ const nextAttempt = ({ step, phase, attempt, attemptsMax = 0, order }: ArchivedO
 /** Returns the node's outputs in one run, with the incomplete ones fetched as far as possible. */
 export const fetchOutputFromNode = async (
   client: FetchClient,
-  kept: NodeOutput,
+  { node, bytesMax, outputs: archivedOutputs }: NodeOutput,
 ): Promise<readonly ArchivedOutput[]> => {
-  const { node, bytesMax } = kept;
-  const reads: FetchClient = {
-    get: (key, options) => client.get(key, options),
-    openStream: (request) => client.openStream(request),
-  };
-  const reader = new OutputReader({ ...reads, batch: refuseWrite, await: refuseWrite }, timeoutMs);
+  const reader = readerFor(client);
   const deadlineMs = performance.now() + readMsMax;
-  let problem = await nodeProblem(client, node);
+  // Once this is set, the node is not asked for the remaining orders.
+  let nodeProblem = await findNodeProblem(client, node);
   let outputs: readonly ArchivedOutput[] = [];
-  const remaining = [...kept.outputs];
-  for (let archived = remaining.shift(); archived !== undefined; archived = remaining.shift()) {
+  const queue = [...archivedOutputs];
+  for (let archived = queue.shift(); archived !== undefined; archived = queue.shift()) {
     let output = archived;
     if (needsFetch(archived) && performance.now() < deadlineMs) {
-      output =
-        problem === undefined ? await fetchOrder(reader, archived, bytesMax) : { ...archived, problem };
-      if (output.problem === 'offline') problem = 'offline';
-      const isKnownToHaveRun = output.isExpected === true;
-      const probablyNeverRan = output.problem === 'gone' && !isKnownToHaveRun && output.text === '';
-      if (probablyNeverRan) continue;
-      // `attemptsMax` is set if the servers had deleted the orders. Later attempts are then found by asking the node for each.
-      if (output.problem === undefined && output.attempt < (output.attemptsMax ?? 0))
-        remaining.unshift(nextAttempt(output));
+      if (nodeProblem === undefined) output = await fetchOrder(reader, archived, bytesMax);
+      else output = { ...archived, problem: nodeProblem };
+      if (output.problem === 'offline') nodeProblem = 'offline';
+      if (probablyNeverRan(output)) continue;
+      if (mayHaveUnlistedNextAttempt(output)) queue.unshift(nextAttempt(output));
     }
     outputs = truncateToLimit([...outputs, output], bytesMax);
   }

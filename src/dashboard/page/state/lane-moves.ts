@@ -1,8 +1,10 @@
 /**
- * Infers which transitions fired in a plan run's net by comparing two markings.
+ * Infers which transitions fired in a plan run's Petri net, by comparing its token counts at two times.
  *
- * A lane is one step, and its tokens are the step's nodes. `toCome` holds the queued nodes, and `leftOut` the skipped ones. A node
- * leaves the queue through the transition `begins` or `skips`, and stops running through `ends`, `fails` or `cancels`.
+ * A lane is one step, and its tokens are the step's nodes. Its transitions move them between places:
+ * - `begins`: from the queue (`toCome`) to running;
+ * - `ends`, `fails` and `cancels`: from running to `done`, `failed` and `leftOut`;
+ * - `skips`: from the queue directly to `leftOut`.
  */
 import type { Lane, LanePlace } from '../../models/index.ts';
 import { laneTransitions, shapeId, type LaneTransition } from './lane-layout.ts';
@@ -13,10 +15,17 @@ type FiringCounts = Readonly<Record<LaneTransition, number>>;
 /** How often each transition has fired. No token ever goes back, so the numbers in the places are enough. */
 const firingCounts = (before: Lane, after: Lane): FiringCounts => {
   const increase = (place: LanePlace): number => after.tokens[place].total - before.tokens[place].total;
-  const [ends, fails, leftOut] = [increase('done'), increase('failed'), increase('leftOut')];
-  // Assume that skipped nodes came from the queue. All others that left the queue have started.
-  const skips = Math.min(leftOut, -increase('toCome'));
-  return { begins: -increase('toCome') - skips, ends, fails, skips, cancels: leftOut - skips };
+  const dequeued = -increase('toCome');
+  const skippedOrCancelled = increase('leftOut');
+  // The counts cannot tell a skipped node from a cancelled one, so assume that as many as possible were skipped.
+  const skips = Math.min(skippedOrCancelled, dequeued);
+  return {
+    begins: dequeued - skips,
+    ends: increase('done'),
+    fails: increase('failed'),
+    skips,
+    cancels: skippedOrCancelled - skips,
+  };
 };
 
 /** The firings that lead from `before` to `after`. An unchanged lane is the same object in both, and is skipped. */

@@ -7,10 +7,10 @@ import { PlanTabs } from '../parts/plan-tabs.tsx';
 import { Section } from '../parts/section.tsx';
 import { plural, NameList } from '../parts/texts.tsx';
 import { addressOf } from '../state/address.ts';
-import { callApi } from '../state/api.ts';
+import { callApi, type ApiResult } from '../state/api.ts';
 import { inputsOf, isRequired, parametersOf, valueText, type FormParameter } from '../state/plan-form.ts';
 import type { PublishedPlan } from './published.tsx';
-import type { RunParameter } from '../../models/index.ts';
+import type { RunParameter, ViewOf } from '../../models/index.ts';
 import { useTopic } from '../parts/context.ts';
 import { Status } from '../parts/signs.tsx';
 import { errorsOf, missingText, requirementOf, type FormErrors } from '../state/form-texts.ts';
@@ -53,6 +53,19 @@ export const StartPage = ({
   </>
 );
 
+/** Explains where the form's values come from. */
+const originText = (
+  run: string,
+  earlier: ViewOf<'plan-run'> | undefined,
+  published: PublishedPlan,
+): string => {
+  const version = earlier?.publication?.version;
+  if (version === undefined) return `The parameters of run ${run} are not available.`;
+  const dryRunNote = earlier?.isNoop === true ? ', which was a dry run' : '';
+  const versionNote = version === published.version ? '' : ' The plan has been published again since then.';
+  return `The values are those of run ${run}${dryRunNote}.${versionNote}`;
+};
+
 /** The values come from the stored run and never from the URL, so that a link cannot supply or reveal any. */
 function RunAgain({
   published,
@@ -63,24 +76,36 @@ function RunAgain({
 }): JSX.Element | null {
   // Only the run's parameters are needed, so request no rows of targets.
   const shown = useTopic({ kind: 'plan-run', plan: published.plan, run, window: { from: 0, count: 0 } });
-  // Still loading.
-  if (shown.kind === 'asked') return null;
+  const isLoading = shown.kind === 'asked';
+  if (isLoading) return null;
   const earlier = shown.kind === 'view' ? shown.view : undefined;
-  const version = earlier?.publication?.version;
   return (
     <>
-      <p class="summary">
-        {version === undefined
-          ? `The parameters of run ${run} are not available.`
-          : `The values are those of run ${run}${earlier?.isNoop === true ? ', which was a dry run' : ''}.`}
-        {version !== undefined &&
-          version !== published.version &&
-          ' The plan has been published again since then.'}
-      </p>
-      <StartForm key={version} published={published} earlier={earlier?.parameters ?? []} />
+      <p class="summary">{originText(run, earlier, published)}</p>
+      {/* The key resets the form's fields if the run becomes available later. */}
+      <StartForm
+        key={earlier?.publication?.version}
+        published={published}
+        earlier={earlier?.parameters ?? []}
+      />
     </>
   );
 }
+
+/** Requests a preview, or starts a run. `action` is the pressed button's value: 'preview', 'noop' or 'start'. */
+const postForm = (
+  plan: string,
+  action: string,
+  parameters: object,
+  submissionId: string,
+): Promise<ApiResult<Preview | { run: string }>> => {
+  const path = `/plans/${encodeURIComponent(plan)}`;
+  if (action === 'preview') return callApi<Preview>(`${path}/preview`, { body: { parameters } });
+  return callApi<{ run: string }>(`${path}/runs`, {
+    body: { parameters, noop: action === 'noop' },
+    idempotencyKey: `${submissionId} ${action}`,
+  });
+};
 
 const noErrors: FormErrors = { fields: new Map(), others: [] };
 
@@ -92,39 +117,35 @@ function StartForm({
   readonly earlier: readonly RunParameter[];
 }): JSX.Element {
   const { plan, version, by, commit, description, parameters, fixed, mayStart } = published;
-  const { inputs: copied, dropped } = inputsOf(parameters, earlier);
-  const [inputs, setInputs] = useState(copied);
+  const { inputs: initialInputs, dropped } = inputsOf(parameters, earlier);
+  const [inputs, setInputs] = useState(initialInputs);
   // The idempotency key lasts until a value changes, so that a retry after a lost response starts no second run.
   const [submissionId, setSubmissionId] = useState(() => crypto.randomUUID());
   const [isBusy, setIsBusy] = useState(false);
   const [errors, setErrors] = useState(noErrors);
   /** The fields that were changed since the last submission. Their errors are hidden. */
   const [editedFields, setEditedFields] = useState<ReadonlySet<string>>(new Set());
+  const [preview, setPreview] = useState<Preview>();
+
+  // Focus the first required field initially, and the first invalid one after each submission.
   const form = useRef<HTMLFormElement>(null);
   useEffect(() => form.current?.querySelector<HTMLElement>('[required]')?.focus(), []);
   useEffect(() => form.current?.querySelector<HTMLElement>('[aria-invalid=true]')?.focus(), [errors]);
+
   const showErrors = (found: FormErrors): void => {
     setErrors(found);
     setEditedFields(new Set());
   };
-  const [preview, setPreview] = useState<Preview>();
   const change = (name: string, text: string): void => {
     setInputs(new Map([...inputs, [name, text]]));
     setSubmissionId(crypto.randomUUID());
     setEditedFields(new Set([...editedFields, name]));
     setPreview(undefined);
   };
-  /** `action` is the pressed button's value: 'preview', 'noop' or 'start'. */
   const send = async (action: string): Promise<void> => {
-    const path = `/plans/${encodeURIComponent(plan)}`;
-    const body = { parameters: parametersOf(parameters, inputs) };
+    const values = parametersOf(parameters, inputs);
     setIsBusy(true);
-    const answer = await (action === 'preview'
-      ? callApi<Preview>(`${path}/preview`, { body })
-      : callApi<{ run: string }>(`${path}/runs`, {
-          body: { ...body, noop: action === 'noop' },
-          idempotencyKey: `${submissionId} ${action}`,
-        }));
+    const answer = await postForm(plan, action, values, submissionId);
     setIsBusy(false);
     showErrors(answer.ok ? noErrors : errorsOf(parameters, answer.problems));
     if (!answer.ok) return;
@@ -164,7 +185,7 @@ function StartForm({
           ))}
           {mayStart && (
             <p class="ways">
-              {/* The Enter key presses the first button, which changes nothing. */}
+              {/* The Enter key presses the first button, so the harmless Preview comes first. */}
               <button value="preview">Preview</button>
               <button value="noop">Dry run (noop)</button>
               <button value="start" class="main">
@@ -201,9 +222,10 @@ function Field({ parameter, text, error, change }: FieldProps): JSX.Element {
   const { kind, choices = [], what: typeText } = input;
   const required = isRequired(parameter);
   const emptyLabel = 'default' in parameter ? `Default: ${valueText(parameter.default)}` : 'None';
-  // The type as a sentence for users. If there is none, the exact type is shown instead.
+  // An instruction such as 'Enter a whole number.' If the type is too complex for one, the exact type is shown below the field.
   const requirement = requirementOf(typeText);
-  const needsNoFormatHint = kind === 'choice' || typeText === 'a string' || typeText === 'anything';
+  const isFormatObvious = kind === 'choice' || typeText === 'a string' || typeText === 'anything';
+  const formatHint = isFormatObvious ? undefined : `${requirement ?? ''}${formatHints[kind]}`;
   const common = {
     id: `field-${name}`,
     'aria-describedby': `hint-${name} rule-${name}`,
@@ -234,13 +256,13 @@ function Field({ parameter, text, error, change }: FieldProps): JSX.Element {
         </select>
       )}
       {(kind === 'lines' || kind === 'json') && <textarea {...textProps} rows={3} />}
-      {/* A number field would report a mistyped number as empty, which selects the default. */}
+      {/* With type="number", a mistyped number would be reported as empty, and the default used. */}
       {(kind === 'text' || kind === 'number') && (
         <input {...textProps} type="text" autocapitalize="none" autocomplete="off" />
       )}
       <p id={`rule-${name}`} class="note">
         {error === undefined ? (
-          !needsNoFormatHint && `${requirement ?? ''}${formatHints[kind]}`
+          formatHint
         ) : (
           <span role="alert">
             <Status sign="bad">{error}</Status>

@@ -21,22 +21,23 @@ export type KnownFuture = Future | 'absent' | 'hidden';
 export const futureView = (
   snapshot: Snapshot,
   { key, window }: { readonly key: string; readonly window: RowRange },
-  known: KnownFuture,
+  future: KnownFuture,
 ): ViewOf<'future'> => {
   // Undefined if no client is waiting for the key.
   const awaitedKey = snapshot.waits.byKey.get(key);
+  const generation = future === 'absent' || future === 'hidden' ? 0 : future.generation;
   const common = {
     kind: 'future' as const,
     key,
     waiters: waitersOf(awaitedKey, window),
-    uses: usesOf(snapshot, key, typeof known === 'string' ? 0 : known.generation),
+    uses: usesOf(snapshot, key, generation),
     actions: [],
   };
   // A sentence that explains why the key has no value. The page already shows the key, so a pronoun replaces it.
   const story = withKeyAsPronoun(awaitedKey?.story ?? snapshot.waits.explainKey(key).text, key);
-  if (typeof known === 'string')
-    return { ...common, state: known, tone: 'off', generation: 0, ...(known === 'absent' && { story }) };
-  const { state, generation, producer, changedAtMs, expiresAtMs, deadlineAtMs, contentType } = known;
+  if (future === 'hidden') return { ...common, state: 'hidden', tone: 'off', generation };
+  if (future === 'absent') return { ...common, state: 'absent', tone: 'off', generation, story };
+  const { state, producer, changedAtMs, expiresAtMs, deadlineAtMs, contentType } = future;
   return {
     ...common,
     state,
@@ -46,7 +47,7 @@ export const futureView = (
     changedAtMs,
     ...(expiresAtMs !== undefined && { expiresAtMs }),
     ...(deadlineAtMs !== undefined && { deadlineAtMs }),
-    ...(state === 'resolved' && { contentType, value: shownValue(known) }),
+    ...(state === 'resolved' && { contentType, value: shownValue(future) }),
     ...(state !== 'resolved' && { story }),
   };
 };
@@ -69,12 +70,10 @@ const shownValue = ({ sensitive, value = new Uint8Array() }: Future): ShownValue
   }
 };
 
-const usesOf = ({ nodes }: Snapshot, key: string, currentGeneration: number): readonly FutureUse[] =>
-  (usesByKey(nodes, (used) => used === key).get(key) ?? []).map((use) => ({
-    id: use.node,
-    ...use,
-    isOld: use.generation < currentGeneration,
-  }));
+const usesOf = ({ nodes }: Snapshot, key: string, currentGeneration: number): readonly FutureUse[] => {
+  const uses = usesByKey(nodes, (usedKey) => usedKey === key).get(key) ?? [];
+  return uses.map((use) => ({ id: use.node, ...use, isOld: use.generation < currentGeneration }));
+};
 
 type Use = Pick<FutureUse, 'node' | 'run' | 'generation'>;
 
@@ -85,12 +84,14 @@ export const usesByKey = (
 ): ReadonlyMap<string, readonly Use[]> => {
   const byKey = new Map<string, Use[]>();
   for (const { node, runs } of nodes) {
+    // Finished runs are sorted newest first.
     const run = runs.find(({ isRunning }) => !isRunning);
     if (run === undefined) continue;
     for (const { key, generation } of run.used) {
       if (!isWanted(key)) continue;
       const uses = byKey.get(key) ?? [];
-      if (uses.at(-1)?.node !== node) uses.push({ node, run: run.id, generation });
+      const isNodeListed = uses.at(-1)?.node === node;
+      if (!isNodeListed) uses.push({ node, run: run.id, generation });
       byKey.set(key, uses);
     }
   }

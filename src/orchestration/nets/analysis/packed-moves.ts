@@ -1,9 +1,9 @@
 /**
- * Computes all successors of a packed marking (see `packed-layout.ts`) or, on the reversed net, all predecessors. A move is an enabled
- * transition with the marking that it leads to.
+ * Computes all successors of a Petri net's marking (the token counts of its places) or, on the reversed net, all predecessors. A move is an
+ * enabled transition with the marking that it leads to.
  *
- * In a packed marking, each place's token count is a bit field, given by the layout's `word`, `shift` and `mask`. Arcs are stored in flat
- * arrays: those of transition `t` are at the indexes from `start[t]` up to `start[t + 1]`.
+ * A marking is packed into `layout.words` 32-bit words: place `p` has `(marking[word[p]] >>> shift[p]) & mask[p]` tokens. Arcs, and the
+ * tables below, are parallel flat arrays: the entries of transition `t` are at the indexes from `start[t]` up to `start[t + 1]`.
  */
 import type { Arcs, Incidence } from '../incidence.ts';
 import type { PackedLayout } from './packed-layout.ts';
@@ -14,44 +14,93 @@ export const reversed = (net: Incidence): Incidence => {
   return { ...plain, inputs: net.outputs, outputs: net.inputs };
 };
 
-const netEffects = ({ inputs, outputs }: Incidence, transition: number): Map<number, number> => {
-  const effects = new Map<number, number>();
+/** By place: how many tokens a transition adds, minus those that it removes. */
+type TokenChanges = ReadonlyMap<number, number>;
+
+const tokenChangesOf = ({ inputs, outputs }: Incidence, transition: number): TokenChanges => {
+  const changes = new Map<number, number>();
   const addAll = ({ start, place, weight }: Arcs, sign: number): void => {
     for (let at = start[transition] as number; at < (start[transition + 1] as number); at += 1) {
       const index = place[at] as number;
-      effects.set(index, (effects.get(index) ?? 0) + sign * (weight[at] as number));
+      changes.set(index, (changes.get(index) ?? 0) + sign * (weight[at] as number));
     }
   };
   addAll(inputs, -1);
   addAll(outputs, 1);
-  return effects;
+  return changes;
 };
+
+/**
+ * What each transition adds to the words of a marking. One addition updates all fields of a word, because no field carries into its
+ * neighbour. For example, moving a token from the field at bit 0 to the field at bit 4 adds -1 + 16 = 15.
+ */
+interface WordDeltas {
+  readonly start: Int32Array;
+  readonly word: Int32Array;
+  readonly delta: Int32Array;
+}
+
+const wordDeltasOf = (net: Incidence, layout: PackedLayout): WordDeltas => {
+  const start = new Int32Array(net.transitionCount + 1);
+  const words: number[] = [];
+  const deltas: number[] = [];
+  for (let transition = 0; transition < net.transitionCount; transition += 1) {
+    const deltaByWord = new Map<number, number>();
+    for (const [place, change] of tokenChangesOf(net, transition)) {
+      const word = layout.word[place] as number;
+      const shiftedChange = change * 2 ** (layout.shift[place] as number);
+      deltaByWord.set(word, (deltaByWord.get(word) ?? 0) + shiftedChange);
+    }
+    for (const [word, delta] of deltaByWord) {
+      words.push(word);
+      deltas.push(delta);
+    }
+    start[transition + 1] = deltas.length;
+  }
+  return { start, word: Int32Array.from(words), delta: Int32Array.from(deltas) };
+};
+
+/** The places that each transition adds tokens to, and the most tokens that each may hold beforehand without overflowing its field. */
+interface OverflowLimits {
+  readonly start: Int32Array;
+  readonly place: Int32Array;
+  readonly tokensMax: Int32Array;
+}
+
+const overflowLimitsOf = (net: Incidence, layout: PackedLayout): OverflowLimits => {
+  const start = new Int32Array(net.transitionCount + 1);
+  const places: number[] = [];
+  const tokensMax: number[] = [];
+  for (let transition = 0; transition < net.transitionCount; transition += 1) {
+    for (const [place, change] of tokenChangesOf(net, transition)) {
+      if (change <= 0) continue;
+      const fieldCapacity = layout.mask[place] as number;
+      places.push(place);
+      tokensMax.push(fieldCapacity - change);
+    }
+    start[transition + 1] = places.length;
+  }
+  return { start, place: Int32Array.from(places), tokensMax: Int32Array.from(tokensMax) };
+};
+
+const noPlace = -1;
 
 export class PackedMoves {
   /** The results of `computeFrom`: the enabled transitions, and their successor markings, concatenated. */
   readonly transitions: Int32Array;
   readonly markings: Int32Array;
-  /** After `computeFrom`: a place that got more tokens than its field holds; the move is left out. -1: none did. */
-  overflowedPlace = -1;
+  /** If `computeFrom` omitted a move because a place would get more tokens than its field holds: that place. */
+  overflowedPlace: number = noPlace;
 
   readonly #layout: PackedLayout;
   readonly #transitionCount: number;
   readonly #inputs: Arcs;
   readonly #priorities: Int32Array | undefined;
-  /**
-   * What each transition adds to the words that it changes; `#deltaStart[t]` is the first entry of transition `t`. Fields never carry into
-   * their neighbours, so one addition updates a whole word.
-   */
-  readonly #deltaStart: Int32Array;
-  readonly #deltaWord: Int32Array;
-  readonly #delta: Int32Array;
-  /** Indexed likewise: the places whose tokens a transition increases, and the most that each may hold beforehand without overflowing. */
-  readonly #growStart: Int32Array;
-  readonly #growPlace: Int32Array;
-  readonly #growLimit: Int32Array;
+  readonly #wordDeltas: WordDeltas;
+  readonly #overflowLimits: OverflowLimits | undefined;
 
-  /** `isProven`: no place can ever have more tokens than its field holds, so that nothing has to be checked. */
-  constructor(net: Incidence, layout: PackedLayout, isProven = false) {
+  /** `cannotOverflow`: it is proven that no place ever has more tokens than its field holds, so the check is skipped. */
+  constructor(net: Incidence, layout: PackedLayout, cannotOverflow = false) {
     const { transitionCount } = net;
     this.#layout = layout;
     this.#transitionCount = transitionCount;
@@ -59,55 +108,29 @@ export class PackedMoves {
     this.#priorities = net.priorities;
     this.transitions = new Int32Array(transitionCount);
     this.markings = new Int32Array(transitionCount * layout.words);
-    this.#deltaStart = new Int32Array(transitionCount + 1);
-    this.#growStart = new Int32Array(transitionCount + 1);
-    const deltaWords: number[] = [];
-    const deltas: number[] = [];
-    const growPlaces: number[] = [];
-    const growLimits: number[] = [];
-    for (let transition = 0; transition < transitionCount; transition += 1) {
-      const byWord = new Map<number, number>();
-      for (const [place, effect] of netEffects(net, transition)) {
-        const word = layout.word[place] as number;
-        const inWord = effect * 2 ** (layout.shift[place] as number);
-        byWord.set(word, (byWord.get(word) ?? 0) + inWord);
-        if (effect <= 0 || isProven) continue;
-        growPlaces.push(place);
-        growLimits.push((layout.mask[place] as number) - effect);
-      }
-      for (const [word, delta] of byWord) {
-        deltaWords.push(word);
-        deltas.push(delta | 0);
-      }
-      this.#deltaStart[transition + 1] = deltas.length;
-      this.#growStart[transition + 1] = growPlaces.length;
-    }
-    this.#deltaWord = Int32Array.from(deltaWords);
-    this.#delta = Int32Array.from(deltas);
-    this.#growPlace = Int32Array.from(growPlaces);
-    this.#growLimit = Int32Array.from(growLimits);
+    this.#wordDeltas = wordDeltasOf(net, layout);
+    this.#overflowLimits = cannotOverflow ? undefined : overflowLimitsOf(net, layout);
   }
 
-  /** Computes the moves from the marking at `offset` in `words`, and returns their number. */
-  computeFrom(words: Int32Array, offset: number): number {
-    const { start, place, weight } = this.#inputs;
-    const { words: width, word, shift, mask } = this.#layout;
-    const { markings, transitions } = this;
-    const mayOverflow = this.#growPlace.length > 0;
-    const deltaStart = this.#deltaStart;
-    const deltaWord = this.#deltaWord;
-    const delta = this.#delta;
+  /**
+   * Computes the moves from the marking at `offset` in `source`, and returns their number. If the net has priorities, only the enabled
+   * transitions with the highest one fire.
+   */
+  computeFrom(source: Int32Array, offset: number): number {
+    const { start: inputStart, place: inputPlace, weight: inputWeight } = this.#inputs;
+    const { word, shift, mask } = this.#layout;
     const priorities = this.#priorities;
-    this.overflowedPlace = -1;
-    let count = 0;
+    this.overflowedPlace = noPlace;
+    let moveCount = 0;
     let highestPriority = 0;
     nextTransition: for (let transition = 0; transition < this.#transitionCount; transition += 1) {
       // Skip the transition unless all its input places have enough tokens.
-      for (let at = start[transition] as number, end = start[transition + 1] as number; at < end; at += 1) {
-        const index = place[at] as number;
-        const packedWord = words[offset + (word[index] as number)] as number;
-        if (((packedWord >>> (shift[index] as number)) & (mask[index] as number)) < (weight[at] as number))
-          continue nextTransition;
+      const inputEnd = inputStart[transition + 1] as number;
+      for (let arc = inputStart[transition] as number; arc < inputEnd; arc += 1) {
+        const place = inputPlace[arc] as number;
+        const packedWord = source[offset + (word[place] as number)] as number;
+        const tokens = (packedWord >>> (shift[place] as number)) & (mask[place] as number);
+        if (tokens < (inputWeight[arc] as number)) continue nextTransition;
       }
       if (priorities !== undefined) {
         const priority = priorities[transition] as number;
@@ -115,39 +138,48 @@ export class PackedMoves {
         if (priority > highestPriority) {
           // Discard the moves found so far, which have a lower priority.
           highestPriority = priority;
-          count = 0;
-          this.overflowedPlace = -1;
+          moveCount = 0;
+          this.overflowedPlace = noPlace;
         }
       }
-      if (mayOverflow && !this.#hasRoom(transition, words, offset)) continue;
-      // Fire it: copy the marking, and add the transition's deltas.
-      const to = count * width;
-      for (let index = 0; index < width; index += 1) markings[to + index] = words[offset + index] as number;
-      for (
-        let at = deltaStart[transition] as number, end = deltaStart[transition + 1] as number;
-        at < end;
-        at += 1
-      ) {
-        const index = to + (deltaWord[at] as number);
-        markings[index] = (markings[index] as number) + (delta[at] as number);
+      const overflowingPlace = this.#findOverflowingPlace(transition, source, offset);
+      if (overflowingPlace !== noPlace) {
+        this.overflowedPlace = overflowingPlace;
+        continue;
       }
-      transitions[count] = transition;
-      count += 1;
+      this.#storeMove(moveCount, transition, source, offset);
+      moveCount += 1;
     }
-    return count;
+    return moveCount;
   }
 
-  #hasRoom(transition: number, words: Int32Array, offset: number): boolean {
+  #findOverflowingPlace(transition: number, source: Int32Array, offset: number): number {
+    const limits = this.#overflowLimits;
+    if (limits === undefined) return noPlace;
     const { word, shift, mask } = this.#layout;
-    const end = this.#growStart[transition + 1] as number;
-    for (let at = this.#growStart[transition] as number; at < end; at += 1) {
-      const place = this.#growPlace[at] as number;
-      const packedWord = words[offset + (word[place] as number)] as number;
+    const end = limits.start[transition + 1] as number;
+    for (let at = limits.start[transition] as number; at < end; at += 1) {
+      const place = limits.place[at] as number;
+      const packedWord = source[offset + (word[place] as number)] as number;
       const tokens = (packedWord >>> (shift[place] as number)) & (mask[place] as number);
-      if (tokens <= (this.#growLimit[at] as number)) continue;
-      this.overflowedPlace = place;
-      return false;
+      if (tokens > (limits.tokensMax[at] as number)) return place;
     }
-    return true;
+    return noPlace;
+  }
+
+  /** Fires the transition: copies the source marking into the results, and adds the transition's deltas to the copy. */
+  #storeMove(moveIndex: number, transition: number, source: Int32Array, offset: number): void {
+    const { markings } = this;
+    const { start, word, delta } = this.#wordDeltas;
+    const wordCount = this.#layout.words;
+    const copyOffset = moveIndex * wordCount;
+    for (let index = 0; index < wordCount; index += 1)
+      markings[copyOffset + index] = source[offset + index] as number;
+    const end = start[transition + 1] as number;
+    for (let at = start[transition] as number; at < end; at += 1) {
+      const index = copyOffset + (word[at] as number);
+      markings[index] = (markings[index] as number) + (delta[at] as number);
+    }
+    this.transitions[moveIndex] = transition;
   }
 }

@@ -1,8 +1,8 @@
 /**
- * Writes answers to requests. An answer replaces its request in the write that carries the request out, so that happens only once.
+ * Writes the answers to requests. A request is a future that asks the servers to start, preview, resume or cancel a run of a published plan.
+ * One atomic write carries the request out and overwrites it with its answer, so no request is carried out twice.
  *
- * A request asks the servers to start, preview, resume or cancel a run of a published plan. The orchestrator has no permissions of its own,
- * so each write uses those of an actor: the identity of the requester, or of the plan's publisher.
+ * The orchestrator has no permissions of its own, so each write uses those of an actor: the requester, or the plan's publisher.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -20,7 +20,7 @@ import { refused } from '../../schedules/index.ts';
 import type { Coroutine } from '../runtime/driver.ts';
 import type { JobContext } from '../runtime/job.ts';
 import { actorOf, rightsOf, type Actor } from '../runtime/rights.ts';
-import type { WriteOutcome } from '../runtime/write-outcome.ts';
+import type { FailedWrite, WriteOutcome } from '../runtime/write-outcome.ts';
 import { publisherNotPermitted, truncate, type RequestDecision } from './request-decision.ts';
 
 const problemsMax = 10;
@@ -33,7 +33,10 @@ export interface StoredRequest {
   readonly part: ParsedRequestKey;
 }
 
-/** Writes a decision. Returns `handled` if the request is now answered, or if no actor has permission to answer it. */
+/**
+ * Writes a decision. Returns `handled` if the request is now answered, or if no actor has permission to answer it. Returns `decide_again`
+ * after a conflict or a transient failure.
+ */
 export function* writeAnswer(
   context: JobContext,
   request: StoredRequest,
@@ -45,30 +48,40 @@ export function* writeAnswer(
     write === undefined || answer.refusal === undefined,
     `${future.key} would be both refused and carried out`,
   );
-  // `write` has the operations that carry the request out. A refusal or a preview has none.
-  const operations = [answerOperation(future, answer), ...(write?.operations ?? [])];
-  const outcome =
-    write === undefined
-      ? yield* writeRequestKeys(context, request, operations)
-      : yield* writeAsFirstPermitted(context, future, write.actors, operations);
-  if (outcome.kind === 'written') return 'handled';
+  const overwriteWithAnswer = answerOperation(future, answer);
 
-  // `failure.operation` is the index of the operation that failed.
-  const failedKey = operations[outcome.failure.operation ?? 0]?.key ?? '';
-  const isRunIdTaken = outcome.kind === 'conflict' && parsePlanKey(failedKey)?.kind === 'run';
-  if (isRunIdTaken)
-    return yield* writeAnswer(
-      context,
-      request,
-      refused('invalid_request', 'the id of the run is taken: try again'),
-    );
-  if (outcome.kind !== 'refused') return 'decide_again';
-  context.logger.warn({ key: future.key }, `a request could not be carried out: ${outcome.failure.message}`);
-  // If even a plain answer was refused, give up. Otherwise tell the requester that the publisher lacks permission.
-  return write === undefined
-    ? 'handled'
-    : yield* writeAnswer(context, request, publisherNotPermitted(parsedKey.plan));
+  // A refusal or a preview has nothing to carry out, so only the answer is written.
+  if (write === undefined) {
+    const answerOutcome = yield* writeRequestKeys(context, request, [overwriteWithAnswer]);
+    if (answerOutcome.kind === 'written') return 'handled';
+    if (answerOutcome.kind !== 'refused') return 'decide_again';
+    logRefusedWrite(context, future, answerOutcome);
+    return 'handled';
+  }
+
+  const operations = [overwriteWithAnswer, ...write.operations];
+  const outcome = yield* writeAsFirstPermitted(context, future, write.actors, operations);
+  if (outcome.kind === 'written') return 'handled';
+  if (outcome.kind === 'refused') {
+    logRefusedWrite(context, future, outcome);
+    return yield* writeAnswer(context, request, publisherNotPermitted(parsedKey.plan));
+  }
+  if (isRunIdTaken(outcome, operations)) {
+    const refusal = refused('invalid_request', 'the id of the run is taken: try again');
+    return yield* writeAnswer(context, request, refusal);
+  }
+  return 'decide_again';
 }
+
+const logRefusedWrite = ({ logger }: JobContext, { key }: Future, { failure }: FailedWrite): void => {
+  logger.warn({ key }, `a request could not be carried out: ${failure.message}`);
+};
+
+const isRunIdTaken = ({ kind, failure }: FailedWrite, operations: readonly Operation[]): boolean => {
+  const failedIndex = failure.operation ?? 0;
+  const failedKey = operations[failedIndex]?.key ?? '';
+  return kind === 'conflict' && parsePlanKey(failedKey)?.kind === 'run';
+};
 
 /** Writes operations that affect only one requester's request keys, with the rights of the requester or the publisher. */
 export function* writeRequestKeys(
@@ -78,15 +91,17 @@ export function* writeRequestKeys(
 ): Coroutine<WriteOutcome> {
   // A listing of one key: it yields the plan's publication, if there is one, without its value.
   const publications = yield* context.store.firstPage(publicationKey(part.plan));
-  const requester = actorOf({ producer: `${part.realm}:${part.name}` });
-  // In order: the future's last writer, the publisher, and the requester as named in the key.
-  const actors = new Set([actorOf(future), ...publications.map(actorOf), requester]);
+  // Unlike the last writer, an actor that is built from the key has none of the requester's token claims or certificate extensions.
+  const requesterByName = actorOf({ producer: `${part.realm}:${part.name}` });
+  const lastWriter = actorOf(future);
+  const publishers = publications.map(actorOf);
+  const actors = new Set([lastWriter, ...publishers, requesterByName]);
   return yield* writeAsFirstPermitted(context, future, [...actors], operations);
 }
 
 /**
- * Tries the write with each actor's permissions until one is not refused, because only the store knows who is revoked. The requester is
- * always recorded as the producer.
+ * Tries the write with each actor's permissions until one is not refused, because only the store knows who is revoked. The store records
+ * that actor as the write's `author`, and the requester as its `producer`.
  */
 function* writeAsFirstPermitted(
   { store, policies }: JobContext,
@@ -94,6 +109,7 @@ function* writeAsFirstPermitted(
   actors: readonly Actor[],
   operations: readonly Operation[],
 ): Coroutine<WriteOutcome> {
+  // An open request was written by the requester. An answer was written by this function, so its producer is already the requester.
   const requester = isOpenRequest(request) ? rightsOf(policies(), actorOf(request)) : undefined;
   const producer = requester?.name ?? request.producer;
   let outcome: WriteOutcome | undefined;
@@ -105,21 +121,26 @@ function* writeAsFirstPermitted(
   return outcome;
 }
 
-const answerOperation = (future: Future, answer: Omit<RequestDecision, 'write'>): Operation => {
-  const { value: request = noBytes } = future;
+type Answer = Omit<RequestDecision, 'write'>;
+
+const withShortenedProblems = (answer: Answer): Answer => {
   const { refusal } = answer;
-  const problems =
-    refusal?.problems.slice(0, problemsMax).map((problem) => truncate(problem, problemLengthMax)) ?? [];
+  if (refusal === undefined) return answer;
+  const problems = refusal.problems
+    .slice(0, problemsMax)
+    .map((problem) => truncate(problem, problemLengthMax));
+  return { ...answer, refusal: { ...refusal, problems } };
+};
+
+const answerOperation = (future: Future, answer: Answer): Operation => {
+  const requestBytes = future.value ?? noBytes;
   // The answer overwrites the request, so it carries a checksum that shows which request it answers.
-  const digest = createHash('sha256').update(request).digest('hex');
-  const value = writeRequestAnswer({
-    digest,
-    ...answer,
-    ...(refusal && { refusal: { ...refusal, problems } }),
-  });
+  const digest = createHash('sha256').update(requestBytes).digest('hex');
+  const value = writeRequestAnswer({ digest, ...withShortenedProblems(answer) });
+  // The refused content type makes the servers record an audit event, which a mere preview should not cause.
+  const isAuditedRefusal = answer.refusal !== undefined && !isPreview(requestBytes);
   return resolveTo(future.key, value, {
-    // The servers record an event for an answer with the refused content type. A preview of invalid values should leave none.
-    contentType: refusal === undefined || isPreview(request) ? acceptedContentType : refusedContentType,
+    contentType: isAuditedRefusal ? refusedContentType : acceptedContentType,
     preconditions: { ifRevision: future.revision },
     supersede: true,
   });

@@ -1,9 +1,4 @@
-/**
- * What a compiled catalog waits for and what it publishes, as `puppet catalog compile --render-as rich_data_json` prints it.
- *
- * A `place` is a resource's name with its location in the manifest. A wait of the kind `sets` is satisfied when `atLeast` of its sets
- * (default: one) have values for all their keys.
- */
+/** Finds what a catalog waits for and what it publishes, in the output of `puppet catalog compile --render-as rich_data_json`. */
 import { errorMessage } from '../../../lib/values/index.ts';
 import type { OwedKey, WaitLocation, Wait } from '../../../protocol/waiting/index.ts';
 import { parseJson } from '../../../protocol/index.ts';
@@ -52,9 +47,11 @@ export const readCatalog = (text: string): ReadCatalog => {
 
 const resourceOf = (json: JsonValue): CatalogResource[] => {
   if (!isObject(json)) return [];
-  const [type, title, parameters, file, line] = ['type', 'title', 'parameters', 'file', 'line'].map((name) =>
-    json.get(name),
-  );
+  const type = json.get('type');
+  const title = json.get('title');
+  const parameters = json.get('parameters');
+  const file = json.get('file');
+  const line = json.get('line');
   if (!isText(type) || !isText(title)) return [];
   return [
     {
@@ -69,52 +66,90 @@ const resourceOf = (json: JsonValue): CatalogResource[] => {
 };
 
 const edgeOf = (json: JsonValue): [string, string][] => {
-  const [source, target] = isObject(json) ? [json.get('source'), json.get('target')] : [];
+  if (!isObject(json)) return [];
+  const source = json.get('source');
+  const target = json.get('target');
   return isText(source) && isText(target) ? [[source, target]] : [];
 };
 
-/** Finds the deferred `futurestore::` calls anywhere in a value. */
-const callsIn = function* (
-  value: JsonValue,
-): Generator<{ readonly name: string; readonly arguments: readonly JsonValue[] }> {
+interface DeferredCall {
+  readonly name: string;
+  readonly arguments: readonly JsonValue[];
+}
+
+/** Finds calls such as `{ "__ptype": "Deferred", "name": "futurestore::await", "arguments": ["a/b"] }` anywhere in a value. */
+function* callsIn(value: JsonValue): Generator<DeferredCall> {
   if (isList(value)) for (const part of value) yield* callsIn(part);
   if (!isObject(value)) return;
   const name = value.get('name');
-  const given = value.get('arguments');
+  const callArguments = value.get('arguments');
   if (value.get('__ptype') === 'Deferred' && isText(name) && name.startsWith('futurestore::'))
-    yield { name, arguments: isList(given) ? given : [] };
+    yield { name, arguments: isList(callArguments) ? callArguments : [] };
   for (const part of value.values()) yield* callsIn(part);
-};
-
-interface Options {
-  readonly any?: boolean;
-  readonly atLeast?: number;
 }
 
-const optionsOf = (json: JsonObject | undefined): Options => {
-  const atLeast = Number(json?.get('at_least') ?? 0);
-  return { any: json?.get('any') === true, ...(Number.isSafeInteger(atLeast) && atLeast > 0 && { atLeast }) };
+/** The option `at_least`, if it is a positive integer. */
+const atLeastOf = (options: JsonObject | undefined): number | undefined => {
+  const atLeast = Number(options?.get('at_least') ?? 0);
+  return Number.isSafeInteger(atLeast) && atLeast > 0 ? atLeast : undefined;
 };
 
-/** The wait for these keys. Undefined if a key is invalid, or is computed only when the catalog is applied. */
+/** 'unknown': a key or pattern is invalid, or is computed only when the catalog is applied. */
+type WaitOrUnknown = Wait | 'unknown';
+
+/** A `sets` wait ends when `atLeast` sets (default: one) have all their values: "a and b" is `[[a, b]]`, and "a or b" is `[[a], [b]]`. */
 const waitForKeys = (
-  keys: JsonValue | undefined,
-  { any = false, atLeast }: Options,
-  place: WaitLocation,
-): Wait | undefined => {
-  const names = isList(keys) ? keys : [keys];
-  const known = names.filter(isText).filter((key) => keyProblem(key) === undefined);
-  if (known.length < names.length || known.length === 0) return undefined;
-  if (!any && atLeast === undefined) return { kind: 'sets', sets: [known], ...place };
-  return { kind: 'sets', sets: known.map((key) => [key]), atLeast: any ? 1 : (atLeast ?? 1), ...place };
+  keyOrKeys: JsonValue | undefined,
+  options: JsonObject | undefined,
+  location: WaitLocation,
+): WaitOrUnknown => {
+  const items = isList(keyOrKeys) ? keyOrKeys : [keyOrKeys];
+  const validKeys = items.filter(isText).filter((key) => keyProblem(key) === undefined);
+  if (validKeys.length < items.length || validKeys.length === 0) return 'unknown';
+  const atLeast = options?.get('any') === true ? 1 : atLeastOf(options);
+  if (atLeast === undefined) return { kind: 'sets', sets: [validKeys], ...location };
+  return { kind: 'sets', sets: validKeys.map((key) => [key]), atLeast, ...location };
 };
 
 const waitForPattern = (
   pattern: JsonValue | undefined,
-  { atLeast = 1 }: Options,
-  place: WaitLocation,
-): Wait | undefined =>
-  isText(pattern) && parsePattern(pattern).ok ? { kind: 'pattern', pattern, atLeast, ...place } : undefined;
+  options: JsonObject | undefined,
+  location: WaitLocation,
+): WaitOrUnknown => {
+  if (!isText(pattern) || !parsePattern(pattern).ok) return 'unknown';
+  return { kind: 'pattern', pattern, atLeast: atLeastOf(options) ?? 1, ...location };
+};
+
+const locationOf = ({ name, file, line }: CatalogResource): WaitLocation => ({
+  what: name,
+  ...(file !== undefined && { file }),
+  ...(line !== undefined && { line }),
+});
+
+function* waitsOf(resource: CatalogResource): Generator<WaitOrUnknown> {
+  const { type, title, parameters } = resource;
+  const location = locationOf(resource);
+  if (type === 'Futurestore_wait') yield waitForKeys(parameters.get('keys') ?? title, parameters, location);
+  for (const call of callsIn(parameters)) {
+    const [target, optionsArgument] = call.arguments;
+    const options = isObject(optionsArgument) ? optionsArgument : undefined;
+    // A call with a default can continue without the value.
+    if (options?.has('default') === true) continue;
+    if (call.name === 'futurestore::await') yield waitForKeys(target, options, location);
+    if (call.name === 'futurestore::list') yield waitForPattern(target, options, location);
+  }
+}
+
+function* keysPublishedBy({ type, title, parameters }: CatalogResource): Generator<string> {
+  for (const call of callsIn(parameters)) {
+    const [declaredKey] = call.arguments;
+    if (call.name === 'futurestore::declare' && isText(declaredKey)) yield declaredKey;
+  }
+  if (type === 'Futurestore_value' && parameters.get('ensure') !== 'rejected') {
+    const key = parameters.get('key') ?? title;
+    if (isText(key)) yield key;
+  }
+}
 
 /** Collects each resource's waits and published keys, and works out which waits must be satisfied before each key is published. */
 const valuesOf = (
@@ -124,46 +159,25 @@ const valuesOf = (
   const resourceOrder = new CatalogOrder(resources, edges);
   const waits: Wait[] = [];
   const unknown: WaitLocation[] = [];
-  /** By resource name: the indexes in `waits` of its own waits, and of those that precede it. */
-  const precedingWaits = new Map<string, number[]>();
-  const published: (OwedKey & { readonly resource: string })[] = [];
-  for (const { name, type, title, parameters, file, line } of resources) {
-    const place: WaitLocation = {
-      what: name,
-      ...(file !== undefined && { file }),
-      ...(line !== undefined && { line }),
-    };
-    // An undefined entry is a wait whose keys are invalid or not known yet.
-    const resourceWaits: (Wait | undefined)[] = [];
-    if (type === 'Futurestore_wait')
-      resourceWaits.push(waitForKeys(parameters.get('keys') ?? title, optionsOf(parameters), place));
-    for (const call of callsIn(parameters)) {
-      const [keys, given] = call.arguments;
-      const options = isObject(given) ? given : undefined;
-      if (call.name === 'futurestore::declare' && isText(keys))
-        published.push({ key: keys, resource: name, ...place });
-      // A call with a default can continue without the value.
-      if (options?.has('default') === true) continue;
-      if (call.name === 'futurestore::await')
-        resourceWaits.push(waitForKeys(keys, optionsOf(options), place));
-      if (call.name === 'futurestore::list')
-        resourceWaits.push(waitForPattern(keys, optionsOf(options), place));
-    }
-    if (resourceWaits.includes(undefined)) unknown.push(place);
-    const successors = resourceWaits.length === 0 ? [] : resourceOrder.successorsOf(name);
+  /** By resource name: the waits that block the resource, as indexes in `waits`. */
+  const blockingWaits = new Map<string, number[]>();
+  for (const resource of resources) {
+    const resourceWaits = [...waitsOf(resource)];
+    if (resourceWaits.length === 0) continue;
+    if (resourceWaits.includes('unknown')) unknown.push(locationOf(resource));
+    // This includes the waiting resource itself.
+    const blockedResources = resourceOrder.successorsOf(resource.name);
     for (const wait of resourceWaits) {
-      if (wait === undefined) continue;
-      for (const later of successors)
-        precedingWaits.set(later, [...(precedingWaits.get(later) ?? []), waits.length]);
+      if (wait === 'unknown') continue;
+      const waitIndex = waits.length;
       waits.push(wait);
+      for (const name of blockedResources)
+        blockingWaits.set(name, [...(blockingWaits.get(name) ?? []), waitIndex]);
     }
-    const key = parameters.get('key') ?? title;
-    if (type === 'Futurestore_value' && parameters.get('ensure') !== 'rejected' && isText(key))
-      published.push({ key, resource: name, ...place });
   }
-  return {
-    waits,
-    owes: published.map(({ resource, ...owed }) => ({ ...owed, after: precedingWaits.get(resource) ?? [] })),
-    unknown,
-  };
+  const publishedKeys = resources.flatMap((resource) => {
+    const after = blockingWaits.get(resource.name) ?? [];
+    return Array.from(keysPublishedBy(resource), (key) => ({ key, ...locationOf(resource), after }));
+  });
+  return { waits, owes: publishedKeys, unknown };
 };

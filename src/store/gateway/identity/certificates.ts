@@ -86,11 +86,11 @@ export const authorityProblem = (certificate: X509Certificate): string | undefin
 type NameVerdict =
   { readonly ok: true; readonly name: string } | { readonly ok: false; readonly problem: string };
 
-/**
- * The preferred syntax of RFC 5280, and '_', which names of services have. In lower case and without a dot at the
- * end.
- */
-const dnsNamePattern = /^[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*$/;
+/** One of the parts between a DNS name's dots: RFC 5280's preferred syntax in lower case, plus '_', which service names use. */
+const dnsLabelPattern = /^[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?$/;
+
+const isLowerCaseDnsName = (name: string): boolean =>
+  name.split('.').every((label) => dnsLabelPattern.test(label));
 
 const dnsNameOf = (extensions: readonly CertificateExtension[]): NameVerdict => {
   const names = dnsNamesIn(extensions);
@@ -111,7 +111,7 @@ const dnsNameOf = (extensions: readonly CertificateExtension[]): NameVerdict => 
       problem: `the DNS name ${shown} is a wildcard: issue a certificate with the name of one agent`,
     };
   // Refuse upper case: DNS ignores case and keys do not, so one host could become two principals.
-  if (!dnsNamePattern.test(name)) {
+  if (!isLowerCaseDnsName(name)) {
     const problem = `the DNS name ${shown} must have only a-z 0-9 - _ between dots, in lower case: issue a certificate with such a name`;
     return { ok: false, problem };
   }
