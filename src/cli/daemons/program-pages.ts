@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import process from 'node:process';
 
-/** As much of `node:ffi` as is used here. Node.js has it from version 26 on, and the types are those of version 20. */
+/** The part of `node:ffi` that is used here. The module exists since Node.js 26, but the project compiles against the types of 20. */
 interface Ffi {
   dlopen(
     library: null,
@@ -35,20 +35,25 @@ const loadFfi = (): Ffi | undefined => {
 
 const readProcFile = (file: string): string => readFileSync(`/proc/self/${file}`, 'utf8');
 
+/** How much of this process's mapped files is in memory. */
+const residentFileKib = (): number => Number(/^RssFile:\s+(\d+)/m.exec(readProcFile('status'))?.[1]);
+
+/** Captures the start, end and file of a line in /proc/self/maps, such as `00400000-00b7c000 r--p 00000000 08:01 1234  /usr/bin/node`. */
+const readOnlyMapping = /^(\w+)-(\w+) r-.p \S+ \S+ \d+ +(.+)$/gm;
+
 /** Does nothing where Node.js can't call the C library. */
 export const releaseProgramPages = (): void => {
   try {
-    if (Number(/^RssFile:\s+(\d+)/m.exec(readProcFile('status'))?.[1]) < workingSetKibMax) return;
+    if (residentFileKib() < workingSetKibMax) return;
     const library = loadFfi()?.dlopen(null, {
       madvise: { arguments: ['pointer', 'uint64', 'int32'], return: 'int32' },
     });
     if (library === undefined) return;
-    // Page out each read-only mapping of the Node.js binary. A line is: FROM-TO PERMISSIONS OFFSET DEVICE INODE PATH.
-    for (const [, from, to, file] of readProcFile('maps').matchAll(
-      /^(\w+)-(\w+) r-.p \S+ \S+ \d+ +(.+)$/gm,
-    )) {
-      const start = BigInt(`0x${from}`);
-      if (file === process.execPath) library.functions.madvise(start, BigInt(`0x${to}`) - start, pageOut);
+    for (const [, startHex, endHex, file] of readProcFile('maps').matchAll(readOnlyMapping)) {
+      if (file !== process.execPath) continue;
+      const start = BigInt(`0x${startHex}`);
+      const end = BigInt(`0x${endHex}`);
+      library.functions.madvise(start, end - start, pageOut);
     }
     library.lib.close();
   } catch {

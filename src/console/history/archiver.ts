@@ -1,11 +1,11 @@
 /**
  * Copies events and runs from the store into the database.
  *
- * Events say who did what, and are kept for long. Only a run's own futures have its nodes and their outcomes, and may be deleted seconds
- * after its end. A periodic sweep finds the runs that have no events: those of older servers, and those whose events are gone.
+ * The database has an entry for each run, which is built from two sources. Events say who did what, and stay in the store for a long time.
+ * The run's futures add its nodes and their outcomes, but may be deleted seconds after it finishes. A periodic sweep over these futures
+ * finds the runs that have no events: those of older servers, and those whose events are gone.
  *
- * An entry is the history's record of a run. Its `generation` is set once the run's future has been read, and its `resultAtMs` once the
- * result has. A gap is a period for which the history may be incomplete.
+ * If something was deleted before it was copied, a gap is recorded: a period for which the history may be incomplete.
  */
 import { ifAllowed, listEvents, type StoreReader } from '../../orchestration/operations/index.ts';
 import { readRunFacts } from '../../orchestration/plans/index.ts';
@@ -23,7 +23,7 @@ import {
   withResult,
   withRun,
 } from './records.ts';
-import type { StoredEntry } from './records.ts';
+import type { EntrySummary, StoredEntry } from './records.ts';
 
 export interface ArchiveClient extends Pick<StoreReader, 'get' | 'list'> {
   readonly state: { readonly kind: string; readonly server?: { readonly clusterId: string } };
@@ -31,8 +31,8 @@ export interface ArchiveClient extends Pick<StoreReader, 'get' | 'list'> {
 }
 
 const timeoutMs = 10_000;
-/** The batch size. It is small, because each event can add a run with thousands of nodes to one write. */
-const eventsAtOnce = 50;
+/** How many events or runs are saved in one write. It is small, because each can add a run with thousands of nodes. */
+const batchSize = 50;
 /** The database index of the entries that are still running. */
 const runningIndex = 'o';
 const sweepEachMs = 60_000;
@@ -48,6 +48,27 @@ const listOrThrow = async (client: ArchiveClient, pattern: string): Promise<read
     after = page.next;
   }
   return futures;
+};
+
+/** Whether the run's future has been copied into the entry. Only that sets the generation. */
+const hasRunDetails = ({ generation }: EntrySummary): boolean => generation !== undefined;
+
+/** Adds what the run's futures say to its entry. Futures that are missing, unreadable or of another run with the same id add nothing. */
+const withFutures = (
+  entry: StoredEntry,
+  runFuture: Future | undefined,
+  resultFuture: Future | undefined,
+): StoredEntry => {
+  if (runFuture === undefined || !isEntryOfRun(entry.summary, runFuture)) return entry;
+  const futures = new Map([[runFuture.key, runFuture]]);
+  if (resultFuture !== undefined) futures.set(resultFuture.key, resultFuture);
+  const facts = readRunFacts(futures);
+  if (facts === undefined) return entry;
+  const detailedEntry = hasRunDetails(entry.summary)
+    ? entry
+    : withRun(entry.summary, facts.run, runFuture.generation);
+  if (facts.result === undefined || facts.endedAtMs === undefined) return detailedEntry;
+  return withResult(detailedEntry, facts.result, facts.endedAtMs, facts.run.plan);
 };
 
 /** One catch-up with the servers. */
@@ -68,7 +89,10 @@ class Round {
     this.#progress = progress;
   }
 
-  /** Records that the history may be incomplete since the last catch-up. Exact times could reveal a run that a reader may not see. */
+  /**
+   * Records that the history may be incomplete. The gap covers all the time since the last catch-up, because a narrower one could reveal
+   * a run that a reader may not see.
+   */
   addGap(reason: Gap['reason']): void {
     const { currentAsOfMs: fromMs } = this.#progress;
     const untilMs = this.#nowMs;
@@ -77,21 +101,21 @@ class Round {
     );
   }
 
-  /** Writes the unsaved entries, gaps and progress. `finished` queues runs for the collection of their output. */
+  /** Writes the unsaved entries, gaps and progress. Finished runs are also queued to have their output copied. */
   async save(progress: Partial<Progress> = {}): Promise<void> {
     const entries = [...this.#unsavedEntries.values()];
     this.#progress = { ...this.#progress, ...progress };
-    const finished = entries.flatMap(({ summary: { id, run, status } }) =>
-      run === undefined || status === 'running' ? [] : [id],
-    );
+    const finished = entries
+      .filter(({ summary }) => summary.run !== undefined && summary.status !== 'running')
+      .map(({ summary }) => summary.id);
     await this.#database.write({ entries, finished, gaps: this.#gaps, progress: this.#progress });
     this.#unsavedEntries.clear();
     this.#gaps = [];
   }
 
-  async readEvents(): Promise<void> {
+  async archiveNewEvents(): Promise<void> {
     for (let isMore = true; isMore;) {
-      const request = { after: this.#progress.after, limit: eventsAtOnce };
+      const request = { after: this.#progress.after, limit: batchSize };
       const { events, missed, isRewound } = await listEvents({ client: this.#client, timeoutMs }, request);
       if (isRewound) {
         // A cluster that has started over uses the same ids again, so no position is valid.
@@ -102,43 +126,52 @@ class Round {
       if (missed > 0) this.addGap('runs_missing');
       for (const event of events) await this.#applyEvent(event);
       for (const entry of this.#unsavedEntries.values())
-        await this.#fillInFromStore(entry, /* isFinished */ false);
+        await this.#fillInFromStore(entry, { wasResultListed: false });
       await this.save({ after: events.at(-1)?.id ?? request.after });
-      isMore = events.length === eventsAtOnce;
+      isMore = events.length === batchSize;
     }
   }
 
-  /** Archives the runs in the store, except those in `archived`. Returns the finished runs, which the next sweep can skip. */
-  async sweep(archived: ReadonlySet<string>): Promise<ReadonlySet<string>> {
-    const runs = new Map(
-      (await listOrThrow(this.#client, planRunsPattern)).map((future) => [future.key, future]),
-    );
+  /** Archives the runs in the store. Returns the finished ones as `KEY REVISION`, to be passed to the next sweep as `versionsToSkip`. */
+  async sweep(versionsToSkip: ReadonlySet<string>): Promise<ReadonlySet<string>> {
+    const runFutures = await listOrThrow(this.#client, planRunsPattern);
+    const runsByKey = new Map(runFutures.map((future) => [future.key, future]));
     const results = await listOrThrow(this.#client, resultKeyOfRun(planRunsPattern));
-    const finished = new Set(results.filter(({ state }) => state !== 'pending').map(({ key }) => key));
-    const finishedRuns = new Set<string>();
-    for (const [key, future] of runs) {
-      const runVersion = `${key} ${future.revision}`;
-      const isFinished = finished.has(resultKeyOfRun(key));
-      if (isFinished) finishedRuns.add(runVersion);
-      if (archived.has(runVersion) || future.state !== 'resolved') continue;
+    const settledResultKeys = new Set(
+      results.filter(({ state }) => state !== 'pending').map(({ key }) => key),
+    );
+    const finishedVersions = new Set<string>();
+    for (const [key, future] of runsByKey) {
+      const version = `${key} ${future.revision}`;
+      const isFinished = settledResultKeys.has(resultKeyOfRun(key));
+      if (isFinished) finishedVersions.add(version);
+      if (versionsToSkip.has(version) || future.state !== 'resolved') continue;
       const entry = await this.#entryOfRun(future);
-      const wasRunRead = entry.summary.generation !== undefined;
+      const lacksDetails = !hasRunDetails(entry.summary);
       const lacksEnd = isFinished && entry.summary.endedAtMs === undefined;
-      if (wasRunRead && !lacksEnd) continue;
-      await this.#fillInFromStore(entry, isFinished);
-      if (this.#unsavedEntries.size >= eventsAtOnce) await this.save();
+      if (lacksDetails || lacksEnd) {
+        await this.#fillInFromStore(entry, { wasResultListed: isFinished });
+        if (this.#unsavedEntries.size >= batchSize) await this.save();
+      }
     }
     await this.save();
-    // If an entry is still running but the store no longer has its run, the outcome is unknown.
     for await (const batch of this.#database.find([runningIndex]))
-      for (const { summary } of batch) {
-        const future = runs.get(planRunKey(summary.plan, summary.run ?? ''));
-        if (future !== undefined && isEntryOfRun(summary, future)) continue;
-        this.#unsavedEntries.set(summary.id, { summary: { ...summary, status: 'unknown' } });
-        this.addGap('details_missing');
-      }
+      for (const { summary } of batch) this.#markUnknownIfDeleted(summary, runsByKey);
     await this.save();
-    return finishedRuns;
+    return finishedVersions;
+  }
+
+  /** If the store no longer has the run of an entry that is still running, its outcome is unknown. */
+  #markUnknownIfDeleted(summary: EntrySummary, runsByKey: ReadonlyMap<string, Future>): void {
+    const future = runsByKey.get(planRunKey(summary.plan, summary.run ?? ''));
+    if (future !== undefined && isEntryOfRun(summary, future)) return;
+    this.#stage({ summary: { ...summary, status: 'unknown' } });
+    this.addGap('details_missing');
+  }
+
+  /** Adds the entry to the next `save`. */
+  #stage(entry: StoredEntry): void {
+    this.#unsavedEntries.set(entry.summary.id, entry);
   }
 
   /** Returns undefined if access is denied, as it is for a sensitive future, so that one such run does not stop the archiving. */
@@ -146,14 +179,15 @@ class Round {
     return ifAllowed(this.#client.get(key, { timeoutMs }));
   }
 
-  /** The run's latest entry that had started by then. Without `plan`, the run may be of any plan. */
+  /** A run id can be reused. Finds the latest entry with this id that had started by `atMs`. Without `plan`, any plan matches. */
   async #latestEntry(plan: string | undefined, run: string, atMs: number): Promise<StoredEntry | undefined> {
     const summaries = [...this.#unsavedEntries.values()].map(({ summary }) => summary);
     // The index `r/RUN` has the saved entries with this run id.
     for await (const batch of this.#database.find([`r/${run}`], { before: timePrefix(atMs + 1) }))
       summaries.push(...batch.map(({ summary }) => summary));
     const [latest] = summaries
-      .filter((one) => one.run === run && (plan ?? one.plan) === one.plan && one.startedAtMs <= atMs)
+      .filter((summary) => summary.run === run && summary.startedAtMs <= atMs)
+      .filter((summary) => plan === undefined || summary.plan === plan)
       .sort((one, other) => other.startedAtMs - one.startedAtMs);
     if (latest === undefined) return undefined;
     return (
@@ -164,22 +198,27 @@ class Round {
     );
   }
 
+  /** Finds or creates the entry for a run's future. */
   async #entryOfRun(future: Future): Promise<StoredEntry> {
     const { plan = '', run = '' } = parsePlanKey(future.key) ?? {};
-    const known = await this.#latestEntry(plan, run, future.changedAtMs);
-    if (known !== undefined && isEntryOfRun(known.summary, future)) return known;
+    const existing = await this.#latestEntry(plan, run, future.changedAtMs);
+    if (existing !== undefined && isEntryOfRun(existing.summary, future)) return existing;
     return { summary: newRun(plan, run, future.changedAtMs, future.producer) };
   }
 
-  /** Finds or creates the entry of the event's run. Undefined if the event has no run, or the run's plan is unknown. */
+  /** Finds or creates the entry of the event's run. Undefined if the event has no run, or names no plan to create the entry with. */
   async #runEntryForEvent(event: RunEvent): Promise<StoredEntry | undefined> {
     const { kind, plan, run, atMs, by } = event;
     if (run === undefined) return undefined;
-    const known = await this.#latestEntry(plan, run, atMs);
-    if (plan === undefined) return known;
-    if (kind === 'started')
-      return known?.summary.startedAtMs === atMs ? known : { summary: newRun(plan, run, atMs, by) };
-    if (known !== undefined) return known;
+    const existing = await this.#latestEntry(plan, run, atMs);
+    if (plan === undefined) return existing;
+    if (kind === 'started') {
+      // An entry with another start time belongs to an earlier run with the same id.
+      if (existing?.summary.startedAtMs === atMs) return existing;
+      return { summary: newRun(plan, run, atMs, by) };
+    }
+    if (existing !== undefined) return existing;
+    // The run's start was not archived. Take it from the run's future, unless that is gone or newer than the event.
     const future = await this.#getIfAllowed(planRunKey(plan, run));
     if (future !== undefined && future.changedAtMs <= atMs) return this.#entryOfRun(future);
     return { summary: { ...newRun(plan, run, atMs), status: 'unknown' } };
@@ -188,40 +227,42 @@ class Round {
   /** Updates the entry of the event's run. An event without a run, such as a publication, becomes an entry of its own. */
   async #applyEvent(event: RunEvent): Promise<void> {
     const entry = await this.#runEntryForEvent(event);
-    const summary = event.run === undefined ? entryOfEvent(event) : undefined;
-    const next = entry === undefined ? summary && { summary } : withEvent(entry, event);
-    if (next !== undefined) this.#unsavedEntries.set(next.summary.id, next);
+    if (entry !== undefined) {
+      this.#stage(withEvent(entry, event));
+    } else if (event.run === undefined) {
+      const summary = entryOfEvent(event);
+      if (summary !== undefined) this.#stage({ summary });
+    }
   }
 
-  /** Adds what the entry lacks from the run's futures. `isFinished`: the result exists, though no event has said so. */
-  async #fillInFromStore(before: StoredEntry, isFinished: boolean): Promise<void> {
-    let entry = before;
-    const { id, plan, run, generation, endedAtMs, resultAtMs } = before.summary;
-    const needsResult = resultAtMs === undefined && (isFinished || endedAtMs !== undefined);
-    if (run !== undefined && (generation === undefined || needsResult)) {
-      const key = planRunKey(plan, run);
-      const keys = needsResult ? [key, resultKeyOfRun(key)] : [key];
-      const futures = await Promise.all(keys.map((one) => this.#getIfAllowed(one)));
-      const [future] = futures;
-      const readable = futures.flatMap((one) => (one === undefined ? [] : [[one.key, one] as const]));
-      const facts =
-        future && isEntryOfRun(before.summary, future) ? readRunFacts(new Map(readable)) : undefined;
-      if (future !== undefined && facts !== undefined) {
-        if (generation === undefined) entry = withRun(entry.summary, facts.run, future.generation);
-        if (facts.result !== undefined && facts.endedAtMs !== undefined)
-          entry = withResult(entry, facts.result, facts.endedAtMs, facts.run.plan);
-      }
-      // If no start was seen, the run either never existed or falls into a gap that is already recorded.
-      if (isPartial(entry.summary) && entry.summary.startedBy !== undefined) this.addGap('details_missing');
+  /** Adds what the entry lacks from the run's futures, and stages it. `wasResultListed`: a sweep has seen the run's result in the store. */
+  async #fillInFromStore(
+    entry: StoredEntry,
+    { wasResultListed }: { readonly wasResultListed: boolean },
+  ): Promise<void> {
+    const { plan, run, endedAtMs, resultAtMs } = entry.summary;
+    const isFinished = wasResultListed || endedAtMs !== undefined;
+    const lacksResult = isFinished && resultAtMs === undefined;
+    const isUpToDate = hasRunDetails(entry.summary) && !lacksResult;
+    if (run === undefined || isUpToDate) {
+      this.#stage(entry);
+      return;
     }
-    this.#unsavedEntries.set(id, entry);
+    const runKey = planRunKey(plan, run);
+    const keys = lacksResult ? [runKey, resultKeyOfRun(runKey)] : [runKey];
+    const [runFuture, resultFuture] = await Promise.all(keys.map((key) => this.#getIfAllowed(key)));
+    const filledEntry = withFutures(entry, runFuture, resultFuture);
+    // If no start was seen, the run either never existed or falls into a gap that is already recorded.
+    const wasStartSeen = filledEntry.summary.startedBy !== undefined;
+    if (wasStartSeen && isPartial(filledEntry.summary)) this.addGap('details_missing');
+    this.#stage(filledEntry);
   }
 }
 
 export class Archiver {
   readonly #database: HistoryDatabase;
   /** The finished runs that the last sweep saw, each as `KEY REVISION`. */
-  #archived: ReadonlySet<string> = new Set();
+  #finishedRunVersions: ReadonlySet<string> = new Set();
   #sweptAtMs = -Infinity;
   /** Identifies the last event at the end of the last round. */
   #lastEventVersion: string | undefined;
@@ -235,26 +276,27 @@ export class Archiver {
     const nowMs = await client.clock({ timeoutMs });
     const stored = await this.#database.progress();
     const clusterId = client.state.server?.clusterId ?? stored?.clusterId ?? '';
+    // A restore gives the cluster another id. Its events are then read from the start.
     const isSameCluster = stored?.clusterId === clusterId;
     const progress = isSameCluster ? stored : { ...stored, clusterId, after: 'start' };
     const round = new Round(this.#database, client, nowMs, progress);
-    // Another cluster id means a restore. On the very first catch-up, `addGap` records `before_first_start` instead.
-    if (!isSameCluster || progress.currentAsOfMs === undefined) round.addGap('restored');
-    const last = await client.get(lastEventKey, { timeoutMs });
-    const lastEventVersion = `${clusterId} ${last?.revision} ${last?.changedAtMs}`;
+    if (progress.currentAsOfMs === undefined) round.addGap('before_first_start');
+    else if (!isSameCluster) round.addGap('restored');
+
+    const lastEvent = await client.get(lastEventKey, { timeoutMs });
+    const lastEventVersion = `${clusterId} ${lastEvent?.revision} ${lastEvent?.changedAtMs}`;
     const isSweepDue = !isSameCluster || Math.abs(nowMs - this.#sweptAtMs) >= sweepEachMs;
-    if (
-      lastEventVersion === this.#lastEventVersion &&
-      !isSweepDue &&
-      nowMs - (progress.currentAsOfMs ?? 0) < saveEachMs
-    )
-      return nowMs;
+    const hasNewEvents = lastEventVersion !== this.#lastEventVersion;
+    const isSaveDue = nowMs - (progress.currentAsOfMs ?? 0) >= saveEachMs;
+    const hasWork = isSweepDue || hasNewEvents || isSaveDue;
+    if (!hasWork) return nowMs;
+
     // Sweep first, because more runs could be deleted while a long list of events is read.
     if (isSweepDue) {
-      this.#archived = await round.sweep(isSameCluster ? this.#archived : new Set());
+      this.#finishedRunVersions = await round.sweep(isSameCluster ? this.#finishedRunVersions : new Set());
       this.#sweptAtMs = nowMs;
     }
-    if (lastEventVersion !== this.#lastEventVersion) await round.readEvents();
+    if (hasNewEvents) await round.archiveNewEvents();
     await round.save({ currentAsOfMs: nowMs });
     this.#lastEventVersion = lastEventVersion;
     return nowMs;

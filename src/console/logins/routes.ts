@@ -51,10 +51,21 @@ export interface LoginsOptions {
   readonly now: () => number;
 }
 
+/** What the browser keeps in an encrypted cookie, until the OIDC provider redirects it back. */
+interface PendingOidcLogin {
+  readonly flow: Flow;
+  readonly next: string;
+  readonly untilMs: number;
+}
+
+/** A page of the console: `/#` followed by printable ASCII. */
+const consolePagePath = /^\/#[\x21-\x7e]{0,1000}$/;
+const commandLoginPath = /^\/login\/command\?id=[\w-]{43}$/;
+
 /** Where to go after a login. It is never another site. */
 const returnPathOf = (fields: URLSearchParams): string => {
   const next = fields.get('next') ?? '';
-  return /^\/(#[\x21-\x7e]{0,1000}|login\/command\?id=[\w-]{43})$/.test(next) ? next : '/';
+  return consolePagePath.test(next) || commandLoginPath.test(next) ? next : '/';
 };
 
 const redirect = ({ response }: Call, location: string): void => {
@@ -65,6 +76,11 @@ const capitalize = (text: string): string => `${text.charAt(0).toUpperCase()}${t
 
 /** The name of the cookie for one OIDC login attempt. Each has its own, since several tabs can log in at the same time. */
 const oidcCookieName = (state: string): string => `login-${hashedId(state).slice(0, 8)}`;
+
+/** Ignores case, spaces and hyphens. */
+const matchesConfirmationCode = (enteredCode: string, commandSessionId: string): boolean =>
+  enteredCode.toUpperCase().replaceAll(/[\s-]/g, '') ===
+  confirmationCodeOf(commandSessionId).replace('-', '');
 
 export class Logins {
   readonly #options: LoginsOptions;
@@ -78,7 +94,6 @@ export class Logins {
   }
 
   get routes(): readonly Route[] {
-    const { oidc, ldap } = this.#options;
     return [
       this.#pageRoute('GET', '/login', (call, fields) => this.#showLogin(call, returnPathOf(fields))),
       this.#pageRoute('GET', '/login/link', ({ response }, fields) =>
@@ -90,23 +105,29 @@ export class Logins {
       this.#pageRoute('GET', '/login/command', (call, fields) => this.#authorizeCommand(call, fields)),
       this.#pageRoute('POST', '/login/command', (call, fields) => this.#authorizeCommand(call, fields)),
       this.#pageRoute('POST', '/logout', (call) => this.#logOut(call)),
-      ...(oidc === undefined
-        ? []
-        : [
-            this.#pageRoute('GET', '/login/oidc', (call, fields) =>
-              this.#redirectToProvider(call, oidc, returnPathOf(fields)),
-            ),
-            this.#pageRoute('GET', callbackPath, (call) => this.#handleCallback(call, oidc)),
-          ]),
-      ...(ldap === undefined
-        ? []
-        : [
-            this.#pageRoute('POST', '/login/ldap', (call, fields) =>
-              this.#logInWithPassword(call, ldap, fields),
-            ),
-          ]),
+      ...this.#oidcRoutes(),
+      ...this.#ldapRoutes(),
       { method: 'POST', path: '/auth/token', isPublic: true, handle: (call) => this.#issueToken(call) },
       { method: 'POST', path: '/auth/logout', isPublic: true, handle: (call) => this.#endSession(call) },
+    ];
+  }
+
+  #oidcRoutes(): readonly Route[] {
+    const { oidc } = this.#options;
+    if (oidc === undefined) return [];
+    return [
+      this.#pageRoute('GET', '/login/oidc', (call, fields) =>
+        this.#redirectToProvider(call, oidc, returnPathOf(fields)),
+      ),
+      this.#pageRoute('GET', callbackPath, (call) => this.#handleCallback(call, oidc)),
+    ];
+  }
+
+  #ldapRoutes(): readonly Route[] {
+    const { ldap } = this.#options;
+    if (ldap === undefined) return [];
+    return [
+      this.#pageRoute('POST', '/login/ldap', (call, fields) => this.#logInWithPassword(call, ldap, fields)),
     ];
   }
 
@@ -124,7 +145,8 @@ export class Logins {
         return await handle(call, new URLSearchParams((await call.body()).toString()));
       } catch (error) {
         const { status, message, headers } = httpErrorOf(error) ?? new HttpError(503, providerUnusable);
-        if (status !== 429) this.#logRefusal(call, error);
+        const isRateLimited = status === 429;
+        if (!isRateLimited) this.#logRefusal(call, error);
         for (const [name, value] of Object.entries(headers)) call.response.setHeader(name, value);
         const page = messagePage('Cannot log in', capitalize(message), `${settings.url}/login`, 'Try again');
         return sendPage(call.response, status, page);
@@ -141,8 +163,13 @@ export class Logins {
     this.#options.logger.warn({ from: this.#address(call), ...logFieldsOf(error) }, 'refused a login');
   }
 
+  /** Throws if the caller's network has made too many attempts. */
   #countAttempt(call: Call): void {
     this.#attemptsByAddress.count(networkOf(this.#address(call)));
+  }
+
+  #deleteCookie(response: Call['response'], name: string): void {
+    this.#options.callers.setCookie(response, name, '', 0);
   }
 
   #choices(next: string): LoginChoices {
@@ -153,6 +180,7 @@ export class Logins {
     const { callers, oidc, ldap } = this.#options;
     const session = await callers.find(call.request);
     if (session !== undefined) {
+      // The visitor is already logged in. Show the session, and whether the servers accept it.
       const problem = await callers.authenticate(call.request, linkedController(call)).then(
         () => undefined,
         (error: unknown) => `The servers do not accept your session: ${messageWithCauses(error)}`,
@@ -167,8 +195,8 @@ export class Logins {
     const { key, callers, now } = this.#options;
     this.#countAttempt(call);
     const { flow, url } = await oidc.begin();
-    // The browser keeps the state of this login in an encrypted cookie, until the provider redirects it back.
-    const sealed = key.seal(`login ${flow.state}`, { flow, next, untilMs: now() + oidcLoginTimeoutMs });
+    const pendingLogin: PendingOidcLogin = { flow, next, untilMs: now() + oidcLoginTimeoutMs };
+    const sealed = key.seal(`login ${flow.state}`, pendingLogin);
     callers.setCookie(
       call.response,
       oidcCookieName(flow.state),
@@ -183,29 +211,30 @@ export class Logins {
     this.#countAttempt(call);
     const state = call.url.searchParams.get('state') ?? '';
     const sealed = Buffer.from(callers.cookie(call.request, oidcCookieName(state)) ?? '', 'base64url');
-    const pendingLogin = key.open(`login ${state}`, sealed) as
-      { flow: Flow; next: string; untilMs: number } | undefined;
+    const pendingLogin = key.open(`login ${state}`, sealed) as PendingOidcLogin | undefined;
     if (pendingLogin === undefined || pendingLogin.untilMs <= now())
       throw new LoginError('OIDC callback', 'this login has expired, or was not started in this browser', {
         status: 400,
       });
-    callers.setCookie(call.response, oidcCookieName(state), '', 0);
+    this.#deleteCookie(call.response, oidcCookieName(state));
     const account = await oidc.finish(call.url.search, pendingLogin.flow);
     // With `same_people`, the LDAP directory decides the name of an OIDC account.
-    const named = settings.same_people && ldap ? await withDirectoryEntry(account, ldap) : account;
-    await this.#admit(call, 'oidc', named, pendingLogin.next);
+    const namedAccount = settings.same_people && ldap ? await withDirectoryEntry(account, ldap) : account;
+    await this.#admit(call, 'oidc', namedAccount, pendingLogin.next);
   }
 
   async #logInWithPassword(call: Call, ldap: Ldap, fields: URLSearchParams): Promise<void> {
     this.#countAttempt(call);
     const userName = (fields.get('name') ?? '').trim();
-    // `login` calls back with the name to rate-limit. The attempt counts as a failure until it has succeeded.
-    let rateLimitedName = '';
+    // The attempt counts as a failure until it has succeeded. `ldap.login` reports the user's canonical name before it tries the password.
+    let canonicalName = '';
+    const countAsFailure = (name: string): void => {
+      canonicalName = name;
+      this.#failuresByName.count(name);
+    };
     let account: Account;
     try {
-      account = await ldap.login(userName, fields.get('password') ?? '', (name) =>
-        this.#failuresByName.count((rateLimitedName = name)),
-      );
+      account = await ldap.login(userName, fields.get('password') ?? '', countAsFailure);
     } catch (error) {
       if (!isRefusal(error)) throw error;
       this.#logRefusal(call, error);
@@ -215,7 +244,7 @@ export class Logins {
         loginPage({ ...this.#choices(returnPathOf(fields)), problem: error.message }),
       );
     }
-    this.#failuresByName.forget(rateLimitedName);
+    this.#failuresByName.forget(canonicalName);
     return this.#admit(call, 'ldap', account, returnPathOf(fields));
   }
 
@@ -226,7 +255,8 @@ export class Logins {
       throw new HttpError(403, 'this link has been used, or has expired: ask for a new one');
     const { name, roles, by } = link;
     if (this.#reservedNames.includes(name)) throw new HttpError(403, `the name ${name} is reserved`);
-    await this.#startSession(call, { kind: 'link', name, roles }, { name, roles, by, with: 'link' }, '/');
+    const logFields = { name, roles, by, with: 'link' };
+    await this.#startSession(call, { kind: 'link', name, roles }, logFields, '/');
   }
 
   get #reservedNames(): readonly string[] {
@@ -237,7 +267,7 @@ export class Logins {
   async #admit(call: Call, kind: ProviderKind, account: Account, next: string): Promise<void> {
     const { settings, own, sessions, now } = this.#options;
     const { groups, credentials } = account;
-    const check = (candidateName: string): void => {
+    const requireRole = (candidateName: string): void => {
       if (rolesOf(settings, candidateName, groups).length > 0) return;
       const shownGroups = groups.slice(0, groupsShownMax).join(', ') || 'none';
       throw new LoginError(
@@ -248,13 +278,14 @@ export class Logins {
     const name = await nameFor(own, account, {
       reserved: this.#reservedNames,
       samePeople: settings.same_people,
-      check,
+      check: requireRole,
     });
-    const confirmed = { kind, name, groups, credentials, checkedAtMs: now() };
+    const providerLogin = { kind, name, groups, credentials, checkedAtMs: now() };
     // With this setting, all of a person's sessions use one refresh token.
     const isShared = kind === 'oidc' && settings.oidc?.share_refresh_token === true;
-    const login = isShared ? await sessions.share(account.subject, confirmed) : confirmed;
-    await this.#startSession(call, login, { name, roles: rolesOf(settings, name, groups), with: kind }, next);
+    const login = isShared ? await sessions.share(account.subject, providerLogin) : providerLogin;
+    const logFields = { name, roles: rolesOf(settings, name, groups), with: kind };
+    await this.#startSession(call, login, logFields, next);
   }
 
   async #startSession(call: Call, login: Login, logFields: object, next: string): Promise<void> {
@@ -270,21 +301,25 @@ export class Logins {
   async #authorizeCommand(call: Call, fields: URLSearchParams): Promise<void> {
     const { callers, sessions, logger } = this.#options;
     const { request, response } = call;
+    // The command has chosen the id of its session, and printed a link with it.
     const id = fields.get('id') ?? '';
     if (!isSecret(id)) throw new HttpError(400, 'this link is incomplete: copy all of it from the terminal');
-    const parent = callers.sessionId(request);
-    // The browser's session becomes the parent of the command's. Another command's session cannot be a parent.
-    const isParent = true;
-    const session = parent === undefined ? undefined : await sessions.find(parent, isParent);
-    if (parent === undefined || session === undefined)
-      return redirect(call, `/login?next=${encodeURIComponent(`/login/command?id=${id}`)}`);
+
+    // The browser's session will be the parent of the command's. With `isParent`, `find` refuses another command's session.
+    const parentId = callers.sessionId(request);
+    const session = parentId === undefined ? undefined : await sessions.find(parentId, /* isParent */ true);
+    if (parentId === undefined || session === undefined) {
+      const returnPath = `/login/command?id=${id}`;
+      return redirect(call, `/login?next=${encodeURIComponent(returnPath)}`);
+    }
+
+    // GET shows the form for the code, and POST submits it.
     if (request.method === 'GET') return sendPage(response, 200, commandPage(session, id));
     this.#countAttempt(call);
-    const enteredCode = (fields.get('code') ?? '').toUpperCase().replaceAll(/[\s-]/g, '');
-    if (enteredCode !== confirmationCodeOf(id).replace('-', ''))
+    if (!matchesConfirmationCode(fields.get('code') ?? '', id))
       return sendPage(response, 403, commandPage(session, id, 'That is not the code of this login.'));
-    if (!(await sessions.add(id, { kind: 'command', parent })))
-      throw new HttpError(409, 'this link has been used: run futurestore login again');
+    const wasAdded = await sessions.add(id, { kind: 'command', parent: parentId });
+    if (!wasAdded) throw new HttpError(409, 'this link has been used: run futurestore login again');
     logger.info({ name: session.name, with: 'command', from: this.#address(call) }, 'logged in');
     const text = 'You can return to the terminal. Logging out in this browser also logs the command out.';
     return sendPage(response, 200, messagePage('The command is logged in', text, '/', 'Open the console'));
@@ -294,7 +329,7 @@ export class Logins {
     const { callers, sessions } = this.#options;
     const id = callers.sessionId(request);
     if (id !== undefined) await sessions.end(id);
-    callers.setCookie(response, 'session', '', 0);
+    this.#deleteCookie(response, 'session');
     sendPage(response, 200, messagePage('Logged out', 'Your session has ended.', '/login', 'Log in again'));
   }
 
@@ -307,6 +342,7 @@ export class Logins {
     sendJson(response, 200, { token, principal: principalOf(name), roles, ...settings.servers });
   }
 
+  /** The logout for the command and for scripts in the page, which need no HTML in reply. */
   async #endSession({ request, response }: Call): Promise<void> {
     const id = this.#options.callers.sessionId(request);
     if (id !== undefined) await this.#options.sessions.end(id);

@@ -3,8 +3,7 @@
  *
  * - An input is something that the run read: a key, a key pattern, or a question (exported resources or a PuppetDB query).
  * - Its answer is made of sources. A source is one key, or one node's rows in PuppetDB.
- * - Answers are compared by digest. An answer's digest is the sum of its sources' digests, and an absent source has the digest 0. Each
- *   source also remembers its `previous` digest.
+ * - Answers are compared by digest. An answer's digest is the sum of its sources' digests. Each source remembers its `previous` digest.
  * - A consumer is a node that has the input.
  *
  * `site` is an in-memory copy of the present answers. `state` describes the node's last Puppet run.
@@ -22,20 +21,25 @@ import type { RerunSite } from './site.ts';
 export type Comparison = 'same' | 'changed' | 'crowded' | 'unconfirmed' | 'unknown';
 
 export interface Cause {
-  /** The same for each change of one input by one source. */
+  /** Identifies the pair of input and source. It stays the same when the source changes again. */
   readonly id: number;
   readonly input: Input;
-  /** The same for all changes of the input. */
+  /** Identifies the input, whichever source has changed it. */
   readonly inputId: number;
   /** Undefined if the change cannot be attributed to one node or key. */
   readonly source: Source | undefined;
   /** The nodes that may have made the change. */
   readonly producers: readonly string[];
-  /** The key is declared, so a new value is on its way. */
+  /** The source is a pending key, so a new value is on its way. */
   readonly isPending: boolean;
   readonly atMs: number;
   readonly text: string;
 }
+
+/** The digest of a source that is not part of the answer. */
+const absentDigest = 0;
+
+const isKeySource = (source: Source | KeySource): source is KeySource => 'state' in source;
 
 /** When the catalog of the node's last Puppet run was compiled. */
 const compiledAtMs = ({ draft }: NodeState): number => draft.atMs;
@@ -43,7 +47,7 @@ const compiledAtMs = ({ draft }: NodeState): number => draft.atMs;
 export const labelOf = (site: RerunSite, { kind, name }: Input): string =>
   kind === 'question' ? (site.questions.get(name)?.content?.label ?? 'a PuppetDB query') : name;
 
-/** The digest that the node would record now. */
+/** The digest that the node would record now. Undefined if there is no reliable answer. */
 export const presentDigest = (site: RerunSite, node: string, input: Input): number | undefined => {
   if (input.kind !== 'question') {
     const present = site.inputs.get(input);
@@ -53,26 +57,33 @@ export const presentDigest = (site: RerunSite, node: string, input: Input): numb
   const answer = site.answers.get(input.name);
   if (answer === undefined || answer.problem !== undefined) return undefined;
   // A node does not collect its own exported resources, so subtract their digest. Only such answers have `digestByNode`.
-  return digestAfterReplacing(answer.digest, answer.digestByNode?.get(node) ?? 0, 0);
+  const ownExportsDigest = answer.digestByNode?.get(node) ?? absentDigest;
+  return digestAfterReplacing(answer.digest, ownExportsDigest, absentDigest);
 };
 
 export const compareInput = (site: RerunSite, node: string, state: NodeState, input: Input): Comparison => {
   const digest = presentDigest(site, node, input);
   if (digest === undefined) return 'unknown';
-  const answer = input.kind === 'question' ? site.answers.get(input.name) : undefined;
-  // While the PuppetDB service has a problem, its stored answer may be outdated, so a match proves nothing.
-  if (digest === input.digest)
-    return answer !== undefined && site.puppetDbProblem !== undefined ? 'unknown' : 'same';
-  if ((site.inputs.get(input)?.consumers ?? 0) > site.settings.consumersMax) return 'crowded';
-  return answer !== undefined && answer.asOfMs <= compiledAtMs(state) ? 'unconfirmed' : 'changed';
+  const puppetDbAnswer = input.kind === 'question' ? site.answers.get(input.name) : undefined;
+  if (digest === input.digest) {
+    const mayBeOutdated = puppetDbAnswer !== undefined && site.puppetDbProblem !== undefined;
+    return mayBeOutdated ? 'unknown' : 'same';
+  }
+  const consumerCount = site.inputs.get(input)?.consumers ?? 0;
+  if (consumerCount > site.settings.consumersMax) return 'crowded';
+  const isOlderThanCatalog = puppetDbAnswer !== undefined && puppetDbAnswer.asOfMs <= compiledAtMs(state);
+  return isOlderThanCatalog ? 'unconfirmed' : 'changed';
 };
 
+/** The sources of the input's answer, without the node's own exported resources. */
 export const sourcesOf = (site: RerunSite, node: string, input: Input): readonly (Source | KeySource)[] => {
   if (input.kind !== 'question') return site.inputs.get(input)?.keys ?? [];
   const { sources = [], digestByNode } = site.answers.get(input.name) ?? {};
-  return digestByNode?.has(node) === true ? sources.filter(({ name }) => name !== node) : sources;
+  const hasOwnExports = digestByNode?.has(node) === true;
+  return hasOwnExports ? sources.filter(({ name }) => name !== node) : sources;
 };
 
+/** The node that made the source. A source in PuppetDB is named after its node. */
 export const producerOf = (source: Source | KeySource): string =>
   'producer' in source ? source.producer : source.name;
 
@@ -85,71 +96,101 @@ const keyChanges = {
 
 const changeText = (source: Source | KeySource, label: string): string => {
   const { name, digest, previous, text } = source;
-  if ('state' in source)
+  if (isKeySource(source))
     return source.state === 'resolved'
       ? `${source.producer} published ${name}`
       : `${name} ${keyChanges[source.state]}`;
-  const verb = digest === 0 ? 'left' : previous === 0 ? 'joined' : 'changed';
-  return text ?? `${name} ${verb} the result of ${label}`;
+  if (text !== undefined) return text;
+  if (digest === absentDigest) return `${name} left the result of ${label}`;
+  if (previous === absentDigest) return `${name} joined the result of ${label}`;
+  return `${name} changed the result of ${label}`;
 };
 
-const causeIds = new WeakMap<Source, number>();
+const causeIdCache = new WeakMap<Source, number>();
 
 /** The ID is derived from the input's label, because a query that contains the time gets a new name in each compilation. */
 const causeIdOf = (label: string, source: Source): number => {
-  const id = causeIds.get(source) ?? digestOf(`${label} ${source.name}`);
-  causeIds.set(source, id);
+  const id = causeIdCache.get(source) ?? digestOf(`${label} ${source.name}`);
+  causeIdCache.set(source, id);
   return id;
+};
+
+/** A run records a negative digest if it could not read the input. */
+const wasUnreadable = (input: Input): boolean => input.digest < 0;
+
+/** The sources to which a change of the input can be attributed. */
+const candidateSources = (
+  sources: readonly (Source | KeySource)[],
+  input: Input,
+): readonly (Source | KeySource)[] => {
+  if (wasUnreadable(input)) return [];
+  // PuppetDB rows that name no node form a source with an empty name.
+  return sources.filter(({ name }) => name !== '');
+};
+
+/** The one source whose last change explains the whole difference, or else all that have changed since the node's catalog was compiled. */
+const sourcesToBlame = (
+  site: RerunSite,
+  node: string,
+  state: NodeState,
+  input: Input,
+): readonly (Source | KeySource)[] => {
+  const candidates = candidateSources(sourcesOf(site, node, input), input);
+  // The only source of a key is the key itself.
+  if (input.kind === 'key') return candidates.slice(0, 1);
+  const digestNow = presentDigest(site, node, input) ?? absentDigest;
+  for (const source of candidates) {
+    const digestWithChangeUndone = digestAfterReplacing(digestNow, source.digest, source.previous);
+    if (digestWithChangeUndone === input.digest) return [source];
+  }
+  return candidates.filter(({ atMs }) => atMs >= compiledAtMs(state));
+};
+
+const wholeInputText = (input: Input, label: string): string => {
+  if (wasUnreadable(input)) return `its last Puppet run got no reliable answer for ${label}`;
+  return input.kind === 'key' ? `${label} was deleted` : `the result of ${label} changed`;
+};
+
+/** The cause of a change for which no source can be blamed. */
+const wholeInputCause = (site: RerunSite, node: string, state: NodeState, input: Input): Cause => {
+  const label = labelOf(site, input);
+  const inputId = digestOf(label);
+  const sources = sourcesOf(site, node, input);
+  return {
+    id: inputId,
+    input,
+    inputId,
+    source: undefined,
+    producers: candidateSources(sources, input).map(producerOf),
+    isPending: false,
+    atMs: sources.reduce((latest, { atMs }) => Math.max(latest, atMs), state.run.atMs),
+    text: wholeInputText(input, label),
+  };
 };
 
 /** Attributes a changed input to the sources that changed it. Returns at least one cause. */
 export const causesOf = (site: RerunSite, node: string, state: NodeState, input: Input): readonly Cause[] => {
+  const sources = sourcesToBlame(site, node, state, input);
+  if (sources.length === 0) return [wholeInputCause(site, node, state, input)];
   const label = labelOf(site, input);
   const inputId = digestOf(label);
-  const digestNow = presentDigest(site, node, input) ?? 0;
-  const sources = sourcesOf(site, node, input);
-  // A run records a negative digest if it could not read the input.
-  const hadFailedRead = input.digest < 0;
-  // PuppetDB rows that name no node form a source with an empty name.
-  const namedSources = hadFailedRead ? [] : sources.filter(({ name }) => name !== '');
-  // Look for a single source whose last change explains the whole difference. Failing that, blame all that changed since the compilation.
-  const soleSource = namedSources.find(
-    ({ digest, previous }) =>
-      input.kind === 'key' || digestAfterReplacing(digestNow, digest, previous) === input.digest,
-  );
-  const changed =
-    soleSource === undefined ? namedSources.filter(({ atMs }) => atMs >= compiledAtMs(state)) : [soleSource];
-  if (changed.length > 0)
-    return changed.map((source) => ({
-      id: causeIdOf(label, source),
-      input,
-      inputId,
-      source,
-      producers: [producerOf(source)],
-      isPending: 'state' in source && source.state === 'pending',
-      // Time 0 means that the source was already in the first answer, so the time of its change is unknown.
-      atMs: source.atMs === 0 ? state.run.atMs : source.atMs,
-      text: changeText(source, label),
-    }));
-  // No source can be blamed, so the input as a whole is the cause.
-  const change = input.kind === 'key' ? `${label} was deleted` : `the result of ${label} changed`;
-  return [
-    {
-      id: inputId,
-      input,
-      inputId,
-      source: undefined,
-      producers: namedSources.map(producerOf),
-      isPending: false,
-      atMs: sources.reduce((latest, { atMs }) => Math.max(latest, atMs), state.run.atMs),
-      text: hadFailedRead ? `its last Puppet run got no reliable answer for ${label}` : change,
-    },
-  ];
+  return sources.map((source) => ({
+    id: causeIdOf(label, source),
+    input,
+    inputId,
+    source,
+    producers: [producerOf(source)],
+    isPending: isKeySource(source) && source.state === 'pending',
+    // A source has time 0 if it was already there when the question was first answered, so that the time of its change is unknown.
+    atMs: source.atMs === 0 ? state.run.atMs : source.atMs,
+    text: changeText(source, label),
+  }));
 };
 
 /** Identifies a set of differences. A question's answer can return to an earlier digest, so the time of its last change is included. */
 export const fingerprintOf = (site: RerunSite, node: string, changed: readonly Input[]): number => {
   const lines = changed.map((input) => {
+    // The first source of a question has its newest change.
     const changedAtMs = input.kind === 'question' ? sourcesOf(site, node, input)[0]?.atMs : 0;
     return `${input.name} ${input.digest} ${presentDigest(site, node, input)} ${changedAtMs}`;
   });

@@ -1,4 +1,4 @@
-/** Computes, parses and formats a schedule's start times. A schedule `begins` 'once', or 'again' by a calendar: a cron expression. */
+/** Computes, parses and formats a schedule's start times. A schedule starts once, or repeatedly by a calendar (a cron expression). */
 import { Cron } from 'croner';
 import { errorMessage } from '../../lib/values/index.ts';
 import type { Schedule } from '../plans/index.ts';
@@ -28,6 +28,7 @@ export const lastTime = ({ begins, zone }: Times, untilMs: number): number | und
 
 const isZone = (zone: string): boolean => {
   try {
+    // The constructor throws for an unknown zone.
     return new Intl.DateTimeFormat('en', { timeZone: zone }).format(0) !== '';
   } catch {
     return false;
@@ -60,23 +61,33 @@ export const calendarProblem = (calendar: string, zone: string, nowMs: number): 
   }
 };
 
-const localTime = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d)?(?:(Z)|([+-]\d\d):(\d\d))?$/;
+const timePattern =
+  /^(?<date>\d{4}-\d\d-\d\d)[T ](?<hourAndMinute>\d\d:\d\d)(?::(?<second>\d\d))?(?<offset>Z|[+-]\d\d:\d\d)?$/;
+
+/** Converts an offset from UTC, such as 'Z', '+01:00' or '-03:30'. */
+const offsetToMs = (offset: string): number => {
+  if (offset === 'Z') return 0;
+  const sign = offset.startsWith('-') ? -1 : 1;
+  const [hours, minutes] = offset.slice(1).split(':');
+  return sign * (Number(hours) * 60 + Number(minutes)) * 60_000;
+};
 
 /**
  * Parses a time such as '2026-12-24 03:00' in the zone, or '2026-12-24T03:00+01:00' with its own offset. Undefined if it is invalid. A time
  * that the change to summer time skips moves forward with the clocks. For a time that occurs twice, the first is used.
  */
 export const timeIn = (text: string, zone: string): number | undefined => {
-  const [, day, minute = '', second = ':00', utc, hours, minutes = ''] = localTime.exec(text) ?? [];
-  if (day === undefined) return undefined;
-  const hasOffset = utc !== undefined || hours !== undefined;
-  // `hours` starts with the offset's sign, which applies to the minutes too.
-  const offsetMinutes = Number(hours ?? 0) * 60 + Number(`${hours?.[0] ?? ''}${minutes}` || 0);
+  const fields = timePattern.exec(text)?.groups;
+  if (fields === undefined) return undefined;
+  const { date, hourAndMinute, second = '00', offset } = fields;
+  // A time with its own offset is read as UTC, and then shifted.
+  const timezone = offset === undefined ? zone : 'UTC';
+  const offsetMs = offset === undefined ? 0 : offsetToMs(offset);
   try {
-    // The cron library also accepts a single date, and so converts it from the zone.
-    const oneTimeCron = new Cron(`${day}T${minute}${second}`, { timezone: hasOffset ? 'UTC' : zone });
-    const time = oneTimeCron.nextRun(new Date(0))?.getTime();
-    return time && time - offsetMinutes * 60_000;
+    // The cron library also accepts a single date. Its first run after 1970 is that date, converted from the zone.
+    const oneTimeCron = new Cron(`${date}T${hourAndMinute}:${second}`, { timezone });
+    const timeMs = oneTimeCron.nextRun(new Date(0))?.getTime();
+    return timeMs && timeMs - offsetMs;
   } catch {
     return undefined;
   }

@@ -4,7 +4,7 @@
  * Each node has these futures for each turn:
  *
  *     nodes/NODE/turns/TURN           the request: the limit, what the node does, and the holder (the program that uses the turn)
- *     nodes/NODE/turns/TURN/granted   pending: the node is queued; resolved: it holds the turn, with the value of `writePlanTurn` for a plan
+ *     nodes/NODE/turns/TURN/granted   pending: the node is queued; resolved: it holds the turn (a plan's grant names its run and step)
  *     nodes/NODE/turns/TURN/at_work   pending: the holder is running; rejected: why it exited without releasing the turn
  *     nodes/NODE/turns/TURN/why       why the node is still queued, for people
  *     nodes/NODE/turns/TURN/plan      the request of a plan's step, as long as the step needs the turn
@@ -45,9 +45,9 @@ export interface TurnHolder {
   readonly processes?: TurnProcesses | undefined;
   /** The generation of the holder's `at_work` future. Absent until the holder has read it. */
   readonly generation?: number | undefined;
-  /** 'claimed': it has become the holder. 'queued': it has asked for the grant. 'started': it is using the grant. */
+  /** In order: the program has registered as its node's holder, has queued the node for the turn, and is using the turn. */
   readonly phase: 'claimed' | 'queued' | 'started';
-  /** After a failure, a node keeps its turn. If this holder has taken over such a turn, this is that failure. */
+  /** The previous holder's failure. A node keeps its turn after a failure, and this holder has taken that turn over. */
   readonly earlier?: Rejection | undefined;
   /** Why a plan's step has failed on the node while this holder was working. The holder's success does not repair that. */
   readonly planFailure?: string | undefined;
@@ -107,64 +107,94 @@ export const writeTurnRequest = ({ atMost, what, run, step }: TurnRequest, holde
     }),
   );
 
+type JsonFields = ReadonlyMap<string, unknown>;
+
+/** Empty unless the value is a JSON object, which `parseJson` returns as a Map. */
+const fieldsOf = (value: Uint8Array = new Uint8Array(0)): JsonFields => {
+  try {
+    const json = parseJson(new TextDecoder('utf-8', { fatal: true }).decode(value), {
+      depthMax: 4,
+      valuesMax: 100,
+    });
+    return json instanceof Map ? json : new Map();
+  } catch {
+    return new Map();
+  }
+};
+
+const stringField = (fields: JsonFields, name: string): string | undefined => {
+  const value = fields.get(name);
+  return typeof value === 'string' ? value : undefined;
+};
+
 const phases = ['claimed', 'queued', 'started'] as const;
 
 /** The holder that a request names, whether or not it still is the holder. */
 export const readTurnHolder = (value: Uint8Array | undefined): TurnHolder | undefined => {
   const fields: unknown = fieldsOf(value).get('holder');
   if (!(fields instanceof Map)) return undefined;
-  const stringField = (name: string): string | undefined => {
-    const found: unknown = fields.get(name);
-    return typeof found === 'string' ? found : undefined;
-  };
-  const [id, scope, code] = [stringField('id'), stringField('scope'), stringField('earlier_code')];
-  const planFailure = stringField('plan_failure');
-  const phase = phases.find((one) => one === stringField('phase'));
+  const id = stringField(fields, 'id');
+  const phase = phases.find((name) => name === fields.get('phase'));
   if (id === undefined || phase === undefined) return undefined;
   const generation = Number(fields.get('generation'));
-  const listed: unknown = fields.get('processes');
-  const ids = Array.isArray(listed) ? listed.filter((one) => typeof one === 'string') : [];
-  const flags = {
-    ...(fields.get('until_reboot') === true && { untilReboot: true }),
-    ...(fields.get('relayed') === true && { isRelayed: true }),
-  };
+  const processes = readProcesses(fields);
+  const earlier = readEarlierFailure(fields);
+  const planFailure = stringField(fields, 'plan_failure');
   return {
     id,
     phase,
     ...(Number.isSafeInteger(generation) && { generation }),
-    ...(scope !== undefined && { processes: { scope, ids, ...flags } }),
-    ...(code !== undefined && { earlier: { code, message: stringField('earlier_message') ?? '' } }),
+    ...(processes !== undefined && { processes }),
+    ...(earlier !== undefined && { earlier }),
     ...(planFailure !== undefined && { planFailure }),
   };
 };
 
-/** The current holder. Undefined if there is none, or if a plan or a program of an earlier release has written `at_work` since. */
+const readProcesses = (holder: JsonFields): TurnProcesses | undefined => {
+  const scope = stringField(holder, 'scope');
+  if (scope === undefined) return undefined;
+  const ids = holder.get('processes');
+  return {
+    scope,
+    ids: Array.isArray(ids) ? ids.filter((id) => typeof id === 'string') : [],
+    ...(holder.get('until_reboot') === true && { untilReboot: true }),
+    ...(holder.get('relayed') === true && { isRelayed: true }),
+  };
+};
+
+const readEarlierFailure = (holder: JsonFields): Rejection | undefined => {
+  const code = stringField(holder, 'earlier_code');
+  if (code === undefined) return undefined;
+  return { code, message: stringField(holder, 'earlier_message') ?? '' };
+};
+
+/**
+ * The holder that the request names, if `at_work` is still that holder's. A plan, or a program of an earlier release, can replace
+ * `at_work` without removing the holder from the request.
+ */
 export const holderOf = ({ request, atWork }: NodeTurn): TurnHolder | undefined => {
   const holder = readTurnHolder(request?.value);
   if (holder === undefined || request === undefined || atWork === undefined) return undefined;
-  // A holder that has just created `at_work` does not know its generation yet. It is current if `at_work` is no newer than its request, or
-  // was only rejected because the session was lost.
-  const isCurrent =
-    holder.generation === undefined
-      ? atWork.revision <= request.revision || atWork.rejection?.code === rejectionCodes.producerLost
-      : atWork.generation === holder.generation;
-  return isCurrent ? holder : undefined;
+  if (holder.generation !== undefined) return atWork.generation === holder.generation ? holder : undefined;
+  // A holder that has just created `at_work` does not know its generation yet, so the revisions are compared instead.
+  const isUnchangedSinceRequest = atWork.revision <= request.revision;
+  // The loss of the holder's session also changes `at_work`, but does not replace it.
+  const wasSessionLost = atWork.rejection?.code === rejectionCodes.producerLost;
+  return isUnchangedSinceRequest || wasSessionLost ? holder : undefined;
 };
 
 /** The value is untrusted. An unreadable one is treated as the strictest request, with a limit of 1. */
 export const readTurnRequest = (value: Uint8Array | undefined): TurnRequest => {
   const fields = fieldsOf(value);
-  const stringField = (name: string): string | undefined => {
-    const found = fields.get(name);
-    return typeof found === 'string' ? shortened(found) : undefined;
-  };
-  const [what, run, step] = [stringField('what'), stringField('run'), stringField('step')];
+  const what = stringField(fields, 'what');
+  const run = stringField(fields, 'run');
+  const step = stringField(fields, 'step');
   const atMost = Number(fields.get('at_most'));
   return {
     atMost: Number.isSafeInteger(atMost) && atMost > 0 ? atMost : 1,
-    ...(what !== undefined && { what }),
-    ...(run !== undefined && { run }),
-    ...(step !== undefined && { step }),
+    ...(what !== undefined && { what: shortened(what) }),
+    ...(run !== undefined && { run: shortened(run) }),
+    ...(step !== undefined && { step: shortened(step) }),
   };
 };
 
@@ -180,18 +210,7 @@ export const writePlanTurn = ({ run, step }: PlanTurn): Uint8Array =>
 /** Undefined if the value is not a plan's grant. */
 export const readPlanTurn = (value: Uint8Array | undefined): PlanTurn | undefined => {
   const fields = fieldsOf(value);
-  const [run, step] = [fields.get('plan_run'), fields.get('step')];
-  return typeof run === 'string' && typeof step === 'string' ? { run, step } : undefined;
-};
-
-const fieldsOf = (value: Uint8Array = new Uint8Array(0)): ReadonlyMap<string, unknown> => {
-  try {
-    const json = parseJson(new TextDecoder('utf-8', { fatal: true }).decode(value), {
-      depthMax: 4,
-      valuesMax: 100,
-    });
-    return json instanceof Map ? json : new Map();
-  } catch {
-    return new Map();
-  }
+  const run = stringField(fields, 'plan_run');
+  const step = stringField(fields, 'step');
+  return run !== undefined && step !== undefined ? { run, step } : undefined;
 };

@@ -12,14 +12,14 @@ import {
   blockTrailerBytes,
   footerBytes,
   handlesIn,
-  internalKeyBytes,
+  internalKeyBytes as keySuffixBytes,
   readFooter,
   type BlockHandle,
 } from './level-format.ts';
 import { PagePacker } from './page-packer.ts';
 
-/** How much of a table is in memory at a time. A block can be larger. */
-const readBytes = 512 * 1024;
+/** A table is read in chunks of whole blocks, up to this size. A larger block is a chunk of its own. */
+const chunkBytes = 512 * 1024;
 /** The type of a row that has a value. The other one is a deletion. */
 const valueType = 1;
 
@@ -43,26 +43,34 @@ const readFrom = promisify(read);
 export const isTableDamage = (error: unknown): error is RangeError =>
   error instanceof RangeError && !error.message.includes('allocation failed');
 
-/** A cursor over the rows under a prefix in one sorted run. */
+const endOfBlock = ({ offset, size }: BlockHandle): number => offset + size + blockTrailerBytes;
+
+/** `readUIntLE` reads at most six bytes, so the seventh is added separately. */
+const readUInt56LE = (bytes: Buffer, at: number): number =>
+  bytes.readUIntLE(at, 6) + (bytes[at + 6] ?? 0) * 2 ** 48;
+
+type PrefixPosition = 'before' | 'within' | 'after';
+
+/** A cursor over the rows under a prefix in one sorted run. For speed, it advances synchronously until its chunk is used up. */
 class SortedRun {
   readonly #tables: TableToRead[];
   readonly #prefix: Buffer;
   #table: TableToRead | undefined;
-  /** The blocks of the table that were not visited yet. */
+  /** The table's unvisited blocks in reverse order, so that the next one can be popped. */
   #remainingBlocks: BlockHandle[] = [];
-  /** Reused for each read. `bytes` is a view of it. */
+  /** The part of the table that is in memory. */
+  chunk: Buffer = Buffer.alloc(0);
+  /** The memory behind `chunk`, which is reused for each read. */
   #buffer = Buffer.alloc(0);
-  /** Where `bytes` is in the table's file. */
-  #bytesFileOffset = 0;
-  /** The next row, and the end of the rows of its block. */
+  #chunkFileOffset = 0;
+  /** Where the next row starts in `chunk`. */
   #readAt = 0;
+  /** Where the rows of the current block end in `chunk`. */
   #rowsEnd = 0;
-  /** Negative if the current key is before the prefix, 0 if it starts with it, and positive if it is after it. */
-  #prefixComparison = -1;
+  /** Where the current row is, relative to the range of keys with the prefix. */
+  #position: PrefixPosition = 'before';
 
-  /** What was read of the table. */
-  bytes: Buffer = Buffer.alloc(0);
-  /** The key of the present row is in the first `keyLength` bytes. */
+  // The current row. Its key is the first `keyLength` bytes of `key`, and its value is in `chunk`, from `valueFrom` to `valueTo`.
   key = Buffer.allocUnsafeSlow(1024);
   keyLength = 0;
   sequence = 0;
@@ -75,24 +83,26 @@ class SortedRun {
     this.#prefix = prefix;
   }
 
-  /** Goes to the next row. Returns false if none is in memory. */
+  /** Advances to the next row with the prefix. Returns false if the chunk has no more: then call `refill`. */
   next(): boolean {
     do {
-      while (this.#readAt >= this.#rowsEnd) if (!this.#nextBlock()) return false;
+      while (this.#readAt >= this.#rowsEnd) {
+        if (!this.#enterNextBlock()) return false;
+      }
       this.#readRow();
-    } while (this.#prefixComparison < 0);
-    return this.#prefixComparison === 0;
+    } while (this.#position === 'before');
+    return this.#position === 'within';
   }
 
   /** Reads more from disk and advances to the next row. Returns false at the end. */
   async refill(): Promise<boolean> {
-    while (this.#prefixComparison <= 0) {
+    while (this.#position !== 'after') {
       if (this.#remainingBlocks.length === 0) {
         this.#table = this.#tables.shift();
         if (this.#table === undefined) return false;
         await this.#readIndex(this.#table);
       }
-      await this.#readBlocks();
+      await this.#readChunk();
       if (this.next()) return true;
     }
     return false;
@@ -104,25 +114,23 @@ class SortedRun {
     // The footer's second handle locates the index block, which lists the data blocks.
     const [, { offset, size }] = footer;
     const index = await this.#read(table, offset, Buffer.alloc(size));
-    // In reverse, because the next one is taken from the end.
     this.#remainingBlocks = handlesIn(index, { offset: 0, size }).reverse();
   }
 
-  /** Reads as many of the next blocks as fit into `readBytes`, and at least one. */
-  async #readBlocks(): Promise<void> {
+  /** Reads as many of the next blocks as fit into `chunkBytes`, and at least one. */
+  async #readChunk(): Promise<void> {
     const first = this.#remainingBlocks.at(-1);
     if (first === undefined || this.#table === undefined) return;
-    let end = first.offset;
-    for (let number = this.#remainingBlocks.length - 1; number >= 0; number -= 1) {
-      const { offset, size } = this.#remainingBlocks[number] ?? first;
-      const blockEnd = offset + size + blockTrailerBytes;
-      if (end > first.offset && blockEnd > first.offset + readBytes) break;
-      end = blockEnd;
+    let end = endOfBlock(first);
+    for (let index = this.#remainingBlocks.length - 2; index >= 0; index -= 1) {
+      const block = this.#remainingBlocks[index];
+      if (block === undefined || endOfBlock(block) - first.offset > chunkBytes) break;
+      end = endOfBlock(block);
     }
     const length = end - first.offset;
-    if (length > this.#buffer.length) this.#buffer = Buffer.allocUnsafeSlow(Math.max(length, readBytes));
-    this.bytes = await this.#read(this.#table, first.offset, this.#buffer.subarray(0, length));
-    this.#bytesFileOffset = first.offset;
+    if (length > this.#buffer.length) this.#buffer = Buffer.allocUnsafeSlow(Math.max(length, chunkBytes));
+    this.chunk = await this.#read(this.#table, first.offset, this.#buffer.subarray(0, length));
+    this.#chunkFileOffset = first.offset;
   }
 
   /** Fills the buffer, and returns it. */
@@ -134,62 +142,72 @@ class SortedRun {
   }
 
   /** Returns false if the next block is not in memory. */
-  #nextBlock(): boolean {
+  #enterNextBlock(): boolean {
     const block = this.#remainingBlocks.at(-1);
     if (block === undefined) return false;
-    const from = block.offset - this.#bytesFileOffset;
+    const from = block.offset - this.#chunkFileOffset;
     const end = from + block.size;
-    if (from < 0 || end + blockTrailerBytes > this.bytes.length) return false;
+    if (from < 0 || end + blockTrailerBytes > this.chunk.length) return false;
     // The trailer's first byte is the compression type.
-    if (this.bytes[end] !== 0) throw new RangeError('a block is compressed');
+    if (this.chunk[end] !== 0) throw new RangeError('a block is compressed');
     this.#remainingBlocks.pop();
     this.#readAt = from;
-    // A block ends with its restart offsets and their count, of four bytes each.
-    this.#rowsEnd = end - 4 - 4 * this.bytes.readUInt32LE(end - 4);
+    // After its rows, a block has search offsets (restarts, unused here) and then their count, of four bytes each.
+    const restartCountAt = end - 4;
+    this.#rowsEnd = restartCountAt - 4 * this.chunk.readUInt32LE(restartCountAt);
     return true;
   }
 
+  /** Each byte has seven bits of the number, lowest first. Its top bit is set if another byte follows. */
   #readVarint(): number {
-    let byte = this.bytes[this.#readAt++] ?? 0;
+    let byte = this.chunk[this.#readAt++] ?? 0;
     let value = byte & 127;
     for (let scale = 128; byte > 127; scale *= 128) {
-      byte = this.bytes[this.#readAt++] ?? 0;
+      byte = this.chunk[this.#readAt++] ?? 0;
       value += (byte & 127) * scale;
     }
     return value;
   }
 
-  /** Decodes a row. Its key shares a prefix with the previous key, and ends with a type byte and a 7-byte sequence number. */
+  /**
+   * Decodes the next row. A row omits the leading bytes that its stored key shares with the previous row's, which are still in `key`.
+   *
+   *     row:         sharedKeyBytes | newKeyBytes | valueBytes | the new bytes of the stored key | value
+   *     stored key:  key | type (1 byte) | sequence number (7 bytes)
+   */
   #readRow(): void {
     const sharedKeyBytes = this.#readVarint();
     const newKeyBytes = this.#readVarint();
     const valueBytes = this.#readVarint();
-    const { bytes } = this;
-    const keyEnd = sharedKeyBytes + newKeyBytes;
-    // Shifted, so that byte `at` of the key is at `from + at`.
-    const from = this.#readAt - sharedKeyBytes;
-    this.valueFrom = this.#readAt + newKeyBytes;
+    const newKeyFrom = this.#readAt;
+    const storedKeyBytes = sharedKeyBytes + newKeyBytes;
+    this.valueFrom = newKeyFrom + newKeyBytes;
     this.valueTo = this.valueFrom + valueBytes;
-    if (this.valueTo > this.#rowsEnd || keyEnd < internalKeyBytes) throw new RangeError('a row is truncated');
-    if (keyEnd > this.key.length) this.key = Buffer.concat([this.key], keyEnd * 2);
-    const { key } = this;
-    for (let at = sharedKeyBytes; at < keyEnd; at += 1) key[at] = bytes[from + at] ?? 0;
-    this.keyLength = keyEnd - internalKeyBytes;
+    if (this.valueTo > this.#rowsEnd || storedKeyBytes < keySuffixBytes)
+      throw new RangeError('a row is truncated');
+
+    // Enlarge the key's buffer if needed, keeping its content, and append the new bytes to the shared ones.
+    if (storedKeyBytes > this.key.length) this.key = Buffer.concat([this.key], storedKeyBytes * 2);
+    const { key, chunk } = this;
+    for (let at = 0; at < newKeyBytes; at += 1) key[sharedKeyBytes + at] = chunk[newKeyFrom + at] ?? 0;
+
+    this.keyLength = storedKeyBytes - keySuffixBytes;
     this.hasValue = key[this.keyLength] === valueType;
-    // `readUIntLE` reads at most six bytes, so the seventh is added separately.
-    this.sequence = key.readUIntLE(this.keyLength + 1, 6) + (key[keyEnd - 1] ?? 0) * 2 ** 48;
+    this.sequence = readUInt56LE(key, this.keyLength + 1);
     this.#readAt = this.valueTo;
-    // The comparison can change only if the key differs from the previous one within the prefix.
-    if (sharedKeyBytes < this.#prefix.length) this.#prefixComparison = this.#compareWithPrefix();
+    // The position can change only if the key differs from the previous one within the length of the prefix.
+    if (sharedKeyBytes < this.#prefix.length) this.#position = this.#positionOfKey();
   }
 
-  #compareWithPrefix(): number {
+  #positionOfKey(): PrefixPosition {
     const length = Math.min(this.keyLength, this.#prefix.length);
+    // Compares the key's first `length` bytes with the whole prefix.
     const order = this.key.compare(this.#prefix, 0, this.#prefix.length, 0, length);
-    return Math.sign(order);
+    if (order === 0) return 'within';
+    return order < 0 ? 'before' : 'after';
   }
 
-  /** Whether this run's present row comes after that of the other run. */
+  /** Whether this run's current row comes after the other run's. Rows are ordered by key, and newest first if their keys are equal. */
   isAfter(other: SortedRun): boolean {
     const length = Math.min(this.keyLength, other.keyLength);
     const { key } = this;
@@ -209,16 +227,17 @@ class LastKey {
   #bytes = Buffer.alloc(1024);
   #length = -1;
 
-  /** Remembers the run's key. Returns false if it was the last one already. */
-  updateIfDifferent({ key, keyLength }: SortedRun): boolean {
-    let at = keyLength === this.#length ? keyLength - 1 : -1;
-    // From the end, because most keys begin alike.
-    while (at >= 0 && key[at] === this.#bytes[at]) at -= 1;
-    if (at < 0 && keyLength === this.#length) return false;
+  equalsKeyOf({ key, keyLength }: SortedRun): boolean {
+    if (keyLength !== this.#length) return false;
+    // Compare from the end, because most keys start alike.
+    for (let at = keyLength - 1; at >= 0; at -= 1) if (key[at] !== this.#bytes[at]) return false;
+    return true;
+  }
+
+  copyKeyOf({ key, keyLength }: SortedRun): void {
     if (keyLength > this.#bytes.length) this.#bytes = Buffer.alloc(keyLength * 2);
     for (let index = 0; index < keyLength; index += 1) this.#bytes[index] = key[index] ?? 0;
     this.#length = keyLength;
-    return true;
   }
 }
 
@@ -226,7 +245,7 @@ class LastKey {
 class Merge {
   readonly #runs: SortedRun[] = [];
   readonly #prefixLength: number;
-  readonly #last = new LastKey();
+  readonly #lastKey = new LastKey();
 
   constructor(prefixLength: number) {
     this.#prefixLength = prefixLength;
@@ -262,17 +281,20 @@ class Merge {
     }
   }
 
-  /** Packs rows until the page is full or the first run needs a refill. Returns whether the page is full. */
-  pack(page: PagePacker): boolean {
-    for (let run = this.#runs[0]; run !== undefined; run = this.#runs[0]) {
-      if (page.isFull) return true;
+  /** Packs rows until the page is full or the first run needs a refill. */
+  pack(page: PagePacker): 'page_full' | 'needs_refill' {
+    for (let run = this.first; run !== undefined; run = this.first) {
+      if (page.isFull) return 'page_full';
       // A key's newest row comes first. Skip its older rows, and skip deletions.
-      if (this.#last.updateIfDifferent(run) && run.hasValue)
-        page.add(run.key, this.#prefixLength, run.keyLength, run.bytes, run.valueFrom, run.valueTo);
-      if (!run.next()) return false;
+      if (!this.#lastKey.equalsKeyOf(run)) {
+        this.#lastKey.copyKeyOf(run);
+        if (run.hasValue)
+          page.add(run.key, this.#prefixLength, run.keyLength, run.chunk, run.valueFrom, run.valueTo);
+      }
+      if (!run.next()) break;
       this.#sink(run);
     }
-    return false;
+    return 'needs_refill';
   }
 }
 
@@ -281,15 +303,15 @@ export async function* mergedRows({
   runs,
   prefix,
 }: RowsToRead): AsyncGenerator<PackedRecords, void, undefined> {
-  const start = Buffer.from(prefix, 'latin1');
-  const merge = new Merge(start.length);
+  const prefixBytes = Buffer.from(prefix, 'latin1');
+  const merge = new Merge(prefixBytes.length);
   for (const tables of runs) {
-    const run = new SortedRun(tables, start);
+    const run = new SortedRun(tables, prefixBytes);
     if (await run.refill()) merge.add(run);
   }
   const page = new PagePacker();
   while (merge.first !== undefined) {
-    if (merge.pack(page)) yield page.take();
+    if (merge.pack(page) === 'page_full') yield page.take();
     else if (await merge.first.refill()) merge.reorderFirst();
     else merge.removeFirst();
   }

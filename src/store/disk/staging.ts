@@ -23,12 +23,12 @@ export class GenerationStaging implements SnapshotStaging {
   readonly #chain: BatchChain;
   readonly #onFailure: (error: unknown) => void;
   readonly #checker: PartChecker;
+  /** The call of `add` that is in progress. */
   #adding: Promise<void> | undefined;
-  /** The last write that was begun. */
+  /** The latest write to LevelDB. Except for the last part, it continues after `add` has returned. */
   #writing: Promise<void> | undefined;
-  /** False while a part is being added, and for good after a failure, an activation or a discard. */
-  #isIdleAndValid = true;
-  #hasLastPart = false;
+  /** If adding a part fails, the state remains 'adding', so the snapshot can be neither continued nor activated. */
+  #state: 'incomplete' | 'adding' | 'complete' | 'activated' | 'discarded' = 'incomplete';
 
   constructor(
     engine: Engine,
@@ -49,7 +49,7 @@ export class GenerationStaging implements SnapshotStaging {
   }
 
   get complete(): boolean {
-    return this.#isIdleAndValid && this.#hasLastPart;
+    return this.#state === 'complete';
   }
 
   async add(part: SnapshotPart, onRecords?: (records: PackedRecords) => void): Promise<void> {
@@ -58,24 +58,22 @@ export class GenerationStaging implements SnapshotStaging {
       `part ${part.number} of a snapshot was added before the one before was answered`,
     );
     assert(
-      this.#isIdleAndValid,
+      this.#state === 'incomplete' || this.#state === 'complete',
       'a part was added to a snapshot that was discarded, activated or found damaged',
     );
-    // Nothing may be activated until this part is written, and nothing at all after a failure.
-    this.#isIdleAndValid = false;
-    this.#adding = this.#add(part, onRecords);
+    this.#state = 'adding';
+    this.#adding = this.#writePart(part, onRecords);
     try {
       await this.#adding;
     } finally {
       this.#adding = undefined;
     }
-    this.#isIdleAndValid = true;
-    this.#hasLastPart = part.last;
+    this.#state = part.last ? 'complete' : 'incomplete';
   }
 
-  async #add(part: SnapshotPart, onRecords?: (records: PackedRecords) => void): Promise<void> {
+  async #writePart(part: SnapshotPart, onRecords?: (records: PackedRecords) => void): Promise<void> {
     const records = this.#checker.check(part);
-    // The callback may throw, so it runs before the batch joins the chain. Meanwhile LevelDB's thread writes the previous part.
+    // The callback may throw, so it runs before `#chain.link`: a batch that is numbered but never written would look lost.
     onRecords?.(records);
     const prefix = statePrefix(this.generation);
     const batch = this.#engine.batch();
@@ -83,11 +81,13 @@ export class GenerationStaging implements SnapshotStaging {
     while (record.next())
       batch.put(prefix + record.key(), record.bytes.subarray(record.recordFrom, record.to));
     if (part.last) this.#chain.link(batch, this.generation);
+    // LevelDB was writing the previous part while this one was prepared. Wait for that write, and start this part's.
     await this.#writing;
     this.#writing = this.#watched(batch.write(/* sync */ false));
-    if (!part.last) return;
-    await this.#writing;
-    await this.#watched(this.#engine.flush());
+    if (part.last) {
+      await this.#writing;
+      await this.#watched(this.#engine.flush());
+    }
   }
 
   /** Returns a promise like `work`, and calls `#onFailure` if it rejects. */
@@ -96,7 +96,7 @@ export class GenerationStaging implements SnapshotStaging {
       this.#onFailure(error);
       throw error;
     });
-    // Avoid an unhandled rejection. The error is thrown when `#add` next awaits this promise.
+    // Avoid an unhandled rejection. The error is thrown when `#writePart` next awaits this promise.
     watched.catch(() => undefined);
     return watched;
   }
@@ -104,8 +104,7 @@ export class GenerationStaging implements SnapshotStaging {
   /** Call it when the snapshot has become the state. Nothing may be added or discarded afterwards. */
   activated(): void {
     assert(this.complete, 'an incomplete snapshot was activated');
-    this.#isIdleAndValid = false;
-    this.#hasLastPart = false;
+    this.#state = 'activated';
   }
 
   /** Resolves when this staging is writing nothing. */
@@ -116,7 +115,7 @@ export class GenerationStaging implements SnapshotStaging {
 
   async discard(): Promise<void> {
     await this.whenIdle();
-    this.#isIdleAndValid = false;
+    this.#state = 'discarded';
     try {
       await this.#engine.clear(generationRange(this.generation));
     } catch (error) {

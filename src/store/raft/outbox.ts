@@ -36,7 +36,7 @@ interface Write {
 }
 
 /** Whether the later answer makes the earlier one unnecessary: it acknowledges at least the same entries. */
-const supersedes = (earlier: Message | undefined, later: Message): boolean =>
+const isSupersededBy = (earlier: Message | undefined, later: Message): boolean =>
   earlier?.kind === 'append_response' &&
   later.kind === 'append_response' &&
   earlier.to === later.to &&
@@ -45,18 +45,25 @@ const supersedes = (earlier: Message | undefined, later: Message): boolean =>
   later.outcome.accepted &&
   earlier.outcome.matchIndex <= later.outcome.matchIndex;
 
+const acknowledgesEntry = (message: Message, index: LogIndex): boolean =>
+  message.kind === 'append_response' && message.outcome.accepted && message.outcome.matchIndex >= index;
+
 export class Outbox {
   #sendNow: Message[] = [];
+  /** Messages that wait for the next write. */
   #afterDurable: Message[] = [];
+  /** Messages that wait for a write that is under way. */
   #held: Held[] = [];
   #reads: { readonly token: Token; readonly index: LogIndex }[] = [];
   #dropped: Dropped[] = [];
   #snapshots: { readonly to: MemberId; readonly term: Term }[] = [];
-  /** The last write that was handed out, and the last one that is on disk. */
+  /** The sequence number of the last write that was handed out. */
   #sequence = 0;
+  /** The sequence number of the last write that is on disk. */
   #persisted = 0;
-  /** The hard state that was handed out last, and the write that contained its term and vote. */
+  /** The hard state that was handed out last. */
   #hardState: HardState;
+  /** The sequence number of the last write that changed the term or the vote. */
   #hardStateSequence = 0;
   #reportedSoftState: SoftState;
 
@@ -88,24 +95,21 @@ export class Outbox {
     if (sequence > this.nextSequence)
       violated(`a message waits for write ${sequence}, but the next write is ${this.nextSequence}`);
     if (sequence === this.nextSequence) {
-      if (supersedes(this.#afterDurable.at(-1), message)) this.#afterDurable.pop();
+      if (isSupersededBy(this.#afterDurable.at(-1), message)) this.#afterDurable.pop();
       this.#afterDurable.push(message);
     } else if (sequence > this.#persisted) {
       const newest = this.#held.at(-1);
-      if (newest?.sequence === sequence && supersedes(newest.message, message)) this.#held.pop();
+      if (newest?.sequence === sequence && isSupersededBy(newest.message, message)) this.#held.pop();
       this.#held.push({ sequence, message });
     } else {
-      if (supersedes(this.#sendNow.at(-1), message)) this.#sendNow.pop();
+      if (isSupersededBy(this.#sendNow.at(-1), message)) this.#sendNow.pop();
       this.#sendNow.push(message);
     }
   }
 
   /** The entries from `index` on will not be written after all, so answers that acknowledge them must not leave. */
   withdrawAppendAnswers(index: LogIndex): void {
-    this.#afterDurable = this.#afterDurable.filter(
-      (message) =>
-        message.kind !== 'append_response' || !message.outcome.accepted || message.outcome.matchIndex < index,
-    );
+    this.#afterDurable = this.#afterDurable.filter((message) => !acknowledgesEntry(message, index));
   }
 
   confirmRead(token: Token, index: LogIndex): void {
@@ -157,6 +161,7 @@ export class Outbox {
     const lastSubmitted = this.#hardState;
     const voteMoved = hardState.term !== lastSubmitted.term || hardState.vote !== lastSubmitted.vote;
     const hardStateMoved = voteMoved || hardState.commit !== lastSubmitted.commit;
+    // A new commit index alone needs no sync: if it is lost, Raft learns it again.
     const mustSync =
       voteMoved ||
       write.entries.length > 0 ||

@@ -16,7 +16,7 @@ const noCompletions: Completions = { words: [], files: false };
 /** Judges by the placeholder that `--help` shows, as in `--config <file>`. */
 const isPath = (name: string): boolean => /^(file|dirs?|path)$/.test(name);
 
-const wordsOf = ({ name, choices }: OutlinedValue): Completions =>
+const valueCompletions = ({ name, choices }: OutlinedValue): Completions =>
   choices === undefined
     ? { words: [], files: isPath(name) }
     : { words: choices.map((word) => ({ word, description: '' })), files: false };
@@ -24,22 +24,22 @@ const wordsOf = ({ name, choices }: OutlinedValue): Completions =>
 interface ParseState {
   readonly command: OutlinedCommand;
   /** How many arguments the command has already. */
-  readonly arguments: number;
+  readonly argumentCount: number;
   /** The option whose value comes next. */
   readonly pendingOption: OutlinedOption | undefined;
-  readonly used: ReadonlySet<OutlinedOption>;
+  readonly usedOptions: ReadonlySet<OutlinedOption>;
   /** After `--` there are no options. */
   readonly isAfterDoubleDash: boolean;
 }
 
 const consumeWord = (state: ParseState, word: string): ParseState => {
-  const { command, pendingOption, used, isAfterDoubleDash } = state;
+  const { command, pendingOption, usedOptions, isAfterDoubleDash } = state;
   if (pendingOption !== undefined) {
     if (!pendingOption.value.variadic) return { ...state, pendingOption: undefined };
     // A list of values ends with the next option.
     return word.startsWith('-') ? consumeWord({ ...state, pendingOption: undefined }, word) : state;
   }
-  if (isAfterDoubleDash) return { ...state, arguments: state.arguments + 1 };
+  if (isAfterDoubleDash) return { ...state, argumentCount: state.argumentCount + 1 };
   if (word === '--') return { ...state, isAfterDoubleDash: true };
   if (word.startsWith('-')) {
     const option = command.options.find(({ names }) => names.includes(word));
@@ -48,57 +48,63 @@ const consumeWord = (state: ParseState, word: string): ParseState => {
     return {
       ...state,
       pendingOption: isFlag ? undefined : option,
-      used: new Set([...used, option]),
+      usedOptions: new Set([...usedOptions, option]),
     };
   }
   const subcommand = command.commands.find(({ name }) => name === word);
-  if (subcommand !== undefined && state.arguments === 0)
-    return { ...state, command: subcommand, used: new Set() };
-  return { ...state, arguments: state.arguments + 1 };
+  if (subcommand !== undefined && state.argumentCount === 0)
+    return { ...state, command: subcommand, usedOptions: new Set() };
+  return { ...state, argumentCount: state.argumentCount + 1 };
 };
 
-const optionsAfter = ({ command, used }: ParseState): Completions => ({
+const optionCompletions = ({ command, usedOptions }: ParseState): Completions => ({
   words: [
     ...command.options
-      .filter((option) => !used.has(option) || option.repeats)
+      .filter((option) => !usedOptions.has(option) || option.repeats)
       .map(({ names: [word = ''], description }) => ({ word, description })),
     { word: '--help', description: 'print this help' },
   ],
   files: false,
 });
 
-const operandsAfter = ({ command, arguments: count }: ParseState): Completions => {
+const operandCompletions = ({ command, argumentCount: count }: ParseState): Completions => {
   const subcommands =
     count === 0 ? command.commands.map(({ name, description }) => ({ word: name, description })) : [];
   const argument = command.arguments[count] ?? command.arguments.find(({ variadic }) => variadic);
-  const { words, files } = argument === undefined ? noCompletions : wordsOf(argument);
+  const { words, files } = argument === undefined ? noCompletions : valueCompletions(argument);
   return { words: [...subcommands, ...words], files };
+};
+
+/** bash splits `--profile=file` into three words. This drops each `=`. After a final one, the word to complete is an empty value. */
+const withoutEqualsSigns = (line: readonly string[]): readonly string[] => {
+  const words = line.filter((word) => word !== '=');
+  return line.at(-1) === '=' ? [...words, ''] : words;
+};
+
+/** Everything that may come next. `prefix` only decides whether the user is typing an option. */
+const candidatesFor = (state: ParseState, prefix: string): Completions => {
+  const { pendingOption, isAfterDoubleDash } = state;
+  const looksLikeOption = prefix.startsWith('-') && !isAfterDoubleDash;
+  if (pendingOption === undefined)
+    return looksLikeOption ? optionCompletions(state) : operandCompletions(state);
+  // A list of values ends with the next option.
+  if (pendingOption.value.variadic && looksLikeOption) return optionCompletions(state);
+  return valueCompletions(pendingOption.value);
 };
 
 /** `line`: the words after `futurestore`. The last one is incomplete, and can be empty. */
 const nextWords = (program: OutlinedCommand, line: readonly string[]): Completions => {
-  // bash splits --profile=file into three words. Drop the `=`; at the end of the line, it becomes the empty value to complete.
-  const words = line.flatMap((word, at) => (word === '=' ? (at === line.length - 1 ? [''] : []) : [word]));
+  const words = withoutEqualsSigns(line);
   const start: ParseState = {
     command: program,
-    arguments: 0,
+    argumentCount: 0,
     pendingOption: undefined,
-    used: new Set(),
+    usedOptions: new Set(),
     isAfterDoubleDash: false,
   };
   const state = words.slice(0, -1).reduce(consumeWord, start);
   const prefix = words.at(-1) ?? '';
-  const { pendingOption, isAfterDoubleDash } = state;
-  // A list of values ends with the next option.
-  const isOption =
-    prefix.startsWith('-') &&
-    !isAfterDoubleDash &&
-    (pendingOption === undefined || pendingOption.value.variadic);
-  const all = isOption
-    ? optionsAfter(state)
-    : pendingOption !== undefined
-      ? wordsOf(pendingOption.value)
-      : operandsAfter(state);
+  const all = candidatesFor(state, prefix);
   return { ...all, words: all.words.filter(({ word }) => word.startsWith(prefix)) };
 };
 
@@ -106,5 +112,6 @@ const nextWords = (program: OutlinedCommand, line: readonly string[]): Completio
 export const completion = (program: OutlinedCommand, line: readonly string[]): string => {
   const { words, files } = nextWords(program, line);
   const lines = words.map(({ word, description }) => `${word}\t${description}\n`);
-  return [...lines, ...(files ? ['\t\n'] : [])].join('');
+  if (files) lines.push('\t\n');
+  return lines.join('');
 };

@@ -9,25 +9,40 @@ import type { FileToCheck, Findings } from './findings.ts';
 const certificateWarnings = ({ url, tls }: ConsoleSettings, nowMs: number): readonly string[] => {
   if (tls === undefined) return [];
   const certificate = new X509Certificate(tls.cert);
+  // A URL has an IPv6 address in brackets.
   const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
   const matchedName = isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host);
-  return [
-    ...(matchedName === undefined ? [`tls.cert is not for ${host}, so browsers refuse it`] : []),
-    ...(Date.parse(certificate.validTo) < nowMs ? [`tls.cert expired on ${certificate.validTo}`] : []),
-  ];
+  const warnings: string[] = [];
+  if (matchedName === undefined) warnings.push(`tls.cert is not for ${host}, so browsers refuse it`);
+  if (Date.parse(certificate.validTo) < nowMs) warnings.push(`tls.cert expired on ${certificate.validTo}`);
+  return warnings;
 };
 
-const rolePermissionLabels = [
-  ['view', 'view'],
-  ['notes', 'annotate incidents'],
-  ['schedules', 'pause schedules'],
-  ['turns', 'release turns'],
-] as const;
+type Role = ConsoleSettings['roles'][string];
+
+const membersText = (roleName: string, { groups, users }: Role, ciRules: ConsoleSettings['ci']): string => {
+  const ciJobs = ciRules
+    .filter((rule) => rule.roles.includes(roleName))
+    .map((rule) => `CI of ${rule.repository} at ${rule.ref}`);
+  const members = [...groups.map((group) => `group ${group}`), ...users, ...ciJobs];
+  return members.join(', ') || 'login links only';
+};
+
+const permissionsText = (role: Role): string => {
+  const permissions: string[] = [];
+  if (role.view) permissions.push('view');
+  if (role.notes) permissions.push('annotate incidents');
+  if (role.schedules) permissions.push('pause schedules');
+  if (role.turns) permissions.push('release turns');
+  for (const plan of role.start) permissions.push(`start ${plan}`);
+  for (const plan of role.approve) permissions.push(`approve ${plan}`);
+  return permissions.join(', ');
+};
 
 export const checkConsole = ({ file, nowMs }: FileToCheck): Findings => {
   const settings = readConsoleSettings(file);
   const { url, listen, servers, session, oidc, ldap, ci, roles } = settings;
-  const shown = {
+  const shownSettings = {
     url,
     listen: formatHostAndPort(listen),
     'servers.endpoints': servers.endpoints.join(', '),
@@ -44,28 +59,18 @@ export const checkConsole = ({ file, nowMs }: FileToCheck): Findings => {
       'ldap.group_base': ldap.group_base,
     }),
   };
-  const rows = Object.entries(roles).map(([name, { groups, users, start, approve, ...role }]) => [
+  const roleRows = Object.entries(roles).map(([name, role]) => [
     name,
-    [
-      ...groups.map((group) => `group ${group}`),
-      ...users,
-      ...ci
-        .filter((rule) => rule.roles.includes(name))
-        .map((rule) => `CI of ${rule.repository} at ${rule.ref}`),
-    ].join(', ') || 'login links only',
-    [
-      ...rolePermissionLabels.flatMap(([setting, text]) => (role[setting] ? [text] : [])),
-      ...start.map((plan) => `start ${plan}`),
-      ...approve.map((plan) => `approve ${plan}`),
-    ].join(', '),
+    membersText(name, role, ci),
+    permissionsText(role),
   ]);
   return {
     what: "a console's settings",
     tables: [
-      { headings: ['SETTING', 'VALUE'], rows: Object.entries(shown) },
-      { headings: ['ROLE', 'WHO', 'MAY'], rows },
+      { headings: ['SETTING', 'VALUE'], rows: Object.entries(shownSettings) },
+      { headings: ['ROLE', 'WHO', 'MAY'], rows: roleRows },
     ],
     warnings: certificateWarnings(settings, nowMs),
-    data: { settings: shown, roles },
+    data: { settings: shownSettings, roles },
   };
 };

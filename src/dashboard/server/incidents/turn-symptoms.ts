@@ -1,9 +1,6 @@
 /**
  * Reports turns (permits that only a few nodes can hold at once) that a node still holds although nothing is running on it. A holder's
  * future `granted` is resolved, and its future `atWork` is pending while a program uses the turn.
- *
- * A symptom is one observed problem with a `subject`. It has a headline (`what`), advice (`next`) and a link (`more`). `because` lists the
- * subjects that could be its root cause, `broken` the failed nodes, and `blocked` the sets of waiting clients.
  */
 import { hasTurn, isWaiting, turnAdvice, holderProblem } from '../../../orchestration/waits/index.ts';
 import type { TurnParticipant } from '../../../orchestration/waits/index.ts';
@@ -18,26 +15,28 @@ export const turnSubject = ({ turn, node }: TurnParticipant): Subject => `turn $
 export const keptTurnSymptom = (holder: TurnParticipant, queue: readonly TurnParticipant[]): Symptom => {
   const { turn, node, atWork, granted } = holder;
   const waiting = new Set(queue.filter(isWaiting).map((participant) => participant.node));
-  const waitersSentence =
-    waiting.size === 0
-      ? ''
-      : `${namesText(new NameUnion([waiting]))} ${pluralize(waiting.size, 'is', 'are')} waiting for the turn. `;
+  const hasWaiters = waiting.size > 0;
+  const waitersSentence = hasWaiters
+    ? `${namesText(new NameUnion([waiting]))} ${pluralize(waiting.size, 'is', 'are')} waiting for the turn. `
+    : '';
+  const headline = `${node} still holds turn ${turn}`;
+  const possibleRootCause: Subject = `node ${node}`;
   return {
     subject: turnSubject(holder),
-    weight: waiting.size === 0 ? 'caution' : 'bad',
-    because: [`node ${node}`],
+    weight: hasWaiters ? 'bad' : 'caution',
+    because: [possibleRootCause],
     broken: [node],
-    blocked: waiting.size === 0 ? [] : [waiting],
-    what: `${node} still holds turn ${turn}`,
-    // The word between the headline and the time.
+    blocked: hasWaiters ? [waiting] : [],
+    // Shown as 'db1 still holds turn reboot since 02:41'.
+    what: headline,
     moment: 'since',
     // When the holder's program last changed its state, or else when the turn was granted.
     sinceMs: (atWork ?? granted).changedAtMs,
     effect: `${waitersSentence}${node}: ${holderProblem(holder) ?? ''}`,
     // Replaces `effect` if this symptom is listed under another root cause.
-    consequence: `${waitersSentence}${node} still holds turn ${turn}.`,
+    consequence: `${waitersSentence}${headline}.`,
     next: turnAdvice(holder),
-    more: { text: `${node} still holds turn ${turn}`, topic: { kind: 'node', node } },
+    more: { text: headline, topic: { kind: 'node', node } },
     actions: (offers) => offers.toRelease(turn, node),
   };
 };

@@ -44,6 +44,23 @@ const sortRank: Readonly<Record<StatusTone, number>> = {
 
 type OutputStreams = Pick<FollowedOutput, 'cached' | 'request'>;
 
+interface ShownStep {
+  readonly run: string;
+  readonly step: string;
+  readonly isSingleNode: boolean;
+}
+
+interface TargetOutput {
+  readonly target: TargetView;
+  readonly output: OrderOutput;
+}
+
+interface Group {
+  readonly nodes: string[];
+  readonly firstTarget: TargetView;
+  readonly output: OrderOutput;
+}
+
 /** With `node`, the view shows only that node, and more of its output. */
 export const outputView = (
   { plans, offers }: Snapshot,
@@ -56,71 +73,91 @@ export const outputView = (
   const targets = (stepView?.targets ?? [])
     .filter((target) => (node === undefined || target.node === node) && hasStarted(target))
     .toSorted((a, b) => sortRank[toneOfWorkStatus(a.status)] - sortRank[toneOfWorkStatus(b.status)]);
-  const groups = new Map<string, Group>();
-  /** The number of nodes that are omitted because of `groupsMax` or `streamedNodesMax`. */
-  let others = 0;
-  let streamedNodes = 0;
-  for (const target of targets) {
-    const order = orderKey(target.node, run, `${step}.${Math.max(1, target.attempt)}`);
-    let printed = availableOutput(target, streams.cached(order), /* isSingleNode */ node !== undefined);
-    if (printed === undefined && streamedNodes < streamedNodesMax) {
-      streamedNodes += 1;
-      printed = streams.request(order, Math.max(0, (target.output?.bytes ?? 0) - streamedBytesMax));
-    }
-    // No group has the id '', so a node whose output was not requested is counted in `others`.
-    const id = printed === undefined ? '' : idOfGroup(target, printed);
-    const group = groups.get(id);
-    if (group !== undefined) group.nodes.push(target.node);
-    else if (printed === undefined || groups.size >= groupsMax) others += 1;
-    else groups.set(id, { nodes: [target.node], first: target, printed });
-  }
+  const shownStep: ShownStep = { run, step, isSingleNode: node !== undefined };
+  const outputs = collectOutputs(targets, streams, shownStep);
+  const groups = groupOutputs(outputs);
+  const shownNodeCount = groups.reduce((count, { nodes }) => count + nodes.length, 0);
   return {
     kind: 'output',
-    others,
-    groups: [...groups.values()].map(({ nodes, first, printed }): NodeOutputGroup => {
-      const { status, exitCode = 0 } = first;
-      const lines = node === undefined ? printed.lines.slice(-linesMax) : printed.lines;
-      const isCut = printed.isTruncated || lines.length < printed.lines.length;
-      return {
-        id: first.node,
-        nodes: nameSampleOf(nodes),
-        tone: toneOfWorkStatus(status),
-        status: status === 'failed' && exitCode !== 0 ? `failed with exit code ${exitCode}` : status,
-        lines,
-        ...(lines.length === 0 && {
-          none: printed.problem ?? (printed.isFinished ? 'No output.' : 'No output yet.'),
-        }),
-        ...(isCut && { command: offers.outputCommand(run, first.node) }),
-      };
-    }),
+    others: targets.length - shownNodeCount,
+    groups: groups.map((group) => groupView(group, offers, shownStep)),
   };
 };
 
-interface Group {
-  readonly nodes: string[];
-  readonly first: TargetView;
-  readonly printed: OrderOutput;
-}
+/** Finds each target's output, and requests it from the node where necessary. Omits the targets beyond `streamedNodesMax` requests. */
+const collectOutputs = (
+  targets: readonly TargetView[],
+  streams: OutputStreams,
+  { run, step, isSingleNode }: ShownStep,
+): readonly TargetOutput[] => {
+  const outputs: TargetOutput[] = [];
+  let streamedNodes = 0;
+  for (const target of targets) {
+    const order = orderKey(target.node, run, `${step}.${Math.max(1, target.attempt)}`);
+    const output = availableOutput(target, streams.cached(order), isSingleNode);
+    if (output !== undefined) {
+      outputs.push({ target, output });
+    } else if (streamedNodes < streamedNodesMax) {
+      streamedNodes += 1;
+      const fromOffset = Math.max(0, (target.output?.bytes ?? 0) - streamedBytesMax);
+      outputs.push({ target, output: streams.request(order, fromOffset) });
+    }
+  }
+  return outputs;
+};
+
+/** Omits the targets that fit none of the first `groupsMax` groups. */
+const groupOutputs = (outputs: readonly TargetOutput[]): readonly Group[] => {
+  const groups = new Map<string, Group>();
+  for (const { target, output } of outputs) {
+    const id = idOfGroup(target, output);
+    const group = groups.get(id);
+    if (group !== undefined) group.nodes.push(target.node);
+    else if (groups.size < groupsMax) groups.set(id, { nodes: [target.node], firstTarget: target, output });
+  }
+  return [...groups.values()];
+};
+
+const groupView = (
+  { nodes, firstTarget, output }: Group,
+  offers: Snapshot['offers'],
+  { run, isSingleNode }: ShownStep,
+): NodeOutputGroup => {
+  const { node, status, exitCode = 0 } = firstTarget;
+  const lines = isSingleNode ? output.lines : output.lines.slice(-linesMax);
+  const isTruncated = output.isTruncated || lines.length < output.lines.length;
+  const placeholder = output.problem ?? (output.isFinished ? 'No output.' : 'No output yet.');
+  return {
+    id: node,
+    nodes: nameSampleOf(nodes),
+    tone: toneOfWorkStatus(status),
+    status: status === 'failed' && exitCode !== 0 ? `failed with exit code ${exitCode}` : status,
+    lines,
+    ...(lines.length === 0 && { none: placeholder }),
+    // The command line that prints the whole output.
+    ...(isTruncated && { command: offers.outputCommand(run, node) }),
+  };
+};
 
 /** Caches `idOfGroup`: thousands of nodes can have finished, and their output no longer changes. */
 const groupIdCache = new WeakMap<OrderOutput, string>();
 
 /** Finished nodes with the same status and output share an id. A running node has its own. */
-const idOfGroup = ({ node, status, exitCode }: TargetView, printed: OrderOutput): string => {
+const idOfGroup = ({ node, status, exitCode }: TargetView, output: OrderOutput): string => {
   if (!isOutcome(status)) return node;
-  const { problem = '', lines } = printed;
+  const { problem = '', lines } = output;
   const id =
-    groupIdCache.get(printed) ??
+    groupIdCache.get(output) ??
     `${status} ${exitCode ?? ''} ${problem}\n${lines.map(({ text }) => text).join('\n')}`;
-  groupIdCache.set(printed, id);
+  groupIdCache.set(output, id);
   return id;
 };
 
-/** False for a target that is queued, only ordered, skipped, or cancelled before its first attempt. */
-const hasStarted = ({ status, attempt }: TargetView): boolean =>
-  isOutcome(status)
-    ? status !== 'skipped' && (attempt > 0 || status !== 'cancelled')
-    : attempt > 0 && status !== 'ordered';
+const hasStarted = ({ status, attempt }: TargetView): boolean => {
+  if (status === 'skipped' || status === 'ordered') return false;
+  if (status === 'cancelled') return attempt > 0;
+  return isOutcome(status) || attempt > 0;
+};
 
 /** Undefined if the output must be requested from the node: it is still running, or the store has too little of it. */
 const availableOutput = (
@@ -130,12 +167,14 @@ const availableOutput = (
 ): OrderOutput | undefined => {
   if (stored === undefined || !isOutcome(status)) return undefined;
   const isStreamComplete = streamedOutput?.isFinished === true && streamedOutput.problem === undefined;
-  // Prefer the streamed output, unless the node has lost its end, which the stored tail still has.
+  // Prefer the streamed output if it reaches the last byte. If it stops short, only the stored tail has the last lines.
   if (isStreamComplete && (streamedOutput.offset ?? 0) >= stored.bytes) return streamedOutput;
   const tail = tailCache.get(stored) ?? parseTail(stored);
   tailCache.set(stored, tail);
   // A truncated tail is enough for a list of nodes. For a single node, request more.
-  return tail.isTruncated && isSingleNode && !isStreamComplete ? undefined : tail;
+  const needsMore = isSingleNode && tail.isTruncated;
+  if (needsMore && !isStreamComplete) return undefined;
+  return tail;
 };
 
 /** The parsed form of each stored output. */

@@ -45,37 +45,45 @@ export interface WaitsSnapshot {
 
 const allKeysPattern = parsePattern('**');
 
+/** Finds all waiters, and builds the graph of who waits for whom. */
+const waitersAndGraph = ({
+  awaits,
+  records,
+  states: awaitedFutures,
+}: Facts['waits']): {
+  readonly waiters: ReturnType<typeof waitersFor>['waiters'];
+  readonly graph: WaitGraph;
+} => {
+  if (!allKeysPattern.ok) throw new Error('** is not a valid pattern');
+  const waitingRecords = [...records.values()].map((fact) => fact.stored);
+  const { waiters, own: syntheticRecords } = waitersFor(allKeysPattern.pattern, {
+    awaits,
+    records: waitingRecords,
+    writtenAtMs: (recordKey) => records.get(recordKey)?.writtenAtMs,
+  });
+  const graph = new WaitGraph();
+  // The graph consists of waiting records, so each await without one is represented by a synthetic record.
+  for (const record of [...waitingRecords, ...syntheticRecords]) graph.setRecord(record);
+  for (const [key, future] of awaitedFutures) graph.setFuture(key, future?.revision ?? 0, future);
+  return { waiters, graph };
+};
+
 export const waitsSnapshot = (
   { waits, nowMs }: Pick<Facts, 'waits' | 'nowMs'>,
   { byName }: NodesSnapshot,
   { runs }: PlansSnapshot,
 ): WaitsSnapshot => {
-  const {
-    awaits,
-    records,
-    states: awaitedFutures,
-    near: similarKeyByKey,
-    matching: futuresByPattern,
-  } = waits;
-  const waitingRecords = [...records.values()].map((fact) => fact.stored);
-  const writtenAtMs = (record: string): number | undefined => records.get(record)?.writtenAtMs;
-  // Find all waiters. '**' always parses, so the fallback is never used.
-  const { waiters, own: syntheticRecords } = allKeysPattern.ok
-    ? waitersFor(allKeysPattern.pattern, { awaits, records: waitingRecords, writtenAtMs })
-    : { waiters: [], own: [] };
-  // Build the graph of who waits for whom. It includes the synthetic records that stand for awaits without a waiting record.
-  const graph = new WaitGraph();
-  for (const record of [...waitingRecords, ...syntheticRecords]) graph.setRecord(record);
-  for (const [key, future] of awaitedFutures) graph.setFuture(key, future?.revision ?? 0, future);
-  // Explain each missing key. An undeclared key may be a typo, so it is mapped to an existing key with a similar name, or to ''.
-  const similarKeys = new Set(similarKeyByKey.values());
+  const { states: awaitedFutures, near: similarKeyByKey, matching: futuresByPattern } = waits;
+  const { waiters, graph } = waitersAndGraph(waits);
   const context: WaitContext = {
     graph,
     futureOf: (key) => awaitedFutures.get(key),
     nodes: { stateOf: (node) => byName.get(node), planFor: planForNodes(runs), nowMs },
+    // An undeclared key may be a typo of a similar key. The map has '' if no similar key exists.
     nearestTo: (key) => similarKeyByKey.get(key) || undefined,
     queueOfTurn: (turn) => queueFor(turn, futuresByPattern.get(turnSubkeysPattern(turn)) ?? []),
   };
+  const similarKeys = new Set(similarKeyByKey.values());
   // Explanations may name only the keys that the viewer was able to read.
   const reader: DiagnosisReader = {
     nowMs,
@@ -100,13 +108,21 @@ export const waitsSnapshot = (
   };
 };
 
-/** Returns a lazy lookup of the running plan that still has work for a node. */
+interface PlanWork {
+  readonly plan: string;
+  readonly workByNode: ReturnType<typeof workLeftOf>;
+}
+
+/** Returns a lookup of the running plan that still has work left for a node. The work is computed on first use. */
 const planForNodes = (runs: PlansSnapshot['runs']): ((node: string) => string | undefined) => {
   const runningPlans = runs.filter(({ facts }) => facts.result === undefined);
-  let work: readonly (readonly [plan: string, workByNode: ReturnType<typeof workLeftOf>])[] | undefined;
+  let work: readonly PlanWork[] | undefined;
   return (node) => {
-    work ??= runningPlans.map(({ facts, view }) => [facts.plan, workLeftOf(facts, view())]);
-    return work.find(([, workByNode]) => workByNode.get(node) === 'left')?.[0];
+    work ??= runningPlans.map(({ facts, view }) => ({
+      plan: facts.plan,
+      workByNode: workLeftOf(facts, view()),
+    }));
+    return work.find(({ workByNode }) => workByNode.get(node) === 'left')?.plan;
   };
 };
 

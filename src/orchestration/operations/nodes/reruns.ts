@@ -4,8 +4,7 @@
  * A node is rerun when an input of its last Puppet run (a key, key pattern or PuppetDB query) has changed. A `RerunSite` is an in-memory
  * copy of the futures from which that is decided.
  *
- * Reruns stop for a node that an operator has paused, or that is on hold because its reruns loop or fail. `rerunPauseKey()` without a node
- * is the pause of the whole site.
+ * Reruns stop for a node that an operator has paused, or that is on hold because its reruns loop or fail.
  */
 import { deleteOperation, resolveOperation } from '../../../client/index.ts';
 import { hasErrorCode } from '../../../protocol/index.ts';
@@ -37,23 +36,27 @@ export interface RerunReport {
   readonly nodes: readonly NodeReport[];
 }
 
-/** Reads the current futures of the keys and patterns that are inputs. Those that the caller may not list stay unknown. */
-const listInputs = async ({ client, timeoutMs }: OperationContext, { inputs }: RerunSite): Promise<void> => {
-  const keys = [...inputs.awaitingListing].flatMap(({ kind, name }) => (kind === 'key' ? [name] : []));
-  const states = await readFutureStates(client, keys, timeoutMs);
+const sitePauseKey = rerunPauseKey();
+
+/** Fills the site's key and pattern inputs with their current futures. Those that the caller may not list stay unknown. */
+const loadInputs = async ({ client, timeoutMs }: OperationContext, { inputs }: RerunSite): Promise<void> => {
+  const keys = [...inputs.awaitingListing].filter(({ kind }) => kind === 'key').map(({ name }) => name);
+  // A key that does not exist maps to undefined. A key that may not be listed is not in the map.
+  const futureByAllowedKey = await readFutureStates(client, keys, timeoutMs);
   await inParallel([...inputs.awaitingListing], async (input) => {
     const { kind, name } = input;
-    const future = states.get(name);
-    if (states.has(name)) inputs.applyListing(input, future === undefined ? [] : [future]);
-    else if (
-      kind === 'pattern' &&
-      (await ifAllowed(client.list(name, { timeoutMs, limit: 1 }))) !== undefined
-    )
-      inputs.applyListing(input, await listAll(client, name, { timeoutMs }));
+    if (futureByAllowedKey.has(name)) {
+      const future = futureByAllowedKey.get(name);
+      inputs.applyListing(input, future === undefined ? [] : [future]);
+    } else if (kind === 'pattern') {
+      // `listAll` returns an empty list for a denied pattern, so test the permission first.
+      const isAllowed = (await ifAllowed(client.list(name, { timeoutMs, limit: 1 }))) !== undefined;
+      if (isAllowed) inputs.applyListing(input, await listAll(client, name, { timeoutMs }));
+    }
   });
 };
 
-/** Reports the rerun status of the selected nodes, or of all. It applies the orchestrator's rules itself, so none has to be running. */
+/** Reports the rerun status of the selected nodes, or of all. The status is computed here, so no orchestrator has to be running. */
 export const reportReruns = async (
   context: OperationContext,
   selectors: readonly string[],
@@ -71,10 +74,11 @@ export const reportReruns = async (
   // Throws if a pattern is denied, which would otherwise look like an empty list.
   await Promise.all(rerunSitePatterns.map((pattern) => client.list(pattern, { timeoutMs, limit: 1 })));
   const site = new RerunSite();
-  for (const future of await listAllOfPatterns(client, rerunSitePatterns, { timeoutMs, values: true }))
-    // The time argument is used only for deletions.
-    site.apply({ kind: 'future', key: future.key, revision: future.revision, future }, 0);
-  await listInputs(context, site);
+  const futures = await listAllOfPatterns(client, rerunSitePatterns, { timeoutMs, values: true });
+  const unusedDeletionTimeMs = 0;
+  for (const future of futures)
+    site.apply({ kind: 'future', key: future.key, revision: future.revision, future }, unusedDeletionTimeMs);
+  await loadInputs(context, site);
   const { pausedBy } = site;
   return {
     mode,
@@ -89,8 +93,10 @@ export const pauseReruns = async (
   selectors: readonly string[],
 ): Promise<readonly string[]> => {
   const { client, timeoutMs } = context;
-  const nodes = selectors.length === 0 ? [] : await selectAmongAll(context, selectors);
-  await inParallel(selectors.length === 0 ? [rerunPauseKey()] : nodes.map(rerunPauseKey), async (key) => {
+  const isWholeSite = selectors.length === 0;
+  const nodes = isWholeSite ? [] : await selectAmongAll(context, selectors);
+  const pauseKeys = isWholeSite ? [sitePauseKey] : nodes.map(rerunPauseKey);
+  await inParallel(pauseKeys, async (key) => {
     await client.batch([resolveOperation(key, 'paused', { supersede: true })], { timeoutMs });
   });
   return nodes;
@@ -122,23 +128,24 @@ export const resumeReruns = async (
     ? (await listAll(client, rerunNodeKey('*'), { timeoutMs })).map(({ key }) => key)
     : nodes.map(rerunNodeKey);
   await inParallel(stateKeys, (key) => clearHolds(context, key));
-  await inParallel(isWholeSite ? [rerunPauseKey()] : nodes.map(rerunPauseKey), async (key) => {
+  const pauseKeys = isWholeSite ? [sitePauseKey] : nodes.map(rerunPauseKey);
+  await inParallel(pauseKeys, async (key) => {
     if ((await client.get(key, { timeoutMs })) !== undefined)
       await client.batch([deleteOperation(key)], { timeoutMs });
   });
-  // Look for the other kind of pause: those of nodes after resuming the site, and the site's after resuming nodes.
-  const remainingPauses = await listAll(client, rerunPauseKey(isWholeSite ? '*' : undefined), { timeoutMs });
-  if (remainingPauses.length > 0)
-    warn(
-      context,
-      isWholeSite
-        ? `nodes that were paused by name stay paused: futurestore reruns resume '*' resumes them`
-        : 'the whole site is still paused: futurestore reruns resume without nodes resumes it',
-    );
+  if (isWholeSite) {
+    const nodePauses = await listAll(client, rerunPauseKey('*'), { timeoutMs });
+    if (nodePauses.length > 0)
+      warn(context, `nodes that were paused by name stay paused: futurestore reruns resume '*' resumes them`);
+  } else {
+    const sitePauses = await listAll(client, sitePauseKey, { timeoutMs });
+    if (sitePauses.length > 0)
+      warn(context, 'the whole site is still paused: futurestore reruns resume without nodes resumes it');
+  }
   return nodes;
 };
 
-/** Why Puppet runs were started, by `NODE/RUN`, as far as they were reruns and the caller may read that. */
+/** The reason for each rerun that the caller may read, by `NODE/RUN`. Unless `nodes` has exactly one node, the result covers all nodes. */
 export const rerunReasons = async (
   { client, timeoutMs }: OperationContext,
   nodes: readonly string[],
@@ -146,9 +153,10 @@ export const rerunReasons = async (
   const pattern = rerunNodeKey(nodes.length === 1 ? (nodes[0] ?? '*') : '*');
   const reasons = new Map<string, string>();
   for (const { key, value } of await listAll(client, pattern, { timeoutMs, values: true })) {
-    const [part, state] = [parseRerunKey(key), readNodeState(value)];
-    if (part?.kind === 'node' && state.ok)
-      for (const { run, reason } of state.value.reasons) reasons.set(`${part.node}/${run}`, reason);
+    const parsedKey = parseRerunKey(key);
+    const state = readNodeState(value);
+    if (parsedKey?.kind === 'node' && state.ok)
+      for (const { run, reason } of state.value.reasons) reasons.set(`${parsedKey.node}/${run}`, reason);
   }
   return reasons;
 };

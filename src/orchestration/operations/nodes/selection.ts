@@ -46,7 +46,9 @@ const askPuppetDb = async (
   try {
     const { futures } = await client.await({ anyOf: [[answerKey]] }, { timeoutMs });
     const read = readChosenNodes(futures[0]?.value ?? new Uint8Array());
-    return read.ok ? (read.value.nodes ?? read.value.problem ?? []) : read.problem;
+    if (!read.ok) return read.problem;
+    const { nodes, problem } = read.value;
+    return nodes ?? problem ?? [];
   } catch (error) {
     if (!hasErrorCode(error, 'TIMED_OUT')) throw error;
     return 'the PuppetDB query was not answered: futurestore puppetdb is not responding, or is too old';
@@ -68,15 +70,13 @@ export const fetchSelectorData = async (
   for (const item of wanted)
     if (item.kind === 'answer') answers.set(item.query, await askPuppetDb(client, item.query, timeoutMs));
     else if (item.kind === 'file') files.set(item.path, source.nodeList(item.path));
-  return {
-    ...before,
-    answers,
-    files,
-    ...(kinds.has('groups') && { groups: await readGroups(client, timeoutMs) }),
-    ...(kinds.has('classes') && {
-      classes: classesIn(await listAll(client, nodeClassesKey('*'), { timeoutMs, values: true })),
-    }),
-  };
+  let data: SelectorData = { ...before, answers, files };
+  if (kinds.has('groups')) data = { ...data, groups: await readGroups(client, timeoutMs) };
+  if (kinds.has('classes')) {
+    const classLists = await listAll(client, nodeClassesKey('*'), { timeoutMs, values: true });
+    data = { ...data, classes: classesIn(classLists) };
+  }
+  return data;
 };
 
 export interface Selection {
@@ -92,9 +92,9 @@ export const selectFetchingData = async (
   select: (data: SelectorData) => SelectedNodes,
 ): Promise<Selection> => {
   const selected = select(data);
-  return selected.ok || selected.wanted.length === 0
-    ? { selected, further: data }
-    : selectFetchingData(context, await fetchSelectorData(context, data, selected.wanted), select);
+  if (selected.ok || selected.wanted.length === 0) return { selected, further: data };
+  const extendedData = await fetchSelectorData(context, data, selected.wanted);
+  return selectFetchingData(context, extendedData, select);
 };
 
 /** Returns at least one node, in the order of the selectors, or throws an error that lists all problems. */

@@ -39,10 +39,19 @@ export interface PlanFindings {
 /** What each catalog awaits and publishes, by step and then by node. */
 export type KnownCatalogs = Map<string, Map<string, CatalogValues>>;
 
-export const addCatalog = (known: KnownCatalogs, step: string, node: string, values: CatalogValues): void => {
-  const byNode = known.get(step) ?? new Map<string, CatalogValues>();
-  known.set(step, byNode.set(node, values));
+export const addCatalog = (
+  catalogs: KnownCatalogs,
+  step: string,
+  node: string,
+  values: CatalogValues,
+): void => {
+  const byNode = catalogs.get(step) ?? new Map<string, CatalogValues>();
+  byNode.set(node, values);
+  catalogs.set(step, byNode);
 };
+
+const hasCatalog = (catalogs: KnownCatalogs, step: string, node: string): boolean =>
+  catalogs.get(step)?.has(node) === true;
 
 /** Adds the missing catalogs that a Puppet server can compile. Throws if a compilation fails. */
 const addServerCatalogs = async (
@@ -51,10 +60,8 @@ const addServerCatalogs = async (
   knownCatalogs: KnownCatalogs,
 ): Promise<void> => {
   const { client, timeoutMs, notify } = context;
-  const catalogRequests = catalogRequestsOf(
-    plan,
-    nodes,
-    (step, node) => knownCatalogs.get(step)?.has(node) === true,
+  const catalogRequests = catalogRequestsOf(plan, nodes, (step, node) =>
+    hasCatalog(knownCatalogs, step, node),
   );
   if (catalogRequests.length === 0) return;
   const count = `${catalogRequests.length} ${catalogRequests.length === 1 ? 'catalog' : 'catalogs'}`;
@@ -104,51 +111,68 @@ const findingsOf = async (
   knownCatalogs: KnownCatalogs,
 ): Promise<PlanFindings> => {
   const earlierRuns = client && new EarlierRuns(client, timeoutMs);
-  const nodesWithoutCatalog = new Set(
-    plan.steps.flatMap(({ name, targets }) =>
-      targets.filter((node) => knownCatalogs.get(name)?.has(node) !== true),
-    ),
-  );
-  const puppetSteps = plan.steps.filter(({ work }) => work.kind === 'apply' || work.kind === 'agent');
-  const hasCatalogByTarget = puppetSteps.flatMap(({ name, targets }) =>
-    targets.map((node) => knownCatalogs.get(name)?.has(node)),
-  );
   // For a node without a catalog, the keys that its last Puppet run read stand in for its waits.
-  const used = (await earlierRuns?.usedBy([...nodesWithoutCatalog])) ?? new Map<string, readonly string[]>();
-  // Two passes: the first finds the awaited keys. The second also knows which of them already have a value (`there`), and from whom.
-  const awaitedKeys = keysOfPlan(plan, knownCatalogs, { used, there: new Map() }).awaited.map(
-    ({ key }) => key,
-  );
-  const publishers = (await earlierRuns?.publishersOf(awaitedKeys)) ?? new Map<string, string>();
-  const keys = keysOfPlan(plan, knownCatalogs, { used, there: publishers });
-  const catalogsWithExistingValues = withExistingValues(knownCatalogs, new Set(publishers.keys()));
+  const lastReadKeysByNode =
+    (await earlierRuns?.usedBy(nodesWithoutCatalog(plan, knownCatalogs))) ??
+    new Map<string, readonly string[]>();
+  const keyReportWith = (existingPublishers: ReadonlyMap<string, string>): KeyReport =>
+    keysOfPlan(plan, knownCatalogs, { used: lastReadKeysByNode, there: existingPublishers });
+
+  // A preliminary report lists the awaited keys. The final one also says who has published those that already have a value.
+  const awaitedKeys = keyReportWith(new Map()).awaited.map(({ key }) => key);
+  const publisherByExistingKey = (await earlierRuns?.publishersOf(awaitedKeys)) ?? new Map<string, string>();
+  const keys = keyReportWith(publisherByExistingKey);
+
+  const catalogsWithUnmetWaits = withExistingValues(knownCatalogs, new Set(publisherByExistingKey.keys()));
   const startMs = now();
   // As a fraction of the time limit.
   const timeUsed = (): number => (now() - startMs) / checkTimeMsMax;
   return {
     keys,
-    catalogs: { known: hasCatalogByTarget.filter(Boolean).length, all: hasCatalogByTarget.length },
-    unchecked: runtimeKeysOf(plan, knownCatalogs),
+    catalogs: countCatalogs(plan, knownCatalogs),
+    unchecked: describeRuntimeKeys(plan, knownCatalogs),
     heldUp: stepsBlockableByKeptTurns(plan),
     afterWindow: plan.steps.filter((step) => !isBlockedByWindow(step, 'closing')).map(({ name }) => name),
     notAsked: earlierRuns === undefined ? checksSkippedOffline(plan) : [],
-    soundness: soundnessOfPlan(plan, catalogsWithExistingValues, { memoryBytes: memoryBytesMax, timeUsed }),
+    soundness: soundnessOfPlan(plan, catalogsWithUnmetWaits, { memoryBytes: memoryBytesMax, timeUsed }),
   };
 };
 
-const runtimeKeysOf = ({ steps }: Plan, catalogs: KnownCatalogs): readonly string[] =>
-  steps
-    .filter(({ name }) => [...(catalogs.get(name)?.values() ?? [])].some(({ unknown }) => unknown.length > 0))
+const nodesWithoutCatalog = ({ steps }: Plan, catalogs: KnownCatalogs): readonly string[] => {
+  const nodes = steps.flatMap(({ name, targets }) =>
+    targets.filter((node) => !hasCatalog(catalogs, name, node)),
+  );
+  return [...new Set(nodes)];
+};
+
+const countCatalogs = ({ steps }: Plan, catalogs: KnownCatalogs): PlanFindings['catalogs'] => {
+  const counts = { known: 0, all: 0 };
+  const puppetSteps = steps.filter(({ work }) => work.kind === 'apply' || work.kind === 'agent');
+  for (const { name, targets } of puppetSteps) {
+    counts.known += targets.filter((node) => hasCatalog(catalogs, name, node)).length;
+    counts.all += targets.length;
+  }
+  return counts;
+};
+
+/** One phrase for each step with a catalog whose keys are not all known before it is applied. */
+const describeRuntimeKeys = ({ steps }: Plan, catalogs: KnownCatalogs): readonly string[] => {
+  const hasRuntimeKeys = (step: string): boolean => {
+    const stepCatalogs = [...(catalogs.get(step)?.values() ?? [])];
+    return stepCatalogs.some((catalog) => catalog.unknown.length > 0);
+  };
+  return steps
+    .filter(({ name }) => hasRuntimeKeys(name))
     .map(({ name }) => `the keys that step ${name} computes at run time`);
+};
+
+/** Without a cluster, selectors such as `web*` or `role=db` remain unexpanded among a step's targets. */
+const isSelector = (target: string): boolean => /[*=]/.test(target);
 
 /** The checks that need a cluster. */
 const checksSkippedOffline = ({ steps }: Plan): readonly string[] => {
-  const selectors = new Set(steps.flatMap(({ targets }) => targets.filter((node) => /[*=]/.test(node))));
-  return [
-    ...(selectors.size === 0
-      ? []
-      : [`which nodes match ${[...selectors].join(', ')}: each selector is treated as one node`]),
-    'whether the nodes exist and accept these orders',
-    'which values are already published',
-  ];
+  const checks = ['whether the nodes exist and accept these orders', 'which values are already published'];
+  const selectors = new Set(steps.flatMap(({ targets }) => targets.filter(isSelector)));
+  if (selectors.size === 0) return checks;
+  return [`which nodes match ${[...selectors].join(', ')}: each selector is treated as one node`, ...checks];
 };

@@ -1,4 +1,4 @@
-/** The results of tasks. A large result and `_sensitive` are not in the store, so they are fetched from the node. */
+/** The results of tasks. A large result, and a result's secret field `_sensitive`, are not in the store but fetched from the node. */
 import { formatDuration, FuturestoreError } from '../../../protocol/index.ts';
 import { OutputReader } from '../../outputs/index.ts';
 import { orderKey, readTaskJson } from '../../plans/index.ts';
@@ -36,7 +36,7 @@ const fetchResult = async (
         return { valueProblem: `the node did not send its result within ${formatDuration(timeoutMs)}` };
       if (part.isGone === true) return { valueProblem: goneProblems[kind] };
       parts.push(part.bytes);
-      ({ isLast } = part);
+      isLast = part.isLast;
     }
   } catch (error) {
     // Fetching `_sensitive` needs the node's certificate. If that is invalid, report it for this node only, and continue with the others.
@@ -54,37 +54,43 @@ const resultOf = async (
   fetch: (kind: ResultKind) => Promise<FetchedResult>,
   showSensitive: boolean,
 ): Promise<FetchedResult> => {
-  const publicPart = isResultOnNode === true ? await fetch('result') : { value: data };
-  if (hasSensitive !== true || !('value' in publicPart)) return publicPart;
-  const secret = showSensitive ? await fetch('sensitive') : { value: redacted };
-  return 'value' in secret
-    ? { value: Object.assign({}, publicPart.value, { _sensitive: secret.value }) }
-    : secret;
+  const publicPart: FetchedResult = isResultOnNode === true ? await fetch('result') : { value: data };
+  if ('valueProblem' in publicPart || hasSensitive !== true) return publicPart;
+  const secret: FetchedResult = showSensitive ? await fetch('sensitive') : { value: redacted };
+  if ('valueProblem' in secret) return secret;
+  return { value: Object.assign({}, publicPart.value, { _sensitive: secret.value }) };
+};
+
+/** The number of a target's last order can exceed its `attempt`, because an order that was withdrawn before it started is no attempt. */
+const lastOrderKey = ({ id, orders }: RunState['facts'], step: string, target: TargetView): string => {
+  const keyOf = (number: number): string => orderKey(target.node, id, `${step}.${number}`);
+  let last = target.attempt;
+  while (orders.get(keyOf(last + 1))?.result !== undefined) last += 1;
+  return keyOf(last);
 };
 
 /** Returns the results that the store does not have in full. For all other targets, `target.data` is the result. */
 export const taskResults = async (
   { client, timeoutMs }: OperationContext,
-  { facts: { id, orders }, view: { steps } }: RunState,
+  { facts, view }: RunState,
   { showSensitive = false }: { readonly showSensitive?: boolean | undefined } = {},
 ): Promise<ReadonlyMap<TargetView, FetchedResult>> => {
   const reader = new OutputReader(client, timeoutMs);
   const results = new Map<TargetView, FetchedResult>();
+  const targetsToFetch = view.steps
+    .flatMap(({ name, targets }) => targets.map((target) => ({ step: name, target })))
+    .filter(({ target }) => target.isResultOnNode === true || target.hasSensitive === true);
   // The workers share this iterator, so each target is fetched once.
-  const queue = steps
-    .flatMap(({ name, targets }) => targets.map((target) => [name, target] as const))
-    .filter(([, { isResultOnNode, hasSensitive }]) => isResultOnNode ?? hasSensitive)
-    .values();
+  const queue = targetsToFetch.values();
   const worker = async (): Promise<void> => {
-    for (const [step, target] of queue) {
-      const order = (number: number): string => orderKey(target.node, id, `${step}.${number}`);
-      // Find the last order. Its number can exceed `attempt`: an order that was withdrawn before it started is not an attempt.
-      let last = target.attempt;
-      while (orders.get(order(last + 1))?.result !== undefined) last += 1;
-      results.set(
+    for (const { step, target } of queue) {
+      const order = lastOrderKey(facts, step, target);
+      const result = await resultOf(
         target,
-        await resultOf(target, (kind) => fetchResult(reader, order(last), kind, timeoutMs), showSensitive),
+        (kind) => fetchResult(reader, order, kind, timeoutMs),
+        showSensitive,
       );
+      results.set(target, result);
     }
   };
   await Promise.all(Array.from({ length: concurrencyMax }, worker));

@@ -22,10 +22,17 @@ export interface TaskRequest {
   readonly noop: boolean;
 }
 
-/**
- * Uses the caller's local copy of the task if the nodes accept its files. Otherwise they run their own copy, so one of them is asked for
- * the task's metadata.
- */
+/** The functions that look up a task return a string if they fail. */
+const isProblem = (lookup: unknown): lookup is string => typeof lookup === 'string';
+
+const prefersLocalCopy = (targets: Targets): boolean => {
+  // A node that accepts scripts also accepts a task's files.
+  const canSendFiles = nodesAccepting(targets, 'script').length > 0;
+  const canAskNode = nodesAccepting(targets, 'task').length > 0;
+  return canSendFiles || !canAskNode;
+};
+
+/** Chooses between the caller's local copy of the task, whose files are sent along, and the nodes' own, which one of them describes. */
 const findTask = async (
   context: OperationContext,
   name: string,
@@ -33,31 +40,32 @@ const findTask = async (
 ): Promise<{ readonly task: KnownTask; readonly payload: Payload }> => {
   const library = context.source.tasks();
   const localTask = library.find(name);
-  // Here and below, a string in place of a task is an error message.
-  const isLocal = typeof localTask !== 'string';
-  // Older relays can run only their own version of the built-in patch task, which then takes precedence over the local one.
+  // Older relays can run only their own version of the built-in patch task.
   const olderPatchTask = name === patchTask ? await patchTaskOfOlderRelays(context, targets) : undefined;
-  // Use the local copy if some node accepts scripts, and hence a task's files, or if no node accepts tasks, so that none can be asked.
-  if (
-    olderPatchTask === undefined &&
-    isLocal &&
-    (nodesAccepting(targets, 'script').length > 0 || nodesAccepting(targets, 'task').length === 0)
-  )
+  const mayUseLocalCopy = olderPatchTask === undefined && prefersLocalCopy(targets);
+  if (mayUseLocalCopy && !isProblem(localTask))
     return { task: localTask, payload: { files: localTask.files, modes: localTask.modes } };
-  const nodeAnswer = olderPatchTask ?? (await fetchTaskFromNodes(context, name, targets));
-  const task =
-    typeof nodeAnswer === 'string' ? nodeAnswer : knownTaskOf(name, library.withAliases(name, nodeAnswer));
-  if (typeof task !== 'string') return { task, payload: { files: new Map() } };
-  throw new OrchestrationError('invalid_request', isLocal ? task : `${localTask}; ${task}`);
+
+  const lookupError = (nodeProblem: string): OrchestrationError =>
+    new OrchestrationError(
+      'invalid_request',
+      isProblem(localTask) ? `${localTask}; ${nodeProblem}` : nodeProblem,
+    );
+  const description = olderPatchTask ?? (await fetchTaskFromNodes(context, name, targets));
+  if (isProblem(description)) throw lookupError(description);
+  // The local modules may define Puppet type aliases that the node's description lacks.
+  const nodeTask = knownTaskOf(name, library.withAliases(name, description));
+  if (isProblem(nodeTask)) throw lookupError(nodeTask);
+  return { task: nodeTask, payload: { files: new Map() } };
 };
 
-/**
- * Converts an argument to its parameter's type. A string that is not bare, such as a file's content, stays a string if the type allows: a
- * password can look like a number.
- */
+/** Converts an argument to its parameter's type. */
 const valueOf = (parameter: TaskParameter | undefined, { value, isBare }: TaskArgument): ParameterValue => {
   if (typeof value !== 'string') return value;
-  return isBare === true ? valueOfText(parameter, value) : (parameter?.type.ofText(value) ?? value);
+  // The text of `name=text` is read as JSON if that fits the type.
+  if (isBare === true) return valueOfText(parameter, value);
+  // Any other string, such as a file's content, stays a string if that fits the type, because a password can look like a number.
+  return parameter?.type.ofText(value) ?? value;
 };
 
 /** Validates the arguments, stores the task's files and secrets for the nodes, and returns the work. */

@@ -3,17 +3,22 @@
  *
  * The real engine decides, and simulated nodes carry out its orders. They publish and await what is known of their
  * catalogs, and can fail at any time. A state fits into a few bytes, so that `search.ts` can visit many.
- *
- * A job's `values.needs` are its waits: each needs `atLeast` keys of a `supply`, the set of keys that can satisfy it. `values.publishes`
- * lists its own keys, each with the needs that must be met first (`after`).
  */
 import type { OrderFacts, StateFacts } from '../engine/facts.ts';
 import { preparedRun } from '../engine/prepared-run.ts';
-import { dependenciesOf, limitsOf, voteOf } from '../engine/rules.ts';
+import { dependenciesOf } from '../engine/rules.ts';
 import { runStateOf, type RunState } from '../engine/run-state.ts';
 import type { Plan, Step, StepTurn } from '../plan.ts';
 import { simulatedStep } from './coverage.ts';
-import { stepsThatShareTurns } from './turns.ts';
+import {
+  contentionOf,
+  jobSignature,
+  sortJobStates,
+  stepsTestedForChanges,
+  timingSensitiveSteps,
+  type Contention,
+  type JobOffsets,
+} from './state-reduction.ts';
 import { PlanValues, type KnownValues, type SupplyNeed, type TargetValues } from './values.ts';
 
 /** The placeholder node of an approval step. */
@@ -25,6 +30,10 @@ export interface Job {
   readonly node: string;
   /** The offset of this job's byte in a snapshot. */
   readonly offset: number;
+  /**
+   * What the job awaits and publishes. Each of its `needs` is met once `atLeast` keys of a set, the `supply`, are published.
+   * Each key that it `publishes` lists the needs that must be met first, in `after`.
+   */
   readonly values: TargetValues;
   /** The node also has jobs in other steps, and runs one at a time. */
   readonly sharesItsNode: boolean;
@@ -42,6 +51,7 @@ const running = 2;
 const outcomes = ['changed', 'unchanged', 'failed'] as const;
 export type JobOutcome = (typeof outcomes)[number];
 const firstOutcome = 3;
+const statusOf = (outcome: JobOutcome): number => firstOutcome + outcomes.indexOf(outcome);
 
 export type Event =
   /** The engine issues all orders that are due. */
@@ -75,14 +85,43 @@ const orderFacts: readonly (OrderFacts | undefined)[] = [
   ...outcomes.map((outcome) => ({ orderedAtMs: 0, endedAtMs: 0, result: { outcome, runs: [] } })),
 ];
 
-/** Maps each target to a valid node name for the engine. Without a cluster, a target can be a pattern such as `web*`. */
-const validNodeNamer = (): ((node: string) => string) => {
+const runId = 'check';
+
+/** The run that the engine sees. Its targets get valid node names, because without a cluster a target can be a pattern such as `web*`. */
+const simulatedRun = (plan: Plan): StateFacts['run'] => {
   const names = new Map<string, string>();
-  return (node) => {
-    const name = names.get(node) ?? `node-${names.size}`;
-    names.set(node, name);
+  const validNameOf = (target: string): string => {
+    const name = names.get(target) ?? `node-${names.size}`;
+    names.set(target, name);
     return name;
   };
+  const steps = plan.steps.map((step) => ({
+    ...simulatedStep(step),
+    targets: step.targets.map(validNameOf),
+  }));
+  return { plan: { ...plan, steps }, noop: false, skip: [] };
+};
+
+/** The jobs get consecutive offsets, in the order of steps and targets. */
+const createJobsByStep = (
+  steps: readonly Step[],
+  values: PlanValues,
+  { sharedNodes, stepsSharingTurn }: Contention,
+): ReadonlyMap<string, readonly Job[]> => {
+  const jobsByStep = new Map<string, readonly Job[]>();
+  let offset = 0;
+  for (const step of steps) {
+    const nodes = step.work.kind === 'approve' ? [approvalPlaceholderNode] : step.targets;
+    const turn = stepsSharingTurn.has(step.name) ? step.turn : undefined;
+    const jobs: Job[] = [];
+    for (const node of nodes) {
+      const sharesItsNode = sharedNodes.has(node);
+      jobs.push({ step, node, offset, values: values.ofTarget(step.name, node), sharesItsNode, turn });
+      offset += 1;
+    }
+    jobsByStep.set(step.name, jobs);
+  }
+  return jobsByStep;
 };
 
 export class Simulation {
@@ -99,63 +138,46 @@ export class Simulation {
   readonly #timingSensitiveSteps: ReadonlySet<string>;
   /** The jobs whose outcome no other step depends on. */
   readonly #jobsWithIrrelevantOutcome: readonly Job[];
-  /** Groups of interchangeable jobs. Each job is given as the offsets of its bytes. */
-  readonly #interchangeableJobs: readonly (readonly (readonly number[])[])[];
+  /** Groups of jobs that can be swapped without changing what can happen. */
+  readonly #interchangeableGroups: readonly (readonly JobOffsets[])[];
 
-  constructor(plan: Plan, known: KnownValues) {
-    const nameOf = validNodeNamer();
-    this.#run = {
-      plan: {
-        ...plan,
-        steps: plan.steps.map((step) => ({ ...simulatedStep(step), targets: step.targets.map(nameOf) })),
-      },
-      noop: false,
-      skip: [],
-    };
-    this.values = new PlanValues(plan, known);
-    const sharedNodes = this.values.nodesBlockedByWaits(plan);
-    const stepsSharingTurn = stepsThatShareTurns(plan, ({ name, targets }) =>
-      targets.some((node) => this.values.ofTarget(name, node).needs.length > 0),
-    );
-    // Create the jobs, and index them by step and by the key under which the engine looks for their orders.
-    const jobs: Job[] = [];
-    const byOrder = new Map<string, Job>();
-    const byStep = new Map<string, readonly Job[]>();
+  constructor(plan: Plan, catalogs: KnownValues) {
     const { steps } = plan;
-    for (const [index, { firstOrders }] of preparedRun(this.#run, runId).steps.entries()) {
-      const step = steps[index];
-      if (step === undefined) continue;
-      const stepJobs = (step.work.kind === 'approve' ? [approvalPlaceholderNode] : step.targets).map(
-        (node, at): Job => {
-          const offset = jobs.length + at;
-          const turn = stepsSharingTurn.has(step.name) ? step.turn : undefined;
-          return {
-            step,
-            node,
-            offset,
-            values: this.values.ofTarget(step.name, node),
-            sharesItsNode: sharedNodes.has(node),
-            turn,
-          };
-        },
-      );
-      for (const [at, key] of firstOrders.entries()) {
-        const job = stepJobs[at];
-        if (job !== undefined) byOrder.set(key, job);
-      }
-      byStep.set(step.name, stepJobs);
-      jobs.push(...stepJobs);
-    }
-    this.jobs = jobs;
-    this.#jobByOrderKey = byOrder;
-    this.#jobsByStep = byStep;
-    const keys = new Set(this.values.supplies.flatMap((supply) => [...supply.keys]));
-    this.#keyOffsets = new Map([...keys].map((key, index) => [key, jobs.length + index]));
+    this.#run = simulatedRun(plan);
+    this.values = new PlanValues(plan, catalogs);
+    const contention = contentionOf(plan, this.values);
+
+    // A plan that the engine refuses has no jobs.
+    const isRefused = preparedRun(this.#run, runId).problem !== undefined;
+    this.#jobsByStep = createJobsByStep(isRefused ? [] : steps, this.values, contention);
+    this.jobs = [...this.#jobsByStep.values()].flat();
+    this.#jobByOrderKey = this.#indexJobsByOrderKey();
+    const awaitedKeys = new Set(this.values.supplies.flatMap((supply) => [...supply.keys]));
+    this.#keyOffsets = new Map([...awaitedKeys].map((key, index) => [key, this.jobs.length + index]));
+
+    // The remaining fields reduce the number of states that the search must visit.
     this.#testedForChanges = stepsTestedForChanges(steps);
-    this.#timingSensitiveSteps = timingSensitiveSteps(steps, sharedNodes, stepsSharingTurn);
-    const tested = new Set([...steps.flatMap(dependenciesOf), ...this.#timingSensitiveSteps]);
-    this.#jobsWithIrrelevantOutcome = jobs.filter(({ step }) => !tested.has(step.name));
-    this.#interchangeableJobs = this.#groupInterchangeableJobs();
+    this.#timingSensitiveSteps = timingSensitiveSteps(steps, contention);
+    const stepsWithRelevantOutcome = new Set([
+      ...steps.flatMap(dependenciesOf),
+      ...this.#timingSensitiveSteps,
+    ]);
+    this.#jobsWithIrrelevantOutcome = this.jobs.filter(
+      ({ step }) => !stepsWithRelevantOutcome.has(step.name),
+    );
+    this.#interchangeableGroups = this.#groupInterchangeableJobs();
+  }
+
+  /** The engine looks for a job's order under the key in `firstOrders`, which has one for each target of the step. */
+  #indexJobsByOrderKey(): ReadonlyMap<string, Job> {
+    const jobByOrderKey = new Map<string, Job>();
+    for (const { step, firstOrders } of preparedRun(this.#run, runId).steps) {
+      for (const [targetIndex, job] of this.jobsOf(step.name).entries()) {
+        const orderKey = firstOrders[targetIndex];
+        if (orderKey !== undefined) jobByOrderKey.set(orderKey, job);
+      }
+    }
+    return jobByOrderKey;
   }
 
   get initial(): Snapshot {
@@ -171,13 +193,7 @@ export class Simulation {
     // Treat all outcomes alike where no other step depends on them.
     for (const { offset } of this.#jobsWithIrrelevantOutcome)
       if ((canonical[offset] ?? notStarted) > firstOutcome) canonical[offset] = firstOutcome;
-    // Sort the bytes of interchangeable jobs, so that it does not matter which job is in which state.
-    for (const group of this.#interchangeableJobs) {
-      const sorted = group.map((offsets) => offsets.map((offset) => canonical[offset] ?? 0).join()).sort();
-      for (const [index, offsets] of group.entries())
-        for (const [at, byte] of (sorted[index] ?? '').split(',').entries())
-          canonical[offsets[at] ?? -1] = Number(byte);
-    }
+    for (const group of this.#interchangeableGroups) sortJobStates(canonical, group);
     return String.fromCharCode(...canonical);
   }
 
@@ -185,23 +201,24 @@ export class Simulation {
    * Jobs are interchangeable if they belong to one step whose order of events is irrelevant, their nodes have no other job, and they wait
    * for and publish to the same supplies.
    */
-  #groupInterchangeableJobs(): readonly (readonly (readonly number[])[])[] {
-    const groups = new Map<string, (readonly number[])[]>();
+  #groupInterchangeableJobs(): readonly (readonly JobOffsets[])[] {
+    const groups = new Map<string, JobOffsets[]>();
     for (const job of this.jobs) {
-      const { step, node, offset, values } = job;
-      if (!this.isIndependent(job) || this.jobs.some((other) => other !== job && other.node === node))
-        continue;
-      const needs = (all: readonly SupplyNeed[]): unknown =>
-        all.map(({ supply, atLeast }) => [supply.name, atLeast]);
-      const publishes = values.publishes.map(({ supplies, after }) => [
-        supplies.map(({ name }) => name),
-        needs(after),
-      ]);
-      const signature = JSON.stringify([step.name, needs(values.needs), publishes]);
-      const offsets = [offset, ...values.publishes.map(({ key }) => this.#keyOffsets.get(key) ?? -1)];
-      groups.set(signature, [...(groups.get(signature) ?? []), offsets]);
+      if (!this.isIndependent(job)) continue;
+      const nodeHasOtherJob = this.jobs.some((other) => other !== job && other.node === job.node);
+      if (nodeHasOtherJob) continue;
+      const signature = jobSignature(job.step, job.values);
+      const keyOffsets = job.values.publishes.map(({ key }) => this.#offsetOfKey(key));
+      const group = groups.get(signature) ?? [];
+      group.push([job.offset, ...keyOffsets]);
+      groups.set(signature, group);
     }
     return [...groups.values()].filter((group) => group.length > 1);
+  }
+
+  /** A key that no job awaits has no byte. It gets the offset -1, at which a typed array has no value and ignores writes. */
+  #offsetOfKey(key: string): number {
+    return this.#keyOffsets.get(key) ?? -1;
   }
 
   jobsOf(step: string): readonly Job[] {
@@ -218,7 +235,7 @@ export class Simulation {
   }
 
   isPublished(snapshot: Snapshot, key: string): boolean {
-    return snapshot[this.#keyOffsets.get(key) ?? -1] === 1;
+    return snapshot[this.#offsetOfKey(key)] === 1;
   }
 
   isMet(snapshot: Snapshot, { supply, atLeast }: SupplyNeed): boolean {
@@ -234,17 +251,16 @@ export class Simulation {
 
   /** Presents the snapshot to the real engine as orders and approvals, and returns the state that it derives. */
   stateOf(snapshot: Snapshot): RunState {
-    const jobs = this.#jobByOrderKey;
-    const steps = this.#jobsByStep;
     const factsOf = (job: Job | undefined): OrderFacts | undefined =>
       job === undefined ? undefined : orderFacts[snapshot[job.offset] ?? notStarted];
     return runStateOf({
       run: this.#run,
       id: runId,
-      orders: { get: (key) => factsOf(jobs.get(key)) },
+      orders: { get: (key) => factsOf(this.#jobByOrderKey.get(key)) },
       approvals: {
         get: (step) => {
-          const { result } = factsOf(steps.get(step)?.[0]) ?? {};
+          const [approvalJob] = this.jobsOf(step);
+          const result = factsOf(approvalJob)?.result;
           if (result === undefined) return undefined;
           return result.outcome === 'failed' ? { refused: '' } : 'approved';
         },
@@ -258,36 +274,27 @@ export class Simulation {
     const progress: Move[] = [];
     const failures: Move[] = [];
     const due: Job[] = [];
-    for (const { step, targets, asks } of state.steps) {
+    for (const { step, targets, asks: pendingApproval } of state.steps) {
       const jobs = this.jobsOf(step.name);
       // A pending approval can be given or refused.
-      if (asks !== undefined)
+      if (pendingApproval !== undefined)
         for (const job of jobs) {
-          progress.push(this.#finish(snapshot, job, 'unchanged'));
-          failures.push(this.#finish(snapshot, job, 'failed'));
+          progress.push(finishMove(snapshot, job, 'unchanged'));
+          failures.push(finishMove(snapshot, job, 'failed'));
         }
-      for (const [index, { next }] of targets.list.entries()) {
+      for (const [index, { next: dueOrder }] of targets.list.entries()) {
         const job = jobs[index];
         if (job === undefined) continue;
-        if (next !== undefined) due.push(job);
+        if (dueOrder !== undefined) due.push(job);
         else if (this.isOrdered(snapshot, job) && this.#canStart(snapshot, job))
           progress.push({ event: { kind: 'starts', job }, next: withStatus(snapshot, [job], running) });
         else if (this.isRunning(snapshot, job)) {
-          failures.push(this.#finish(snapshot, job, 'failed'));
+          failures.push(finishMove(snapshot, job, 'failed'));
           progress.push(...this.#movesOfRunning(snapshot, job, state));
         }
       }
     }
-    // All due orders are issued in one move. Their jobs start at once, unless they may have to wait for their node or turn.
-    if (due.length > 0)
-      progress.unshift({
-        event: { kind: 'orders', jobs: due },
-        next: withStatus(
-          withStatus(snapshot, due, running),
-          due.filter(({ sharesItsNode, turn }) => sharesItsNode || turn !== undefined),
-          ordered,
-        ),
-      });
+    if (due.length > 0) progress.unshift(ordersMove(snapshot, due));
     const isOver = state.steps.every(({ outcome }) => outcome !== undefined);
     return { state, isOver, progress, failures };
   }
@@ -314,14 +321,14 @@ export class Simulation {
       hasUnpublishedKeys = true;
       if (!after.every((need) => this.isMet(snapshot, need))) continue;
       const next = snapshot.slice();
-      next[this.#keyOffsets.get(key) ?? -1] = 1;
+      next[this.#offsetOfKey(key)] = 1;
       moves.push({ event: { kind: 'publishes', job, key }, next });
     }
     if (needs.some((need) => this.#isUnsatisfiable(snapshot, need, state)))
-      moves.push({ ...this.#finish(snapshot, job, 'failed'), event: { kind: 'lacks', job } });
+      moves.push({ event: { kind: 'lacks', job }, next: withStatus(snapshot, [job], statusOf('failed')) });
     else if (!hasUnpublishedKeys && needs.every((need) => this.isMet(snapshot, need))) {
-      moves.push(this.#finish(snapshot, job, 'changed'));
-      if (this.#testedForChanges.has(job.step.name)) moves.push(this.#finish(snapshot, job, 'unchanged'));
+      moves.push(finishMove(snapshot, job, 'changed'));
+      if (this.#testedForChanges.has(job.step.name)) moves.push(finishMove(snapshot, job, 'unchanged'));
     }
     return moves;
   }
@@ -337,19 +344,11 @@ export class Simulation {
   /** Whether the key's publisher has finished or will never start. */
   #isPublisherFinished(key: string, state: RunState): boolean {
     const publisher = this.values.publisherOf(key);
-    const job = this.jobsOf(publisher?.step ?? '').find(({ node }) => node === publisher?.node);
+    if (publisher === undefined) return true;
+    const job = this.jobsOf(publisher.step).find(({ node }) => node === publisher.node);
     return job === undefined || hasEnded(state, job);
   }
-
-  #finish(snapshot: Snapshot, job: Job, end: JobOutcome): Move {
-    return {
-      event: { kind: 'ends', job, end },
-      next: withStatus(snapshot, [job], firstOutcome + outcomes.indexOf(end)),
-    };
-  }
 }
-
-const runId = 'check';
 
 /** Also true if the job or its whole step was skipped. */
 export const hasEnded = ({ steps }: RunState, { step, node }: Job): boolean => {
@@ -365,35 +364,17 @@ const withStatus = (snapshot: Snapshot, jobs: readonly Job[], status: number): S
   return next;
 };
 
-/** The steps for which some condition distinguishes `changed` from `unchanged`. */
-const stepsTestedForChanges = (steps: readonly Step[]): ReadonlySet<string> => {
-  const byName = new Map(steps.map((step) => [step.name, step]));
-  const tested = new Set<string>();
-  for (const condition of steps.flatMap(({ when }) => when))
-    for (const name of condition.steps) {
-      const step = byName.get(name);
-      if (step === undefined) continue;
-      const votes = (['changed', 'unchanged'] as const).map((outcome) =>
-        voteOf(condition, step, { outcome, isExcluded: false }),
-      );
-      if (votes[0] !== votes[1]) tested.add(name);
-    }
-  return tested;
-};
+const finishMove = (snapshot: Snapshot, job: Job, outcome: JobOutcome): Move => ({
+  event: { kind: 'ends', job, end: outcome },
+  next: withStatus(snapshot, [job], statusOf(outcome)),
+});
 
-/** The order of events matters in a step that has limits, shares its turn, or has a node with other jobs. */
-const timingSensitiveSteps = (
-  steps: readonly Step[],
-  sharedNodes: ReadonlySet<string>,
-  sharingTurn: ReadonlySet<string>,
-): ReadonlySet<string> => {
-  const sensitive = new Set<string>();
-  for (const step of steps.toReversed()) {
-    const { atOnce, failuresMaxToContinue } = limitsOf(step);
-    const count = step.targets.length;
-    const isLimited = atOnce < count || failuresMaxToContinue < count - 1 || sharingTurn.has(step.name);
-    if (isLimited || step.targets.some((node) => sharedNodes.has(node))) sensitive.add(step.name);
-    if (sensitive.has(step.name)) for (const earlier of dependenciesOf(step)) sensitive.add(earlier);
+/** Issues all due orders. Their jobs start at once, unless they may have to wait for their node or turn. */
+const ordersMove = (snapshot: Snapshot, jobs: readonly Job[]): Move => {
+  const next = snapshot.slice();
+  for (const { offset, sharesItsNode, turn } of jobs) {
+    const mayHaveToWait = sharesItsNode || turn !== undefined;
+    next[offset] = mayHaveToWait ? ordered : running;
   }
-  return sensitive;
+  return { event: { kind: 'orders', jobs }, next };
 };

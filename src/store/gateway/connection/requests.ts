@@ -5,11 +5,7 @@
  * - From the client: `handle` checks limits and permissions in `#admit`, and submits what `#toServerRequest` builds.
  * - From the server: `handleServerEvent` removes what the client may not see, and queues the rest in the outbox.
  *
- * Methods that build a server request return undefined if the gateway has answered by itself (`own_answer`). A request in flight has a
- * numeric tag, which is one of `requestTags` or identifies its session.
- *
- * A scope is the client's permissions. Writes need a session, by which the servers recognise retries after a reconnect. `searchWithin` and
- * `subscribeWithin` restrict a search to keys that the client may see, so that its duration reveals no others.
+ * Methods that build a server request return undefined if the gateway has answered by itself (`own_answer`).
  */
 import { FuturestoreError, hasEffect } from '../../../protocol/index.ts';
 import type {
@@ -36,6 +32,7 @@ import { searchWithin, subscribeWithin } from '../access/search-range.ts';
 import type { Audit } from '../access/audit.ts';
 import type { Authentication } from '../identity/authentication.ts';
 import { refusalOf } from '../access/authorise.ts';
+import { failures } from './request-failures.ts';
 import { firstSessionTag, RequestsInFlight, requestTags } from './requests-in-flight.ts';
 import { authorOf, type Identity } from '../identity/identity.ts';
 import type { Outbox } from './outbox.ts';
@@ -83,9 +80,21 @@ interface CommonFields {
 /** How many parts of a backup one connection may have in flight. Each holds about 256 KiB, or one large value, until it has been sent. */
 const snapshotReadsMax = 2;
 
-const reopenSessionMessage =
-  'the session could not be opened: open it again (open_session), then resend this request';
-const noSessionMessage = 'open a session first (open_session): writes and close_session need one';
+const notIdentifiedMessage = 'a request was handled before its agent was identified';
+
+/** A subject is the part of an identity that the state machine needs to check policies and revocations. */
+const subjectOf = ({ principal, credential }: Identity): Subject => ({ principal, credential });
+
+/** Changing policies also needs acl.get, because `futurestore acl apply` reads them first. */
+const policyVerbs = ['acl.change', 'acl.get'] as const;
+
+/** A permission that the client needs to change policies, and that it would lose with the new ones. */
+const lostPolicyVerb = (scopeNow: Scope | undefined, scopeAfter: Scope | undefined): string | undefined => {
+  const noKey = '';
+  return policyVerbs.find(
+    (verb) => scopeNow?.allows(verb, noKey) === true && scopeAfter?.allows(verb, noKey) !== true,
+  );
+};
 
 export class Requests {
   readonly #connection: ConnectionId;
@@ -95,13 +104,15 @@ export class Requests {
   readonly #audit: Audit;
   readonly #outbox: Outbox;
   readonly #memory: HeldMemory;
+  /** Keeps a numeric tag for each request: that of its session if it needs one, and otherwise one of `requestTags`. */
   readonly #inFlight: RequestsInFlight;
+  /** Writes need a session, by which the servers recognise retries after a reconnect. */
   readonly #session = new AgentSession();
   readonly #subscriptions: Subscriptions;
-  /** Undefined until the agent is identified. */
+  /** The client's permissions. Undefined until it is identified. */
   #scope: Scope | undefined;
   #limits: ScopeLimits | undefined;
-  /** The id of its request to rebalance, until the answer has been sent. */
+  /** The id of the client's `rebalance` request, until the answer has been sent. */
   #rebalanceRequestId: number | undefined;
 
   constructor({ connection, setup, owner, authentication, audit, outbox, memory }: RequestsParts) {
@@ -146,7 +157,7 @@ export class Requests {
     return Math.min(this.#setup.limits.subscriptionsMax, this.#limits?.subscriptions ?? Infinity);
   }
 
-  /** What the agent may do; undefined until it is identified. */
+  /** What the client may do; undefined until it is identified. */
   get scope(): Scope | undefined {
     return this.#scope;
   }
@@ -156,7 +167,7 @@ export class Requests {
     this.#limits = scope.limits;
   }
 
-  /** The agent's identity or rights have changed. Ends requests and subscriptions that are no longer allowed. */
+  /** The client's identity or rights have changed. Ends requests and subscriptions that are no longer allowed. */
   accessChanged(before: Identity, now: Identity, scope: Scope): void {
     const subject = subjectOf(now);
     // The servers check a session's writes against its recorded identity (its subject), so report a change.
@@ -174,65 +185,13 @@ export class Requests {
     });
   }
 
-  handle({ requests }: ReceivedClientFrame): void {
-    const admitted: GatewayRequest[] = [];
-    let cancels: (readonly [id: number, target: number])[] | undefined;
-    for (const request of requests) {
-      if ('refused' in request) {
-        this.refuse(request.id, request.refused, 'malformed');
-      } else if (request.body.kind === 'cancel') {
-        (cancels ??= []).push([request.id, request.body.request]);
-      } else if (request.body.kind === 'authenticate') {
-        const { id, body } = request;
-        if (this.#isIdInUse(id)) this.#refuseIdInUse(id, body.kind);
-        else this.#authentication.renew(id, body.token);
-      } else {
-        const serverRequest = this.#admit(request);
-        if (serverRequest !== undefined) admitted.push(serverRequest);
-      }
-    }
-    if (admitted.length > 0) this.#setup.port.submit(admitted);
-    // Last, because the cancelled request may be in the same frame.
-    if (cancels !== undefined) for (const [id, target] of cancels) this.#cancel(id, target);
-  }
-
-  /** Takes an answer or a change from the server. */
-  handleServerEvent(event: ConnectionEvent): void {
-    switch (event.kind) {
-      case 'answer':
-        this.#handleAnswer(event);
-        return;
-      case 'push':
-        // `forSensitive` is set if a policy rule excludes sensitive values.
-        if (this.#scope?.forSensitive !== undefined) this.#endIfWithheld(event, this.#scope);
-        if (this.#subscriptions.has(event.subscription))
-          this.#outbox.add(withVisibleChanges(event, this.#scope));
-        // The subscription was cancelled in the meantime. The server still counts these bytes for the connection, so
-        // they are given back.
-        else this.#gateway.notify({ kind: 'delivered', connection: this.#connection, bytes: event.bytes });
-        return;
-      case 'ended':
-        this.#subscriptions.end(event.subscription, event.failure);
-        return;
-      default:
-        event satisfies never;
-    }
-  }
-
-  /** Answers with a failure, and audits it. Returns undefined, so that a method that builds a request can `return this.refuse(…)`. */
-  refuse(id: number, failure: Failure, verb: string, key?: string): undefined {
-    this.#setup.metrics.refused(failure.code);
-    this.#audit.refused({ failure, verb, ...(key !== undefined && { key }) });
-    this.#outbox.add({ kind: 'own_answer', request: id, body: { kind: 'failed', failure } });
-  }
-
   /** Ends the request, so that its id can be used again. */
   answerSent(request: number): void {
     this.#inFlight.finish(request);
     if (request === this.#rebalanceRequestId) this.#rebalanceRequestId = undefined;
   }
 
-  /** Returns the list pages that were sent to the principal's page budget. Call it when the socket's buffer has drained. */
+  /** Frees the page budget that the pages already sent were using. Call it when the socket's buffer has drained. */
   releaseSentPages(): void {
     const pages = this.#inFlight.takePagesSent();
     if (pages > 0) this.#gateway.pageBudget.release(this.#principal, pages);
@@ -249,18 +208,50 @@ export class Requests {
     return this.#authentication.principal;
   }
 
+  get #identity(): Identity {
+    const { identity } = this.#authentication;
+    if (identity === undefined) throw new Error(notIdentifiedMessage);
+    return identity;
+  }
+
+  get #subject(): Subject {
+    return subjectOf(this.#identity);
+  }
+
+  // ---- admitting requests ----
+
+  handle({ requests }: ReceivedClientFrame): void {
+    const admitted: GatewayRequest[] = [];
+    let cancels: { readonly id: number; readonly target: number }[] | undefined;
+    for (const request of requests) {
+      if ('refused' in request) {
+        this.refuse(request.id, request.refused, 'malformed');
+      } else if (request.body.kind === 'cancel') {
+        cancels ??= [];
+        cancels.push({ id: request.id, target: request.body.request });
+      } else if (request.body.kind === 'authenticate') {
+        const { id, body } = request;
+        if (this.#isIdInUse(id)) this.refuse(id, failures.idInUse(id), body.kind);
+        else this.#authentication.renew(id, body.token);
+      } else {
+        const serverRequest = this.#admit(request);
+        if (serverRequest !== undefined) admitted.push(serverRequest);
+      }
+    }
+    if (admitted.length > 0) this.#setup.port.submit(admitted);
+    // Last, because the cancelled request may be in the same frame.
+    if (cancels !== undefined) for (const { id, target } of cancels) this.#cancel(id, target);
+  }
+
   /** Returns the request for the server; undefined if it was answered here. */
   #admit(request: Request): GatewayRequest | undefined {
     const { id, body } = request;
-    if (this.#isIdInUse(id)) return this.#refuseIdInUse(id, body.kind);
-    const requestsInFlightMax = this.requestsInFlightMax;
-    if (this.#inFlight.size >= requestsInFlightMax) {
-      const message = `${requestsInFlightMax} requests are in flight, which is the maximum for a connection: wait for responses`;
-      return this.#refuseRetryable(id, { code: 'TOO_MANY_REQUESTS', message }, body.kind);
-    }
+    if (this.#isIdInUse(id)) return this.refuse(id, failures.idInUse(id), body.kind);
+    if (this.#inFlight.size >= this.requestsInFlightMax)
+      return this.#refuseRetryable(id, failures.tooManyRequests(this.requestsInFlightMax), body.kind);
     const rateFailure = this.#rateRefusal();
     if (rateFailure !== undefined) return this.#refuseRetryable(id, rateFailure, body.kind);
-    if (this.#scope === undefined) throw new Error('a request was handled before its agent was identified');
+    if (this.#scope === undefined) throw new Error(notIdentifiedMessage);
     const refusal = refusalOf(body, this.#scope, this.#principal);
     if (refusal !== undefined) return this.refuse(id, refusal.failure, refusal.verb, refusal.key);
     const memoryFailure = this.#memoryRefusal(body);
@@ -268,7 +259,22 @@ export class Requests {
     return this.#toServerRequest(request);
   }
 
-  /** Refuses a request that exceeds the principal's memory budget. Requests without content always pass, since their number is limited. */
+  /** Answers with a failure, and audits it. Returns undefined, so that a method that builds a request can `return this.refuse(…)`. */
+  refuse(id: number, failure: Failure, verb: string, key?: string): undefined {
+    this.#setup.metrics.refused(failure.code);
+    this.#audit.refused({ failure, verb, ...(key !== undefined && { key }) });
+    this.#outbox.add({ kind: 'own_answer', request: id, body: { kind: 'failed', failure } });
+  }
+
+  #isIdInUse(request: number): boolean {
+    return (
+      this.#inFlight.has(request) ||
+      this.#subscriptions.has(request) ||
+      this.#authentication.isPendingRenewal(request)
+    );
+  }
+
+  /** The failure for a request that exceeds the principal's memory budget. Requests without content pass: their number is limited. */
   #memoryRefusal(body: Request['body']): Failure | undefined {
     const bytes = requestBytes(body);
     if (bytes <= requestOverheadBytes || this.#memory.hasRoomFor(bytes)) return undefined;
@@ -278,8 +284,9 @@ export class Requests {
     return this.#memory.refusal(code, `this request needs about ${bytes} bytes`);
   }
 
-  /** Refuses a request that the client may retry. If it would have opened a session, requests that need the session may be retried too. */
+  /** Refuses a request that the client may retry. */
   #refuseRetryable(id: number, failure: Failure, kind: Request['body']['kind']): undefined {
+    // The client may already have sent writes for this session. The mark makes their refusal retryable too.
     if (kind === 'open_session') this.#session.markOpenForRetry();
     return this.refuse(id, failure, kind);
   }
@@ -289,12 +296,14 @@ export class Requests {
     if (perSecond === Infinity) return undefined;
     const retryAfterMs = this.#gateway.rateWaitMs(this.#principal, perSecond);
     if (retryAfterMs === 0) return undefined;
-    const message = `${this.#principal} has exceeded the ${perSecond} requests per second that its policies allow: wait ${retryAfterMs} ms`;
-    return { code: 'RATE_LIMITED', message, retryAfterMs };
+    return failures.rateLimited(this.#principal, perSecond, retryAfterMs);
   }
+
+  // ---- building requests for the server ----
 
   #toServerRequest(request: Request): GatewayRequest | undefined {
     const { id, body, timeoutMs } = request;
+    // Nearly all requests are writes and gets. For speed, they are built without the intermediate `common` object.
     if (body.kind === 'write') return this.#write(id, body, timeoutMs);
     if (body.kind === 'get') return this.#get(id, body, timeoutMs);
     const common = {
@@ -314,6 +323,7 @@ export class Requests {
       case 'list':
         if (!this.#gateway.pageBudget.take(this.#principal)) return this.#refusePage(id);
         this.#inFlight.beginList(id, body);
+        // `searchWithin` restricts the search to keys that the client may see, so that its duration reveals no others.
         return { ...common, ...body, ...searchWithin('list', body.pattern, this.#scope) };
       case 'await':
         this.#inFlight.beginRead(id, body);
@@ -343,7 +353,7 @@ export class Requests {
     }
   }
 
-  /** Builds an audited request: a 'change' of members or policies, or an 'order' to the servers, such as a drain. */
+  /** Builds and audits an administrative request. Its effect is 'change' (of members or policies) or 'order' (such as a drain). */
   #clusterRequest(common: CommonFields, body: RequestWith<'change' | 'order'>): GatewayRequest | undefined {
     if (body.kind === 'acl_revoke' && revokes(body.revocation, this.#subject.credential))
       return this.refuse(common.request, revokesItself, 'acl.change');
@@ -355,10 +365,8 @@ export class Requests {
 
   /** Reports the permissions of the client itself (`rights`), or of a named principal in its realm (`rights_of`). */
   #answerRights(id: number, requestBody: RequestOf<'rights' | 'rights_of'>): undefined {
-    const { identity } = this.#authentication;
-    if (identity === undefined || this.#scope === undefined)
-      throw new Error('a request was handled before its agent was identified');
-    const { principal } = identity;
+    const { principal } = this.#identity;
+    if (this.#scope === undefined) throw new Error(notIdentifiedMessage);
     const body =
       requestBody.kind === 'rights' || requestBody.name === principal.name
         ? rightsAnswer(principal, this.#scope)
@@ -369,16 +377,10 @@ export class Requests {
 
   #refusePage(id: number): undefined {
     const { listPagesPerPrincipalMax } = this.#setup.limits;
-    const message = `${listPagesPerPrincipalMax} list pages are in flight to ${this.#principal}, which is the maximum for a principal: read them, then retry`;
-    return this.refuse(id, { code: 'TOO_MANY_REQUESTS', message }, 'list');
+    return this.refuse(id, failures.tooManyPages(this.#principal, listPagesPerPrincipalMax), 'list');
   }
 
-  /** Nearly all requests are gets and writes, so their objects are made directly, without copying others. */
-  #get(
-    id: number,
-    body: Extract<Request['body'], { kind: 'get' }>,
-    timeoutMs: number | undefined,
-  ): GatewayRequest {
+  #get(id: number, body: RequestOf<'get'>, timeoutMs: number | undefined): GatewayRequest {
     this.#inFlight.beginRead(id, body);
     const { key, stale } = body;
     const connection = this.#connection;
@@ -387,11 +389,7 @@ export class Requests {
       : { connection, request: id, timeoutMs, kind: 'get', key, stale };
   }
 
-  #write(
-    id: number,
-    body: Extract<Request['body'], { kind: 'write' }>,
-    timeoutMs: number | undefined,
-  ): GatewayRequest | undefined {
+  #write(id: number, body: RequestOf<'write'>, timeoutMs: number | undefined): GatewayRequest | undefined {
     const session = this.#session.id;
     if (session === undefined) return this.#refuseWithoutSession(id, 'write');
     this.#inFlight.beginWrite(id, this.#session.tag, body);
@@ -414,19 +412,9 @@ export class Requests {
       : { connection, request: id, timeoutMs, ...write };
   }
 
-  get #subject(): Subject {
-    const { identity } = this.#authentication;
-    if (identity === undefined) throw new Error('a request was handled before its agent was identified');
-    return subjectOf(identity);
-  }
-
-  #applyPolicies(
-    common: CommonFields,
-    body: Extract<Request['body'], { kind: 'acl_apply' }>,
-  ): GatewayRequest | undefined {
+  #applyPolicies(common: CommonFields, body: RequestOf<'acl_apply'>): GatewayRequest | undefined {
     const { document, ifRevision, force } = body;
-    const { identity } = this.#authentication;
-    if (identity === undefined) throw new Error('a request was handled before its agent was identified');
+    const identity = this.#identity;
     let checked: CheckedDocument;
     try {
       checked = checkDocument(document, identity, this.#setup.clock.wallMs());
@@ -435,17 +423,12 @@ export class Requests {
       const { code, message } = error;
       return this.refuse(common.request, { code, message }, 'acl.change');
     }
-    // Prevent a self-lockout. `futurestore acl apply` reads the policies first, so it also needs acl.get. These verbs take an empty key.
-    const lostVerb = (['acl.change', 'acl.get'] as const).find(
-      (verb) => this.#scope?.allows(verb, '') === true && checked.scope?.allows(verb, '') !== true,
-    );
-    if (lostVerb !== undefined && !force) {
-      const message = `with these policies ${this.#principal} could no longer change policies (${lostVerb}): grant that permission, or use force`;
-      return this.refuse(common.request, { code: 'ACCESS_REFUSED', message }, 'acl.change');
-    }
+    const lostVerb = lostPolicyVerb(this.#scope, checked.scope);
+    if (lostVerb !== undefined && !force)
+      return this.refuse(common.request, failures.selfLockout(this.#principal, lostVerb), 'acl.change');
     this.#audit.asked(common.request, body);
     this.#inFlight.beginWrite(common.request, requestTags.plain, body);
-    // Unless forced, the servers check that the new revocation lists still accept this certificate.
+    // A second guard against a lockout: given an `author`, the servers check that the new revocation lists accept that certificate.
     const certificate = force ? undefined : identity.proof.certificate;
     return {
       ...common,
@@ -459,10 +442,7 @@ export class Requests {
     };
   }
 
-  #openSession(
-    common: CommonFields,
-    body: Extract<Request['body'], { kind: 'open_session' }>,
-  ): GatewayRequest | undefined {
+  #openSession(common: CommonFields, body: RequestOf<'open_session'>): GatewayRequest | undefined {
     const refusal = this.#session.refusalToOpen(body.session);
     if (refusal !== undefined)
       return this.refuse(common.request, { code: 'INVALID_ARGUMENT', message: refusal }, body.kind);
@@ -473,26 +453,18 @@ export class Requests {
     return { ...common, kind: 'session_open', session, principal, graceMs, resume, subject: this.#subject };
   }
 
-  #readSnapshot(
-    common: CommonFields,
-    body: Extract<Request['body'], { kind: 'snapshot_read' }>,
-  ): GatewayRequest | undefined {
-    if (this.#inFlight.snapshotReads >= snapshotReadsMax) {
-      const message = `${snapshotReadsMax} snapshot parts are in flight on this connection, which is the maximum: wait for one to arrive`;
-      return this.refuse(common.request, { code: 'TOO_MANY_REQUESTS', message }, body.kind);
-    }
+  #readSnapshot(common: CommonFields, body: RequestOf<'snapshot_read'>): GatewayRequest | undefined {
+    if (this.#inFlight.snapshotReads >= snapshotReadsMax)
+      return this.refuse(common.request, failures.tooManySnapshotReads(snapshotReadsMax), body.kind);
     // Audit only the request for the first part, which names no snapshot yet.
     if (body.snapshot === undefined) this.#audit.asked(common.request, body);
     this.#inFlight.beginSnapshotRead(common.request, body);
     return { ...common, ...body };
   }
 
-  #subscribe(id: number, body: Extract<Request['body'], { kind: 'subscribe' }>): GatewayRequest | undefined {
-    const subscriptionsMax = this.subscriptionsMax;
-    if (this.#subscriptions.size + this.#inFlight.subscribing >= subscriptionsMax) {
-      const message = `the connection has ${subscriptionsMax} subscriptions, which is the maximum: cancel one, or combine several patterns in one subscription`;
-      return this.refuse(id, { code: 'LIMIT_EXCEEDED', message }, body.kind);
-    }
+  #subscribe(id: number, body: RequestOf<'subscribe'>): GatewayRequest | undefined {
+    if (this.#subscriptions.size + this.#inFlight.subscribing >= this.subscriptionsMax)
+      return this.refuse(id, failures.tooManySubscriptions(this.subscriptionsMax), body.kind);
     this.#inFlight.beginRead(id, body);
     return {
       connection: this.#connection,
@@ -502,32 +474,23 @@ export class Requests {
     };
   }
 
-  #refuseIdInUse(id: number, kind: string): undefined {
-    const message = `request id ${id} is in flight or names a subscription: use another id from 1 to 2^53-1`;
-    return this.refuse(id, { code: 'PROTOCOL_ERROR', message }, kind);
-  }
-
   #refuseWithoutSession(id: number, kind: string): undefined {
     // If the client tried to open a session, it may have sent this request before it learned of the failure, so it may retry.
-    const hasNotTriedToOpen = this.#session.idToDetach === undefined && !this.#session.mustRetryOpen;
-    const failure: Failure = hasNotTriedToOpen
-      ? { code: 'INVALID_ARGUMENT', message: noSessionMessage }
-      : { code: 'UNAVAILABLE', message: reopenSessionMessage };
-    return this.refuse(id, failure, kind);
+    const hasTriedToOpen = this.#session.idToDetach !== undefined || this.#session.mustRetryOpen;
+    return this.refuse(id, hasTriedToOpen ? failures.sessionNotOpened() : failures.noSession(), kind);
   }
 
+  // ---- cancelling ----
+
+  /** `id` is that of the cancel request, and `target` that of the request or subscription to cancel. */
   #cancel(id: number, target: number): void {
     if (this.#isIdInUse(id)) {
-      const message = `request id ${id} is in flight or names a subscription: give the cancel request its own id`;
-      this.refuse(id, { code: 'PROTOCOL_ERROR', message }, 'cancel');
+      this.refuse(id, failures.cancelIdInUse(id), 'cancel');
       return;
     }
     if (this.#subscriptions.has(target)) {
       this.#gateway.notify({ kind: 'cancel', connection: this.#connection, request: target });
-      this.#subscriptions.end(target, {
-        code: 'CANCELLED',
-        message: 'the subscription was cancelled by its client',
-      });
+      this.#subscriptions.end(target, failures.subscriptionCancelled());
     } else {
       this.#cancelInFlight(target);
     }
@@ -538,15 +501,42 @@ export class Requests {
   #cancelInFlight(target: number): void {
     // An `open_session` cannot be cancelled: it is on its way into the log, and if it were forgotten, nothing would detach the session.
     if (this.#inFlight.tagOf(target) === requestTags.opening) return;
-    const tag = this.#inFlight.markAnswered(target);
-    if (tag === undefined) return;
+    const wasAwaitingAnswer = this.#inFlight.markAnswered(target) !== undefined;
+    if (!wasAwaitingAnswer) return;
     this.#gateway.notify({ kind: 'cancel', connection: this.#connection, request: target });
     this.#inFlight.finish(target);
-    const message =
-      'the request was cancelled by its client; a write may have taken effect, or may still do so';
-    const body = { kind: 'failed', failure: { code: 'CANCELLED', message } } as const;
+    const body = { kind: 'failed', failure: failures.requestCancelled() } as const;
     this.#audit.answered(target, body);
     this.#outbox.add({ kind: 'own_answer', request: target, body });
+  }
+
+  // ---- answers and changes from the server ----
+
+  handleServerEvent(event: ConnectionEvent): void {
+    switch (event.kind) {
+      case 'answer':
+        this.#handleAnswer(event);
+        return;
+      case 'push':
+        this.#handlePush(event);
+        return;
+      case 'ended':
+        this.#subscriptions.end(event.subscription, event.failure);
+        return;
+      default:
+        event satisfies never;
+    }
+  }
+
+  #handlePush(push: Extract<ConnectionEvent, { kind: 'push' }>): void {
+    // A scope has `forSensitive` only if a policy rule excludes sensitive values.
+    if (this.#scope?.forSensitive !== undefined) this.#endIfWithheld(push, this.#scope);
+    if (this.#subscriptions.has(push.subscription)) {
+      this.#outbox.add(withVisibleChanges(push, this.#scope));
+    } else {
+      // The subscription has ended, so the push is dropped. The server counts its bytes against the connection until it gets this notice.
+      this.#gateway.notify({ kind: 'delivered', connection: this.#connection, bytes: push.bytes });
+    }
   }
 
   /** Ends a subscription to an exact key if the client may not see that key's new, sensitive value. */
@@ -563,7 +553,7 @@ export class Requests {
   #handleAnswer(event: Extract<ConnectionEvent, { kind: 'answer' }>): void {
     const { request, body } = event;
     const tag = this.#inFlight.markAnswered(request);
-    // It was cancelled in the meantime.
+    // The request has no tag if it was cancelled in the meantime.
     if (tag === undefined) return;
     this.#audit.answered(request, body);
     if (body.kind === 'subscribed') {
@@ -577,11 +567,24 @@ export class Requests {
       this.#auditRefusal(tag, body.failure);
       this.#session.failed(tag, body.failure.code, this.#inFlight.isOpening);
     }
-    const withheld = this.#scope && sensitiveAnswerRefusal(body, this.#scope);
-    if (withheld !== undefined) this.#audit.refused(withheld);
-    const requestBody = body.kind === 'waits' ? this.#inFlight.readBodyOf(request) : undefined;
-    const visible = this.#scope === undefined ? body : withVisibleValues(body, this.#scope, requestBody);
-    this.#outbox.add(visible === body ? event : { ...event, body: visible });
+    this.#sendVisiblePart(event);
+  }
+
+  /** Queues an answer without the values that the client may not see. */
+  #sendVisiblePart(answer: Extract<ConnectionEvent, { kind: 'answer' }>): void {
+    const scope = this.#scope;
+    if (scope === undefined) {
+      this.#outbox.add(answer);
+      return;
+    }
+    const { request, body } = answer;
+    // This refusal is only audited here. `withVisibleValues` puts it in place of the answer.
+    const refusal = sensitiveAnswerRefusal(body, scope);
+    if (refusal !== undefined) this.#audit.refused(refusal);
+    // Filtering a list of waits needs the pattern that was requested.
+    const waitsRequest = body.kind === 'waits' ? this.#inFlight.readBodyOf(request) : undefined;
+    const visibleBody = withVisibleValues(body, scope, waitsRequest);
+    this.#outbox.add(visibleBody === body ? answer : { ...answer, body: visibleBody });
   }
 
   /** Audits a refusal by the state machine, which checks policies and quotas again when it applies a command. */
@@ -592,15 +595,4 @@ export class Requests {
     const verb = belongsToSession ? 'write' : 'change';
     this.#audit.refused({ failure, verb, reason: message });
   }
-
-  #isIdInUse(request: number): boolean {
-    return (
-      this.#inFlight.has(request) ||
-      this.#subscriptions.has(request) ||
-      this.#authentication.isPendingRenewal(request)
-    );
-  }
 }
-
-/** A subject is the part of an identity that the state machine needs to check policies and revocations. */
-const subjectOf = ({ principal, credential }: Identity): Subject => ({ principal, credential });

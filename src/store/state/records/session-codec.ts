@@ -26,15 +26,19 @@ import type { Session } from './key-record.ts';
 
 export const sessionPrefix = 's/';
 
-/** Tags of SessionRecord and RememberedAnswer: the number of the field, and its wire type. */
-const answersTag = (9 << 3) | 2;
-const subjectTag = (10 << 3) | 2;
-const sequenceTag = 1 << 3;
-const resultTag = (2 << 3) | 2;
-const requestHashTag = (4 << 3) | 5;
+const wireTypes = { varint: 0, lengthDelimited: 2, fixed32: 5 } as const;
+const protobufTag = (fieldNumber: number, wireType: number): number => (fieldNumber << 3) | wireType;
+
+// Fields of SessionRecord in log.proto.
+const answersTag = protobufTag(9, wireTypes.lengthDelimited);
+const subjectTag = protobufTag(10, wireTypes.lengthDelimited);
+// Fields of RememberedAnswer.
+const sequenceTag = protobufTag(1, wireTypes.varint);
+const resultTag = protobufTag(2, wireTypes.lengthDelimited);
+const requestHashTag = protobufTag(4, wireTypes.fixed32);
 
 /** A session with this many answers caches the encoded form of each, because every write of the client rewrites the whole record. */
-const cacheBytesFromAnswers = 64;
+const answersToCacheMin = 64;
 
 export interface LoadedSession {
   readonly id: SessionId;
@@ -71,14 +75,15 @@ const writeSession = (writer: PlainWriter, session: Session): void => {
     writer,
   );
   const answers = session.answers?.inOrder ?? [];
+  const shouldCache = answers.length >= answersToCacheMin;
   for (const remembered of answers) {
     writer.uint32(answersTag);
-    if (answers.length < cacheBytesFromAnswers && remembered.encoded === undefined) {
+    if (shouldCache) remembered.encoded ??= encodeWith(writeRemembered, remembered);
+    if (remembered.encoded === undefined) {
       writer.fork();
       writeRemembered(writer, remembered);
       writer.ldelim();
     } else {
-      remembered.encoded ??= encodeWith(writeRemembered, remembered);
       writer.bytes(remembered.encoded);
     }
   }
@@ -88,6 +93,7 @@ const writeSession = (writer: PlainWriter, session: Session): void => {
   }
 };
 
+/** Writes a RememberedAnswer. As usual in protobuf, fields with the value 0 are omitted. */
 const writeRemembered = (writer: PlainWriter, { sequence, answer, requestHash }: RememberedWrite): void => {
   if (answer.kind === 'written') {
     if (sequence !== 0) writer.uint32(sequenceTag).uint64(numberToSend(sequence));
@@ -119,21 +125,25 @@ export const decodeSession = (recordKey: string, value: Uint8Array): LoadedSessi
       answers: message.answers.map(rememberedFromMessage),
       subject: isGiven(message.subject) ? subjectFromMessage(message.subject, 'subject') : undefined,
     };
-    checkRecord(recordKey, session.principal !== '', 'belongs to no principal');
-    const isAttached = session.member !== 0;
-    checkRecord(recordKey, !isAttached || session.expiresAtMs === 0, 'is attached, but has an end');
-    checkRecord(
-      recordKey,
-      isAttached || session.expiresAtMs >= session.graceMs,
-      'was detached before time began',
-    );
-    let sequenceMin = session.answeredBelow;
-    for (const { sequence } of session.answers) {
-      checkRecord(recordKey, sequence >= sequenceMin, 'has answers out of order');
-      sequenceMin = sequence + 1;
-    }
+    checkConsistency(recordKey, session);
     return session;
   });
+
+const checkConsistency = (recordKey: string, session: LoadedSession): void => {
+  checkRecord(recordKey, session.principal !== '', 'belongs to no principal');
+  const isAttached = session.member !== 0;
+  if (isAttached) {
+    checkRecord(recordKey, session.expiresAtMs === 0, 'is attached, but has an end');
+  } else {
+    const detachedAtMs = session.expiresAtMs - session.graceMs;
+    checkRecord(recordKey, detachedAtMs >= 0, 'was detached before time began');
+  }
+  let sequenceMin = session.answeredBelow;
+  for (const { sequence } of session.answers) {
+    checkRecord(recordKey, sequence >= sequenceMin, 'has answers out of order');
+    sequenceMin = sequence + 1;
+  }
+};
 
 const rememberedFromMessage = (message: messages.log.RememberedAnswer.$Properties): RememberedWrite => {
   const sequence = receivedNumber(message.sequence, 'answers.sequence');
