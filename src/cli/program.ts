@@ -105,19 +105,23 @@ const withSubcommands = (command: Command): Command[] => [
   ...command.commands.flatMap((subcommand) => withSubcommands(subcommand)),
 ];
 
-const unknownName = /^(unknown (?:option|command)) '([^]*?)'(\n\(Did you mean [^']*\))?$/;
+/** Matches, for example, "unknown option '--jsno'", optionally followed by the line "(Did you mean --json?)". */
+const unknownNameMessage =
+  /^(?<what>unknown (?:option|command)) '(?<typed>.*?)'(?<suggestion>\n\(Did you mean [^']*\))?$/s;
+
+/** A few lower-case words with hyphens, such as `transfer-leader` or `--token-file`. */
+const looksLikeName = (word: string): boolean => /^-{0,2}[a-z]+(?:-[a-z]+)*$/.test(word) && word.length <= 32;
 
 /**
  * Commander quotes an unknown option or command. It may be a secret that was typed in the wrong place, so only what
  * looks like a name is shown.
  */
 const withoutSecrets = (message: string): string => {
-  const [, what, typed = '', suggestion = ''] = unknownName.exec(message) ?? [];
+  const { what, typed = '', suggestion = '' } = unknownNameMessage.exec(message)?.groups ?? {};
   if (what === undefined) return message;
-  const name = typed.replace(/=[^]*$/, '');
-  return /^-{0,2}[a-z]+(?:-[a-z]+)*$/.test(name) && name.length <= 32
-    ? `${what} '${name}'${suggestion}`
-    : `${what} (not shown: it may be a secret)`;
+  // Drop the value of `--name=value`.
+  const [name = ''] = typed.split('=');
+  return looksLikeName(name) ? `${what} '${name}'${suggestion}` : `${what} (not shown: it may be a secret)`;
 };
 
 /** Commander also reports help and version as errors, with exit code 0: these are passed on. */
@@ -136,7 +140,7 @@ const withVersion = (program: Command): Command =>
   program.version(packageVersion(), '--version', 'print the version');
 
 /** The program with the commands of these modules. */
-const programOf = async (
+const programWithModules = async (
   modules: readonly CommandModule[],
   environment: CommandEnvironment,
 ): Promise<Command> => {
@@ -159,23 +163,31 @@ const programOf = async (
 
 /** With all commands, for shell completion. */
 export const wholeProgram = async (environment: CommandEnvironment): Promise<Command> =>
-  withVersion(await programOf(commandModules, environment));
+  withVersion(await programWithModules(commandModules, environment));
+
+/** Adds every command as a bare name, so that commander can suggest one for a misspelled command. */
+const addCommandNames = (program: Command): void => {
+  for (const { name } of helpGroups.flatMap(({ commands }) => commands))
+    if (name !== 'help') program.command(name);
+};
 
 /** The program with the command that this line runs, or asks for help about. */
-const programFor = async (
+const programForCommandLine = async (
   commandLine: readonly string[],
   environment: CommandEnvironment,
 ): Promise<Command> => {
   const name = commandLine.find((word) => word !== 'help' && !word.startsWith('-')) ?? '';
   const modules = commandModules.filter(({ names }) => names.includes(name));
-  const program = await programOf(modules, environment);
-  // Commander needs the names to suggest one for a misspelled command.
-  if (modules.length === 0)
-    for (const listed of helpGroups.flatMap(({ commands }) => commands))
-      if (listed.name !== 'help') program.command(listed.name);
-  // Commander accepts --version anywhere. But `plan run release --version 2.4` is a mistake, and must not exit with 0.
-  const mayBeMistake = modules.length > 0 && commandLine[0] === name && commandLine.length > 2;
-  return mayBeMistake ? program : withVersion(program);
+  const program = await programWithModules(modules, environment);
+  if (modules.length === 0) {
+    addCommandNames(program);
+    return withVersion(program);
+  }
+  // Commander accepts --version anywhere, so the mistake `plan run release --version 2.4` would print the version and exit with 0.
+  // The option therefore exists only before the command, or as the single word after it.
+  const [firstWord, ...laterWords] = commandLine;
+  const acceptsVersion = firstWord !== name || laterWords.length <= 1;
+  return acceptsVersion ? withVersion(program) : program;
 };
 
 /** Runs a command line, given without the names of program and script. Never rejects. */
@@ -186,9 +198,9 @@ export const run = async (
   let isClient = false;
   let takesSecret = false;
   try {
-    const loadedProgram = await programFor(commandLine, environment);
+    const program = await programForCommandLine(commandLine, environment);
     // A command's options determine how its errors are printed: client commands get advice, and secret input is never quoted.
-    const program = loadedProgram.hook('preAction', (_, command) => {
+    program.hook('preAction', (_, command) => {
       isClient = command.options.some(({ long }) => long === '--profile');
       takesSecret = command.options.some(({ long }) => long === '--sensitive');
     });

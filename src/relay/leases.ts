@@ -12,19 +12,26 @@ import { verdictKey, parseWaitingKey, waitingRecordKey } from '../protocol/keys/
 import { waitingRecordContentType, writeWaitingRecord } from '../protocol/waiting/index.ts';
 import type { WaitingRecord } from '../protocol/waiting/index.ts';
 import { FuturestoreError } from '../protocol/index.ts';
-import type { Operation, Preconditions } from '../protocol/index.ts';
+import type { Future, Operation, Preconditions } from '../protocol/index.ts';
 import type { Host } from './host.ts';
 import type { LeaseRecords } from './lease-records.ts';
 import type { QueuedWriteOutcome, WriteQueue } from './write-queue.ts';
 
-/** A key that a program has declared. The servers may refuse any write, so ownership follows the writes' outcomes. */
+/** A queued write to a declared key. A settlement resolves, rejects or deletes the key. */
+interface TrackedWrite {
+  readonly kind: 'declaration' | 'settlement';
+  /** Resolves once the write's outcome has been applied to its `DeclaredKey`. */
+  readonly applied: Promise<void>;
+}
+
+/** A key that a program has declared. The servers may refuse any write, so the future's state here is updated only from outcomes. */
 interface DeclaredKey {
   /** The future is pending, and must be rejected if the program dies. */
-  rejectsOnExit: boolean;
+  isPending: boolean;
   /** Undefined until the servers report it. */
   generation: number | undefined;
   /** The latest write to the key, until its outcome is known. */
-  inFlight: { readonly declares: boolean; readonly ended: Promise<void> } | undefined;
+  inFlight: TrackedWrite | undefined;
 }
 
 interface Lease {
@@ -62,17 +69,27 @@ const producerLostRejection = (key: string, conditions: Preconditions = {}): Ope
 /** Errors that a retry cannot fix. */
 const permanentErrors: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'ALREADY_SETTLED']);
 
-const unlessRefused = <T>(request: Promise<T>): Promise<T | 'refused'> =>
+const catchPermanentError = <T>(request: Promise<T>): Promise<T | 'permanent_error'> =>
   request.catch((error: unknown) => {
-    if (error instanceof FuturestoreError && permanentErrors.has(error.code)) return 'refused';
+    if (error instanceof FuturestoreError && permanentErrors.has(error.code)) return 'permanent_error';
     throw error;
   });
 
+/** The preconditions for rejecting a dead program's future. Undefined if it has been settled, or declared by another client. */
+const rejectionConditions = (
+  future: Future | undefined,
+  ownPrincipal: string | undefined,
+): Preconditions | undefined =>
+  future?.state === 'pending' && future.producer === ownPrincipal
+    ? { ifRevision: future.revision }
+    : undefined;
+
+/** The name in 'realm:name'. */
 const nameOf = (principal: string): string => principal.slice(principal.indexOf(':') + 1);
 
 export class Leases {
   readonly #write: QueueWrites;
-  /** The copy of the leases on disk, which also has the inherited ones. Its `settled` removes a key from those. */
+  /** The copy of the leases on disk, which also has the inherited ones. */
   readonly #storedLeases: LeaseRecords;
   readonly #host: Host;
   readonly #open = new Map<string, Lease>();
@@ -113,6 +130,7 @@ export class Leases {
     queue: Pick<WriteQueue, 'drained'>,
     signal: AbortSignal,
   ): Promise<void> {
+    // The callback runs for each program that has died, and is retried if it throws.
     await this.#storedLeases.watch(async (keys) => {
       // The program's last writes may still be queued.
       await queue.drained(signal);
@@ -122,15 +140,14 @@ export class Leases {
       const { state } = client;
       const principal = state.kind === 'connected' ? state.server.principal : undefined;
       for (const key of keys) {
-        const future = await unlessRefused(client.get(key, { signal }));
-        // Skip a future that was settled meanwhile, or declared by another client. One that cannot be read is rejected unconditionally.
-        const mustReject =
-          future === 'refused' || (future?.state === 'pending' && future.producer === principal);
-        // `keys` is live: a key leaves it when another program takes it over.
-        if (!mustReject || !keys.has(key)) continue;
-        const conditions = future === 'refused' ? {} : { ifRevision: future.revision };
-        await unlessRefused(this.#write([producerLostRejection(key, conditions)], signal));
-        // If a later key fails, this one must not be rejected a second time.
+        const future = await catchPermanentError(client.get(key, { signal }));
+        // Another program may have declared the key during the read, which removes it from `keys`.
+        if (!keys.has(key)) continue;
+        // A future that the relay may not read is rejected unconditionally.
+        const conditions = future === 'permanent_error' ? {} : rejectionConditions(future, principal);
+        if (conditions === undefined) continue;
+        await catchPermanentError(this.#write([producerLostRejection(key, conditions)], signal));
+        // A retry must not reject this key a second time.
         this.#storedLeases.settled(key);
       }
     }, signal);
@@ -152,18 +169,20 @@ export class Leases {
   /** Ties a future that is being declared to the lease. Call it before the write is on disk, because the program may die meanwhile. */
   trackDeclaration(id: string, key: string, awaitOutcome: AwaitOutcome): void {
     const { keys } = this.#get(id);
-    if (!keys.has(key)) keys.set(key, { rejectsOnExit: false, generation: undefined, inFlight: undefined });
+    if (!keys.has(key)) keys.set(key, { isPending: false, generation: undefined, inFlight: undefined });
     this.#storedLeases.add(id, key);
     // Take the key from any inherited lease. It returns there if the declaration is refused.
     this.#storedLeases.transfer(key, async () => !isRefused(await awaitOutcome()));
-    this.#trackWrite(id, key, /* declares */ true, awaitOutcome);
+    this.#trackWrite(id, key, 'declaration', awaitOutcome);
   }
 
   /** Tracks a write that will settle or delete the key. */
   trackSettlement(key: string, awaitOutcome: AwaitOutcome): void {
-    for (const id of this.#open.keys()) this.#trackWrite(id, key, /* declares */ false, awaitOutcome);
+    for (const id of this.#open.keys()) this.#trackWrite(id, key, 'settlement', awaitOutcome);
     if (!this.#storedLeases.isInherited(key)) return;
-    void awaitOutcome().then((outcome) => isRefused(outcome) || this.#storedLeases.settled(key));
+    void awaitOutcome().then((outcome) => {
+      if (!isRefused(outcome)) this.#storedLeases.settled(key);
+    });
   }
 
   /** A future was settled or deleted through this relay. */
@@ -202,7 +221,7 @@ export class Leases {
       ],
       signal,
     ).catch((error: unknown) => {
-      // Nothing was written, so its removal must not make the full queue longer.
+      // Nothing was written. Forget the record, or closing the lease would add needless deletions to the full queue.
       if (isNew && error instanceof FuturestoreError && error.code === 'QUEUE_FULL') records.delete(key);
       throw error;
     });
@@ -252,52 +271,65 @@ export class Leases {
     this.#storedLeases.end(id, keys.keys());
   }
 
-  /** Updates the lease's ownership of the key when the write finishes. Does nothing if the lease has not declared the key. */
-  #trackWrite(id: string, key: string, declares: boolean, awaitOutcome: AwaitOutcome): void {
+  /** Makes this write the key's latest, and applies its outcome when it finishes. Does nothing if the lease has not declared the key. */
+  #trackWrite(id: string, key: string, kind: TrackedWrite['kind'], awaitOutcome: AwaitOutcome): void {
     const { keys } = this.#get(id);
     const declared = keys.get(key);
     if (declared === undefined) return;
     const earlierWrite = declared.inFlight;
-    const applyOutcome = async (): Promise<void> => {
-      // A write that the queue refuses finishes before earlier ones, so wait for those too.
-      const [outcome] = await Promise.all([awaitOutcome(), earlierWrite?.ended]);
-      if (!isRefused(outcome)) {
-        // The key may have returned to an inherited lease when an earlier write was refused.
-        this.#storedLeases.settled(key);
-        const result = outcome?.state === 'committed' ? outcome.result : undefined;
-        // Without `renew`, a declare leaves a settled future as it is.
-        declared.rejectsOnExit = declares && (result?.state ?? 'pending') === 'pending';
-        declared.generation = result?.generation;
-      }
-      // Only the latest write cleans up: the lease forgets the key, unless its future is still pending.
-      if (declared.inFlight !== inFlight) return;
+    const applyWhenFinished = async (): Promise<void> => {
+      // Outcomes must be applied in order, but a write that the queue refuses finishes early. So also wait for the earlier write.
+      const [outcome] = await Promise.all([awaitOutcome(), earlierWrite?.applied]);
+      this.#applyOutcome(key, declared, kind, outcome);
+      const isLatestWrite = declared.inFlight === thisWrite;
+      if (!isLatestWrite) return;
       declared.inFlight = undefined;
-      if (declared.rejectsOnExit || keys.get(key) !== declared) return;
-      keys.delete(key);
-      this.#storedLeases.remove(id, key);
+      // Meanwhile the key may have left the lease, and may even have been declared again with a new entry.
+      const isCurrentEntry = keys.get(key) === declared;
+      if (isCurrentEntry && !declared.isPending) {
+        keys.delete(key);
+        this.#storedLeases.remove(id, key);
+      }
     };
-    const inFlight = { declares, ended: applyOutcome() };
-    declared.inFlight = inFlight;
+    const thisWrite: TrackedWrite = { kind, applied: applyWhenFinished() };
+    declared.inFlight = thisWrite;
   }
 
-  /** Rejects a dead program's future. If a write that would settle it is in flight, that write's outcome decides. */
+  /** A write with an unknown outcome is assumed to have happened. */
+  #applyOutcome(
+    key: string,
+    declared: DeclaredKey,
+    kind: TrackedWrite['kind'],
+    outcome: QueuedWriteOutcome | undefined,
+  ): void {
+    if (isRefused(outcome)) return;
+    // An earlier declaration that was refused may have returned the key to an inherited lease.
+    this.#storedLeases.settled(key);
+    const result = outcome?.state === 'committed' ? outcome.result : undefined;
+    // A declaration can succeed and yet leave an already settled future as it is.
+    const state = result?.state ?? 'pending';
+    declared.isPending = kind === 'declaration' && state === 'pending';
+    declared.generation = result?.generation;
+  }
+
+  /** Rejects a dead program's future, if it is or will be pending. */
   async #reject(key: string, declared: DeclaredKey): Promise<void> {
     const { inFlight } = declared;
-    if (inFlight?.declares === true) {
-      // At once, so that it comes before the writes of the next program.
+    if (inFlight?.kind === 'declaration') {
+      // Do not wait for the outcome: the rejection must be queued before another program can declare the key.
       await this.#queueWithoutWaiting([producerLostRejection(key)]);
       return;
     }
-    if (inFlight !== undefined) {
-      await inFlight.ended;
+    if (inFlight?.kind === 'settlement') {
+      // The future stays pending only if this write is refused.
+      await inFlight.applied;
       const isTakenOver = [...this.#open.values()].some(({ keys }) => keys.has(key));
       if (isTakenOver) return;
     }
-    const { rejectsOnExit, generation: ifGeneration } = declared;
-    if (rejectsOnExit)
-      await this.#queueWithoutWaiting([
-        producerLostRejection(key, ifGeneration === undefined ? {} : { ifGeneration }),
-      ]);
+    const { isPending, generation } = declared;
+    if (!isPending) return;
+    const conditions = generation === undefined ? {} : { ifGeneration: generation };
+    await this.#queueWithoutWaiting([producerLostRejection(key, conditions)]);
   }
 
   /** Queues the writes without waiting for their outcomes. */

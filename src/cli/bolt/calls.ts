@@ -4,7 +4,7 @@ import { unescaped } from './lines.ts';
 
 export interface Login {
   readonly node: string;
-  /** Absent for root, which stands for the relay's user. */
+  /** Absent if Bolt logs in as root or names no user. The work then runs as the relay's own user. */
   readonly runAs?: string;
 }
 
@@ -12,7 +12,7 @@ export type Request =
   | { readonly kind: 'line'; readonly line: string }
   | { readonly kind: 'upload' | 'download'; readonly source: string; readonly destination: string };
 
-/** The options in Bolt's settings. Those that Bolt adds for ssh are ignored. */
+/** The long options that the inventory puts in these commands. The short options that Bolt adds for ssh are ignored. */
 export interface CallOptions {
   readonly profile?: string;
   readonly tokenFile?: string;
@@ -35,7 +35,8 @@ const optionsIn = (args: readonly string[]): CallOptions => {
   const options: { -readonly [name in keyof CallOptions]: string } = {};
   for (const [index, word] of args.entries()) {
     if (!word.startsWith('--') || word === '--copy') continue;
-    const [name, value] = [optionNames.get(word), args[index + 1]];
+    const name = optionNames.get(word);
+    const value = args[index + 1];
     if (name === undefined || value === undefined)
       throw new UsageError(
         `futurestore-ssh accepts only ${[...optionNames.keys()].join(', ')}, each followed by a file: correct ssh-command and copy-command in the inventory`,
@@ -47,35 +48,51 @@ const optionsIn = (args: readonly string[]): CallOptions => {
 
 const loginOf = (userAtHost: string): Login => {
   const at = userAtHost.lastIndexOf('@');
-  const [user, node] = [userAtHost.slice(0, Math.max(at, 0)), userAtHost.slice(at + 1)];
+  const user = at < 0 ? '' : userAtHost.slice(0, at);
+  const node = userAtHost.slice(at + 1);
   return user === '' || user === 'root' ? { node } : { node, runAs: user };
 };
 
-const remotePathPattern = /^([^/:]*@[^/:@]+):(.*)$/s;
+/** Parses `USER@NODE:PATH`, where the path is escaped for a shell. Undefined for any other form. */
+const parseRemotePath = (word: string): { readonly login: Login; readonly path: string } | undefined => {
+  const [, userAtHost, path = ''] = /^([^/:]*@[^/:@]+):(.*)$/s.exec(word) ?? [];
+  return userAtHost === undefined ? undefined : { login: loginOf(userAtHost), path: unescaped(path) };
+};
 
-/**
- * Accepts two forms, which mirror ssh and scp:
- * - `OPTIONS… USER@NODE -- SHELL_LINE`
- * - `--copy OPTIONS… SOURCE DESTINATION`, where one of the two is `USER@NODE:PATH`
- */
-export const parseCall = (args: readonly string[]): Call => {
-  const [secondLast = '', last = ''] = args.slice(-2);
-  if (args[0] !== '--copy' && secondLast === '--' && args.length >= 3)
-    return {
-      options: optionsIn(args.slice(0, -3)),
-      login: loginOf(args.at(-3) ?? ''),
-      request: { kind: 'line', line: last },
-    };
-  // The destination decides: an upload's source can look like a remote path, but a download's destination is an absolute path.
-  const isUpload = remotePathPattern.test(last);
-  const [, userAtHost, path = ''] = remotePathPattern.exec(isUpload ? last : secondLast) ?? [];
-  if (args[0] !== '--copy' || userAtHost === undefined)
-    throw new UsageError('these are not the arguments that Bolt passes: run futurestore bolt setup');
+const unexpectedArguments = (): UsageError =>
+  new UsageError('these are not the arguments that Bolt passes: run futurestore bolt setup');
+
+/** As for ssh: `OPTIONS… USER@NODE -- SHELL_LINE`. */
+const parseShellCall = (args: readonly string[]): Call => {
+  const [userAtHost = '', separator, line] = args.slice(-3);
+  if (separator !== '--' || line === undefined) throw unexpectedArguments();
   return {
-    options: optionsIn(args.slice(0, -2)),
+    options: optionsIn(args.slice(0, -3)),
     login: loginOf(userAtHost),
-    request: isUpload
-      ? { kind: 'upload', source: secondLast, destination: unescaped(path) }
-      : { kind: 'download', source: unescaped(path), destination: last },
+    request: { kind: 'line', line },
   };
 };
+
+/** As for scp: `--copy OPTIONS… SOURCE DESTINATION`, where one of the two paths is remote. */
+const parseCopyCall = (args: readonly string[]): Call => {
+  const optionArgs = args.slice(0, -2);
+  const [source = '', destination = ''] = args.slice(-2);
+  // Test the destination first. A local source can look like a remote path, but a local destination is absolute, so it cannot.
+  const remoteDestination = parseRemotePath(destination);
+  if (remoteDestination !== undefined)
+    return {
+      options: optionsIn(optionArgs),
+      login: remoteDestination.login,
+      request: { kind: 'upload', source, destination: remoteDestination.path },
+    };
+  const remoteSource = parseRemotePath(source);
+  if (remoteSource === undefined) throw unexpectedArguments();
+  return {
+    options: optionsIn(optionArgs),
+    login: remoteSource.login,
+    request: { kind: 'download', source: remoteSource.path, destination },
+  };
+};
+
+export const parseCall = (args: readonly string[]): Call =>
+  args[0] === '--copy' ? parseCopyCall(args) : parseShellCall(args);

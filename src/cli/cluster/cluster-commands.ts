@@ -13,7 +13,7 @@ import { defaultDirectory } from '../command/profile-places.ts';
 import { checkedAlternativeName } from '../access/cert-commands.ts';
 import { basePortMax, initCluster, serversMax } from './cluster-directory.ts';
 import { authorityDays, leafDaysMax, leafDaysMin } from '../../lib/issuing/index.ts';
-import { readPuppetCa } from './puppet-ca.ts';
+import { readPuppetCa, type PuppetCa } from './puppet-ca.ts';
 import { runDevelopmentCluster } from './dev.ts';
 
 export interface LayoutOptions {
@@ -61,34 +61,40 @@ interface InitCommandOptions extends LayoutOptions {
   readonly json?: true;
 }
 
+const readOptionalPuppetCa = (
+  { workingDirectory }: CommandEnvironment,
+  { puppetCa: caFile, puppetCrl: crlFile }: InitCommandOptions,
+): PuppetCa | undefined => {
+  if (crlFile !== undefined && caFile === undefined)
+    throw new UsageError('--puppet-crl requires --puppet-ca FILE');
+  if (caFile === undefined || caFile === '') return undefined;
+  const crlPath = crlFile && resolve(workingDirectory, crlFile);
+  return readPuppetCa(resolve(workingDirectory, caFile), crlPath);
+};
+
 const init = async (
   environment: CommandEnvironment,
   directory: string,
   options: InitCommandOptions,
 ): Promise<void> => {
-  const absolute = (file: string): string => resolve(environment.workingDirectory, file);
-  if (options.puppetCrl !== undefined && options.puppetCa === undefined)
-    throw new UsageError('--puppet-crl requires --puppet-ca FILE');
-  const puppetCa =
-    options.puppetCa &&
-    readPuppetCa(absolute(options.puppetCa), options.puppetCrl && absolute(options.puppetCrl));
+  const puppetCa = readOptionalPuppetCa(environment, options);
   const layout = clusterLayoutOf(environment, directory, options);
-  const cluster = await initCluster({ ...layout, ...(puppetCa && { puppetCa }) });
+  const cluster = await initCluster({ ...layout, puppetCa });
   if (options.json === true) {
     await writeJson(environment, cluster);
     return;
   }
-  const servers = cluster.serverConfigurations
+  const startCommands = cluster.serverConfigurations
     .map((file) => `  futurestore server --config ${file}\n`)
     .join('');
   environment.stdout.write(
     `created cluster ${cluster.clusterId}: its certificates are valid for ${leafDaysMin} to ${leafDaysMax} days, ` +
       `its CAs for ${authorityDays} days\n` +
       'start its servers:\n' +
-      `${servers}then, with the administrator's profile:\n` +
+      `${startCommands}then, with the administrator's profile:\n` +
       `  futurestore status --profile ${cluster.adminProfile}\n`,
   );
-  if (puppetCa === undefined || puppetCa === '') return;
+  if (puppetCa === undefined) return;
   environment.stdout.write(
     puppetCa.list === undefined
       ? "no revocation list was found, so nodes that Puppet's CA revokes can still connect: specify the list with --puppet-crl FILE\n"

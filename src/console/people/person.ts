@@ -28,8 +28,8 @@ const scopeCacheMs = 5000;
 export const personOf = (parts: {
   readonly principal: () => string;
   /**
-   * Set for a CI job. The person who triggered it (its actor) must count as a requester of its runs under approval rules, so operations
-   * start a run only if the servers support that.
+   * Set for a CI job. Its actor is the person who triggered it, whom approval rules must treat as a requester of the job's runs. With this
+   * flag, operations refuse to start a run on servers that cannot do so.
    */
   readonly countsActor?: boolean;
   readonly client: () => Client;
@@ -82,7 +82,10 @@ export const persistentPerson = (
   let client: Client;
   const source = new ClusterSource({
     connection: commandOptions,
-    connect: (onStateChange) => (client = connect(onStateChange)),
+    connect: (onStateChange) => {
+      client = connect(onStateChange);
+      return client;
+    },
   });
   return personOf({ principal: () => source.principal, client: () => client, source: () => source });
 };

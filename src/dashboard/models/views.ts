@@ -1,9 +1,6 @@
 /**
  * The data that the dashboard's server sends to the page. The page subscribes to a topic, such as one node, and receives its view.
  * Rows have an `id` that identifies them while their list changes. A `tone` selects a status icon and colour.
- *
- * A `story` is a sentence that explains why a key has no value. A key is stalled if nothing is working on it. A node owes the keys that it
- * has declared but not yet settled. A `place` is a location in a manifest. `unseen` holds warnings about data that could not be read.
  */
 import type { SchedulesView, TurnsView } from './site-views.ts';
 import type { Action, RecentEvent, Link, NameSample, Rows, StatusTone } from './parts.ts';
@@ -20,7 +17,7 @@ export interface IncidentSummary {
   readonly id: string;
   /** What has happened, without a time: 'db9 is offline'. */
   readonly what: string;
-  /** How the time is added: 'since 02:41' for a state, 'at 02:41' for an event. */
+  /** The word between `what` and the time: 'since 02:41' for a state, 'at 02:41' for an event. */
   readonly moment: 'since' | 'at';
   /** When the incident started. */
   readonly sinceMs?: number;
@@ -121,10 +118,11 @@ export interface NowView {
 
 export interface MissingKey {
   readonly id: string;
-  /** The key; or the pattern, with the awaited number. */
+  /** The awaited key, or the awaited pattern and how many of its keys are needed. */
   readonly what: string;
   /** Absent for a pattern. */
   readonly key?: string;
+  /** A sentence that explains why there is no value. */
   readonly story: string;
   /** Nothing is working on the value. */
   readonly isStalled: boolean;
@@ -137,6 +135,7 @@ export interface WaitsView {
   readonly missing: Rows<MissingKey>;
   /** How many of the keys are stalled. */
   readonly stalled: number;
+  /** Warnings about data that could not be read. */
   readonly unseen: readonly string[];
 }
 
@@ -144,7 +143,7 @@ export interface Waiter {
   readonly id: string;
   readonly who: string;
   readonly node: string;
-  /** `File[/etc/a] (site.pp:12)` */
+  /** Where in its manifest it waits: `File[/etc/a] (site.pp:12)`. */
   readonly place?: string;
   readonly run?: string;
   /** The server that it is connected to. */
@@ -159,9 +158,9 @@ export interface ChainLink {
   readonly key: string;
   /** Absent if the key is undeclared, or hidden from the viewer. */
   readonly who?: string;
-  /** What publishes the key. */
+  /** Where in its manifest `who` publishes the key. */
   readonly publishedBy?: string;
-  /** Where `who` waits before that. */
+  /** Where in its manifest `who` is blocked, waiting for the next link's key. */
   readonly waitsAt?: string;
 }
 
@@ -173,7 +172,7 @@ export interface WaitView {
   readonly advice?: string;
   readonly isStalled: boolean;
   readonly chain: readonly ChainLink[];
-  /** In a deadlock, the key in the chain that its last link waits for. */
+  /** Set for a deadlock: the last link waits for this earlier key of the chain, which closes the cycle. */
   readonly closes?: string;
   readonly waiters: Rows<Waiter>;
   readonly actions: readonly Action[];
@@ -228,10 +227,12 @@ export interface PuppetRunRow {
 
 export interface NodeWait {
   readonly id: string;
+  /** Where in its manifest the node waits. */
   readonly place?: string;
   readonly keys: readonly string[];
   readonly pattern?: string;
   readonly sinceMs: number;
+  /** A sentence that explains why there is no value. */
   readonly story: string;
   readonly advice: string;
   /** Nothing is working on the awaited value. */
@@ -241,6 +242,7 @@ export interface NodeWait {
 export interface UnpublishedKey {
   readonly id: string;
   readonly key: string;
+  /** Where in its manifest the node publishes the key. */
   readonly place?: string;
   /** How many wait for it. */
   readonly waiters: number;
@@ -281,6 +283,7 @@ export interface NodeView {
   /** Facts about its relay, as name and text. */
   readonly facts: readonly { readonly name: string; readonly text: string }[];
   readonly waits: readonly NodeWait[];
+  /** The keys that it has declared but not yet settled. */
   readonly owes: readonly UnpublishedKey[];
   /** The newest first. */
   readonly orders: readonly NodeOrder[];
@@ -352,6 +355,7 @@ interface ClusterView {
   readonly leaders: readonly RecentEvent[];
   /** What changed in the last hour, the newest first. */
   readonly changes: readonly RecentEvent[];
+  /** Warnings about data that could not be read. */
   readonly unseen: readonly string[];
 }
 

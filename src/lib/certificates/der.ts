@@ -31,26 +31,38 @@ export const derTags = {
   explicit3: 0xa3,
 } as const;
 
+/** The bit in the first length byte which says that more length bytes follow. On its own, it means an indefinite length. */
+const longLengthFlag = 0x80;
+/** If all these bits of the tag byte are set, the tag continues in further bytes. */
+const multiByteTagBits = 0x1f;
+
 /** Throws if the element is truncated, or has an indefinite length or a multi-byte tag. */
 export const derElementAt = (bytes: Buffer, begin: number): DerElement => {
   const tag = bytes.readUInt8(begin);
-  const first = bytes.readUInt8(begin + 1);
-  if (first === 0x80 || (tag & 0x1f) === 0x1f) throw new TypeError('an element has an unsupported encoding');
-  const lengthBytes = first < 0x80 ? 0 : first & 0x7f;
-  const length = lengthBytes === 0 ? first : bytes.readUIntBE(begin + 2, lengthBytes);
-  const content = begin + 2 + lengthBytes;
+  const lengthByte = bytes.readUInt8(begin + 1);
+  if (lengthByte === longLengthFlag || (tag & multiByteTagBits) === multiByteTagBits)
+    throw new TypeError('an element has an unsupported encoding');
+  const isLong = lengthByte > longLengthFlag;
+  const extraLengthBytes = isLong ? lengthByte - longLengthFlag : 0;
+  const length = isLong ? bytes.readUIntBE(begin + 2, extraLengthBytes) : lengthByte;
+  const content = begin + 2 + extraLengthBytes;
   const end = content + length;
   if (end > bytes.length) throw new RangeError('the last element is truncated');
   return { tag, begin, content, end };
 };
 
+/** For example, 5 is [0x05], and 0x1234 is [0x82, 0x12, 0x34]. */
+const encodeLength = (length: number): readonly number[] => {
+  if (length < longLengthFlag) return [length];
+  const bigEndian: number[] = [];
+  for (let rest = length; rest > 0; rest >>= 8) bigEndian.unshift(rest & 0xff);
+  return [longLengthFlag + bigEndian.length, ...bigEndian];
+};
+
 /** Encodes an element whose content is these parts. */
 export const encodeDerElement = (tag: number, parts: readonly Buffer[]): Buffer => {
   const content = Buffer.concat(parts);
-  const { length } = content;
-  const digits = [24, 16, 8, 0].filter((bits) => length >> bits > 0).map((bits) => (length >> bits) & 0xff);
-  const size = length < 0x80 ? [length] : [0x80 + digits.length, ...digits];
-  return Buffer.concat([Buffer.of(tag, ...size), content]);
+  return Buffer.concat([Buffer.of(tag, ...encodeLength(content.length)), content]);
 };
 
 /** The elements inside this one, in order. */
@@ -70,12 +82,20 @@ export const firstChildOf = (bytes: Buffer, { content, end }: DerElement): DerEl
   return first;
 };
 
-/** In milliseconds since 1970. UTCTime has two digits for the year, from 1950 to 2049. Throws if it is no time in UTC. */
+/** UTCTime starts with a two-digit year, which stands for 1950 to 2049. */
+const withCentury = (utcTime: string): string => (utcTime < '50' ? `20${utcTime}` : `19${utcTime}`);
+
+/** YYYYMMDDhhmmssZ, such as 20261231235959Z. A fraction of a second is ignored. */
+const generalizedTimePattern = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(?:\.\d+)?Z$/;
+
+/** In milliseconds since 1970. Throws unless the element is a time in UTC. */
 export const timeIn = (bytes: Buffer, { tag, content, end }: DerElement): number => {
   const text = bytes.toString('latin1', content, end);
-  const century = tag === derTags.generalizedTime ? '' : text < '50' ? '20' : '19';
-  const [, ...parts] = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(?:\.\d+)?Z$/.exec(century + text) ?? [];
-  const ms = Date.parse(`${parts.slice(0, 3).join('-')}T${parts.slice(3).join(':')}Z`);
+  const match = generalizedTimePattern.exec(tag === derTags.generalizedTime ? text : withCentury(text));
+  if (match === null) throw new TypeError('a time cannot be read');
+  const date = match.slice(1, 4).join('-');
+  const timeOfDay = match.slice(4).join(':');
+  const ms = Date.parse(`${date}T${timeOfDay}Z`);
   if (Number.isNaN(ms)) throw new TypeError('a time cannot be read');
   return ms;
 };

@@ -25,13 +25,15 @@ export interface Incidence {
   readonly priorities?: Int32Array;
 }
 
+type ArcList = readonly (readonly [place: number, weight: number])[];
+
 /** One transition as lists of [place, weight]. */
 export interface TransitionArcs {
-  readonly inputs: readonly (readonly [place: number, weight: number])[];
-  readonly outputs: readonly (readonly [place: number, weight: number])[];
+  readonly inputs: ArcList;
+  readonly outputs: ArcList;
 }
 
-const arcsOf = (lists: readonly TransitionArcs['inputs'][]): Arcs => {
+const arcsOf = (lists: readonly ArcList[]): Arcs => {
   const size = lists.reduce((sum, list) => sum + list.length, 0);
   const arcs = {
     start: new Int32Array(lists.length + 1),
@@ -61,21 +63,19 @@ export const incidenceOf = (
   outputs: arcsOf(transitions.map(({ outputs }) => outputs)),
 });
 
-/** The opposite of `incidenceOf`: for analyses that rewrite transitions. */
-export const transitionsOf = ({ inputs, outputs, transitionCount }: Incidence): TransitionArcs[] => {
-  const listOf = ({ start, place, weight }: Arcs, transition: number) =>
-    Array.from(
-      { length: (start[transition + 1] ?? 0) - (start[transition] ?? 0) },
-      (_, offset): readonly [number, number] => {
-        const at = (start[transition] ?? 0) + offset;
-        return [place[at] ?? 0, weight[at] ?? 0];
-      },
-    );
-  return Array.from({ length: transitionCount }, (_, transition) => ({
-    inputs: listOf(inputs, transition),
-    outputs: listOf(outputs, transition),
-  }));
+const arcListOf = ({ start, place, weight }: Arcs, transition: number): ArcList => {
+  const list: [place: number, weight: number][] = [];
+  const end = start[transition + 1] ?? 0;
+  for (let at = start[transition] ?? 0; at < end; at += 1) list.push([place[at] ?? 0, weight[at] ?? 0]);
+  return list;
 };
+
+/** The opposite of `incidenceOf`: for analyses that rewrite transitions. */
+export const transitionsOf = ({ inputs, outputs, transitionCount }: Incidence): TransitionArcs[] =>
+  Array.from({ length: transitionCount }, (_, transition) => ({
+    inputs: arcListOf(inputs, transition),
+    outputs: arcListOf(outputs, transition),
+  }));
 
 /** The transitions that have an arc with each place: those of place `p` are at `start[p]` up to, not including, `start[p + 1]`. */
 export interface TransitionsByPlace {
@@ -95,11 +95,8 @@ export const transitionsByPlace = (
   const nextFree = start.slice();
   const transition = new Int32Array(arcs.place.length);
   for (let transitionIndex = 0; transitionIndex < transitionCount; transitionIndex += 1) {
-    for (
-      let at = arcs.start[transitionIndex] as number, end = arcs.start[transitionIndex + 1] as number;
-      at < end;
-      at += 1
-    ) {
+    const end = arcs.start[transitionIndex + 1] as number;
+    for (let at = arcs.start[transitionIndex] as number; at < end; at += 1) {
       const place = arcs.place[at] as number;
       transition[nextFree[place] as number] = transitionIndex;
       nextFree[place] = (nextFree[place] as number) + 1;
@@ -117,26 +114,27 @@ const addWeight = (weights: Map<number, number>, place: number, weight: number, 
 
 export const incidenceOfNet = (net: Net): Incidence => {
   const places = new Map(net.places.map(({ id }, index) => [id, index]));
-  const transitions = new Map(net.transitions.map(({ id }, index) => [id, index]));
-  const inputs = net.transitions.map(() => new Map<number, number>());
-  const outputs = net.transitions.map(() => new Map<number, number>());
+  const weights = net.transitions.map(({ id }) => ({
+    id,
+    inputs: new Map<number, number>(),
+    outputs: new Map<number, number>(),
+  }));
+  const transitions = new Map(weights.map((transition) => [transition.id, transition]));
   for (const { id, source, target, weight } of net.arcs) {
-    const from = places.get(source);
-    const to = places.get(target);
-    // The index -1 gives undefined if that end of the arc is not a transition.
-    const intoTransition = inputs[transitions.get(target) ?? -1];
-    const outOfTransition = outputs[transitions.get(source) ?? -1];
-    if (from !== undefined && intoTransition !== undefined) addWeight(intoTransition, from, weight, id);
-    else if (to !== undefined && outOfTransition !== undefined) addWeight(outOfTransition, to, weight, id);
+    const fromPlace = places.get(source);
+    const toTransition = transitions.get(target);
+    const fromTransition = transitions.get(source);
+    const toPlace = places.get(target);
+    if (fromPlace !== undefined && toTransition !== undefined)
+      addWeight(toTransition.inputs, fromPlace, weight, id);
+    else if (fromTransition !== undefined && toPlace !== undefined)
+      addWeight(fromTransition.outputs, toPlace, weight, id);
     else
       throw new NetError(`arc ${id} goes from ${source} to ${target}: it must join a place and a transition`);
   }
   const incidence = incidenceOf(
     net.places.map(({ tokens }) => tokens),
-    net.transitions.map((_, index) => ({
-      inputs: [...(inputs[index] ?? [])],
-      outputs: [...(outputs[index] ?? [])],
-    })),
+    weights.map(({ inputs, outputs }) => ({ inputs: [...inputs], outputs: [...outputs] })),
   );
   return net.transitions.some(({ priority }) => priority !== undefined)
     ? { ...incidence, priorities: Int32Array.from(net.transitions, ({ priority = 0 }) => priority) }

@@ -24,25 +24,31 @@ const descendantsOf = (root: number, all: readonly ProcessStat[]): readonly Desc
   return [...found].map(({ pid, startedAt }) => ({ pid, startedAt, root }));
 };
 
-/** The current descendants of living roots, and those in `known` that have outlived their root. */
+/**
+ * Returns the updated list of descendants, given the `previous` one. Those of a living root are looked up afresh. Those of a dead root can
+ * no longer be found through their parent, so the previous ones are kept for as long as they live.
+ */
 export const trackDescendants = (
   roots: readonly ProcessId[],
-  known: readonly Descendant[],
+  previous: readonly Descendant[],
   table: ProcessTable,
 ): readonly Descendant[] => {
-  const others = table.everyProcess().filter(({ pid }) => roots.every((root) => root.pid !== pid));
-  // Checked after the scan: a root that exits during it has already lost its children.
+  const nonRoots = table.everyProcess().filter(({ pid }) => roots.every((root) => root.pid !== pid));
+  // `isAlive` must come after the scan above: if a root exits during the scan, its children may be listed under their new parent.
   return roots.flatMap((root) =>
     table.isAlive(root)
-      ? descendantsOf(root.pid, others)
-      : known.filter((one) => one.root === root.pid && table.isAlive(one)),
+      ? descendantsOf(root.pid, nonRoots)
+      : previous.filter((one) => one.root === root.pid && table.isAlive(one)),
   );
 };
 
+const noParent = 0;
+
+/** Also true if `pid` is the ancestor itself. */
 export const descendsFrom = (pid: number, ancestor: number, table: ProcessTable): boolean => {
   const parents = new Map(table.everyProcess().map((entry) => [entry.pid, entry.parent]));
   const ancestors = new Set([pid]);
-  // The set grows while it is iterated, and ends with 0, which stands for "no parent".
-  for (const current of ancestors) ancestors.add(parents.get(current) ?? 0);
+  // Walks up the tree: the loop also visits each parent that it adds.
+  for (const current of ancestors) ancestors.add(parents.get(current) ?? noParent);
   return ancestors.has(ancestor);
 };

@@ -29,7 +29,7 @@ export interface NodeReport extends Pick<RerunStatus, 'status' | 'code' | 'detai
 /** Limits the report's size: with exported `sshkey` resources, every node is a producer for every other. */
 const producersNamedMax = 20;
 
-const states: Readonly<Record<Comparison, InputReport['state']>> = {
+const stateByComparison: Readonly<Record<Comparison, InputReport['state']>> = {
   same: 'current',
   changed: 'changed',
   // Changed, but read by too many nodes to rerun them.
@@ -39,8 +39,19 @@ const states: Readonly<Record<Comparison, InputReport['state']>> = {
   unknown: 'unknown',
 };
 
-/** `sourcesOf` can exclude one node's own contributions. The report shares each list among all nodes, so it excludes none. */
+/** `sourcesOf` takes the name of a node whose contributions it omits. No node has this name. */
 const excludeNoNode = '';
+
+/** The sorted names of the input's producers. A source is one contribution to the input: a key, or a node's rows in PuppetDB. */
+const producersOf = (site: RerunSite, input: Input): readonly string[] => {
+  const producers = new Set<string>();
+  for (const source of sourcesOf(site, excludeNoNode, input)) {
+    const isAnonymous = source.name === '';
+    const isRemoved = source.digest === 0;
+    if (!isAnonymous && !isRemoved) producers.add(producerOf(source));
+  }
+  return [...producers].sort();
+};
 
 /** `held` means that the node is not rerun automatically. */
 const statusWithoutRecordedRun: RerunStatus = {
@@ -55,28 +66,23 @@ export const nodeReports = (
   nowMs: number,
   selected?: readonly string[],
 ): readonly NodeReport[] => {
-  const statuses = new Map([...rerunStatuses(site, nowMs)].map(([{ name }, status]) => [name, status]));
+  const statuses = new Map<string, RerunStatus>();
+  for (const [node, status] of rerunStatuses(site, nowMs)) statuses.set(node.name, status);
+  // A cache, because many nodes read the same input.
   const producersByInput = new Map<string, readonly string[]>();
-  const producersOf = (input: Input): readonly string[] => {
-    // A source is one contribution to the input. Those without a name are skipped, as are removed ones, which have the digest 0.
-    const present = sourcesOf(site, excludeNoNode, input).filter(
-      ({ name, digest }) => name !== '' && digest !== 0,
-    );
-    const names = [...new Set(present.map(producerOf))].sort();
-    producersByInput.set(input.name, names);
-    return names;
-  };
   const inputReport = (node: string, state: NodeState, input: Input): InputReport => {
-    const producers = producersByInput.get(input.name) ?? producersOf(input);
+    const producers = producersByInput.get(input.name) ?? producersOf(site, input);
+    producersByInput.set(input.name, producers);
     return {
       kind: input.kind,
       name: labelOf(site, input),
-      state: states[compareInput(site, node, state, input)],
+      state: stateByComparison[compareInput(site, node, state, input)],
       producers: producers.slice(0, producersNamedMax),
       producerCount: producers.length,
     };
   };
-  return [...(selected ?? statuses.keys())].sort().map((node) => {
+  const nodes = selected ?? [...statuses.keys()];
+  return nodes.toSorted().map((node) => {
     const { status, code, detail, need } = statuses.get(node) ?? statusWithoutRecordedRun;
     const { state, pausedBy } = site.nodes.get(node) ?? {};
     // The reason for the rerun in progress, or else for the one that the node needs next.

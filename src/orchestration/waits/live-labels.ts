@@ -2,8 +2,7 @@
  * Labels each node of the deadlock detector's graph as live or stuck, incrementally. A node here is a vertex, such as a key or a wait.
  *
  * An edge leads from its `source` (an input) to the `target` that depends on it (an output). A node is live, which means that it can still
- * be satisfied, if `liveInputs[node]` reaches `needed[node]`. Otherwise it is stuck. There are two more labels: `none` for a removed node,
- * and `touched` for a stuck one that the current update has already listed in `changedStuck`.
+ * be satisfied, if enough of its inputs are live. Otherwise it is stuck.
  *
  * Nodes and edges are integers that index arrays. A node's edges are linked lists, such as `firstOutput[node]` and then `nextOutput[edge]`,
  * which end with 0.
@@ -11,10 +10,17 @@
 import { labels } from './dependencies.ts';
 import type { Dependencies } from './dependencies.ts';
 
-const { none, live, stuck, touched } = labels;
+// `listedStuck` exists only during an update: the node is stuck, and is already in the list `changedStuck`.
+const { none: removed, live, stuck, touched: listedStuck } = labels;
 
 /** Beyond this many edges, searching costs more than recomputing the labels. */
 const searchedEdgesMax = 1000;
+
+const hasEnoughLiveInputs = ({ liveInputs, needed }: Dependencies, node: number): boolean =>
+  (liveInputs[node] ?? 0) >= (needed[node] ?? 0);
+
+/** A node that needs no inputs is always live. */
+const needsInputs = ({ needed }: Dependencies, node: number): boolean => (needed[node] ?? 0) > 0;
 
 /**
  * Updates the labels after the graph has changed, visiting only affected nodes. The live nodes are the least fixed point of "has
@@ -23,34 +29,56 @@ const searchedEdgesMax = 1000;
  * Returns the stuck nodes whose conditions or inputs have changed. Every new deadlock contains at least one of them.
  */
 export const updateLabels = (graph: Dependencies, edgesMax = searchedEdgesMax): number[] => {
-  const { label, needed, liveInputs, changed } = graph;
+  const { label, changed } = graph;
   graph.changed = [];
-  const newlyLive: number[] = [];
+  // The suspects were live before their change, and may no longer be.
+  const suspects = changed.filter((node) => label[node] === live && needsInputs(graph, node));
   const changedStuck: number[] = [];
-  // The suspects were live before their change, and may no longer be. They are collected first, so that they do not include the nodes that
-  // become live below.
-  const suspects = changed.filter((node) => label[node] === live && (needed[node] ?? 0) > 0);
-  // First, stuck nodes that now have enough live inputs become live.
+  recheckStuckNodes(graph, changed, changedStuck);
+  recheckSuspects(graph, suspects, edgesMax, changedStuck);
+  return takeStillStuck(graph, changedStuck);
+};
+
+/** Changed nodes that were stuck become live if they now have enough live inputs, and so may their dependents. */
+const recheckStuckNodes = (graph: Dependencies, changed: readonly number[], changedStuck: number[]): void => {
+  const { label } = graph;
+  const newlyLive: number[] = [];
   for (const node of changed) {
-    if (label[node] === live || label[node] === none) continue;
-    if ((liveInputs[node] ?? 0) >= (needed[node] ?? 0)) markLive(graph, node, newlyLive);
-    else listAsChangedStuck(graph, node, changedStuck);
+    if (label[node] === live || label[node] === removed) continue;
+    if (hasEnoughLiveInputs(graph, node)) markLive(graph, node, newlyLive);
+    else listIfStuck(graph, node, changedStuck);
   }
   propagate(graph, newlyLive, changedStuck);
-  // Then live nodes may become stuck. In a cycle, a suspect's inputs may be live only through the suspect itself, so all are recomputed.
-  const toRelabel = mayDependOnThemselves(graph, suspects, edgesMax)
+};
+
+/**
+ * Suspects that have lost their support become stuck, and so may their dependents.
+ *
+ * Counting live inputs is not enough in a cycle. Suppose B is live because A is, and A now starts to wait for B: A has a live input, yet
+ * both are stuck. So if a cycle is possible, all suspects are recomputed.
+ */
+const recheckSuspects = (
+  graph: Dependencies,
+  suspects: readonly number[],
+  edgesMax: number,
+  changedStuck: number[],
+): void => {
+  const toRelabel = mayDependOnSuspects(graph, suspects, edgesMax)
     ? suspects
-    : suspects.filter((node) => (liveInputs[node] ?? 0) < (needed[node] ?? 0));
+    : suspects.filter((node) => !hasEnoughLiveInputs(graph, node));
   if (toRelabel.length > 0) relabel(graph, toRelabel, changedStuck);
-  for (const node of toRelabel) listAsChangedStuck(graph, node, changedStuck);
-  // Finally, the temporary marks are removed.
-  const found: number[] = [];
+  for (const node of toRelabel) listIfStuck(graph, node, changedStuck);
+};
+
+/** Returns the listed nodes that have not become live since, and resets their temporary label to `stuck`. */
+const takeStillStuck = ({ label }: Dependencies, changedStuck: readonly number[]): number[] => {
+  const stillStuck: number[] = [];
   for (const node of changedStuck) {
-    if (label[node] !== touched) continue;
+    if (label[node] !== listedStuck) continue;
     label[node] = stuck;
-    found.push(node);
+    stillStuck.push(node);
   }
-  return found;
+  return stillStuck;
 };
 
 const markLive = ({ label }: Dependencies, node: number, newlyLive: number[]): void => {
@@ -59,42 +87,43 @@ const markLive = ({ label }: Dependencies, node: number, newlyLive: number[]): v
 };
 
 /** Puts a stuck node into the list once. */
-const listAsChangedStuck = ({ label }: Dependencies, node: number, changedStuck: number[]): void => {
+const listIfStuck = ({ label }: Dependencies, node: number, changedStuck: number[]): void => {
   if (label[node] !== stuck) return;
-  label[node] = touched;
+  label[node] = listedStuck;
   changedStuck.push(node);
 };
 
 /** Propagates liveness from the nodes in `newlyLive` to their outputs. Newly live nodes are appended, and visited in turn. */
 const propagate = (graph: Dependencies, newlyLive: number[], changedStuck: number[]): void => {
-  const { label, needed, liveInputs, firstOutput, nextOutput, target } = graph;
+  const { label, liveInputs, firstOutput, nextOutput, target } = graph;
   for (const node of newlyLive)
     for (let edge = firstOutput[node] ?? 0; edge !== 0; edge = nextOutput[edge] ?? 0) {
       const output = target[edge] ?? 0;
-      const inputs = (liveInputs[output] ?? 0) + 1;
-      liveInputs[output] = inputs;
+      liveInputs[output] = (liveInputs[output] ?? 0) + 1;
       if (label[output] === live) continue;
-      if (inputs >= (needed[output] ?? 0)) markLive(graph, output, newlyLive);
-      else listAsChangedStuck(graph, output, changedStuck);
+      if (hasEnoughLiveInputs(graph, output)) markLive(graph, output, newlyLive);
+      else listIfStuck(graph, output, changedStuck);
     }
 };
 
 /**
- * Whether any of the nodes may depend on any of them. If not, their inputs' labels are still valid, and show whether they remain
- * live. This avoids relabelling in the common case: ten thousand clients wait for one that starts to wait itself.
+ * Searches the suspects' direct and indirect inputs for a suspect. Gives up and returns true after `edgesMax` edges.
+ *
+ * The search avoids relabelling in a common case: ten thousand clients wait for one client, which then starts to wait for something else.
  */
-function mayDependOnThemselves(graph: Dependencies, nodes: readonly number[], edgesMax: number): boolean {
-  const { needed, firstInput, nextInput, source, firstOutput } = graph;
-  const searched = new Set(nodes.filter((node) => firstOutput[node] !== 0));
-  const suspects = new Set(searched);
+function mayDependOnSuspects(graph: Dependencies, suspects: readonly number[], edgesMax: number): boolean {
+  const { firstInput, nextInput, source, firstOutput } = graph;
+  // A suspect without outputs cannot be part of a cycle.
+  const suspectsWithOutputs = new Set(suspects.filter((node) => firstOutput[node] !== 0));
+  const toVisit = new Set(suspectsWithOutputs);
   let edges = 0;
-  // The set grows while it is visited.
-  for (const node of searched) {
+  // The loop also visits the inputs that it adds.
+  for (const node of toVisit) {
     for (let edge = firstInput[node] ?? 0; edge !== 0; edge = nextInput[edge] ?? 0) {
       const input = source[edge] ?? 0;
       edges += 1;
-      if (edges > edgesMax || suspects.has(input)) return true;
-      if ((needed[input] ?? 0) > 0) searched.add(input);
+      if (edges > edgesMax || suspectsWithOutputs.has(input)) return true;
+      if (needsInputs(graph, input)) toVisit.add(input);
     }
   }
   return false;
@@ -109,7 +138,7 @@ const relabel = (graph: Dependencies, nodes: readonly number[], changedStuck: nu
     invalidated.push(node);
   };
   for (const node of nodes) if (label[node] === live) invalidate(node);
-  // The list grows meanwhile.
+  // The loop also visits the outputs that it invalidates.
   for (const node of invalidated)
     for (let edge = firstOutput[node] ?? 0; edge !== 0; edge = nextOutput[edge] ?? 0) {
       const output = target[edge] ?? 0;
@@ -117,7 +146,6 @@ const relabel = (graph: Dependencies, nodes: readonly number[], changedStuck: nu
       if (label[output] === live && needed[output] !== 0) invalidate(output);
     }
   const newlyLive: number[] = [];
-  for (const node of invalidated)
-    if ((liveInputs[node] ?? 0) >= (needed[node] ?? 0)) markLive(graph, node, newlyLive);
+  for (const node of invalidated) if (hasEnoughLiveInputs(graph, node)) markLive(graph, node, newlyLive);
   propagate(graph, newlyLive, changedStuck);
 };

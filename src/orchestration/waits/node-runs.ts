@@ -45,24 +45,26 @@ const usedBy = ({ used }: RunOutcome): readonly UsedFuture[] => {
   });
 };
 
-const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
+const stringOrEmpty = (value: unknown): string => (typeof value === 'string' ? value : '');
+
+/** Such as 'Service[nginx] failed: timeout, and 2 more'. Undefined if no resource failed. */
+const failedResourcesText = (failed: unknown): string | undefined => {
+  const [first, ...others]: readonly unknown[] = Array.isArray(failed) ? failed : [];
+  if (!isObject(first)) return undefined;
+  const more = others.length > 0 ? `, and ${others.length} more` : '';
+  return `${stringOrEmpty(first['resource'])} failed: ${stringOrEmpty(first['message'])}${more}`;
+};
 
 /** The cause of a run's outcome (format: puppet/README.md). Older versions of the module wrote none, so it is derived for them. */
 const causeOf = ({ cause, failed, completed, catalog }: RunOutcome): string => {
   if (typeof cause === 'string') return cause;
-  const [first, ...others]: readonly unknown[] = Array.isArray(failed) ? failed : [];
-  const more = others.length > 0 ? `, and ${others.length} more` : '';
-  const resource = isObject(first)
-    ? `${textOf(first['resource'])} failed: ${textOf(first['message'])}${more}`
-    : '';
-  const usedCachedCatalog = isObject(catalog) && catalog['cached'] === 'on_failure';
-  return [
-    usedCachedCatalog ? 'the Puppet server sent no new catalog, so the cached catalog was applied' : '',
-    resource,
-    completed === false ? 'the Puppet run did not finish' : '',
-  ]
-    .filter((part) => part !== '')
-    .join('; ');
+  const causes: string[] = [];
+  if (isObject(catalog) && catalog['cached'] === 'on_failure')
+    causes.push('the Puppet server sent no new catalog, so the cached catalog was applied');
+  const failedResources = failedResourcesText(failed);
+  if (failedResources !== undefined) causes.push(failedResources);
+  if (completed === false) causes.push('the Puppet run did not finish');
+  return causes.join('; ');
 };
 
 /** The key as users see it. A node waits for a turn by awaiting that turn's `granted` key. */
@@ -111,7 +113,8 @@ export const nodeRun = (future: Future, waiting: StoredRecord | undefined): Node
       const outcome = outcomeOf(future);
       if (outcome === undefined)
         return { ...base, isRunning: false, status: 'unknown', detail: 'the outcome cannot be read' };
-      const status = textOf(outcome['outcome']) || textOf(outcome['status']) || 'unknown';
+      // The field `outcome` is the module's conclusion. The fallback, `status`, comes from Puppet's own report.
+      const status = stringOrEmpty(outcome['outcome']) || stringOrEmpty(outcome['status']) || 'unknown';
       return { ...base, isRunning: false, status, detail: causeOf(outcome), used: usedBy(outcome), outcome };
     }
     default:

@@ -39,7 +39,7 @@ const one = { kind: 'one' } as const;
 const rest = { kind: 'rest' } as const;
 const slash = 0x2f;
 const dot = 0x2e;
-const emptySegment = "has an empty segment (a leading, trailing or doubled '/')";
+const emptySegmentProblem = "has an empty segment (a leading, trailing or doubled '/')";
 const variablePattern = /^\$\{([a-z][a-z0-9_]{0,31})\}$/;
 
 /** Whether a key may contain the character, by character code. */
@@ -58,13 +58,13 @@ export function keyProblem(text: string): string | undefined {
     const code = text.charCodeAt(at);
     if (allowedCharacters[code] === true) continue;
     if (code !== slash) return describeCharacter(text, at);
-    const problem = segmentExtentProblem(text, start, at);
+    const problem = segmentProblem(text, start, at);
     if (problem !== undefined) return problem;
     segments += 1;
     start = at + 1;
   }
   if (segments > segmentsMax) return `has ${segments} segments, more than ${segmentsMax}`;
-  return segmentExtentProblem(text, start, length);
+  return segmentProblem(text, start, length);
 }
 
 /** Whether the text is one valid segment of a key. */
@@ -72,9 +72,10 @@ export function isSegment(text: string): boolean {
   return !text.includes('/') && keyProblem(text) === undefined;
 }
 
-function segmentExtentProblem(text: string, start: number, end: number): string | undefined {
+/** Checks the segment from `start` up to `end`, whose characters are already known to be allowed. */
+function segmentProblem(text: string, start: number, end: number): string | undefined {
   const length = end - start;
-  if (length === 0) return emptySegment;
+  if (length === 0) return emptySegmentProblem;
   if (length > segmentLengthMax) return `has a segment longer than ${segmentLengthMax} characters`;
   const isDotSegment =
     text.charCodeAt(start) === dot && (length === 1 || (length === 2 && text.charCodeAt(start + 1) === dot));
@@ -102,29 +103,33 @@ export function parsePattern(text: string, options: { readonly variables?: boole
     return { ok: false, problem: `has ${texts.length} segments, more than ${segmentsMax}` };
   }
   const segments: Segment[] = [];
-  for (const [index, segmentText] of texts.entries()) {
-    const segment = parseSegment(segmentText, index === texts.length - 1, options.variables === true);
-    if (typeof segment === 'string') return { ok: false, problem: segment };
-    segments.push(segment);
+  const allowsVariables = options.variables === true;
+  for (const [index, part] of texts.entries()) {
+    if (part === '**' && index < texts.length - 1)
+      return { ok: false, problem: "has '**' before its last segment: '**' must be the last one" };
+    const segmentOrProblem = parseSegment(part, allowsVariables);
+    if (typeof segmentOrProblem === 'string') return { ok: false, problem: segmentOrProblem };
+    segments.push(segmentOrProblem);
   }
   return { ok: true, pattern: makePattern(segments) };
 }
 
 /** Returns the segment, or a text that says what is wrong with it. */
-function parseSegment(text: string, last: boolean, variables: boolean): Segment | string {
+function parseSegment(text: string, allowsVariables: boolean): Segment | string {
   if (text === '*') return one;
-  if (text === '**') return last ? rest : "has '**' before its last segment: '**' must be the last one";
+  if (text === '**') return rest;
   if (text.includes('*'))
     return `has the segment '${text}': '*' must be a whole segment, and '**' the last one`;
   if (text.includes('${')) {
-    if (!variables) return `has the variable '${text}': only policies can have variables`;
+    if (!allowsVariables) return `has the variable '${text}': only policies can have variables`;
     const name = variablePattern.exec(text)?.[1];
     if (name === undefined) {
       return `has the segment '${text}': a variable is a whole segment, \${name}, and its name has only a-z, 0-9 and _`;
     }
     return { kind: 'variable', name };
   }
-  return (text === '' ? emptySegment : keyProblem(text)) ?? { kind: 'literal', text };
+  if (text === '') return emptySegmentProblem;
+  return keyProblem(text) ?? { kind: 'literal', text };
 }
 
 function segmentText(segment: Segment): string {
@@ -163,25 +168,26 @@ export function matches(pattern: Pattern, key: string): boolean {
   if (pattern.exact) return key === pattern.text;
   if (!key.startsWith(pattern.literalPrefix)) return false;
   const { segments } = pattern;
+  // The prefix has matched the leading literal segments, so skip them in both the pattern and the key.
   let index = 0;
   while (segments[index]?.kind === 'literal') index += 1;
-  let at = pattern.literalPrefix.length;
+  // Where the key's next segment starts. After its last segment, this is `pastLastSegment`.
+  let start = pattern.literalPrefix.length;
+  const pastLastSegment = key.length + 1;
   for (; index < segments.length; index += 1) {
-    if (at > key.length) return false;
+    if (start === pastLastSegment) return false;
     const segment = segments[index];
     if (segment === undefined || segment.kind === 'variable') return throwUnbound(pattern);
     if (segment.kind === 'rest') return true;
-    const slashAt = key.indexOf('/', at);
+    const slashAt = key.indexOf('/', start);
     const end = slashAt < 0 ? key.length : slashAt;
-    if (
-      segment.kind === 'literal' &&
-      (end - at !== segment.text.length || !key.startsWith(segment.text, at))
-    ) {
-      return false;
+    if (segment.kind === 'literal') {
+      const isEqual = end - start === segment.text.length && key.startsWith(segment.text, start);
+      if (!isEqual) return false;
     }
-    at = end + 1;
+    start = end + 1;
   }
-  return at > key.length;
+  return start === pastLastSegment;
 }
 
 /** An unbound variable has no right answer: to match it or not would grant or deny a permission by accident. */
@@ -190,9 +196,8 @@ function throwUnbound(pattern: Pattern): never {
 }
 
 /**
- * The segment at the index, for comparing patterns. undefined: the pattern has no more segments. A `**` in the last place
- * that a key can have is returned as `*`, because it can match only one segment there. Throws if the segment is an unbound
- * variable.
+ * The segment at the index, for comparing patterns. undefined: the pattern has no more segments. Throws for an unbound variable.
+ * Keys have at most 16 segments, so a `**` in the 16th position can match only one, and is returned as `*`.
  */
 export function segmentAt(pattern: Pattern, index: number): BoundSegment | undefined {
   const segment = pattern.segments[index];
@@ -208,6 +213,7 @@ export function contains(outer: Pattern, inner: Pattern): boolean {
   for (let index = 0; ; index += 1) {
     const wide = segmentAt(outer, index);
     const narrow = segmentAt(inner, index);
+    // If one pattern ends here, the other must end too.
     if (wide === undefined || narrow === undefined) return wide === narrow;
     if (wide.kind === 'rest') return true;
     if (narrow.kind === 'rest') return false;

@@ -1,6 +1,8 @@
 /**
- * Adds the rules that newer versions need to existing policies. Those of the first release let a node publish the outcome of
- * its Puppet runs, but not that one is in progress, its waits, the results of its orders, or its certificate.
+ * Adds the key patterns that newer versions need to existing policies.
+ *
+ * The first release's policies have two rules for nodes. The write rule covers the outcome of a Puppet run (`nodes/NODE/run`), but not the
+ * keys that nodes have written since then. The read rule covers other nodes' values, but not their certificates.
  */
 import type { PolicyDocument, RuleDocument } from './document.ts';
 
@@ -15,43 +17,49 @@ export const nodeWrittenKeys = [
   'orders/*/*/result',
   'classes',
 ];
-/** Anyone who may read other nodes' values may also read their certificates, to seal values for them. */
-const [allValuesPattern, allCertificatesPattern] = ['nodes/*/out/**', 'nodes/*/relay/certificate'] as const;
 
-/** These match the policy patterns `nodes/${node}/run` and `nodes/${node}/**`, whatever the variable is called. */
-const ownRunPattern = /^(nodes\/\$\{[^}/]+\})\/run$/;
-const ownKeysPattern = /^nodes\/\$\{[^}/]+\}\/\*\*$/;
+const allValuesPattern = 'nodes/*/out/**';
+const allCertificatesPattern = 'nodes/*/relay/certificate';
 
-/**
- * The patterns to add to a rule. The nodes' two rules are recognised by their patterns: the one for reading gains the certificates, and the
- * one that lets a node resolve its `run` key gains `nodeWrittenKeys`.
- */
-export const missingPatterns = ({ allow = [], on = [] }: RuleDocument): readonly string[] => {
-  const patterns = typeof on === 'string' ? [on] : on;
-  if (!allow.includes('resolve')) {
-    const isNodeReadRule =
-      patterns.includes(allValuesPattern) && patterns.some((pattern) => ownKeysPattern.test(pattern));
-    return isNodeReadRule && allow.includes('get') && !patterns.includes(allCertificatesPattern)
-      ? [allCertificatesPattern]
-      : [];
-  }
-  return patterns
-    .flatMap((pattern) => {
-      const [, nodePrefix] = ownRunPattern.exec(pattern) ?? [];
-      return nodePrefix === undefined ? [] : nodeWrittenKeys.map((rest) => `${nodePrefix}/${rest}`);
-    })
-    .filter((pattern) => !patterns.includes(pattern));
+/** Matches the policy pattern `nodes/${node}/run`, whatever the variable is called, and captures `nodes/${node}`. */
+const ownRunRegex = /^(nodes\/\$\{[^}/]+\})\/run$/;
+/** Likewise matches `nodes/${node}/**`. */
+const ownKeysRegex = /^nodes\/\$\{[^}/]+\}\/\*\*$/;
+
+const patternsOf = ({ on = [] }: RuleDocument): readonly string[] => (typeof on === 'string' ? [on] : on);
+
+/** A rule that lets a node write its own `run` key must also cover `nodeWrittenKeys`. */
+const requiredWritePatterns = (patterns: readonly string[]): readonly string[] =>
+  patterns.flatMap((pattern) => {
+    const nodePrefix = ownRunRegex.exec(pattern)?.[1];
+    return nodePrefix === undefined ? [] : nodeWrittenKeys.map((key) => `${nodePrefix}/${key}`);
+  });
+
+/** A rule that lets a node read its own keys and other nodes' values must also cover their certificates, to seal values for them. */
+const requiredReadPatterns = (patterns: readonly string[]): readonly string[] => {
+  const isNodeReadRule =
+    patterns.includes(allValuesPattern) && patterns.some((pattern) => ownKeysRegex.test(pattern));
+  return isNodeReadRule ? [allCertificatesPattern] : [];
+};
+
+/** The patterns to add to a rule. Empty unless it is one of the two rules for nodes. */
+export const missingPatterns = (rule: RuleDocument): readonly string[] => {
+  const { allow = [] } = rule;
+  const patterns = patternsOf(rule);
+  const isMissing = (pattern: string): boolean => !patterns.includes(pattern);
+  if (allow.includes('resolve')) return requiredWritePatterns(patterns).filter(isMissing);
+  if (allow.includes('get')) return requiredReadPatterns(patterns).filter(isMissing);
+  return [];
+};
+
+const upgradedRule = (rule: RuleDocument): RuleDocument => {
+  const missing = missingPatterns(rule);
+  return missing.length === 0 ? rule : { ...rule, on: [...patternsOf(rule), ...missing] };
 };
 
 export const upgradedPolicies = (document: PolicyDocument): PolicyDocument => ({
   ...document,
   policies: Object.fromEntries(
-    Object.entries(document.policies).map(([name, rules]) => [
-      name,
-      rules.map((rule) => {
-        const missing = missingPatterns(rule);
-        return missing.length === 0 ? rule : { ...rule, on: [rule.on ?? []].flat().concat(missing) };
-      }),
-    ]),
+    Object.entries(document.policies).map(([name, rules]) => [name, rules.map(upgradedRule)]),
   ),
 });

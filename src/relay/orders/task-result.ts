@@ -23,11 +23,13 @@ export interface TaskExit {
 
 const exitError = ({ exitCode, hasStdout, stderr }: TaskExit): TaskResult => {
   const how = exitCode === null ? 'The task was killed' : `The task failed with exit code ${exitCode}`;
-  const printed = stderr === '' ? ' and no output' : ` and no stdout, but stderr contained:\n${stderr}`;
-  return taskError(hasStdout ? how : how + printed, { exit_code: exitCode });
+  const details = { exit_code: exitCode };
+  if (hasStdout) return taskError(how, details);
+  if (stderr === '') return taskError(`${how} and no output`, details);
+  return taskError(`${how} and no stdout, but stderr contained:\n${stderr}`, details);
 };
 
-const wellFormed = (error: ParameterValue): TaskResult =>
+const normalisedError = (error: ParameterValue): TaskResult =>
   isObject(error) && Object.hasOwn(error, 'msg')
     ? { ...error, kind: error['kind'] ?? 'bolt/error', details: error['details'] ?? {} }
     : {
@@ -42,16 +44,15 @@ const messageOf = (error: ParameterValue): string => {
   return typeof message === 'string' ? message : jsonText(error);
 };
 
-/**
- * Adds `_error` to what a failed task has printed, or normalises the task's own `_error`. Only the latter also yields `error`, its message.
- */
+/** Completes the object that a task has printed. The returned `error` is the message of an `_error` that the task itself reported. */
 export const resultWithError = (
   printed: TaskResult,
   exit: TaskExit,
 ): { readonly result: TaskResult; readonly error?: string } => {
-  const { _error: error } = printed;
-  if (exit.exitCode !== 0 && (error ?? null) === null)
-    return { result: { ...printed, _error: exitError(exit) } };
-  if (error === undefined) return { result: printed };
-  return { result: { ...printed, _error: wellFormed(error) }, error: messageOf(error) };
+  const { _error: ownError } = printed;
+  const explainsFailure = ownError !== undefined && ownError !== null;
+  if (exit.exitCode !== 0 && !explainsFailure) return { result: { ...printed, _error: exitError(exit) } };
+  if (ownError === undefined) return { result: printed };
+  // Any `_error`, even null, makes the task fail, whatever its exit code.
+  return { result: { ...printed, _error: normalisedError(ownError) }, error: messageOf(ownError) };
 };

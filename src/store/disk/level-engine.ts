@@ -25,8 +25,11 @@ const writeBufferBytes = 32 * 1024 * 1024;
  * servers get the same data, so with equal buffers they would do it at the same time, and agents would notice.
  * Members 1, 2 and 3 get 8/8, 7/8 and 6/8 of the size, and so on.
  */
-const writeBufferBytesOf = (member: number): number =>
-  writeBufferBytes - ((member + 2) % 3) * (writeBufferBytes / 8);
+const writeBufferBytesOf = (member: number): number => {
+  // 0, 1, 2, 0, … for members 1, 2, 3, 4, …
+  const eighthsLess = (member + 2) % 3;
+  return (writeBufferBytes * (8 - eighthsLess)) / 8;
+};
 /** LevelDB's block cache. It is small, because rows are read once and in order. */
 const cacheBytes = 2 * 1024 * 1024;
 /**
@@ -94,15 +97,17 @@ const openError = (directory: string, error: unknown): FuturestoreError => {
   );
 };
 
-/** Like mkdir with `recursive`, which never returns for a path below a folder that allows no subfolders (/proc). */
-const makeDirectory = async (directory: string, createParents = true): Promise<void> => {
+/** Creates the directory and its parents. Node's `recursive` option is avoided, because it hangs for a path such as /proc/data. */
+const makeDirectory = async (directory: string, { createParents = true } = {}): Promise<void> => {
   try {
     await mkdir(directory, { mode: 0o700 });
   } catch (error) {
     if (codeOf(error) === 'EEXIST') return;
-    if (codeOf(error) !== 'ENOENT' || !createParents || dirname(directory) === directory) throw error;
-    await makeDirectory(dirname(directory));
-    await makeDirectory(directory, false);
+    const parent = dirname(directory);
+    const isParentMissing = codeOf(error) === 'ENOENT' && parent !== directory;
+    if (!isParentMissing || !createParents) throw error;
+    await makeDirectory(parent);
+    await makeDirectory(directory, { createParents: false });
   }
 };
 
@@ -160,12 +165,12 @@ export class LevelEngine implements Engine {
     let mark: SyncedMark;
     try {
       mark = new SyncedMark(directory);
-      // A power failure during the very first start can leave an empty database that LevelDB cannot open. Start again in that case.
-      if (mark.numberAtStartup === undefined) await discardHalfCreatedDatabase(directory);
       const hasSyncedBefore = mark.numberAtStartup !== undefined;
+      // A power failure during the very first start can leave an empty database that LevelDB cannot open. Start again in that case.
+      if (!hasSyncedBefore) await discardHalfCreatedDatabase(directory);
       await checkLevelFiles(directory, hasSyncedBefore);
     } catch (error) {
-      // The files of a running server change while they are being read. That is no damage.
+      // The check can also fail because another server is running and changing the files. Report that instead of damage.
       await throwIfLocked(directory);
       throw error;
     }

@@ -15,16 +15,15 @@ import type {
   AgentName,
   AgentsMove,
   ConnectionId,
-  Gateway as DeliveryGateway,
   GatewayEvent,
   GatewayNotice,
   LocalStatus,
 } from '../server/index.ts';
 import { closeCodes } from '../../protocol/index.ts';
-import type { RealmDocument, Scope } from '../../protocol/scopes/index.ts';
+import type { RealmDocument } from '../../protocol/scopes/index.ts';
 import { accessAfter, accessOfFile } from './access/access.ts';
 import type { AccessInForce } from './access/access.ts';
-import { AgentConnection, revokedProblem } from './connection/connection.ts';
+import { AgentConnection } from './connection/connection.ts';
 import type { ConnectionOwner } from './connection/connection.ts';
 import { chooseMoves } from './balancing/rebalance-choice.ts';
 import type {
@@ -38,76 +37,29 @@ import type {
 import { LeaderlessRedirect } from './balancing/leaderless-redirect.ts';
 import { ConnectionAges } from './balancing/connection-ages.ts';
 import { TlsListener } from './sockets/tls-listener.ts';
-import { principalText } from './identity/identity.ts';
 import type { Identity } from './identity/identity.ts';
 import { PageBudget } from './quotas/page-budget.ts';
 import { RequestRates } from './quotas/request-rates.ts';
 import { GradualClosing } from './balancing/gradual-closing.ts';
 import type { GatewayCoreOptions, GatewayOptions } from './settings.ts';
-import { SoleConnections } from './quotas/sole-connections.ts';
+import { AccessRechecks } from './access-rechecks.ts';
+import type { LocalGateway } from './agent-gateway.ts';
+import { ConnectionAdmission } from './connection-admission.ts';
 import { setupOf, type GatewaySetup } from './setup.ts';
 
-/** Moves stream packets behind any access change. They are sent without being queued, so a later revocation could not stop them. */
-const withStreamsAfterAccess = (events: readonly GatewayEvent[]): readonly GatewayEvent[] =>
-  events.some(({ kind }) => kind === 'access')
-    ? events.toSorted((one, other) => Number(one.kind === 'stream') - Number(other.kind === 'stream'))
-    : events;
+export type { AgentGateway, LocalGateway } from './agent-gateway.ts';
 
-/** The gateway as the rest of the server sees it. It may run in the main thread or in threads of its own. */
-export interface AgentGateway {
-  /** Starts to accept agents. Rejects if the address is not available. */
-  listen(): Promise<Listening>;
-  /** Agents that are connected and have said hello. */
-  readonly connections: number;
-  /**
-   * Stops accepting agents, asks all to go to other servers, and closes their connections one by one over the grace
-   * period, so that the other servers do not get all handshakes at once. Resolves when all are gone, or when `admit`
-   * ends the drain. A second call gives the remaining agents a new grace period.
-   */
-  drain(graceMs: number): Promise<void>;
-  /**
-   * Ends a drain and accepts agents again, on the same port. Agents that are still connected can stay. Rejects if the
-   * port is not available any more; then the gateway stays drained.
-   */
-  admit(): Promise<void>;
-  /**
-   * Asks agents to connect to other servers, as many as the moves say, and closes no connection. Returns how many
-   * agents are leaving, including those that were asked earlier and still have time left.
-   */
-  sendAway(moves: readonly AgentsMove[], graceMs: number): Promise<number>;
-  /** Closes all connections at once, without a close frame. */
-  close(): Promise<void>;
-  /** For new connections. If the certificate cannot be used, it throws CONFIGURATION_INVALID and keeps the old one. */
-  replaceCertificate(certificate: CertificateAndKey): void | Promise<void>;
-  /**
-   * Takes the realms of a policy file whose certificates or keys have changed, and checks all connected agents again
-   * within a second. If the realms cannot be used, it rejects with CONFIGURATION_INVALID and keeps the old ones.
-   */
-  replaceFileRealms(realms: Readonly<Record<string, RealmDocument>>): Promise<void>;
-  /** Reads changed revocation lists now. The gateway also does so every few seconds by itself. */
-  lookForLists(): Promise<void>;
-}
-
-/** A gateway that runs in the thread of its caller. */
-export interface LocalGateway extends AgentGateway, DeliveryGateway {
-  readonly connections: number;
-  /** `shared`: accept connections from a socket that another gateway of this process has opened. */
-  listen(shared?: SharedSocket): Promise<Listening>;
-  /**
-   * Closes the listening socket. Connected agents stay. `keepDescriptor` skips the close, for when another thread has already closed the
-   * shared descriptor and the system has reused its number.
-   */
-  stopAccepting(keepDescriptor?: boolean): void;
-  /** Ends a drain, but accepts nobody new. */
-  cancelDrain(): void;
-  /** `shared`: as for `listen`. */
-  admit(shared?: SharedSocket): Promise<void>;
-  /** The address of the last `listen` or `admit`. */
-  readonly listening: Listening | undefined;
-  /** Another gateway has a newer connection of a principal that may have only one. Closes the one here if it is older. */
-  closeIfReplaced(principal: string, newerAgeMs: number): void;
-  replaceCertificate(certificate: CertificateAndKey): void;
-}
+/**
+ * If the events include an access change, moves the stream packets to the end. Other messages are queued and checked again before they are
+ * sent, but a stream packet is sent at once, so a revocation must be applied before it.
+ */
+const withStreamsAfterAccess = (events: readonly GatewayEvent[]): readonly GatewayEvent[] => {
+  if (!events.some(({ kind }) => kind === 'access')) return events;
+  return [
+    ...events.filter(({ kind }) => kind !== 'stream'),
+    ...events.filter(({ kind }) => kind === 'stream'),
+  ];
+};
 
 export const createGateway = (options: GatewayOptions): LocalGateway =>
   new SocketGateway(options, (setup, arrived, changed) => new TlsListener(options, setup, arrived, changed));
@@ -121,10 +73,6 @@ export const createGatewayWithListener = (
 /** The precision of all deadlines. */
 const tickMs = 1000;
 
-/** With these, 20,000 connections are checked again within half a second, in steps of about 2 ms. */
-const recheckEveryMs = 5;
-const recheckBatchSize = 256;
-
 const drainReason = 'the server is being drained: connect to another one';
 
 const moveReason = 'the server has more agents than others: connect to another one';
@@ -134,9 +82,8 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   #access: AccessInForce;
   #status: LocalStatus;
   #statusReportedAtMs: number;
-  /** Connections to check again, because policies, revocations or realms have changed. */
-  readonly #toRecheck = new Set<AgentConnection>();
-  #stopRechecking: (() => void) | undefined;
+  readonly #admission: ConnectionAdmission;
+  readonly #rechecks: AccessRechecks;
   readonly #rates = new RequestRates();
   /** Limits the pages of listings that one principal has in progress. */
   readonly pageBudget: PageBudget;
@@ -146,9 +93,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   readonly #withoutHello = new Set<AgentConnection>();
   /** Connections whose agents do not read fast enough. Each tick checks whether they have stalled. */
   readonly #congested = new Set<AgentConnection>();
-  /** Closed connections whose sockets still hold unsent data, and keep sending it. */
-  readonly #closedWithUnsent = new Set<AgentConnection>();
-  /** Connections by the second in which they get their heartbeat. */
+  /** Spreads the heartbeats over time: connections are divided among these groups, and each tick serves the next group. */
   readonly #heartbeatGroups: readonly Set<AgentConnection>[];
   #listening: Listening | undefined;
   #ticks = 0;
@@ -160,8 +105,6 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   readonly #leaderlessRedirect: LeaderlessRedirect;
   /** Asks agents to reconnect when their connections reach the maximum age. */
   readonly #connectionAges: ConnectionAges;
-  /** The connections of principals that may have only one. A newer connection replaces the older. */
-  readonly #soleConnections = new SoleConnections();
   #stopTicking: (() => void) | undefined;
   #isAccepting = true;
   #draining = false;
@@ -171,6 +114,8 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   constructor(options: GatewayCoreOptions, createListener: CreateListener) {
     this.#setup = setupOf(options);
     this.#access = accessOfFile(options.policies);
+    this.#admission = new ConnectionAdmission(this.#setup, () => this.#access);
+    this.#rechecks = new AccessRechecks(this.#setup.clock);
     this.#status = options.port.status;
     this.#statusReportedAtMs = this.#setup.clock.nowMs();
     this.#leaderlessRedirect = new LeaderlessRedirect(this.#setup.limits.leaderlessMs);
@@ -223,11 +168,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
           this.#redirectIfLeaderless();
           break;
         case 'sessions_opened':
-          for (const connection of this.#soleConnections.replacedBy(
-            event.sessions,
-            this.#setup.clock.nowMs(),
-          ))
-            closeAsReplaced(connection);
+          this.#admission.closeReplacedBy(event.sessions);
           break;
         case 'session_detached':
           this.#connections.get(event.connection)?.sessionDetached(event.session);
@@ -271,6 +212,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     if (this.#connections.size > 0) await this.#gradualClosing.begin(this.#connections.size, graceMs);
   }
 
+  /** Ends a drain, and listens again. */
   async admit(shared?: SharedSocket): Promise<void> {
     if (this.#isAccepting) return;
     this.#listening = await this.#listener.listen(shared);
@@ -298,8 +240,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   async close(): Promise<void> {
     this.#stopTicking?.();
     this.#stopTicking = undefined;
-    this.#stopRechecking?.();
-    this.#stopRechecking = undefined;
+    this.#rechecks.stop();
     for (const connection of this.#connections.values()) connection.terminate();
     await this.#listener.close();
   }
@@ -315,6 +256,26 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
 
   lookForLists(): Promise<void> {
     return this.#listener.reloadRevocationLists();
+  }
+
+  closeIfReplaced(principal: string, newerAgeMs: number): void {
+    this.#admission.closeIfReplaced(principal, newerAgeMs);
+  }
+
+  // The remaining public members implement `ConnectionOwner`: the connections call them.
+
+  get status(): LocalStatus {
+    return this.#status;
+  }
+
+  get access(): AccessInForce {
+    return this.#access;
+  }
+
+  /** Counts a request against this gateway's share of the principal's rate limit, or returns how long it must wait. */
+  rateWaitMs(principal: string, perSecond: number): number {
+    const share = this.#setup.principals.rateShareOf(principal);
+    return this.#rates.takeOrWaitMs(principal, perSecond * share, this.#setup.clock.nowMs());
   }
 
   notify(notice: GatewayNotice): void {
@@ -338,10 +299,9 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
 
   ended(connection: AgentConnection): void {
     this.#connections.delete(connection.id);
-    if (connection.admitted) this.#setup.principals.leave(connection.principal);
-    this.#soleConnections.leave(connection);
+    this.#admission.release(connection);
     this.#withoutHello.delete(connection);
-    this.#toRecheck.delete(connection);
+    this.#rechecks.remove(connection);
     this.#congested.delete(connection);
     this.#connectionAges.remove(connection);
     this.#heartbeatGroupOf(connection.id).delete(connection);
@@ -350,99 +310,17 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
   }
 
   closedWithUnsent(connection: AgentConnection): void {
-    this.#closedWithUnsent.add(connection);
+    this.#rechecks.watchClosed(connection);
   }
 
   socketClosed(connection: AgentConnection): void {
-    this.#closedWithUnsent.delete(connection);
+    this.#rechecks.unwatchClosed(connection);
   }
 
-  /** Applies the current access to a connection: starts the admission of a new one, or updates the rights of a known one. */
   identified(connection: AgentConnection, identity: Identity): void {
-    this.#toRecheck.delete(connection);
-    const { policies, revocations } = this.#access;
-    const isNew = connection.identity === undefined;
-    const scope = policies.scopeFor(identity.principal);
-    if (revocations.find(identity.credential) !== undefined) {
-      // A new connection has no identity yet, so pass its principal for the log.
-      if (isNew) connection.closeForIdentity(closeCodes.revoked, revokedProblem, principalText(identity));
-      else connection.revoke();
-      return;
-    }
-    if (!isNew) {
-      connection.setIdentity(identity, scope);
-      // If its admission is still pending, that will call `#enforceSingleConnection`.
-      if (connection.admitted)
-        this.#enforceSingleConnection(
-          connection,
-          this.#connectionsMax(scope),
-          /* admittedWithMax */ undefined,
-        );
-      return;
-    }
-    const max = this.#connectionsMax(scope);
-    let decided = false;
-    this.#setup.principals.enter(principalText(identity), max, (admitted) => {
-      decided = true;
-      this.#finishAdmission(connection, identity, max, admitted);
-    });
-    if (!decided) connection.awaitAdmission();
-  }
-
-  #connectionsMax({ limits }: Scope): number {
-    return Math.min(this.#setup.limits.connectionsPerPrincipalMax, limits.connections);
-  }
-
-  #finishAdmission(connection: AgentConnection, identity: Identity, max: number, admitted: boolean): void {
-    const { principals } = this.#setup;
-    const principal = principalText(identity);
-    // Policies and revocations may have changed since the admission was requested.
-    const { policies, revocations } = this.#access;
-    const revoked = revocations.find(identity.credential) !== undefined;
-    // Undo the count for a connection that will not be used.
-    if (admitted && (revoked || connection.ended)) principals.leave(principal);
-    if (connection.ended) return;
-    if (revoked) {
-      connection.closeForIdentity(closeCodes.revoked, revokedProblem, principal);
-      return;
-    }
-    const scope = policies.scopeFor(identity.principal);
-    connection.setIdentity(identity, scope);
-    if (admitted) {
-      connection.admit(principals.memoryOf(principal));
-      this.#enforceSingleConnection(connection, this.#connectionsMax(scope), max);
-    } else {
-      connection.closeForConnectionLimit(`${principal} has ${max} connections, which is the maximum`);
-    }
-  }
-
-  /**
-   * If the principal may have only one connection, closes the older one. `admittedWithMax`: the maximum with which the
-   * connection was just admitted.
-   */
-  #enforceSingleConnection(
-    connection: AgentConnection,
-    max: number,
-    admittedWithMax: number | undefined,
-  ): void {
-    const { principal } = connection;
-    if (max !== 1) {
-      this.#soleConnections.leave(connection);
-      return;
-    }
-    if (connection.ended || this.#soleConnections.of(principal) === connection) return;
-    const older = this.#soleConnections.enter(connection);
-    if (older !== undefined) closeAsReplaced(older);
-    // An admission with a maximum of 1 has already told the other gateways.
-    if (admittedWithMax !== 1 && older !== connection)
-      this.#setup.principals.keepOnlyNewest(principal, this.#setup.clock.nowMs() - connection.acceptedAtMs);
-  }
-
-  closeIfReplaced(principal: string, newerAgeMs: number): void {
-    const connection = this.#soleConnections.of(principal);
-    if (connection === undefined) return;
-    // The connection here may have been replaced by an even newer one since the comparison.
-    if (this.#setup.clock.nowMs() - connection.acceptedAtMs >= newerAgeMs) closeAsReplaced(connection);
+    // This applies the current access, so a pending recheck is no longer needed.
+    this.#rechecks.remove(connection);
+    this.#admission.applyAccess(connection, identity);
   }
 
   #addConnection({ ws, socket, codec, remote, level, identity, identify }: AcceptedSocket): void {
@@ -477,24 +355,7 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     });
   }
 
-  get status(): LocalStatus {
-    return this.#status;
-  }
-
-  get access(): AccessInForce {
-    return this.#access;
-  }
-
-  /** Counts a request against this gateway's share of the principal's rate limit, or returns how long it must wait. */
-  rateWaitMs(principal: string, perSecond: number): number {
-    const share = this.#setup.principals.rateShareOf(principal);
-    return this.#rates.takeOrWaitMs(principal, perSecond * share, this.#setup.clock.nowMs());
-  }
-
-  /**
-   * Closes revoked connections at once, which takes one look-up each, and checks those with unsent data. All others
-   * are checked before the next message in either direction, or a few at a time if there is none.
-   */
+  /** Closes revoked connections at once, which takes one look-up each, and schedules a recheck of all others. */
   #accessChanged(event: Extract<GatewayEvent, { readonly kind: 'access' }>): void {
     const before = this.#access;
     this.#access = accessAfter(before, event);
@@ -514,45 +375,23 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     for (const connection of this.#connections.values()) {
       const { identity } = connection;
       if (identity === undefined) continue;
-      if (revocations.find(identity.credential) === undefined) this.#toRecheck.add(connection);
+      if (revocations.find(identity.credential) === undefined) this.#rechecks.add(connection);
       else connection.revoke();
     }
-    this.#startRechecking();
+    this.#rechecks.start();
   }
 
   /** Revocation lists, authorities or keys have changed. Checking a connection again takes a few microseconds. */
   #identitiesChanged(): void {
     for (const connection of this.#connections.values())
-      if (connection.identity !== undefined) this.#toRecheck.add(connection);
-    this.#startRechecking();
+      if (connection.identity !== undefined) this.#rechecks.add(connection);
+    this.#rechecks.start();
   }
 
-  #startRechecking(): void {
-    // Check connections with unsent data first, because their sockets keep sending.
-    for (const connection of this.#toRecheck) if (connection.unsent) connection.recheckAccess();
-    // Then cut off closed connections that may no longer read their unsent data. The checks above may have added some.
-    for (const connection of this.#closedWithUnsent)
-      if (!connection.recheckUnsent()) this.#closedWithUnsent.delete(connection);
-    if (this.#toRecheck.size > 0)
-      this.#stopRechecking ??= this.#setup.clock.every(recheckEveryMs, () => this.#recheckNextBatch());
-  }
-
-  #recheckNextBatch(): void {
-    let remaining = recheckBatchSize;
-    for (const connection of this.#toRecheck) {
-      if (remaining === 0) return;
-      remaining -= 1;
-      this.#toRecheck.delete(connection);
-      // A flush starts by rechecking access, and then sends any resulting refusals.
-      connection.flush();
-    }
-    this.#stopRechecking?.();
-    this.#stopRechecking = undefined;
-  }
-
-  #heartbeatGroupOf(id: ConnectionId): Set<AgentConnection> {
-    const group = this.#heartbeatGroups[id % this.#heartbeatGroups.length];
-    if (group === undefined) throw new Error(`there is no heartbeat group for connection ${id}`);
+  /** The group that a connection id belongs to, or that is due at a tick. */
+  #heartbeatGroupOf(idOrTick: number): Set<AgentConnection> {
+    const group = this.#heartbeatGroups[idOrTick % this.#heartbeatGroups.length];
+    if (group === undefined) throw new Error(`there is no heartbeat group for connection ${idOrTick}`);
     return group;
   }
 
@@ -562,23 +401,30 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     for (const connection of this.#withoutHello) connection.checkHello(nowMs);
     for (const connection of this.#congested) connection.checkStalled(nowMs);
     this.#ticks += 1;
-    // `heartbeat` pings the agent, and returns true if the server should report the revision that its subscriptions have reached.
+    this.#sendHeartbeats(this.#heartbeatGroupOf(this.#ticks), nowMs, wallMs);
+    // In a drain all agents have already been asked to leave, and none can reconnect here.
+    const mayAskToReconnect = !this.#draining;
+    this.#connectionAges.tick(nowMs, mayAskToReconnect);
+    this.#redirectIfLeaderless();
+  }
+
+  /** Pings the agents, and asks the server which revision their subscriptions have reached. It replies with a `progress` event. */
+  #sendHeartbeats(group: ReadonlySet<AgentConnection>, nowMs: number, wallMs: number): void {
     const subscribers: ConnectionId[] = [];
-    for (const connection of this.#heartbeatGroupOf(this.#ticks))
-      if (connection.greeted && connection.heartbeat(nowMs, wallMs)) subscribers.push(connection.id);
+    for (const connection of group) {
+      if (!connection.greeted) continue;
+      const wantsProgress = connection.heartbeat(nowMs, wallMs);
+      if (wantsProgress) subscribers.push(connection.id);
+    }
     if (subscribers.length > 0)
       this.#setup.port.notify([{ kind: 'progress_wanted', connections: subscribers }]);
-    // In a drain all agents have been asked to leave, and none can come back here.
-    this.#connectionAges.tick(nowMs, !this.#draining);
-    this.#redirectIfLeaderless();
   }
 
   #redirectIfLeaderless(): void {
     if (this.#draining) return;
     const { leaderlessMs: reportedMs, cutOff } = this.#status;
-    // 0 means that there is a leader. Otherwise add the time since the report.
-    const leaderlessMs =
-      reportedMs === 0 ? 0 : reportedMs + this.#setup.clock.nowMs() - this.#statusReportedAtMs;
+    const hasLeader = reportedMs === 0;
+    const leaderlessMs = hasLeader ? 0 : reportedMs + this.#setup.clock.nowMs() - this.#statusReportedAtMs;
     if (!this.#leaderlessRedirect.isDue(leaderlessMs, cutOff)) return;
     const staying = [...this.#connections.values()].filter(({ greeted, sentAway }) => greeted && !sentAway);
     if (staying.length === 0) return;
@@ -603,9 +449,3 @@ class SocketGateway implements LocalGateway, ConnectionOwner {
     }
   }
 }
-
-const closeAsReplaced = (connection: AgentConnection): void =>
-  connection.close(
-    closeCodes.replaced,
-    `${connection.principal} may have only one connection, and a newer one replaced this one`,
-  );

@@ -53,7 +53,7 @@ export const configurationTowards = (
   learners: readonly MemberId[],
 ): Configuration => {
   if (isJoint(present)) violated('a change began in a joint configuration, which has to be left first');
-  // The numbers of voters that are added and removed.
+  // `changed` counts the members that become voters, and `left` those that stop being voters.
   const changed = voters.filter((id) => !present.voters.includes(id)).length;
   const left = present.voters.filter((id) => !voters.includes(id)).length;
   const wanted = { voters: ascending(voters), learners: ascending(learners) };

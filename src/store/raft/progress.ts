@@ -30,7 +30,7 @@ export class Progress {
   readRound = 0;
   /** In state `probe`: whether the one append is in flight. */
   probeSent = false;
-  /** Whether a periodic heartbeat is unanswered. Its answer triggers one append. Heartbeats for reads trigger none. */
+  /** Whether a periodic heartbeat is unanswered. Heartbeats that confirm reads do not set this. */
   #awaitsHeartbeatAnswer = false;
   /**
    * In state `replicate`: send one append although there is nothing new, or no room in the window, to find out whether an
@@ -88,10 +88,14 @@ export class Progress {
         if (rejected <= this.#match) return false;
         this.becomeProbe(asLogIndex(this.#match + 1));
         return true;
-      case 'probe':
+      case 'probe': {
+        // The current probe asks whether the logs agree at the entry before `next`.
         if (rejected !== this.#next - 1) return false;
-        this.becomeProbe(asLogIndex(Math.max(Math.min(rejected, lastPossibleMatch + 1), this.#match + 1)));
+        // Go back by one entry, or further if the peer's hint allows it, but stay beyond `match`.
+        const loweredNext = Math.min(rejected, lastPossibleMatch + 1);
+        this.becomeProbe(asLogIndex(Math.max(loweredNext, this.#match + 1)));
         return true;
+      }
       default:
         return this.#state satisfies never;
     }
@@ -116,7 +120,10 @@ export class Progress {
     this.#awaitsHeartbeatAnswer = true;
   }
 
-  /** Triggers at most one append for each periodic heartbeat, so that a paused peer is not flooded. */
+  /**
+   * Allows one more append, in case an earlier one was lost. This happens at most once for each periodic heartbeat, so that a paused peer
+   * is not flooded. `lastIndex` is the end of the leader's log.
+   */
   heartbeatAnswered(lastIndex: LogIndex): void {
     if (!this.#awaitsHeartbeatAnswer) return;
     this.#awaitsHeartbeatAnswer = false;

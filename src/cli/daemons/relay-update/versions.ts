@@ -2,8 +2,11 @@
  * The versions of this program that a relay received in updates. They are in its state directory, next to a file that selects
  * the one to start.
  *
- * `futurestore relay` always starts the installed version, which then loads the selected one. The systemd unit therefore never
- * changes, and a version that fails to start is rolled back.
+ * `futurestore relay` always starts the installed version: the one that was set up on the machine, not received in an update. It then loads
+ * the selected version, so the systemd unit never changes.
+ *
+ * An update is unpacked into `versions/DIGEST`, and put on trial for one start. If it stays connected, it is kept. Otherwise the next start
+ * rolls back to the version before it.
  */
 import { execFile } from 'node:child_process';
 import {
@@ -27,7 +30,7 @@ import { packageVersion } from '../../package-version.ts';
 import { unpackFiles } from './archive.ts';
 
 interface VersionChoice {
-  /** The installed version at the time of the update. If another has been installed since, it overrides all updates. */
+  /** The installed version's number at the time of the update. If another version has been installed since, this choice is ignored. */
   readonly installed: string;
   /** The digest of the last version that proved to work. Absent: the installed version. */
   readonly good?: string;
@@ -62,9 +65,54 @@ const writeChoice = (directory: string, choice: VersionChoice): void => {
 /** The digest of the running version. Undefined if it is the installed one. */
 const runningDigest = (directory: string): string | undefined => {
   if (!existsSync(directory)) return undefined;
-  const start = `${realpathSync(directory)}${sep}`;
+  const prefix = `${realpathSync(directory)}${sep}`;
   const root = realpathSync(ownRoot);
-  return root.startsWith(start) ? root.slice(start.length).split(sep)[0] : undefined;
+  return root.startsWith(prefix) ? root.slice(prefix.length).split(sep)[0] : undefined;
+};
+
+const unpackVersion = async (stateDirectory: string, archive: Uint8Array, digest: string): Promise<void> => {
+  const problem = unsafeDirectoryProblem(stateDirectory);
+  if (problem !== undefined)
+    throw new FuturestoreError(
+      'CONFIGURATION_INVALID',
+      `${problem}, so updates cannot be stored there: make the relay's user the directory's owner, with mode 0700`,
+    );
+  const target = join(versionsIn(stateDirectory), digest);
+  rmSync(target, { recursive: true, force: true });
+  mkdirSync(target, { recursive: true, mode: 0o700 });
+  try {
+    await unpackFiles(archive, target);
+    // Running it once reveals what is missing, such as a newer Node.js.
+    await promisify(execFile)(process.execPath, [scriptIn(target), '--version'], { timeout: 60_000 });
+  } catch (error) {
+    // Free the space: the disk may be full.
+    rmSync(target, { recursive: true, force: true });
+    throw error;
+  }
+};
+
+/** Selects a version for the next start, with the running version as the fallback. */
+const putOnTrial = (directory: string, digest: string, running: string | undefined): void => {
+  const tried = { digest, starts: 0 };
+  if (running === undefined) {
+    writeChoice(directory, { installed: packageVersion(), tried });
+    return;
+  }
+  // An update is running, so `packageVersion` would return the update's number instead of the installed one.
+  const installed = readChoice(directory)?.installed ?? '';
+  writeChoice(directory, { installed, good: running, tried });
+};
+
+/** Records that the running version works, and deletes the versions that are no longer needed. */
+const keepRunningVersion = (stateDirectory: string, running: string | undefined): void => {
+  const directory = versionsIn(stateDirectory);
+  const choice = readChoice(directory);
+  if (choice === undefined || unsafeDirectoryProblem(stateDirectory) !== undefined) return;
+  if (choice.tried !== undefined && choice.tried.digest === running)
+    writeChoice(directory, { installed: choice.installed, good: choice.tried.digest });
+  const namesToKeep = new Set([choiceFile, running, choice.tried?.digest]);
+  for (const name of readdirSync(directory))
+    if (!namesToKeep.has(name)) rmSync(join(directory, name), { recursive: true, force: true });
 };
 
 /** A new version is kept once it has been connected this long, which is enough to expose basic faults. */
@@ -77,44 +125,9 @@ export const versionsOf = (stateDirectory: string): Versions => {
   return {
     running,
     trialMs: isOnTrial ? stableAfterMs : 0,
-    install: async (archive, digest) => {
-      const problem = unsafeDirectoryProblem(stateDirectory);
-      if (problem !== undefined)
-        throw new FuturestoreError(
-          'CONFIGURATION_INVALID',
-          `${problem}, so updates cannot be stored there: make the relay's user the directory's owner, with mode 0700`,
-        );
-      const target = join(directory, digest);
-      rmSync(target, { recursive: true, force: true });
-      mkdirSync(target, { recursive: true, mode: 0o700 });
-      try {
-        await unpackFiles(archive, target);
-        // A trial run reports what is missing, such as a newer Node.js.
-        await promisify(execFile)(process.execPath, [scriptIn(target), '--version'], { timeout: 60_000 });
-      } catch (error) {
-        // Free the space: the disk may be full.
-        rmSync(target, { recursive: true, force: true });
-        throw error;
-      }
-    },
-    // Puts a version on trial for the next start, with the running version as the fallback.
-    choose: (digest) => {
-      const before =
-        running === undefined
-          ? { installed: packageVersion() }
-          : { installed: readChoice(directory)?.installed ?? '', good: running };
-      writeChoice(directory, { ...before, tried: { digest, starts: 0 } });
-    },
-    // Records that the running version works, and deletes the versions that are no longer needed.
-    keep: () => {
-      const choice = readChoice(directory);
-      if (choice === undefined || unsafeDirectoryProblem(stateDirectory) !== undefined) return;
-      if (choice.tried !== undefined && choice.tried.digest === running)
-        writeChoice(directory, { installed: choice.installed, good: running });
-      const used = new Set([choiceFile, running, choice.tried?.digest]);
-      for (const name of readdirSync(directory))
-        if (!used.has(name)) rmSync(join(directory, name), { recursive: true, force: true });
-    },
+    install: (archive, digest) => unpackVersion(stateDirectory, archive, digest),
+    choose: (digest) => putOnTrial(directory, digest, running),
+    keep: () => keepRunningVersion(stateDirectory, running),
   };
 };
 
@@ -124,8 +137,20 @@ interface VersionToStart {
   readonly isOnTrial: () => boolean;
 }
 
+/** Starts or ends the trial, if there is one. Returns the digest of the version to load, or undefined for the installed version. */
+const advanceTrial = (directory: string, choice: VersionChoice): string | undefined => {
+  const { tried, ...withoutTrial } = choice;
+  if (tried?.starts === 0) {
+    writeChoice(directory, { ...choice, tried: { ...tried, starts: 1 } });
+    return tried.digest;
+  }
+  // A version that is still on trial after its one start has failed, and is dropped.
+  if (tried !== undefined) writeChoice(directory, withoutTrial);
+  return choice.good;
+};
+
 /** Selects the updated version to load, and records a trial start. Undefined if the running version should continue. */
-const versionToStart = (stateDirectory: string): VersionToStart | undefined => {
+const prepareStart = (stateDirectory: string): VersionToStart | undefined => {
   const directory = versionsIn(stateDirectory);
   // An updated version runs this code too, and must not load another one.
   if (runningDigest(directory) !== undefined) return undefined;
@@ -138,12 +163,7 @@ const versionToStart = (stateDirectory: string): VersionToStart | undefined => {
     );
     return undefined;
   }
-  const { tried, ...withoutTrial } = choice;
-  // A new version gets one start. If it is still on trial at the next start, it has failed and is dropped.
-  const isFirstStart = tried?.starts === 0;
-  if (isFirstStart) writeChoice(directory, { ...choice, tried: { ...tried, starts: 1 } });
-  else if (tried !== undefined) writeChoice(directory, withoutTrial);
-  const digest = isFirstStart ? tried.digest : choice.good;
+  const digest = advanceTrial(directory, choice);
   if (digest === undefined) return undefined;
   const script = scriptIn(join(directory, digest));
   return existsSync(script)
@@ -156,7 +176,7 @@ const rollbackAfterMs = 120_000;
 
 /** Runs the selected version in this process, with the same arguments. Returns false if the caller should run instead. */
 export const runChosenVersion = async (stateDirectory: string): Promise<boolean> => {
-  const start = versionToStart(stateDirectory);
+  const start = prepareStart(stateDirectory);
   if (start === undefined) return false;
   const { script, isOnTrial } = start;
   const rollbackTimer = setTimeout(() => {
@@ -164,6 +184,7 @@ export const runChosenVersion = async (stateDirectory: string): Promise<boolean>
     process.stderr.write(
       `futurestore: ${dirname(script)} has no connection to the servers, so the update is rolled back\n`,
     );
+    // The next start finds the version still on trial, and drops it.
     process.exit(1);
   }, rollbackAfterMs);
   rollbackTimer.unref();

@@ -8,25 +8,29 @@ import { Announcement } from './announcement.tsx';
 import { useConnections, useViewer } from './context.ts';
 import { plural } from './texts.tsx';
 
-const tabs: readonly (readonly [
-  area: Area,
-  text: string,
-  route: Route,
-  subpages: readonly Route['kind'][],
-])[] = [
-  ['home', 'Home', { kind: 'home' }, []],
-  ['incidents', 'Incidents', { kind: 'now' }, ['incidents', 'incident']],
-  ['approvals', 'Approvals', { kind: 'approvals' }, []],
-  [
-    'runs',
-    'Plans',
-    { kind: 'plan-runs' },
-    ['plan-run', 'plan-net', 'published', 'start', 'schedules', 'turns', 'history', 'past-run'],
-  ],
-  ['nodes', 'Nodes', { kind: 'nodes', filter: '' }, ['node']],
-  ['keys', 'Keys', { kind: 'keys', filter: '' }, ['future', 'flow']],
-  ['waits', 'Waits', { kind: 'waits', filter: '' }, ['wait']],
-  ['cluster', 'Cluster', { kind: 'cluster' }, []],
+interface Tab {
+  /** The tab is shown if the viewer may use this area. */
+  readonly area: Area;
+  readonly text: string;
+  readonly target: Route;
+  /** The other pages on which the tab is highlighted. */
+  readonly subpages: readonly Route['kind'][];
+}
+
+const tabs: readonly Tab[] = [
+  { area: 'home', text: 'Home', target: { kind: 'home' }, subpages: [] },
+  { area: 'incidents', text: 'Incidents', target: { kind: 'now' }, subpages: ['incidents', 'incident'] },
+  { area: 'approvals', text: 'Approvals', target: { kind: 'approvals' }, subpages: [] },
+  {
+    area: 'runs',
+    text: 'Plans',
+    target: { kind: 'plan-runs' },
+    subpages: ['plan-run', 'plan-net', 'published', 'start', 'schedules', 'turns', 'history', 'past-run'],
+  },
+  { area: 'nodes', text: 'Nodes', target: { kind: 'nodes', filter: '' }, subpages: ['node'] },
+  { area: 'keys', text: 'Keys', target: { kind: 'keys', filter: '' }, subpages: ['future', 'flow'] },
+  { area: 'waits', text: 'Waits', target: { kind: 'waits', filter: '' }, subpages: ['wait'] },
+  { area: 'cluster', text: 'Cluster', target: { kind: 'cluster' }, subpages: [] },
 ];
 
 export function Header({ route }: { readonly route: Route }): JSX.Element {
@@ -52,8 +56,8 @@ export function Header({ route }: { readonly route: Route }): JSX.Element {
         <nav aria-label="Pages">
           <ul role="list">
             {tabs
-              .filter(([area]) => isUsable(area))
-              .map(([area, text, target, subpages]) => (
+              .filter(({ area }) => isUsable(area))
+              .map(({ area, text, target, subpages }) => (
                 <li key={text}>
                   <a
                     href={addressOf(target)}

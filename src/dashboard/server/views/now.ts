@@ -17,14 +17,14 @@ const pastIncidentsMax = 4;
 
 export const nowView = (snapshot: Snapshot, window: RowRange): ViewOf<'now'> => {
   const { facts, incidents, calm } = snapshot;
-  // An operator snoozes an incident with a note, so without notes the search is skipped. Snoozed incidents are listed last.
-  const snoozed =
-    facts.history.notes.size === 0 ? [] : incidents.filter((incident) => isSnoozed(snapshot, incident));
-  const unsnoozed =
-    snoozed.length === 0 ? incidents : incidents.filter((incident) => !snoozed.includes(incident));
+  // An operator snoozes an incident by adding a note to it.
+  const hasNotes = facts.history.notes.size > 0;
+  const snoozed = hasNotes ? incidents.filter((incident) => isSnoozed(snapshot, incident)) : [];
+  const unsnoozed = incidents.filter((incident) => !snoozed.includes(incident));
+  const snoozedLast = [...unsnoozed, ...snoozed];
   return {
     kind: 'now',
-    incidents: rowsInRange([...unsnoozed, ...snoozed], window, (incident) => incidentRow(snapshot, incident)),
+    incidents: rowsInRange(snoozedLast, window, (incident) => incidentRow(snapshot, incident)),
     snoozed: snoozed.length,
     past: pastIncidents(snapshot)
       .filter(({ untilMs }) => untilMs !== undefined)
@@ -34,6 +34,24 @@ export const nowView = (snapshot: Snapshot, window: RowRange): ViewOf<'now'> => 
   };
 };
 
+/** The waits that have been stuck for long enough to be part of an incident, and their nodes. */
+const blockedByIncidents = (
+  waits: Snapshot['waits'],
+  nowMs: number,
+): { readonly waitIds: ReadonlySet<string>; readonly nodes: ReadonlySet<string> } => {
+  const reportableCauses = waits.causes.filter((cause) => isReportable(cause, nowMs));
+  // Each cause has groups of waiters, and several causes can share a group.
+  const groups = new Set(reportableCauses.flatMap((cause) => cause.waiters));
+  const waitIds = new Set<string>();
+  const nodes = new Set<string>();
+  for (const group of groups)
+    for (const waiter of group.list) {
+      waitIds.add(idOfWait(waiter));
+      nodes.add(principalDisplayName(waiter.principal));
+    }
+  return { waitIds, nodes };
+};
+
 /** Counts the waits, runs, nodes and servers that are not part of any incident. */
 export const healthyCounts = ({
   facts,
@@ -41,22 +59,14 @@ export const healthyCounts = ({
   nodes,
   plans,
 }: Omit<Snapshot, 'incidents' | 'calm'>): NowView['calm'] => {
-  // Start with all waits, and remove those that have been stuck for long enough to be reported.
-  const healthyWaits = new Set(waits.missing.flatMap(({ waiters }) => waiters.map(idOfWait)));
-  const blockedNodes = new Set<string>();
+  const allWaitIds = new Set(waits.missing.flatMap((missingKey) => missingKey.waiters.map(idOfWait)));
   const failedNodes = nodesFailedInPlans(plans, facts.nowMs);
-  const reportableCauses = waits.causes.filter((cause) => isReportable(cause, facts.nowMs));
-  // A cause has groups of waiters, which it can share with other causes. The Set visits each group once.
-  for (const { list } of new Set(reportableCauses.flatMap(({ waiters }) => waiters)))
-    for (const waiter of list) {
-      healthyWaits.delete(idOfWait(waiter));
-      blockedNodes.add(principalDisplayName(waiter.principal));
-    }
+  const blocked = blockedByIncidents(waits, facts.nowMs);
+  // A node's newest run comes first.
+  const nodesRunningPuppet = nodes.sorted.filter(({ runs }) => runs[0]?.isRunning === true);
   return {
-    waits: healthyWaits.size,
-    // Puppet runs in progress. A node's newest run comes first.
-    runs: nodes.sorted.filter(({ node, runs }) => runs[0]?.isRunning === true && !blockedNodes.has(node))
-      .length,
+    waits: [...allWaitIds].filter((id) => !blocked.waitIds.has(id)).length,
+    runs: nodesRunningPuppet.filter(({ node }) => !blocked.nodes.has(node)).length,
     plans: plans.runs.filter((run) => run.status === 'running' && symptomsOfRun(run).length === 0).length,
     nodes: nodes.sorted.filter(({ tone, node }) => tone === 'good' && !failedNodes.has(node)).length,
     servers: facts.status?.members.filter((member) => problemOfServer(member) === undefined).length ?? 0,

@@ -7,8 +7,8 @@
  * The rules are those of Berthelot and Murata. They are applied until none fits:
  * - a place that never keeps a transition from firing is removed;
  * - of two transitions with the same effect, the one that needs more tokens is removed;
- * - a transition after which another one can always follow becomes one with it ("post-agglomeration");
- * - a transition that only prepares another one waits until that fires ("pre-agglomeration").
+ * - if B can always fire directly after A, they are merged into one transition AB ("post-agglomeration");
+ * - if A does nothing but supply a token to B, A can be delayed until B fires, and they are merged too ("pre-agglomeration").
  */
 import { incidenceOf, transitionsOf } from '../incidence.ts';
 import type { Incidence } from '../incidence.ts';
@@ -46,11 +46,22 @@ const comparedMax = 8;
 /** The most original transitions that one merged transition may stand for, because each merge copies that list. */
 const stepsMax = 10_000;
 
+/** The transition takes exactly one token from the place, and adds none. */
+const takesOneToken = ({ inputs, outputs }: MergedTransition, place: number): boolean =>
+  inputs.get(place) === 1 && !outputs.has(place);
+
+/** The transition adds exactly one token to the place, and takes none. */
+const addsOneToken = ({ inputs, outputs }: MergedTransition, place: number): boolean =>
+  outputs.get(place) === 1 && !inputs.has(place);
+
 class Reduction {
   readonly #tokens: number[];
   readonly #isPlaceRemoved: boolean[];
   #transitions: MergedTransition[];
   #initialFirings: number[] = [];
+  /** Transitions that were merged in this round. They stay in `#transitions` until the round ends. */
+  readonly #removedTransitions = new Set<MergedTransition>();
+  /** The index: each place's producers and consumers. */
   #producers: Set<MergedTransition>[] = [];
   #consumers: Set<MergedTransition>[] = [];
 
@@ -66,22 +77,26 @@ class Reduction {
   }
 
   run(): ReducedNet {
-    for (let round = 0, changed = true; changed && round < roundsMax; round += 1) {
-      changed = false;
-      if (this.#dropRedundantTransitions()) changed = true;
-      this.#rebuildIndex();
-      for (let place = 0; place < this.#tokens.length; place += 1) {
-        if (this.#isPlaceRemoved[place] === true) continue;
-        if (this.#dropPlace(place) || this.#postAgglomerate(place) || this.#preAgglomerate(place))
-          changed = true;
-      }
-      this.#transitions = this.#transitions.filter((transition) => !this.#removedTransitions.has(transition));
-      this.#removedTransitions.clear();
+    for (let round = 0; round < roundsMax; round += 1) {
+      const hasChanged = this.#reduceOnce();
+      if (!hasChanged) break;
     }
     return this.#result();
   }
 
-  readonly #removedTransitions = new Set<MergedTransition>();
+  /** Tries every rule. Like the method for each rule, it returns whether the net has changed. */
+  #reduceOnce(): boolean {
+    let hasChanged = this.#dropRedundantTransitions();
+    this.#rebuildIndex();
+    for (let place = 0; place < this.#tokens.length; place += 1) {
+      if (this.#isPlaceRemoved[place] === true) continue;
+      if (this.#dropPlace(place) || this.#postAgglomerate(place) || this.#preAgglomerate(place))
+        hasChanged = true;
+    }
+    this.#transitions = this.#transitions.filter((transition) => !this.#removedTransitions.has(transition));
+    this.#removedTransitions.clear();
+    return hasChanged;
+  }
 
   #rebuildIndex(): void {
     this.#producers = this.#tokens.map(() => new Set());
@@ -100,14 +115,13 @@ class Reduction {
     for (const place of transition.outputs.keys()) this.#producers[place]?.delete(transition);
   }
 
-  /** Removes each transition that has the same effect as another one which needs no more tokens. Returns whether there were any. */
+  /** Removes each transition that has the same effect as another one which needs no more tokens. */
   #dropRedundantTransitions(): boolean {
     const byEffect = new Map<string, MergedTransition[]>();
     const kept: MergedTransition[] = [];
     // Those with fewer inputs first: only they can make others superfluous.
-    for (const transition of [...this.#transitions].sort(
-      (one, other) => one.inputs.size - other.inputs.size,
-    )) {
+    const byInputCount = this.#transitions.toSorted((one, other) => one.inputs.size - other.inputs.size);
+    for (const transition of byInputCount) {
       const effect = effectKey(transition);
       const alike = byEffect.get(effect) ?? [];
       // Stop comparing once many transitions have this effect, which would take quadratic time. Keeping a redundant one is harmless.
@@ -121,7 +135,7 @@ class Reduction {
     return changed;
   }
 
-  /** Removes the place if it always has enough tokens for all its consumers. Returns whether it did. */
+  /** Removes the place if it never blocks a consumer: it starts with enough tokens for each, and each puts back what it takes. */
   #dropPlace(place: number): boolean {
     let neededTokens = 0;
     for (const transition of this.#consumers[place] ?? []) {
@@ -141,31 +155,28 @@ class Reduction {
     const producers = [...(this.#producers[place] ?? [])];
     const consumers = [...(this.#consumers[place] ?? [])];
     if (consumers.length === 0 || producers.length === 0) return false;
-    // All arcs of the place must have weight 1, and no transition may both take from it and add to it.
-    if (
-      consumers.some(
-        ({ inputs, outputs }) => inputs.size > 1 || inputs.get(place) !== 1 || outputs.has(place),
-      )
-    )
+    if (!consumers.every((consumer) => consumer.inputs.size === 1 && takesOneToken(consumer, place)))
       return false;
-    if (producers.some(({ inputs, outputs }) => outputs.get(place) !== 1 || inputs.has(place))) return false;
+    if (!producers.every((producer) => addsOneToken(producer, place))) return false;
     if (!isWorthMerging(producers, consumers)) return false;
-    if (!this.#takeInitialTokens(place, consumers)) return false;
+    const initialTokens = this.#tokens[place] ?? 0;
+    if (initialTokens > 0) {
+      // The place will be removed, so its tokens must be consumed first. With several consumers, that would decide a choice among them.
+      const consumer = consumers.length === 1 ? consumers[0] : undefined;
+      if (consumer === undefined || initialTokens * consumer.steps.length > stepsMax) return false;
+      this.#consumeInitialTokens(place, consumer);
+    }
     this.#mergeAcross(place, producers, consumers);
     return true;
   }
 
-  /** Empties the place by firing its consumer in advance. False if there are several consumers, or too many firings. */
-  #takeInitialTokens(place: number, consumers: readonly MergedTransition[]): boolean {
+  /** Empties the place by firing its consumer in advance, once for each token. */
+  #consumeInitialTokens(place: number, consumer: MergedTransition): void {
     const tokens = this.#tokens[place] ?? 0;
-    const [only] = consumers;
-    if (tokens === 0 || only === undefined) return true;
-    if (consumers.length > 1 || tokens * only.steps.length > stepsMax) return false;
     for (let count = 0; count < tokens; count += 1)
-      this.#initialFirings = [...this.#initialFirings, ...only.steps];
-    for (const [to, weight] of only.outputs) this.#tokens[to] = (this.#tokens[to] ?? 0) + tokens * weight;
+      this.#initialFirings = [...this.#initialFirings, ...consumer.steps];
+    for (const [to, weight] of consumer.outputs) this.#tokens[to] = (this.#tokens[to] ?? 0) + tokens * weight;
     this.#tokens[place] = 0;
-    return true;
   }
 
   /**
@@ -177,11 +188,14 @@ class Reduction {
     const consumers = [...(this.#consumers[place] ?? [])];
     const [producer] = producers;
     if (producer === undefined || producers.length > 1 || consumers.length === 0) return false;
-    if ((this.#tokens[place] ?? 0) > 0 || producer.inputs.size === 0) return false;
-    if (producer.outputs.size > 1 || producer.outputs.get(place) !== 1 || producer.inputs.has(place))
-      return false;
-    if ([...producer.inputs.keys()].some((input) => this.#consumers[input]?.size !== 1)) return false;
-    if (consumers.some(({ inputs, outputs }) => inputs.get(place) !== 1 || outputs.has(place))) return false;
+    if ((this.#tokens[place] ?? 0) > 0) return false;
+    // A producer without inputs can always fire. Delaying it could add a deadlock.
+    if (producer.inputs.size === 0) return false;
+    const feedsOnlyThisPlace = producer.outputs.size === 1 && addsOneToken(producer, place);
+    if (!feedsOnlyThisPlace) return false;
+    const sharesAnInput = [...producer.inputs.keys()].some((input) => this.#consumers[input]?.size !== 1);
+    if (sharesAnInput) return false;
+    if (!consumers.every((consumer) => takesOneToken(consumer, place))) return false;
     if (!isWorthMerging(producers, consumers)) return false;
     this.#mergeAcross(place, producers, consumers);
     return true;
@@ -206,18 +220,18 @@ class Reduction {
 
   #result(): ReducedNet {
     const kept = [...this.#tokens.keys()].filter((place) => this.#isPlaceRemoved[place] !== true);
-    const numbers = new Map(kept.map((place, index) => [place, index]));
-    const listOf = (weights: Weights) =>
+    const newPlaceNumbers = new Map(kept.map((place, index) => [place, index]));
+    const renumberedArcs = (weights: Weights) =>
       [...weights].map(([place, weight]): [number, number] => [
-        numbers.get(place) ?? 0,
+        newPlaceNumbers.get(place) ?? 0,
         checkedCount(weight),
       ]);
     return {
       net: incidenceOf(
         kept.map((place) => checkedCount(this.#tokens[place] ?? 0)),
         this.#transitions.map(({ inputs, outputs }) => ({
-          inputs: listOf(inputs),
-          outputs: listOf(outputs),
+          inputs: renumberedArcs(inputs),
+          outputs: renumberedArcs(outputs),
         })),
       ),
       steps: this.#transitions.map(({ steps }) => steps),
@@ -245,11 +259,8 @@ const isWorthMerging = (
   return longest(producers) + longest(consumers) <= stepsMax;
 };
 
-const sumOf = (one: Weights, other: Weights, without: number): Weights => {
-  const sum = new Map(one);
-  for (const [place, weight] of other) sum.set(place, (sum.get(place) ?? 0) + weight);
-  sum.delete(without);
-  return sum;
+const addWeight = (weights: Weights, place: number, weight: number): void => {
+  weights.set(place, (weights.get(place) ?? 0) + weight);
 };
 
 /** Merges two transitions that fire in sequence. Tokens that the producer passes to the consumer cancel out. */
@@ -258,24 +269,21 @@ const mergeInSequence = (
   consumer: MergedTransition,
   place: number,
 ): MergedTransition => {
-  const produced = new Map(producer.outputs);
   const inputs = new Map(producer.inputs);
-  for (const [input, weight] of consumer.inputs) {
-    const surplus = (produced.get(input) ?? 0) - weight;
-    if (surplus >= 0) produced.set(input, surplus);
-    else {
-      produced.delete(input);
-      inputs.set(input, (inputs.get(input) ?? 0) - surplus);
-    }
+  const outputs = new Map(producer.outputs);
+  // The consumer takes what it can from the producer's outputs. Any shortfall becomes an input of the merged transition.
+  for (const [input, needed] of consumer.inputs) {
+    const supplied = Math.min(outputs.get(input) ?? 0, needed);
+    addWeight(outputs, input, -supplied);
+    if (supplied < needed) addWeight(inputs, input, needed - supplied);
   }
-  for (const [output, weight] of produced) if (weight === 0) produced.delete(output);
-  return {
-    inputs,
-    outputs: sumOf(produced, consumer.outputs, place),
-    steps: [...producer.steps, ...consumer.steps],
-  };
+  for (const [output, weight] of outputs) if (weight === 0) outputs.delete(output);
+  for (const [output, weight] of consumer.outputs) addWeight(outputs, output, weight);
+  outputs.delete(place);
+  return { inputs, outputs, steps: [...producer.steps, ...consumer.steps] };
 };
 
+/** The transition's net change of each place. '2,-1 5,1' means that place 2 loses a token and place 5 gains one. */
 const effectKey = ({ inputs, outputs }: MergedTransition): string => {
   const effects: [number, number][] = [];
   for (const place of new Set([...inputs.keys(), ...outputs.keys()])) {

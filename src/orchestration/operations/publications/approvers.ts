@@ -6,7 +6,12 @@
 import { answerKey } from '../../../protocol/keys/index.ts';
 import { compilePolicies, parsePrincipal } from '../../../protocol/scopes/index.ts';
 import type { PolicyDocument } from '../../../protocol/scopes/index.ts';
-import { eligibleText, nodeNamesText, personOf, approvalRuleOf } from '../../plans/index.ts';
+import {
+  eligibleText,
+  nodeNamesText as abbreviatedList,
+  personOf,
+  approvalRuleOf,
+} from '../../plans/index.ts';
 import type { ApprovalRule, Step } from '../../plans/index.ts';
 import { warn } from '../context.ts';
 import type { OperationContext } from '../context.ts';
@@ -20,10 +25,9 @@ interface Approval {
 
 const roleProblem = (role: string, { policies, bindings }: PolicyDocument): string | undefined => {
   if (!Object.hasOwn(policies, role))
-    return `there is no role ${role} (the roles are ${nodeNamesText(new Set(Object.keys(policies)))})`;
-  return bindings.some((binding) => binding.policies.includes(role))
-    ? undefined
-    : `nobody has the role ${role}`;
+    return `there is no role ${role} (the roles are ${abbreviatedList(new Set(Object.keys(policies)))})`;
+  const isBound = bindings.some((binding) => binding.policies.includes(role));
+  return isBound ? undefined : `nobody has the role ${role}`;
 };
 
 const userProblem = (
@@ -34,13 +38,16 @@ const userProblem = (
   const { realm = '', name = '' } = parsePrincipal(user) ?? {};
   if (!Object.hasOwn(document.realms, realm))
     return `${user} cannot log in, because there is no realm ${realm}`;
+  const realmBindings = document.bindings.filter(
+    (binding) => binding.realm === undefined || binding.realm === realm,
+  );
   // A binding with `where` depends on claims, which are unknown until the user logs in. So assume that the user may answer.
-  if (document.bindings.some((binding) => (binding.realm ?? realm) === realm && binding.where !== undefined))
-    return undefined;
-  // Test with a made-up run id. Those of a published plan end with `@PLAN`.
+  if (realmBindings.some((binding) => binding.where !== undefined)) return undefined;
+  // The run ids of a published plan end with `@PLAN`.
+  const sampleRunId = `run@${plan}`;
   const mayAnswer = compilePolicies(document)
     .scopeFor({ realm, name })
-    .allows('resolve', answerKey(plan, `run@${plan}`, step, user));
+    .allows('resolve', answerKey(plan, sampleRunId, step, user));
   return mayAnswer ? undefined : `${user} has no permission to answer`;
 };
 
@@ -49,12 +56,18 @@ const countProblem = (
   { users, roles, count }: ApprovalRule,
   { bindings }: PolicyDocument,
 ): string | undefined => {
-  const bound = bindings.filter(({ policies }) => policies.some((policy) => roles.includes(policy)));
-  if (bound.some(({ principal }) => principal === undefined)) return undefined;
-  const { size } = new Set(
-    [...users, ...bound.map(({ realm = '', principal = '' }) => `${realm}:${principal}`)].map(personOf),
-  );
-  return size > 0 && size < count ? `it needs ${count} people, but only ${size} may answer` : undefined;
+  const roleBindings = bindings.filter(({ policies }) => policies.some((policy) => roles.includes(policy)));
+  const principals = [...users];
+  for (const { realm = '', principal } of roleBindings) {
+    // A binding that names no principal can match any number of users.
+    if (principal === undefined) return undefined;
+    principals.push(`${realm}:${principal}`);
+  }
+  // One person can have several principals, such as one in each realm.
+  const people = new Set(principals.map(personOf)).size;
+  // `roleProblem` already reports roles that nobody has.
+  if (people === 0) return undefined;
+  return people < count ? `it needs ${count} people, but only ${people} may answer` : undefined;
 };
 
 const warningFor = (approval: Approval, document: PolicyDocument | undefined): string | undefined => {
@@ -71,23 +84,32 @@ const warningFor = (approval: Approval, document: PolicyDocument | undefined): s
     : `step ${step} of ${plan} may never be approved: ${problems.join('; ')}. Correct the plan or the policies`;
 };
 
+/** The distinct approvals that name users or roles. `steps` can repeat a step, because it covers all variants of the plan. */
+const restrictedApprovals = (plan: string, steps: readonly Step[]): readonly Approval[] => {
+  const byJson = new Map<string, Approval>();
+  for (const step of steps) {
+    const rule = approvalRuleOf(step);
+    if (rule === undefined) continue;
+    const namesApprovers = eligibleText(rule) !== '';
+    const approval = { plan, step: step.name, rule };
+    if (namesApprovers) byJson.set(JSON.stringify(approval), approval);
+  }
+  return [...byJson.values()];
+};
+
 export const checkApprovers = async (
   context: OperationContext,
   plan: string,
   steps: readonly Step[],
 ): Promise<void> => {
-  const approvals = steps.flatMap((step) => {
-    const rule = approvalRuleOf(step);
-    // Skip steps that name no particular users or roles.
-    return rule === undefined || eligibleText(rule) === '' ? [] : [{ plan, step: step.name, rule }];
-  });
+  const approvals = restrictedApprovals(plan, steps);
   if (approvals.length === 0) return;
   const { client, timeoutMs } = context;
+  // There is no document if the client is a relay's (it lacks `access`), if the caller may not read it, or if none has been applied.
   const access = client.access && (await ifAllowed(client.access({ timeoutMs })));
   const text = new TextDecoder().decode(access?.document);
   const document = text === '' ? undefined : (JSON.parse(text) as PolicyDocument);
-  // The map removes duplicates.
-  for (const approval of new Map(approvals.map((one) => [JSON.stringify(one), one])).values()) {
+  for (const approval of approvals) {
     const warning = warningFor(approval, document);
     if (warning !== undefined) warn(context, warning);
   }

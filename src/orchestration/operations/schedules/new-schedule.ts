@@ -50,20 +50,23 @@ export interface ScheduleRequest {
   readonly replace?: boolean;
 }
 
+const invalidRequest = (message: string): OrchestrationError =>
+  new OrchestrationError('invalid_request', message);
+
 const checkTimes = ({ begins, zone, windowMs }: ScheduleRequest, nowMs: number): void => {
-  const refuse = (what: string, problem: string | undefined): void => {
-    if (problem !== undefined) throw new OrchestrationError('invalid_request', `${what} is ${problem}`);
-  };
-  refuse(`the zone ${JSON.stringify(zone)}`, zoneProblem(zone));
+  const problemOfZone = zoneProblem(zone);
+  if (problemOfZone !== undefined)
+    throw invalidRequest(`the zone ${JSON.stringify(zone)} is ${problemOfZone}`);
   if (windowMs !== undefined) checkPositive('windowMs', windowMs);
   if (begins.kind === 'again') {
     const problem = calendarProblem(begins.calendar, zone, nowMs);
-    refuse(`the calendar ${JSON.stringify(begins.calendar)}`, problem && `invalid: ${problem}`);
+    if (problem !== undefined)
+      throw invalidRequest(`the calendar ${JSON.stringify(begins.calendar)} is invalid: ${problem}`);
     return;
   }
   checkPositive('atMs', begins.atMs);
   if (begins.atMs <= nowMs)
-    refuse(timeText(begins.atMs, zone), `in the past: it is now ${timeText(nowMs, zone)}`);
+    throw invalidRequest(`${timeText(begins.atMs, zone)} is in the past: it is now ${timeText(nowMs, zone)}`);
 };
 
 /** Validates and stores a schedule, whose runs will have the caller's rights. `nowMs` is cluster time. */
@@ -78,6 +81,58 @@ export const addSchedule = async (
   const schedule = await newSchedule(context, request);
   await storeSchedule(context, { name, schedule, replaces: replace }, nowMs);
   return schedule;
+};
+
+const newSchedule = async (context: OperationContext, request: ScheduleRequest): Promise<Schedule> => {
+  const { parameters = {}, noop = false, begins, zone, windowMs } = request;
+  const settings = { parameters, noop, begins, zone, ...(windowMs !== undefined && { windowMs }) };
+  if (request.published === true) {
+    const reference = await publishedPlanReference(context, request);
+    return { ...reference, ...settings };
+  }
+  const allNodes = await knownNodes(context.client, context.timeoutMs);
+  const copy = await copiedPlan(context, request, allNodes);
+  const schedule = { ...copy, ...settings };
+  // Only to verify that the stored copy can run.
+  await compileSchedule(context, schedule, allNodes);
+  return schedule;
+};
+
+/** Refers to a published plan by name. The author's permission to start it is checked each time that the schedule is due. */
+const publishedPlanReference = async (
+  context: OperationContext,
+  { plan, parameters = {} }: ScheduleRequest,
+): Promise<Pick<Schedule, keyof StoredPlan | 'published'>> => {
+  const problems = parameterProblems((await findPublication(context, plan)).publication, parameters);
+  if (problems.length > 0) throw new InvalidPlanError(problems);
+  return { plan, files: {}, tasks: {}, published: true };
+};
+
+/** Compiles the plan to find the files and tasks that it uses, and returns copies of them to store in the schedule. */
+const copiedPlan = async (
+  context: OperationContext,
+  { plan, parameters = {} }: ScheduleRequest,
+  nodes: readonly KnownNode[],
+): Promise<StoredPlan> => {
+  const opened = context.source.open(plan);
+  let selectorData: SelectorData = {};
+  // `recordPlan` runs the callback, and copies whatever the compiler reads from `sources` into `stored`.
+  const { stored, result } = await recordPlan(
+    context,
+    { opened, holder: 'a schedule', nodes },
+    async (sources) => {
+      // The compiler does no I/O. It lists the data that selectors need as `wanted`, such as groups, and runs again once that is fetched.
+      for (;;) {
+        const compiled = compilePlan(sources, opened.name, { parameters, nodes, further: selectorData });
+        if (compiled.ok || compiled.wanted.length === 0) return compiled;
+        selectorData = await fetchSelectorData(context, selectorData, compiled.wanted);
+      }
+    },
+  );
+  if (!result.ok) throw compileError(result.problems);
+  for (const warning of result.warnings)
+    context.notify({ kind: 'plan_warning', text: planProblemText(warning) });
+  return stored;
 };
 
 export interface SchedulePreview {
@@ -104,14 +159,14 @@ export const runSchedule = async (
       await confirmPublished(context, schedule, (steps) => confirm({ ...author, steps }));
     return startPublished(context, schedule);
   }
-  const known = await knownNodes(client, timeoutMs);
-  const plan = await compileWithCurrentTasks(context, schedule, known);
+  const allNodes = await knownNodes(client, timeoutMs);
+  const plan = await compileWithCurrentTasks(context, schedule, allNodes);
   const { noop, windowMs } = schedule;
   const preview = { ...author, steps: plan.steps.map(stepSummary) };
   return launchRun(
     context,
     { plan, noop, skip: [] },
-    { known, windowMs, beforeStart: () => confirm?.(preview) },
+    { known: allNodes, windowMs, beforeStart: () => confirm?.(preview) },
   );
 };
 
@@ -122,9 +177,9 @@ const confirmPublished = async (
   confirm: (steps: readonly StepSummary[]) => Promise<void> | void,
 ): Promise<void> => {
   const { plan } = schedule;
-  const revision = async (): Promise<number | undefined> =>
+  const readRevision = async (): Promise<number | undefined> =>
     (await ifAllowed(findPublication(context, plan)))?.future.revision;
-  const previewedRevision = await revision();
+  const previewedRevision = await readRevision();
   const { steps, isShortened, stepCount, nodeCount } = await previewPublished(context, schedule);
   if (isShortened)
     warn(
@@ -132,58 +187,11 @@ const confirmPublished = async (
       `the preview of ${plan} is shortened: the run has ${stepCount} steps on ${nodeCount} nodes`,
     );
   await confirm(steps.map(({ name, targets, work }) => ({ name, targets, work })));
-  if ((await revision()) !== previewedRevision)
+  if ((await readRevision()) !== previewedRevision)
     throw new OrchestrationError(
       'plan_replaced',
       `${plan} was published again during the confirmation, so nothing was started: run the schedule again`,
     );
-};
-
-/** Refers to a published plan by name. The author's permission to start it is checked each time that the schedule is due. */
-const publishedPlanReference = async (
-  context: OperationContext,
-  { plan, parameters = {} }: ScheduleRequest,
-): Promise<Pick<Schedule, keyof StoredPlan | 'published'>> => {
-  const problems = parameterProblems((await findPublication(context, plan)).publication, parameters);
-  if (problems.length > 0) throw new InvalidPlanError(problems);
-  return { plan, files: {}, tasks: {}, published: true };
-};
-
-/** Compiles the plan to find the files and tasks that it uses, and returns copies of them to store in the schedule. */
-const copiedPlan = async (
-  context: OperationContext,
-  { plan, parameters = {} }: ScheduleRequest,
-  nodes: readonly KnownNode[],
-): Promise<StoredPlan> => {
-  const opened = context.source.open(plan);
-  let selectorData: SelectorData = {};
-  const { stored, result } = await recordPlan(
-    context,
-    { opened, holder: 'a schedule', nodes },
-    async (sources) => {
-      // The compiler does no I/O. It lists the data that selectors need as `wanted`, such as groups, and runs again once that is fetched.
-      for (;;) {
-        const compiled = compilePlan(sources, opened.name, { parameters, nodes, further: selectorData });
-        if (compiled.ok || compiled.wanted.length === 0) return compiled;
-        selectorData = await fetchSelectorData(context, selectorData, compiled.wanted);
-      }
-    },
-  );
-  if (!result.ok) throw compileError(result.problems);
-  for (const warning of result.warnings)
-    context.notify({ kind: 'plan_warning', text: planProblemText(warning) });
-  return stored;
-};
-
-const newSchedule = async (context: OperationContext, request: ScheduleRequest): Promise<Schedule> => {
-  const { parameters = {}, noop = false, begins, zone, windowMs } = request;
-  const settings = { parameters, noop, begins, zone, ...(windowMs !== undefined && { windowMs }) };
-  if (request.published === true) return { ...(await publishedPlanReference(context, request)), ...settings };
-  const known = await knownNodes(context.client, context.timeoutMs);
-  const schedule = { ...(await copiedPlan(context, request, known)), ...settings };
-  // Only to verify that the stored copy can run.
-  await compileSchedule(context, schedule, known);
-  return schedule;
 };
 
 /**
@@ -193,33 +201,33 @@ const newSchedule = async (context: OperationContext, request: ScheduleRequest):
 const compileWithCurrentTasks = async (
   context: OperationContext,
   schedule: Schedule,
-  known: readonly KnownNode[],
+  allNodes: readonly KnownNode[],
 ): Promise<Plan> => {
-  const plan = await compileSchedule(context, schedule, known);
+  const plan = await compileSchedule(context, schedule, allNodes);
   const currentTasks = new Map<string, TaskDescription>();
   for (const { work, targets } of plan.steps) {
     if (work.kind !== 'task' || currentTasks.has(work.name)) continue;
-    const answer = await askAnyNodeAboutTask(context, { nodes: targets, known }, work.name);
+    const answer = await askAnyNodeAboutTask(context, { nodes: targets, known: allNodes }, work.name);
     if (answer?.task !== undefined) currentTasks.set(work.name, answer.task);
   }
   if (currentTasks.size === 0) return plan;
   const tasks = { ...schedule.tasks, ...Object.fromEntries(currentTasks) };
-  return compileSchedule(context, { ...schedule, tasks }, known);
+  return compileSchedule(context, { ...schedule, tasks }, allNodes);
 };
 
 /** Compiles the plan for the current nodes. Throws if it cannot run. */
 const compileSchedule = async (
   context: OperationContext,
   schedule: Schedule,
-  known: readonly KnownNode[],
+  allNodes: readonly KnownNode[],
 ): Promise<Plan> => {
   let selectorData: SelectorData = {};
-  let compiled = scheduledPlan(schedule, known, selectorData);
+  let compiled = scheduledPlan(schedule, allNodes, selectorData);
   while ('wanted' in compiled) {
     selectorData = await fetchSelectorData(context, selectorData, compiled.wanted);
-    compiled = scheduledPlan(schedule, known, selectorData);
+    compiled = scheduledPlan(schedule, allNodes, selectorData);
   }
   if ('problems' in compiled) throw new InvalidPlanError(compiled.problems, compiled.reason);
-  refuseUnfitNodes(compiled.plan, known);
+  refuseUnfitNodes(compiled.plan, allNodes);
   return compiled.plan;
 };

@@ -85,7 +85,7 @@ export const keysOfRecord = ({ record }: StoredRecord): readonly string[] => [
   ...record.owes.map(({ key }) => key),
 ];
 
-/** The patterns that match the key with any one segment replaced. The last segment comes first. */
+/** One pattern for each segment of the key, with `*` in place of that segment, starting from the last. */
 const patternsNear = (key: string): readonly string[] => {
   const segments = key.split('/');
   return segments.map((_, index) => segments.with(index, '*').join('/')).reverse();
@@ -127,30 +127,61 @@ export interface DiagnosisOptions {
   readonly nodes: KnownNodes;
 }
 
-/** Reads what is needed to diagnose why these keys have no value. The returned `reader` says which keys the caller may see. */
+/** The keys that the caller may list, each with its future, or with undefined if the key is absent. */
+type VisibleFutures = ReadonlyMap<string, Future | undefined>;
+
+const waitGraphOf = (records: readonly StoredRecord[], futures: VisibleFutures): WaitGraph => {
+  const graph = new WaitGraph();
+  for (const stored of records) graph.setRecord(stored);
+  for (const [key, future] of futures) graph.setFuture(key, future?.revision ?? 0, future);
+  return graph;
+};
+
+/** The names of the turns that any of the keys belong to. */
+const turnsOf = (keys: Iterable<string>): ReadonlySet<string> => {
+  const turns = new Set<string>();
+  for (const key of keys) {
+    const turn = parseTurnKey(key)?.turn;
+    if (turn !== undefined) turns.add(turn);
+  }
+  return turns;
+};
+
+/** Reads what is needed to diagnose why these keys have no value. The returned `reader` describes the user who will see the diagnosis. */
 export const readDiagnosisContext = async (
   client: StoreReader,
   keys: readonly string[],
   records: readonly StoredRecord[],
   { timeoutMs, syntheticRecords = [], nodes }: DiagnosisOptions,
 ): Promise<{ readonly context: WaitContext; readonly reader: DiagnosisReader }> => {
-  // An absent key maps to undefined. A key that the caller may not list has no entry at all.
-  const futures = await readFutureStates(client, [...keys, ...records.flatMap(keysOfRecord)], timeoutMs);
-  // Fetch sealed values in full: the diagnosis names their readers, which are part of the value.
-  const sealed = [...new Set(keys)].filter((key) => futures.get(key)?.contentType === sealedContentType);
+  const futures: VisibleFutures = await readFutureStates(
+    client,
+    [...keys, ...records.flatMap(keysOfRecord)],
+    timeoutMs,
+  );
+  const distinctKeys = [...new Set(keys)];
+
+  // Fetch sealed values in full: the diagnosis says who can decrypt them, and that list is part of the value.
+  const sealedKeys = distinctKeys.filter((key) => futures.get(key)?.contentType === sealedContentType);
   const sealedFutures = new Map<string, Future | undefined>();
-  await inParallel(sealed, async (key) => {
+  await inParallel(sealedKeys, async (key) => {
     sealedFutures.set(key, await ifAllowed(client.get(key, { timeoutMs })));
   });
-  const graph = new WaitGraph();
-  for (const stored of [...records, ...syntheticRecords]) graph.setRecord(stored);
-  for (const [key, future] of futures) graph.setFuture(key, future?.revision ?? 0, future);
-  const absent = [...new Set(keys)].filter((key) => futures.has(key) && futures.get(key) === undefined);
-  const similarKeys = await findSimilarKeys(client, absent, timeoutMs);
-  const turns = new Set([...futures.keys()].flatMap((key) => parseTurnKey(key)?.turn ?? []));
+
+  const graph = waitGraphOf([...records, ...syntheticRecords], futures);
+
+  // An absent key may be a typo.
+  const absentKeys = distinctKeys.filter((key) => futures.has(key) && futures.get(key) === undefined);
+  const similarKeys = await findSimilarKeys(client, absentKeys, timeoutMs);
+  const suggestedKeys = new Set(similarKeys.values());
+
+  // A wait for a turn is explained by the turn's queue.
   const queues = new Map<string, readonly TurnParticipant[]>();
-  for (const turn of turns)
-    queues.set(turn, queueFor(turn, await listAll(client, turnSubkeysPattern(turn), { timeoutMs })));
+  for (const turn of turnsOf(futures.keys())) {
+    const turnFutures = await listAll(client, turnSubkeysPattern(turn), { timeoutMs });
+    queues.set(turn, queueFor(turn, turnFutures));
+  }
+
   return {
     context: {
       graph,
@@ -160,7 +191,8 @@ export const readDiagnosisContext = async (
       queueOfTurn: (turn) => queues.get(turn) ?? [],
     },
     reader: {
-      canSeeKey: (key) => futures.has(key) || similarKeys.has(key) || [...similarKeys.values()].includes(key),
+      // The suggestions come from the caller's own listings, so they are visible too.
+      canSeeKey: (key) => futures.has(key) || suggestedKeys.has(key),
       nowMs: nodes.nowMs,
     },
   };

@@ -25,7 +25,7 @@ import { turnMoveOperations, turnStartOperations } from './turn-writes.ts';
 
 export interface RunWrite {
   readonly kind:
-    /** Orders, requests for turns, and counts of approvals. Written only if the run's result is unchanged since the decision. */
+    /** Orders, turn requests and approval tallies. Written only if the run's result is unchanged, so never after a cancellation. */
     | 'orders'
     /** Cancels orders or times them out. Their nodes may report results at the same time. */
     | 'order_results'
@@ -49,21 +49,25 @@ const batched = (kind: RunWrite['kind'], all: readonly Operation[]): readonly Ru
   inBatches(all).map((operations) => ({ kind, operations }));
 
 export const decisionWrites = (run: Future, facts: RunFacts, decision: Decision): readonly RunWrite[] => {
-  // The orders to cancel or time out. A node claims an order by declaring its result, so `ifAbsent` spares an order that has begun.
+  // The orchestrator cancels an order, or times it out, by writing its result.
   const orderResults = decision.end.map(({ key, result, unlessBegun }) => {
     assert(facts.orders.has(key), `${key} would be closed, but is not an order of this run`);
-    return resolve(orderResultKey(key), writeOrderResult(result), unlessBegun ? { ifAbsent: true } : {});
+    // A node claims an order by declaring its result, so `ifAbsent` fails once the order has begun.
+    const preconditions: Preconditions = unlessBegun ? { ifAbsent: true } : {};
+    return resolve(orderResultKey(key), writeOrderResult(result), preconditions);
   });
   const turnWrites = decision.turns.map((move): RunWrite => ({
+    // Asking for a turn leads to new work, so it has the same condition as an order. The other moves end the use of a turn.
     kind: move.kind === 'ask' ? 'orders' : 'turn',
     operations: turnMoveOperations({ plan: facts.run.plan, id: facts.id }, move),
   }));
-  return [
+  const writes = [
     ...batched('order_results', orderResults),
     ...turnWrites,
     ...orderWrites(facts, decision.orders),
-    ...(decision.result === undefined ? [] : [resultWrite(run, decision.result)]),
   ];
+  if (decision.result !== undefined) writes.push(resultWrite(run, decision.result));
+  return writes;
 };
 
 const orderWrites = (
@@ -80,10 +84,12 @@ const orderWrites = (
     // The latest start time and the starter's public key go into the content type, because older relays refuse unknown fields.
     const contentType = orderContentType(windowEndMs, callerKey);
     const operation = resolveTo(key, value, { contentType, preconditions: { ifAbsent: true } });
-    if (turn === undefined) withoutTurn.push(operation);
-    // A node gets its order and its turn atomically.
-    else
+    if (turn === undefined) {
+      withoutTurn.push(operation);
+    } else {
+      // A node gets its order and its turn atomically.
       withTurn.push({ kind: 'orders', operations: [...turnStartOperations({ plan, id }, turn), operation] });
+    }
   }
   return [...withTurn, ...batched('orders', withoutTurn)];
 };
@@ -104,8 +110,8 @@ export const failDuplicateRun = (duplicate: Future): RunWrite => {
 /** Cancels all orders without a result, for a run that the engine cannot finish in the usual way. */
 export const cancelOpenOrders = (orders: RunRecords['orders'], cause: string): readonly RunWrite[] => {
   const cancelled = writeOrderResult({ outcome: 'cancelled', cause, runs: [] });
-  const operations = [...orders].flatMap(([key, { result }]) =>
-    isSettled(result) ? [] : resolve(orderResultKey(key), cancelled),
-  );
+  const operations: Operation[] = [];
+  for (const [key, { result }] of orders)
+    if (!isSettled(result)) operations.push(resolve(orderResultKey(key), cancelled));
   return batched('order_results', operations);
 };

@@ -32,9 +32,12 @@ export interface Question {
   readonly ignored: readonly Verdict[];
 }
 
-/** A version of a question as it is stored. The first one does not know its own revision, so it lacks `id` and `judgedUpTo`. */
+/**
+ * One stored version of a question. The first version omits `id` and `judgedUpTo`: both equal the revision of its own write, which is not
+ * known in advance. `readQuestion` fills them in.
+ */
 export type StoredQuestion = Omit<Question, 'id' | 'judgedUpTo'> &
-  Partial<Question> & {
+  Partial<Pick<Question, 'id' | 'judgedUpTo'>> & {
     /** What this version changes. */
     readonly news: { readonly kind: 'asked' | 'approved' | 'refused' | 'ignored'; readonly by?: string };
   };
@@ -56,30 +59,29 @@ const readStored = (value: Uint8Array): RecordReadResult<StoredQuestion> =>
 
 /** Parses a question's future. Undefined unless the orchestrator has written it for the current generation of the run's future. */
 export const readQuestion = ({ value, producer, revision }: Future, run: Future): Question | undefined => {
-  const read = value === undefined || producer !== orchestratorName ? undefined : readStored(value);
-  if (read?.ok !== true || read.value.runGeneration !== run.generation) return undefined;
+  if (value === undefined || producer !== orchestratorName) return undefined;
+  const read = readStored(value);
+  if (!read.ok || read.value.runGeneration !== run.generation) return undefined;
   const { news: _news, id = revision, judgedUpTo = revision, ...rest } = read.value;
   return { id, judgedUpTo, ...rest };
 };
 
-/**
- * The write that stores a new version of the question, if `before` is still the current one. `news` comes first in the JSON, because the
- * audit event is read from it. `replaces` makes each version unique.
- */
+/** The write that stores a new version of the question, if `before` is still the current one. */
 export const questionWrite = (
   key: string,
   before: Future | undefined,
   { news, ...rest }: StoredQuestion,
-): Operation =>
-  resolveTo(
-    key,
-    encodeValidated('question', { news, ...rest, ...(before && { replaces: before.revision }) }, readStored),
-    {
-      contentType: recordContentType,
-      supersede: true,
-      preconditions: before === undefined ? { ifAbsent: true } : { ifRevision: before.revision },
-    },
-  );
+): Operation => {
+  // `news` must come first in the JSON, because the audit event is read from it.
+  const question = { news, ...rest };
+  // The store ignores a write of an identical value, so `replaces` makes each version differ from the previous one.
+  const record = before === undefined ? question : { ...question, replaces: before.revision };
+  return resolveTo(key, encodeValidated('question', record, readStored), {
+    contentType: recordContentType,
+    supersede: true,
+    preconditions: before === undefined ? { ifAbsent: true } : { ifRevision: before.revision },
+  });
+};
 
 export interface GivenAnswer {
   /** The id of the question that the person has seen. */

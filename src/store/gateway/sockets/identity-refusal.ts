@@ -30,11 +30,18 @@ export class IdentityRefusal {
     return this.#wasRefused;
   }
 
-  /** Logs a closure if the connection was established, and otherwise a refusal. `principal`: 'realm:name', if the credential proved it. */
-  report(code: number, problem: string, principal?: string): void {
+  /**
+   * Logs a closure if the connection was established, and otherwise a refusal. Pass `provenPrincipal` ('realm:name') if a credential has
+   * proved who the client is, but the connection has no identity yet.
+   */
+  report(code: number, problem: string, provenPrincipal?: string): void {
     const { greeted, identity } = this.#connection;
-    if (greeted) this.#logClosed(code, problem);
-    else this.refuse('identity', code, problem, principal ?? (identity && this.#connection.principal));
+    if (greeted) {
+      this.#logClosed(code, problem);
+      return;
+    }
+    const connectionPrincipal = identity === undefined ? undefined : this.#connection.principal;
+    this.refuse('identity', code, problem, provenPrincipal ?? connectionPrincipal);
   }
 
   /** Logs a refusal before the hello. `stage`: how far the connection had come. `code`: the WebSocket close code. */
